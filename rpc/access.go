@@ -13,6 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -58,7 +60,7 @@ func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequ
 	log := h.s.cfg.Logger.With("from", callerOf(ctx).Name)
 	if err != nil {
 		log.Warn("an admin token was asked for by reset and refused", "error", err)
-		return forbidden(fmt.Sprintf("no reset on %s, which leads: %v", h.s.cfg.Node.ID(), err))
+		return apierror.Forbidden(fmt.Sprintf("no reset on %s, which leads: %v", h.s.cfg.Node.ID(), err))
 	}
 	log.Warn("an admin token is made by reset: whoever asks has this node's data directory", "token", r.GetTokenId())
 	return nil
@@ -67,7 +69,7 @@ func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequ
 func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateRequest) (*pb.TokenCreateResponse, error) {
 	role, err := access.ParseRole(r.GetRole())
 	if err != nil {
-		return nil, invalid(err.Error())
+		return nil, apierror.Invalid(err.Error())
 	}
 	x := access.Token{Role: role, Tenant: r.GetTenant(), User: r.GetUser(), Description: r.GetDescription()}
 	if r.GetExpiresInS() > 0 {
@@ -95,7 +97,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	if !h.s.cfg.Node.Leading() {
 		return nil, "", h.notHere(ctx)
 	}
-	if err := checkNames("tenant", x.Tenant, "user", x.User, "description", x.Description); err != nil {
+	if err := decode.CheckNames("tenant", x.Tenant, "user", x.User, "description", x.Description); err != nil {
 		return nil, "", err
 	}
 	text := ""
@@ -108,7 +110,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 		text = access.Text(id, secret)
 		x.ID, x.Digest, _ = access.Parse(text)
 	case !hexID.MatchString(id) || len(digest) != len(x.Digest):
-		return nil, "", invalid("token_id has 16 hexadecimal digits, token_digest the 32 bytes of a SHA-256")
+		return nil, "", apierror.Invalid("token_id has 16 hexadecimal digits, token_digest the 32 bytes of a SHA-256")
 	default:
 		x.ID = id
 		copy(x.Digest[:], digest)
@@ -120,7 +122,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 		}
 	}
 	ask.Token, ask.By = x, callerOf(ctx).Name
-	if _, err := h.s.propose(ctx, ask); err != nil {
+	if _, err := h.s.replicate(ctx, ask); err != nil {
 		return nil, "", err
 	}
 	table, today := h.s.cfg.Node.Access()
@@ -154,12 +156,12 @@ func (h *accessService) TokenList(ctx context.Context, _ *pb.TokenListRequest) (
 
 func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
 	if r.GetId() == "" {
-		return nil, invalid("id is missing: seatkeeper token list shows them")
+		return nil, apierror.Invalid("id is missing: seatkeeper token list shows them")
 	}
 	if len(r.GetId()) > 2*access.IDBytes {
-		return nil, invalid("id is the token's short id, never the token itself") // which must not reach the log
+		return nil, apierror.Invalid("id is the token's short id, never the token itself") // which must not reach the log
 	}
-	if _, err := h.s.propose(ctx, fsm.RevokeToken{ID: r.GetId(), By: callerOf(ctx).Name}); err != nil {
+	if _, err := h.s.replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: callerOf(ctx).Name}); err != nil {
 		return nil, err
 	}
 	return &pb.TokenRevokeResponse{}, nil

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/console"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -46,30 +48,31 @@ func comparePage(t *testing.T, row string, want map[string]string) {
 }
 
 // onPage is a rule as the page shows it.
-func (r rule) onPage() string {
+func onPage(r auth.Rule) string {
 	var roles []string
-	for _, role := range []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor} {
-		if slices.Contains(r.roles, role) {
+	all := []access.Role{access.Client, access.Viewer, access.Operator, access.Vendor}
+	for _, role := range all {
+		if slices.Contains(r.Roles, role) {
 			roles = append(roles, role.String())
 		}
 	}
 	text := strings.Join(roles, ", ")
 	switch {
-	case r.open:
+	case r.Open:
 		return "–"
 	case len(roles) == 0:
 		text = access.Admin.String()
-	case len(roles) == len(everybody):
+	case len(roles) == len(all):
 		text = "any"
 	}
-	if r.wide {
+	if r.Wide {
 		text += " †"
 	}
 	return text
 }
 
 func TestAPIPageHasEveryCallWithItsRoles(t *testing.T) {
-	want, mapped := map[string]string{}, map[string]bool{metricsMethod: true}
+	want, mapped := map[string]string{}, map[string]bool{auth.MetricsMethod: true}
 	binding := regexp.MustCompile(`(get|put|post|patch|delete): "?(/[^"{,} ]+(?:\{\w+=\*\*\})?)`)
 	for line := range strings.Lines(readText(t, "proto/gateway.yaml")) {
 		m := regexp.MustCompile(`selector: (\S+)\.(\w+),`).FindStringSubmatch(line)
@@ -79,16 +82,16 @@ func TestAPIPageHasEveryCallWithItsRoles(t *testing.T) {
 		method := "/" + m[1] + "/" + m[2]
 		mapped[method] = true
 		for _, b := range binding.FindAllStringSubmatch(line, -1) {
-			want[strings.ToUpper(b[1])+" "+strings.ReplaceAll(b[2], "=**", "")] = rules[method].onPage()
+			want[strings.ToUpper(b[1])+" "+strings.ReplaceAll(b[2], "=**", "")] = onPage(auth.Rules[method])
 		}
 	}
-	for method, r := range rules {
+	for method, r := range auth.Rules {
 		if !mapped[method] {
-			want[strings.ReplaceAll(strings.TrimPrefix(method, ownServices), "/", ".")] = r.onPage()
+			want[strings.ReplaceAll(strings.TrimPrefix(method, ownServices), "/", ".")] = onPage(r)
 		}
 	}
 	// What HTTP serves beside the calls of the gateway; all but these need no token.
-	guarded := map[string]string{"/metrics": metricsMethod, profilePath + "{name}": pb.Diagnosis_Collect_FullMethodName,
+	guarded := map[string]string{"/metrics": auth.MetricsMethod, profilePath + "{name}": pb.Diagnosis_Collect_FullMethodName,
 		"/v1/snapshot": pb.Operator_SnapshotSave_FullMethodName}
 	named := strings.NewReplacer("profilePath+", profilePath, "console.Path", console.Path, `"`, "")
 	for _, m := range regexp.MustCompile(`mux\.Handle\(([^,]+),`).FindAllStringSubmatch(readText(t, "http.go"), -1) {
@@ -96,11 +99,11 @@ func TestAPIPageHasEveryCallWithItsRoles(t *testing.T) {
 		if path == "/" || path == "/{$}" {
 			continue // the gateway, and the way to the dashboard
 		}
-		r := rule{open: true}
+		r := auth.Rule{Open: true}
 		if method, ok := guarded[path]; ok {
-			r = rules[method]
+			r = auth.Rules[method]
 		}
-		want["GET "+path] = r.onPage()
+		want["GET "+path] = onPage(r)
 	}
 	if len(want) < 55 {
 		t.Fatalf("%d calls found: a pattern misses them", len(want))
@@ -121,12 +124,12 @@ func TestAPIPageHasEveryRole(t *testing.T) {
 
 func TestAPIPageHasEveryReason(t *testing.T) {
 	want := map[string]string{}
-	for reason, look := range faces {
+	for reason, look := range apierror.Forms {
 		flexNet := "–"
 		if n := reason.FlexNetNumber(); n != 0 {
 			flexNet = fmt.Sprint(n)
 		}
-		want[string(reason)] = fmt.Sprintf("%d %s %s", look.HTTP, codeName(look.Code), flexNet)
+		want[string(reason)] = fmt.Sprintf("%d %s %s", look.HTTP, apierror.CodeName(look.Code), flexNet)
 	}
 	comparePage(t, "([a-z_]+)` \\| (\\d+) \\| `([A-Z_]+)` \\| (\\S+) \\| [^|]+ \\| [^|]+ \\|$", want)
 }

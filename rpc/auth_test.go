@@ -18,6 +18,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -40,30 +43,33 @@ func fullName(m protoreflect.MethodDescriptor) string {
 }
 
 func TestEveryMethodHasARule(t *testing.T) {
-	known := map[string]bool{metricsMethod: true}
+	known := map[string]bool{auth.MetricsMethod: true}
 	for _, m := range ownMethods() {
 		name := fullName(m)
 		known[name] = true
-		r, ok := rules[name]
+		r, ok := auth.Rules[name]
 		if !ok {
-			t.Errorf("%s is in no row of the table in roles.go: say there who may call it", name)
+			t.Errorf("%s is in no row of the table in auth/roles.go: say there who may call it", name)
 			continue
+		}
+		if _, ok := admission.MethodClasses[name]; !ok {
+			t.Errorf("%s is not in admission/classes.go: say there what it is worth under load", name)
 		}
 		// A token of one tenant is held to it by the request's tenant. A request without
 		// one must be about the whole cluster, or show the secret of a session.
 		in := m.Input().Fields()
 		bySecret := in.ByName("session_secret") != nil || in.ByName("session_secrets") != nil
-		if in.ByName("tenant") == nil && !r.wide && !r.open && !bySecret && !tenantless[name] {
+		if in.ByName("tenant") == nil && !r.Wide && !r.Open && !bySecret && !tenantless[name] {
 			t.Errorf("%s has no tenant: make its rule wide, or say in this test why it needs none", name)
 		}
-		if r.acts && in.ByName("user") == nil {
+		if r.Acts && in.ByName("user") == nil {
 			t.Errorf("%s acts for a user and names none", name)
 		}
 	}
 	if len(known) < 30 {
 		t.Fatalf("only %d methods are found", len(known))
 	}
-	for name := range rules {
+	for name := range auth.Rules {
 		if !known[name] {
 			t.Errorf("the table has a rule for %s, which is no method", name)
 		}
@@ -111,7 +117,7 @@ func TestRolesMayDoWhatTheTableSays(t *testing.T) {
 	conn := a.dial(t)
 	for _, m := range ownMethods() {
 		name := fullName(m)
-		if m.IsStreamingClient() || m.IsStreamingServer() || rules[name].open {
+		if m.IsStreamingClient() || m.IsStreamingServer() || auth.Rules[name].Open {
 			continue
 		}
 		for role, text := range tokens {
@@ -121,8 +127,8 @@ func TestRolesMayDoWhatTheTableSays(t *testing.T) {
 			}
 			err = conn.Invoke(withToken(t.Context(), text), name, newRequest(t, m), reply)
 			refused := status.Code(err) == codes.PermissionDenied && strings.Contains(status.Convert(err).Message(), "a token with the role")
-			if refused == rules[name].allows(role) || status.Code(err) == codes.Unauthenticated {
-				t.Errorf("%s as %s: %v, want it allowed: %v", name, role, err, rules[name].allows(role))
+			if refused == auth.Rules[name].Allows(role) || status.Code(err) == codes.Unauthenticated {
+				t.Errorf("%s as %s: %v, want it allowed: %v", name, role, err, auth.Rules[name].Allows(role))
 			}
 		}
 		for what, ctx := range map[string]context.Context{
@@ -205,7 +211,7 @@ func TestStreamsAreJudgedToo(t *testing.T) {
 	if r := a.call(t, "POST", "/v1/tokens/revoke", fmt.Sprintf(`{"id":%q}`, id), "Authorization", "Bearer "+admin); r.status != http.StatusOK {
 		t.Fatal(r.text)
 	}
-	if x := ask(""); x.GetProblem().GetReason() != string(Unauthenticated) {
+	if x := ask(""); x.GetProblem().GetReason() != string(apierror.Unauthenticated) {
 		t.Errorf("with a revoked token: %v", x)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -35,12 +37,12 @@ func BenchmarkIntercept(b *testing.B) {
 
 // BenchmarkRefusal is what a call costs that finds no room.
 func BenchmarkRefusal(b *testing.B) {
-	s, err := New(Config{Node: &fakeNode{}, Limits: Limits{InFlight: 1, ClientInFlight: 1}})
+	s, err := New(Config{Node: &fakeNode{}, Limits: admission.Limits{InFlight: 1, ClientInFlight: 1}})
 	if err != nil {
 		b.Fatal(err)
 	}
 	info := &grpc.UnaryServerInfo{FullMethod: pb.Seats_Renew_FullMethodName}
-	full := overloaded("full")
+	full := apierror.Overloaded("full")
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := s.intercept(context.Background(), &pb.RenewRequest{}, info, func(context.Context, any) (any, error) { return nil, full }); err == nil {

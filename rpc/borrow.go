@@ -16,6 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -41,7 +43,7 @@ func (h *borrowing) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb.Borrow
 	if err := h.ensureKey(ctx); err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, cmd)
+	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -56,37 +58,37 @@ func (h *borrowing) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb.Borrow
 // borrowOf reads the command out of a request.
 func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err error) {
 	if r.GetFeature() == "" {
-		return cmd, invalid("feature is missing")
+		return cmd, apierror.Invalid("feature is missing")
 	}
 	count := r.GetCount()
 	if count == 0 {
 		count = 1 // proto cannot tell 0 from nothing
 	}
-	if cmd.Item, err = itemOf(r.GetFeature(), r.GetVersion(), count); err != nil {
+	if cmd.Item, err = decode.ItemOf(r.GetFeature(), r.GetVersion(), count); err != nil {
 		return cmd, err
 	}
-	if err = checkNames("user", r.GetUser(), "host", r.GetHost(), "display", r.GetDisplay(), "vendor_defined", r.GetVendorDefined(),
+	if err = decode.CheckNames("user", r.GetUser(), "host", r.GetHost(), "display", r.GetDisplay(), "vendor_defined", r.GetVendorDefined(),
 		"project", r.GetProject(), "instance_id", r.GetInstanceId()); err != nil {
 		return cmd, err
 	}
 	cmd.Principal = lease.Principal{User: r.GetUser(), Host: r.GetHost(), IP: callerOf(ctx).IP, Display: r.GetDisplay(),
 		VendorDefined: r.GetVendorDefined(), Project: r.GetProject()}
 	cmd.InstanceID = r.GetInstanceId()
-	if cmd.Tenant, err = tenantOf(r); err != nil {
+	if cmd.Tenant, err = decode.Tenant(r); err != nil {
 		return cmd, err
 	}
 	if cmd.For, err = termOf(r.GetTermMs()); err != nil {
 		return cmd, err
 	}
 	if r.GetSessionId() != "" {
-		cmd.Session, err = sessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
+		cmd.Session, err = decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
 		return cmd, err
 	}
 	if r.GetSessionSecret() != "" || r.GetIncarnation() != 0 || r.GetSeq() != 0 {
-		return cmd, invalid("session_id is missing beside session_secret, incarnation or seq")
+		return cmd, apierror.Invalid("session_id is missing beside session_secret, incarnation or seq")
 	}
 	id, secret := mint() // nobody will ask by it again: the token does all that is left to do
-	cmd.Session, cmd.Ephemeral = lease.SessionRef{ID: id, Digest: digest(secret)}, true
+	cmd.Session, cmd.Ephemeral = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}, true
 	return cmd, nil
 }
 
@@ -94,7 +96,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 func termOf(ms uint64) (time.Duration, error) {
 	const most = 10 * 366 * 24 * time.Hour // far beyond any licence, and no overflow
 	if ms == 0 {
-		return 0, invalid("term_ms is missing: say for how long, in milliseconds")
+		return 0, apierror.Invalid("term_ms is missing: say for how long, in milliseconds")
 	}
 	return time.Duration(min(ms, uint64(most.Milliseconds()))) * time.Millisecond, nil
 }
@@ -122,7 +124,7 @@ func (h *borrowing) token(a cluster.Applied) (issued, error) {
 		keys = b.BorrowKeys()
 	})
 	if !known { // replaced in this very moment
-		return issued{}, &lease.Refusal{Reason: UnknownOutcome, Message: "the key was rotated meanwhile; send it again with the same seq"}
+		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the key was rotated meanwhile; send it again with the same seq"}
 	}
 	c := offline.Claims{
 		Issuer: offline.Issuer, Cluster: st.ClusterID, Tenant: l.Tenant, Vendor: lent.Vendor, Licence: lent.Licence,
@@ -173,7 +175,7 @@ func jwks(keys []lease.BorrowKey) offline.Keys {
 // it has expired does not matter here; the ledger knows whether its lease lives.
 func (h *borrowing) shown(ctx context.Context, token string) (c offline.Claims, err error) {
 	if token == "" {
-		return c, invalid("token is missing")
+		return c, apierror.Invalid("token is missing")
 	}
 	var keys []lease.BorrowKey
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { keys = b.BorrowKeys() })
@@ -182,7 +184,7 @@ func (h *borrowing) shown(ctx context.Context, token string) (c offline.Claims, 
 	case "":
 		return c, err
 	case offline.Malformed:
-		return c, invalid(err.Error())
+		return c, apierror.Invalid(err.Error())
 	case offline.UnknownKey:
 		if !h.s.cfg.Node.Leading() { // perhaps it has just not heard of the key
 			_, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {})
@@ -203,7 +205,7 @@ func (h *borrowing) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (
 			return nil, err
 		}
 	}
-	applied, err := h.s.propose(ctx, lease.RenewBorrow{Ref: c.Ref(), For: term})
+	applied, err := h.s.replicate(ctx, lease.RenewBorrow{Ref: c.Ref(), For: term})
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +222,7 @@ func (h *borrowing) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest)
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, lease.ReturnEarly{Ref: c.Ref()})
+	applied, err := h.s.replicate(ctx, lease.ReturnEarly{Ref: c.Ref()})
 	if err != nil {
 		return nil, err
 	}
@@ -228,12 +230,12 @@ func (h *borrowing) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest)
 }
 
 func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest) (*pb.RevokeBorrowResponse, error) {
-	tenant, err := tenantOf(r)
+	tenant, err := decode.Tenant(r)
 	if err != nil {
 		return nil, err
 	}
 	if (r.GetLeaseId() == 0) == (r.GetHandle() == 0) {
-		return nil, invalid("say which lease: lease_id or handle")
+		return nil, apierror.Invalid("say which lease: lease_id or handle")
 	}
 	id := lease.ID(r.GetLeaseId())
 	if id == 0 { // the id is for ever, a handle may be another's by the time it is applied
@@ -247,11 +249,11 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 			return nil, err
 		}
 		if len(found) == 0 {
-			return nil, invalid("no lease has this handle")
+			return nil, apierror.Invalid("no lease has this handle")
 		}
 		id = found[0].ID
 	}
-	applied, err := h.s.propose(ctx, lease.RevokeBorrow{Tenant: tenant, ID: id, AtOnce: r.GetNow(), By: callerOf(ctx).Name})
+	applied, err := h.s.replicate(ctx, lease.RevokeBorrow{Tenant: tenant, ID: id, AtOnce: r.GetNow(), By: callerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}
@@ -286,7 +288,7 @@ func (h *borrowing) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRe
 		return nil, err
 	}
 	cmd.By = callerOf(ctx).Name
-	applied, err := h.s.propose(ctx, cmd)
+	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +307,7 @@ func (h *borrowing) ensureKey(ctx context.Context) error {
 		return err
 	}
 	cmd.IfNone, cmd.By = true, callerOf(ctx).Name
-	_, err = h.s.propose(ctx, cmd)
+	_, err = h.s.replicate(ctx, cmd)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,37 +12,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 )
 
 // Limits of the API, each with its reason. Those an operator may want to change
 // are fields of Config; these are what the fields start from, or fixed.
 const (
-	// DefaultInFlight requests a tenant may have in flight: so many are served, whoever else is there.
-	DefaultInFlight = 60
-	// DefaultInFlightShared of them are worked on at once while another tenant is active too; the
-	// others wait for their turn. One that fills all its places keeps everybody's batches long and
-	// the processors busy; with fewer it still fills them, and another's request waits a third as
-	// long.
-	DefaultInFlightShared = 16
-	// DefaultInFlightBesideQuiet is the same for checkouts and reads while one of the active
-	// tenants asks for little (8 at once at most): that one is served as if it were nearly alone,
-	// and these places stay empty for a while between requests where processors are busy (see
-	// rest). A client that asks for more beside one of its own tenant that does not has no more
-	// either. Where nodes are far apart there are more; see usualEntry.
-	DefaultInFlightBesideQuiet = 4
-	// DefaultClientInFlight requests one client (session, principal or address) may have in flight
-	// when its tenant has all it may: half of that, so that others are left something.
-	DefaultClientInFlight = 30
-	// DefaultConnInFlight requests that ask or read are in flight on one connection, those
-	// that wait for seats too. The rest of its streams stays free for renewals.
-	DefaultConnInFlight = 1024
-	// DefaultMaxInFlight bounds all tenants together, so that many invented tenant
-	// names do not get round the limit per tenant.
-	DefaultMaxInFlight = 4096
-	// DefaultAdmitWait is how long a request stands in the line before it is refused: long enough for
-	// all that a tenant may have in flight, and shorter than the two seconds for which the SDK waits
-	// for an answer, so that nobody takes the node for dead.
-	DefaultAdmitWait = 1500 * time.Millisecond
 	// DefaultConnections is the most connections held at once. One costs about 20 KiB.
 	DefaultConnections = 10_000
 	// DefaultRequestTimeout bounds one request, without the time it waits for seats: elections and
@@ -60,8 +36,6 @@ const (
 	// MaxWait is the longest wait for seats in one request; a longer wait_ms is held
 	// to it, and the client may ask again.
 	MaxWait = 10 * time.Minute
-	// MaxBody bounds a request: a licence file of 2000 lines as base64 fits.
-	MaxBody = 1 << 20
 	// MaxHeader bounds the headers of one request; tokens are well below it.
 	MaxHeader = 16 << 10
 	// MaxStreams bounds the calls in flight on one gRPC connection. It is above
@@ -74,26 +48,22 @@ const (
 	MaxKill = 10_000
 
 	// A peer that is silent or slow holds a connection and a goroutine for no longer than these.
-	sniffTimeout     = 10 * time.Second // first bytes of a connection
-	headerTimeout    = 10 * time.Second // headers of a JSON request
-	bodyTimeout      = 30 * time.Second // body of a JSON request
-	writeTimeout     = 30 * time.Second // a reader that takes nothing of its answer
-	idleTimeout      = 2 * time.Minute  // a kept JSON connection between requests
-	grpcIdleTimeout  = 15 * time.Minute // a gRPC connection without a call
-	grpcPing         = 30 * time.Second // finds half-open gRPC connections
-	grpcPingTimeout  = 10 * time.Second
-	grpcMinPing      = 5 * time.Second        // clients that ping faster are cut off
-	handshakeTimeout = 10 * time.Second       // until TLS is agreed on
-	readBuffer       = 4 << 10                // per gRPC connection: thousands may be silent
-	streamWindow     = 256 << 10              // unread bytes of a call: what a piece of a backup has
-	connWindow       = 1 << 20                // on their way on a connection: 20 MB/s over a path of 50 ms
-	streamWorkers    = 128                    // goroutines kept for calls: what two full tenants have in flight
-	peerDialBound    = time.Second            // a node that is gone is noticed, and the client asks elsewhere
-	peerRetry        = 500 * time.Millisecond // between attempts to connect: one falls into peerDialBound
-	peerPing         = 10 * time.Second       // finds a path that was cut without a word; gRPC allows no less
-	peerPingTimeout  = 5 * time.Second
-	killChunk        = 1000                  // leases in one Kill command: well below an entry's limit
-	crowdPause       = 50 * time.Millisecond // a woken waiter that finds no room
+	headerTimeout   = 10 * time.Second // headers of a JSON request
+	idleTimeout     = 2 * time.Minute  // a kept JSON connection between requests
+	grpcIdleTimeout = 15 * time.Minute // a gRPC connection without a call
+	grpcPing        = 30 * time.Second // finds half-open gRPC connections
+	grpcPingTimeout = 10 * time.Second
+	grpcMinPing     = 5 * time.Second        // clients that ping faster are cut off
+	readBuffer      = 4 << 10                // per gRPC connection: thousands may be silent
+	streamWindow    = 256 << 10              // unread bytes of a call: what a piece of a backup has
+	connWindow      = 1 << 20                // on their way on a connection: 20 MB/s over a path of 50 ms
+	streamWorkers   = 128                    // goroutines kept for calls: what two full tenants have in flight
+	peerDialBound   = time.Second            // a node that is gone is noticed, and the client asks elsewhere
+	peerRetry       = 500 * time.Millisecond // between attempts to connect: one falls into peerDialBound
+	peerPing        = 10 * time.Second       // finds a path that was cut without a word; gRPC allows no less
+	peerPingTimeout = 5 * time.Second
+	killChunk       = 1000                  // leases in one Kill command: well below an entry's limit
+	crowdPause      = 50 * time.Millisecond // a woken waiter that finds no room
 )
 
 // Config is what a Server needs. Node is required; zero values of the rest mean the
@@ -104,7 +74,7 @@ type Config struct {
 	// TrustedKeys are the vendors' verifier keys; licences signed by others are refused.
 	TrustedKeys []string
 
-	Limits
+	admission.Limits
 	AdmitWait      time.Duration // wait for a ticket
 	Connections    int           // open connections
 	Waiters        int           // requests waiting for seats
@@ -140,64 +110,6 @@ type Config struct {
 	Logger     hclog.Logger
 }
 
-// Limits are how many requests are in flight at once. A running Server takes others by SetLimits.
-type Limits struct {
-	InFlight   int            // of a tenant: worked on, or waiting for their turn while others are there
-	InFlightOf map[string]int // the same of the tenants that have a number of their own
-	// InFlightShared of them are worked on while another tenant is active, InFlightBesideQuiet
-	// checkouts and reads while one of these asks for little.
-	InFlightShared, InFlightBesideQuiet int
-	// InFlightStrangers are those of all tenants together that nobody has licensed.
-	InFlightStrangers int
-	ClientInFlight    int // of one client, once its tenant has all it may
-	ConnInFlight      int // of one connection
-	MaxInFlight       int // of all tenants
-}
-
-// of is how many a tenant may have.
-func (l *Limits) of(tenant string) int {
-	if n, own := l.InFlightOf[tenant]; own {
-		return n
-	}
-	return l.InFlight
-}
-
-func (l *Limits) validate() error {
-	for tenant, n := range l.InFlightOf {
-		if n < 1 {
-			return fmt.Errorf("rpc: InFlightOf %s is %d, want 1 or more", tenant, n)
-		}
-	}
-	return fillNumbers([]number{
-		{"InFlight", &l.InFlight, DefaultInFlight},
-		{"InFlightShared", &l.InFlightShared, DefaultInFlightShared},
-		{"InFlightBesideQuiet", &l.InFlightBesideQuiet, DefaultInFlightBesideQuiet},
-		{"InFlightStrangers", &l.InFlightStrangers, DefaultInFlightStrangers},
-		{"ClientInFlight", &l.ClientInFlight, DefaultClientInFlight},
-		{"ConnInFlight", &l.ConnInFlight, DefaultConnInFlight},
-		{"MaxInFlight", &l.MaxInFlight, DefaultMaxInFlight},
-	})
-}
-
-// number is a field that is to be 1 or more, and its default.
-type number struct {
-	name  string
-	value *int
-	or    int
-}
-
-func fillNumbers(list []number) error {
-	for _, f := range list {
-		if *f.value < 0 {
-			return fmt.Errorf("rpc: %s is %d, want 1 or more", f.name, *f.value)
-		}
-		if *f.value == 0 {
-			*f.value = f.or
-		}
-	}
-	return nil
-}
-
 // Validate fills the defaults in and returns an error that names the wrong field.
 func (c *Config) Validate() error {
 	if c.Node == nil {
@@ -214,31 +126,16 @@ func (c *Config) Validate() error {
 			return fmt.Errorf("trusted key: %w", err)
 		}
 	}
-	if err := c.Limits.validate(); err != nil {
+	if err := cmp.Or(
+		c.Limits.Validate(),
+		admission.FillDefault("Connections", &c.Connections, DefaultConnections),
+		admission.FillDefault("Waiters", &c.Waiters, DefaultWaiters),
+		admission.FillDefault("Pipelines", &c.Pipelines, DefaultPipelines),
+		admission.FillDefault("AdmitWait", &c.AdmitWait, admission.DefaultWait),
+		admission.FillDefault("RequestTimeout", &c.RequestTimeout, DefaultRequestTimeout),
+		admission.FillDefault("StatusWait", &c.StatusWait, DefaultStatusWait),
+	); err != nil {
 		return err
-	}
-	if err := fillNumbers([]number{
-		{"Connections", &c.Connections, DefaultConnections},
-		{"Waiters", &c.Waiters, DefaultWaiters},
-		{"Pipelines", &c.Pipelines, DefaultPipelines},
-	}); err != nil {
-		return err
-	}
-	for _, f := range []struct {
-		name  string
-		value *time.Duration
-		or    time.Duration
-	}{
-		{"AdmitWait", &c.AdmitWait, DefaultAdmitWait},
-		{"RequestTimeout", &c.RequestTimeout, DefaultRequestTimeout},
-		{"StatusWait", &c.StatusWait, DefaultStatusWait},
-	} {
-		if *f.value < 0 {
-			return fmt.Errorf("rpc: %s is %s, want more than 0", f.name, *f.value)
-		}
-		if *f.value == 0 {
-			*f.value = f.or
-		}
 	}
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()

@@ -18,6 +18,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/logbook"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -34,7 +37,7 @@ type Diagnosis struct {
 	// Certificates are the node's own, first, and those of its CA.
 	Certificates func() []*x509.Certificate
 	// Log is what Monitor reads.
-	Log *LogBook
+	Log *logbook.Book
 }
 
 // Setting is one value of a node's config, and where it comes from.
@@ -69,7 +72,7 @@ func (d *diagnosisService) node() (diagnosed, error) {
 	if n, ok := d.s.cfg.Node.(diagnosed); ok {
 		return n, nil
 	}
-	return nil, invalid("this node cannot be examined")
+	return nil, apierror.Invalid("this node cannot be examined")
 }
 
 func (d *diagnosisService) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse, error) {
@@ -147,10 +150,7 @@ func (d *diagnosisService) probe(ctx context.Context, n diagnosed, peers []clust
 
 // tryAPI connects to the API of another node as a forwarded call would, and asks who it is.
 func (d *diagnosisService) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
-	out := metadata.Pairs(hopKey, "1")
-	if token := metadata.ValueFromIncomingContext(ctx, "authorization"); len(token) > 0 {
-		out.Set("authorization", token...)
-	}
+	out := auth.HopMetadata(ctx)
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, out), apiProbeBound)
 	defer cancel()
 	probe := &pb.PeerProbe{Id: p.ID, Address: p.APIAddress, Port: "api"}

@@ -18,14 +18,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/logbook"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // bookedLog is a log with a LogBook, and what it writes by itself.
-func bookedLog(level hclog.Level) (hclog.InterceptLogger, *LogBook, *bytes.Buffer) {
+func bookedLog(level hclog.Level) (hclog.InterceptLogger, *logbook.Book, *bytes.Buffer) {
 	var out bytes.Buffer
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "test", Level: level, Output: &out})
-	book := NewLogBook(level)
+	book := logbook.New(level)
 	log.RegisterSink(book)
 	return log, book, &out
 }
@@ -67,7 +68,7 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 	if strings.Contains(out.String(), "deeper") {
 		t.Error("a reader changes what the log file has")
 	}
-	if kept, _, _ := book.recent(hclog.Trace, logLines, false); strings.Contains(strings.Join(kept, ""), "deeper") {
+	if kept, _, _ := book.Recent(hclog.Trace, logbook.Lines, false); strings.Contains(strings.Join(kept, ""), "deeper") {
 		t.Error("a reader changes what is kept for others")
 	}
 	// Each reader has the level that it asked for, whatever others want.
@@ -96,8 +97,8 @@ func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
 	log, book, _ := bookedLog(hclog.Info)
 	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = book })
 	log.Info("noise \xff\xfe here")
-	log.Info(strings.Repeat("ü", logLineBytes))
-	log.Info("x" + strings.Repeat("ü", logLineBytes)) // cut within a letter in one of the two
+	log.Info(strings.Repeat("ü", logbook.LogLineBytes))
+	log.Info("x" + strings.Repeat("ü", logbook.LogLineBytes)) // cut within a letter in one of the two
 	log.Info("after")
 	stream, err := pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Recent: 10})
 	if err != nil {
@@ -124,13 +125,8 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	watching := func() int {
-		book.mu.Lock()
-		defer book.mu.Unlock()
-		return len(book.watchers)
-	}
-	eventually(t, "the reader to be there", func() bool { return watching() == 1 })
-	start, lines := time.Now(), 20*logQueue
+	eventually(t, "the reader to be there", func() bool { return book.Watchers() == 1 })
+	start, lines := time.Now(), 20*logbook.Backlog
 	for i := range lines {
 		log.Info("line", "n", i, "pad", strings.Repeat("x", 1000))
 	}
@@ -161,29 +157,7 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	if said == 0 || got+int(said) != lines {
 		t.Errorf("%d lines came and %d were said to be dropped, of %d", got, said, lines)
 	}
-	eventually(t, "the reader to be gone", func() bool { return watching() == 0 })
-}
-
-func TestReadersOfTheLogAreBoundedAndSoIsWhatIsKept(t *testing.T) {
-	log, book, _ := bookedLog(hclog.Info)
-	for range logWatchers {
-		if _, w, full := book.recent(hclog.Info, 0, true); full || w == nil {
-			t.Fatal("refused too early")
-		}
-	}
-	if _, _, full := book.recent(hclog.Info, 0, true); !full {
-		t.Error("one too many is let in")
-	}
-	if _, _, full := book.recent(hclog.Info, 10, false); full {
-		t.Error("the past can be read by any number")
-	}
-	for i := range 3 * logBytes / logLineBytes {
-		log.Info(strings.Repeat("y", 2*logLineBytes), "n", i)
-	}
-	lines, _, _ := book.recent(hclog.Info, logLines, false)
-	if total := len(strings.Join(lines, "")); total > logBytes || total < logBytes/2 || len(lines[0]) > logLineBytes {
-		t.Errorf("%d lines of %d bytes are kept, the first of %d", len(lines), total, len(lines[0]))
-	}
+	eventually(t, "the reader to be gone", func() bool { return book.Watchers() == 0 })
 }
 
 func TestCollectSendsProfilesAndRefusesTheRest(t *testing.T) {

@@ -9,9 +9,12 @@
 // message that gRPC carries and passes the same interceptor, in this process and
 // without a socket between, so no check can be passed by choosing the other door.
 //
+// A call passes the packages listener, gateway (JSON only), auth, admission and decode, in this
+// order; intercept.go leads it through them, and the handlers here answer it.
+//
 // Its words:
 //
-//	refusal    a definite "no" with a reason; the table in errors.go says what each
+//	refusal    a definite "no" with a reason; the table in apierror says what each
 //	           reason looks like in HTTP, gRPC and FlexNet numbers
 //	redirect   the answer of a node that does not lead: 307 with Location for JSON,
 //	           UNAVAILABLE with a NotLeader detail for gRPC

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -14,9 +15,6 @@ import (
 func millis(d time.Duration) uint32 {
 	return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32))
 }
-
-// millisUp rounds up, for hints not to come too early.
-func millisUp(d time.Duration) uint32 { return millis(d + time.Millisecond - 1) }
 
 // date prints a calendar date in RFC 3339, "" for none.
 func date(c lease.Calendar) string {
@@ -42,7 +40,7 @@ func dateOf(field, s string) (lease.Calendar, error) {
 	}
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil {
-		return 0, invalid(field + ": want a date and time such as 2026-01-31T08:00:00Z")
+		return 0, apierror.Invalid(field + ": want a date and time such as 2026-01-31T08:00:00Z")
 	}
 	return lease.CalendarOf(t), nil
 }

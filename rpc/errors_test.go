@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 // The numbers scripts rely on. A changed line here is a changed API.
@@ -49,8 +50,8 @@ version 409 FAILED_PRECONDITION -21
 
 func TestReasonsLookAsPublished(t *testing.T) {
 	var lines []string
-	for reason, look := range faces {
-		lines = append(lines, fmt.Sprintf("%s %d %s %d", reason, look.HTTP, codeName(look.Code), reason.FlexNetNumber()))
+	for reason, look := range apierror.Forms {
+		lines = append(lines, fmt.Sprintf("%s %d %s %d", reason, look.HTTP, apierror.CodeName(look.Code), reason.FlexNetNumber()))
 		if look.Text == "" {
 			t.Errorf("%s has no text", reason)
 		}
@@ -64,7 +65,7 @@ func TestReasonsLookAsPublished(t *testing.T) {
 func TestRefusalsOfEveryReasonReachBothDoors(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	for reason, look := range faces {
+	for reason, look := range apierror.Forms {
 		node.set(func() {
 			node.fail = &lease.Refusal{Reason: reason, Message: "because", Final: true, RetryAfter: 1500 * time.Millisecond}
 		})
@@ -73,8 +74,8 @@ func TestRefusalsOfEveryReasonReachBothDoors(t *testing.T) {
 		if got.header.Get("Retry-After") != "2" || got.body["retry_after_ms"] != 1500.0 || got.body["final"] != true {
 			t.Errorf("%s: Retry-After %q, %s", reason, got.header.Get("Retry-After"), got.text)
 		}
-		if got.body["code"] != codeName(look.Code) {
-			t.Errorf("%s: code %v, want %s", reason, got.body["code"], codeName(look.Code))
+		if got.body["code"] != apierror.CodeName(look.Code) {
+			t.Errorf("%s: code %v, want %s", reason, got.body["code"], apierror.CodeName(look.Code))
 		}
 	}
 }
@@ -94,20 +95,20 @@ func TestOutcomesStayApart(t *testing.T) {
 		retry  bool
 		to     string
 	}{
-		{"not the leader", &cluster.NotLeaderError{}, leader, codes.Unavailable, NotLeader, false, "10.0.0.2:7800"},
-		{"a dead leader", &cluster.NotLeaderError{}, none, codes.Unavailable, NotLeader, true, ""},
-		{"itself", &cluster.NotLeaderError{}, self, codes.Unavailable, NotLeader, true, ""},
-		{"not applied", fmt.Errorf("x: %w", cluster.ErrNotApplied), leader, codes.Unavailable, NotLeader, true, ""},
-		{"stopping", cluster.ErrStopped, leader, codes.Unavailable, NotLeader, true, ""},
+		{"not the leader", &cluster.NotLeaderError{}, leader, codes.Unavailable, apierror.NotLeader, false, "10.0.0.2:7800"},
+		{"a dead leader", &cluster.NotLeaderError{}, none, codes.Unavailable, apierror.NotLeader, true, ""},
+		{"itself", &cluster.NotLeaderError{}, self, codes.Unavailable, apierror.NotLeader, true, ""},
+		{"not applied", fmt.Errorf("x: %w", cluster.ErrNotApplied), leader, codes.Unavailable, apierror.NotLeader, true, ""},
+		{"stopping", cluster.ErrStopped, leader, codes.Unavailable, apierror.NotLeader, true, ""},
 		{"overloaded", cluster.ErrOverloaded, leader, codes.ResourceExhausted, lease.Overloaded, true, ""},
-		{"unknown", cluster.ErrUnknown, leader, codes.Unknown, UnknownOutcome, false, ""},
-		{"read timed out", context.DeadlineExceeded, leader, codes.Unavailable, NotLeader, true, ""},
-		{"anything else", errors.New("disk on fire"), leader, codes.Unknown, UnknownOutcome, false, ""},
+		{"unknown", cluster.ErrUnknown, leader, codes.Unknown, apierror.UnknownOutcome, false, ""},
+		{"read timed out", context.DeadlineExceeded, leader, codes.Unavailable, apierror.NotLeader, true, ""},
+		{"anything else", errors.New("disk on fire"), leader, codes.Unknown, apierror.UnknownOutcome, false, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			st := statusOf(tt.err, "n1", tt.leader)
-			problem, to := details(st)
+			st := apierror.StatusOf(tt.err, "n1", tt.leader)
+			problem, to := apierror.Details(st)
 			if st.Code() != tt.code || problem.GetReason() != string(tt.reason) {
 				t.Errorf("got %s %s, want %s %s", st.Code(), problem.GetReason(), tt.code, tt.reason)
 			}

@@ -214,7 +214,7 @@ func (n *fakeNode) Leader() (fsm.Epoch, bool) {
 	return n.epoch, n.known
 }
 
-func (n *fakeNode) EntryTime() time.Duration { return nearby() }
+func (n *fakeNode) EntryTime() time.Duration { return time.Millisecond }
 
 func (n *fakeNode) Leading() bool {
 	n.mu.Lock()

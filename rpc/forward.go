@@ -19,6 +19,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -77,7 +80,7 @@ func (p *peerConns) to(address string) (*grpc.ClientConn, error) {
 	// No proxy: nodes reach each other directly or not at all. Left to themselves, gRPC would
 	// try a node that was away only after two minutes, and TCP a path that was cut.
 	c, err := grpc.NewClient("passthrough:///"+address, grpc.WithNoProxy(),
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: handshakeTimeout,
+		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: listener.HandshakeTimeout,
 			Backoff: backoff.Config{BaseDelay: peerRetry / 4, Multiplier: 1.6, Jitter: 0.2, MaxDelay: peerRetry}}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPing, Timeout: peerPingTimeout, PermitWithoutStream: true}),
 		grpc.WithContextDialer(p.dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -141,18 +144,15 @@ func (s *Server) forward(ctx context.Context, method string, req any) (any, erro
 	if !ready(ctx, conn) {
 		return nil, cluster.ErrNotApplied
 	}
-	at := s.callerAt(ctx)
-	out := metadata.Pairs(hopKey, "1", callerIPKey, at.IP, callerNameKey, at.Name)
-	if token := metadata.ValueFromIncomingContext(ctx, "authorization"); len(token) > 0 {
-		out.Set("authorization", token...)
-	}
+	at := s.auth.CallerAt(ctx)
+	out := metadata.Join(auth.HopMetadata(ctx), metadata.Pairs(auth.CallerIPKey, at.IP, auth.CallerNameKey, at.Name))
 	ctx, span := s.forwarding(ctx, epoch.APIAddress, out)
 	err = conn.Invoke(metadata.NewOutgoingContext(ctx, out), method, req, reply)
 	endSpan(span, status.Convert(err))
 	if err == nil {
 		return reply, nil
 	}
-	if problem, _ := details(status.Convert(err)); problem == nil {
+	if problem, _ := apierror.Details(status.Convert(err)); problem == nil {
 		// The leader did not speak; the request may have reached it.
 		return nil, cluster.ErrUnknown
 	}
@@ -161,10 +161,10 @@ func (s *Server) forward(ctx context.Context, method string, req any) (any, erro
 
 // forwardUnknown forwards the call of a token that this node does not know; the leader
 // judges it. The certificate is judged here, because the leader sees this node's only.
-func (s *Server) forwardUnknown(ctx context.Context, method string, req any, who caller) (any, error) {
-	err := s.holdToCertificate(ctx, &who)
+func (s *Server) forwardUnknown(ctx context.Context, method string, req any, who auth.Caller) (any, error) {
+	err := s.auth.HoldToCertificate(ctx, &who)
 	if err == nil {
-		err = who.bind(rules[method], req)
+		err = who.Bind(auth.Rules[method], req)
 	}
 	if err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func newReply(method string) (proto.Message, error) {
 	}
 	m, ok := d.(protoreflect.MethodDescriptor)
 	if !ok {
-		return nil, invalid("not a method: " + method)
+		return nil, apierror.Invalid("not a method: " + method)
 	}
 	t, err := protoregistry.GlobalTypes.FindMessageByName(m.Output().FullName())
 	if err != nil {
@@ -192,16 +192,13 @@ func newReply(method string) (proto.Message, error) {
 	return t.New().Interface(), nil
 }
 
-// gather asks the other members for their own view of themselves, all at once and
+// statusOfPeers asks the other members for their own view of themselves, all at once and
 // for at most StatusWait, and returns what answered by node id. A node that refuses connections
 // is not waited for; one that comes back is seen within peerRetry.
-func (s *Server) gather(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus {
+func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatusWait)
 	defer cancel()
-	out := metadata.Pairs(hopKey, "1")
-	if token := metadata.ValueFromIncomingContext(ctx, "authorization"); len(token) > 0 {
-		out.Set("authorization", token...)
-	}
+	out := auth.HopMetadata(ctx)
 	ctx = metadata.NewOutgoingContext(ctx, out)
 	var (
 		mu    sync.Mutex

@@ -9,6 +9,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 )
 
 // livez says that the process answers; a node without a leader is alive.
@@ -76,7 +77,7 @@ func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	case known:
 		code = http.StatusTooManyRequests
 	}
-	text, _ := jsonCodec{}.Marshal(body)
+	text, _ := gateway.JsonCodec{}.Marshal(body)
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_, _ = w.Write(text)

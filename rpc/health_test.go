@@ -7,6 +7,8 @@ import (
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 )
 
 func TestHealthInEachState(t *testing.T) {
@@ -86,7 +88,7 @@ func TestMetricsCountRequestsAndRefusals(t *testing.T) {
 func TestConfigNamesTheWrongField(t *testing.T) {
 	for name, c := range map[string]Config{
 		"Node":           {},
-		"InFlight":       {Node: newFakeNode(t), Limits: Limits{InFlight: -1}},
+		"InFlight":       {Node: newFakeNode(t), Limits: admission.Limits{InFlight: -1}},
 		"RequestTimeout": {Node: newFakeNode(t), RequestTimeout: -1},
 	} {
 		if _, err := New(c); err == nil || !strings.Contains(err.Error(), name) {

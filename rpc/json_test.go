@@ -11,6 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 func keys(v any) []string {
@@ -475,6 +476,6 @@ func TestUsageIsAnsweredFromOwnState(t *testing.T) {
 	}
 	node.set(func() { node.peers = nil })
 	for _, path := range []string{"/v1/usage", "/v1/usage/sums", "/v1/denials", "/v1/usage/concurrency?from=2026-01-01T00:00:00Z"} {
-		wantRefusal(t, a.get(t, path), 503, NotLeader) // it waits to join, and its files say nothing
+		wantRefusal(t, a.get(t, path), 503, apierror.NotLeader) // it waits to join, and its files say nothing
 	}
 }

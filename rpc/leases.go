@@ -9,12 +9,14 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func pageSize(n uint32) (int, error) {
 	if n > MaxPage {
-		return 0, invalid(fmt.Sprintf("page_size is %d, at most %d is allowed", n, MaxPage))
+		return 0, apierror.Invalid(fmt.Sprintf("page_size is %d, at most %d is allowed", n, MaxPage))
 	}
 	if n == 0 {
 		return MaxPage, nil
@@ -22,7 +24,7 @@ func pageSize(n uint32) (int, error) {
 	return int(n), nil
 }
 
-var badPageToken = invalid("page_token is not one of an earlier answer")
+var badPageToken = apierror.Invalid("page_token is not one of an earlier answer")
 
 // cursorOf reads a page token; without one it is 0.
 func cursorOf(token string) (uint64, error) {
@@ -65,15 +67,15 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 	f := lease.Filter{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(),
 		ID: lease.ID(r.GetId()), Handle: lease.Handle(r.GetHandle()), Search: r.GetSearch()}
-	err := checkName("search", f.Search)
+	err := decode.CheckName("search", f.Search)
 	if err != nil {
 		return f, err
 	}
 	if f.State, err = lease.ParseState(r.GetState()); err != nil {
-		return f, invalid(err.Error())
+		return f, apierror.Invalid(err.Error())
 	}
 	if r.GetSessionId() != "" {
-		f.Session, err = sessionOf(r.GetSessionId())
+		f.Session, err = decode.SessionID(r.GetSessionId())
 	}
 	return f, err
 }
@@ -124,7 +126,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		return nil, err
 	}
 	if !whole {
-		return nil, invalid(fmt.Sprintf("more than %d leases are meant: narrow it", MaxKill))
+		return nil, apierror.Invalid(fmt.Sprintf("more than %d leases are meant: narrow it", MaxKill))
 	}
 	answer := &pb.KillResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetDryRun() {
@@ -136,7 +138,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		for _, l := range chunk {
 			cmd.Refs = append(cmd.Refs, l.Ref)
 		}
-		applied, err := h.s.propose(ctx, cmd)
+		applied, err := h.s.replicate(ctx, cmd)
 		if err != nil {
 			return nil, err
 		}
@@ -162,7 +164,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 func namesPlace(b *lease.Book, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
 		if p, ok := b.PlaceNamed(tenant, h); ok {
-			return invalid(fmt.Sprintf("handle %d is a place in the queue for %s, which holds no seat; nothing was taken back", h, p.Items[0].Feature))
+			return apierror.Invalid(fmt.Sprintf("handle %d is a place in the queue for %s, which holds no seat; nothing was taken back", h, p.Items[0].Feature))
 		}
 	}
 	return nil
@@ -179,17 +181,17 @@ type selection struct {
 func selectionOf(r *pb.KillRequest) (selection, error) {
 	var s selection
 	if len(r.GetLeaseIds())+len(r.GetHandles()) > MaxPage {
-		return s, invalid(fmt.Sprintf("more than %d lease ids and handles", MaxPage))
+		return s, apierror.Invalid(fmt.Sprintf("more than %d lease ids and handles", MaxPage))
 	}
 	for _, id := range r.GetLeaseIds() {
 		if id == 0 {
-			return s, invalid("lease id is 0")
+			return s, apierror.Invalid("lease id is 0")
 		}
 		s.ids = append(s.ids, lease.ID(id))
 	}
 	for _, n := range r.GetHandles() {
 		if n == 0 {
-			return s, invalid("handle is 0")
+			return s, apierror.Invalid("handle is 0")
 		}
 		s.handles = append(s.handles, lease.Handle(n))
 	}
@@ -199,9 +201,9 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 		return s, err
 	}
 	if len(s.ids) == 0 && len(s.handles) == 0 && f == (lease.Filter{}) {
-		return s, invalid("say which leases: lease_ids, handles, user, host, session_id or feature")
+		return s, apierror.Invalid("say which leases: lease_ids, handles, user, host, session_id or feature")
 	}
-	if f.Tenant, err = tenantOf(r); err != nil {
+	if f.Tenant, err = decode.Tenant(r); err != nil {
 		return s, err
 	}
 	s.filter = f

@@ -6,19 +6,21 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
 	if len(r.GetFile()) == 0 {
-		return nil, invalid("file is missing: send the signed licence file")
+		return nil, apierror.Invalid("file is missing: send the signed licence file")
 	}
 	l, err := license.Verify(r.GetFile(), *h.s.trusted.Load())
 	if err != nil {
 		return nil, licenceRefusal(err)
 	}
-	if mine := callerOf(ctx).tenant(); mine != "" && l.Tenant != mine {
-		return nil, forbidden(fmt.Sprintf("you act for tenant %.80q only, and this licence is for %.80q", mine, l.Tenant))
+	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
+		return nil, apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this licence is for %.80q", mine, l.Tenant))
 	}
 	var current []lease.Standing
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current = b.Standings(&l) })
@@ -28,7 +30,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err := license.CheckInstall(l, st.ClusterID, st.Calendar, current); err != nil {
 		return nil, licenceRefusal(err)
 	}
-	applied, err := h.s.propose(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace()})
+	applied, err := h.s.replicate(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace()})
 	if err != nil {
 		return nil, err
 	}
@@ -78,16 +80,16 @@ func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListReque
 
 func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveRequest) (*pb.LicenseRemoveResponse, error) {
 	if r.GetId() == "" {
-		return nil, invalid("id is missing: say which licence to remove")
+		return nil, apierror.Invalid("id is missing: say which licence to remove")
 	}
-	if err := checkNames("id", r.GetId(), "vendor", r.GetVendor()); err != nil {
+	if err := decode.CheckNames("id", r.GetId(), "vendor", r.GetVendor()); err != nil {
 		return nil, err
 	}
-	tenant, err := tenantOf(r)
+	tenant, err := decode.Tenant(r)
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor()})
+	applied, err := h.s.replicate(ctx, lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor()})
 	if err != nil {
 		return nil, err
 	}

@@ -18,6 +18,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -65,10 +67,10 @@ func closed(c net.Conn) bool {
 
 func TestOversizedBodiesAreRefused(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	big := `{"feature":"` + strings.Repeat("x", MaxBody) + `"}`
+	big := `{"feature":"` + strings.Repeat("x", gateway.MaxBody) + `"}`
 	wantRefusal(t, a.post(t, "/v1/checkout", big), http.StatusRequestEntityTooLarge, lease.Invalid, "too large")
 
-	_, err := pb.NewSeatsClient(a.dial(t)).Checkout(context.Background(), &pb.CheckoutRequest{Feature: strings.Repeat("x", MaxBody)})
+	_, err := pb.NewSeatsClient(a.dial(t)).Checkout(context.Background(), &pb.CheckoutRequest{Feature: strings.Repeat("x", gateway.MaxBody)})
 	if status.Code(err) != codes.ResourceExhausted {
 		t.Error("gRPC:", err)
 	}
@@ -111,9 +113,7 @@ func openConns(a *api) int {
 	if l == nil {
 		return 0 // Serve has just been called
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.open)
+	return l.Connections()
 }
 
 // Who holds connections and asks nothing keeps nobody out; who was served keeps its connection.
@@ -206,9 +206,7 @@ func TestOverloadRefusesCheckoutsAndKeepsHeartbeats(t *testing.T) {
 		}
 	}
 	eventually(t, "nothing is kept of idle tenants", func() bool {
-		a.admission.mu.Lock()
-		defer a.admission.mu.Unlock()
-		return len(a.admission.tenants) == 0
+		return a.admission.InFlight() == 0
 	})
 }
 
@@ -227,7 +225,7 @@ func TestRequestsAreBoundedInTime(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 20 * time.Millisecond })
 	node.set(func() { node.hold = make(chan struct{}) })
-	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad"}`), 503, UnknownOutcome)
+	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad"}`), 503, apierror.UnknownOutcome)
 }
 
 // A bug in answering one request is told as such, and the node goes on.
@@ -238,7 +236,7 @@ func TestBugInOneRequestDoesNotEndTheNode(t *testing.T) {
 	a.checkout(t, "mesh", "ann")
 	node.set(func() { node.refused = bug })
 	got := a.post(t, "/v1/checkout", `{"feature":"mesh","user":"bob"}`)
-	wantRefusal(t, got, http.StatusServiceUnavailable, UnknownOutcome)
+	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.UnknownOutcome)
 	node.set(func() { node.refused = bug })
 	if _, err := pb.NewSeatsClient(a.dial(t)).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "mesh", User: "eve"}); status.Code(err) != codes.Unknown {
 		t.Errorf("by gRPC: %v", err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -54,7 +55,7 @@ func (h *membershipService) AutopilotState(context.Context, *pb.AutopilotStateRe
 // AddPeer implements pb.MembershipServer.
 func (h *membershipService) AddPeer(ctx context.Context, r *pb.AddPeerRequest) (*pb.AddPeerResponse, error) {
 	if r.GetId() == "" {
-		return nil, invalid("id is missing: say which server to add")
+		return nil, apierror.Invalid("id is missing: say which server to add")
 	}
 	id, err := h.s.cfg.Node.AddPeer(ctx, r.GetId(), r.GetAddress())
 	if err != nil {
@@ -67,9 +68,9 @@ func (h *membershipService) AddPeer(ctx context.Context, r *pb.AddPeerRequest) (
 func (h *membershipService) ReplacePeer(ctx context.Context, r *pb.ReplacePeerRequest) (*pb.ReplacePeerResponse, error) {
 	switch {
 	case r.GetOld() == "":
-		return nil, invalid("old is missing: say which dead member is replaced")
+		return nil, apierror.Invalid("old is missing: say which dead member is replaced")
 	case r.GetNew() == "":
-		return nil, invalid("new is missing: say which live node takes its place")
+		return nil, apierror.Invalid("new is missing: say which live node takes its place")
 	}
 	x, err := h.s.cfg.Node.ReplacePeer(ctx, r.GetOld(), r.GetNew(), r.GetBegun())
 	if err != nil {
@@ -85,5 +86,5 @@ func membershipError(err error) error {
 		errors.Is(err, cluster.ErrStopped) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return invalid(err.Error())
+	return apierror.Invalid(err.Error())
 }

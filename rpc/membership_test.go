@@ -12,6 +12,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -87,8 +88,8 @@ func TestWhatBecameOfAChangeOfMembersIsToldAsItIs(t *testing.T) {
 			status int
 			reason lease.Reason
 		}{
-			{fmt.Errorf("removing n2: %w (why)", cluster.ErrUnknown), 503, UnknownOutcome},
-			{fmt.Errorf("removing n2: %w (why)", cluster.ErrNotApplied), 503, NotLeader},
+			{fmt.Errorf("removing n2: %w (why)", cluster.ErrUnknown), 503, apierror.UnknownOutcome},
+			{fmt.Errorf("removing n2: %w (why)", cluster.ErrNotApplied), 503, apierror.NotLeader},
 			{errors.New("n2 does not want"), 400, lease.Invalid},
 		} {
 			n.set(func() { n.fail = c.err })

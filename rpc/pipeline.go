@@ -14,6 +14,9 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -42,14 +45,14 @@ const (
 type pipeTimes struct {
 	// look is how often a stream is looked at: whether this node leads, whether its reader
 	// takes what it is sent, whether a call waits too long.
-	look time.Duration
+	tick time.Duration
 	// idle ends a stream without a request: twice the longest usual heartbeat.
 	idle time.Duration
 	// unread ends a stream whose client does not read its answers.
 	unread time.Duration
 }
 
-var defaultPipeTimes = pipeTimes{look: time.Second, idle: 10 * time.Minute, unread: writeTimeout}
+var defaultPipeTimes = pipeTimes{tick: time.Second, idle: 10 * time.Minute, unread: gateway.WriteTimeout}
 
 // Pipeline serves one stream. The handler watches and brings in what had to wait for room;
 // one goroutine receives and proposes, one answers. Both end when the handler returns,
@@ -59,19 +62,19 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	if !s.cfg.Node.Leading() {
 		return &cluster.NotLeaderError{}
 	}
-	conn := connOf(stream.Context())
+	conn := listener.PeerOf(stream.Context())
 	if conn != nil {
-		defer conn.pipelines.Add(-1)
-		if conn.pipelines.Add(1) > connPipelines {
-			return overloaded("this connection has all the streams that it may have")
+		defer conn.Pipelines.Add(-1)
+		if conn.Pipelines.Add(1) > connPipelines {
+			return apierror.Overloaded("this connection has all the streams that it may have")
 		}
 	}
 	defer s.pipelines.Add(-1)
 	if s.pipelines.Add(1) > int64(s.cfg.Pipelines) {
-		return overloaded("this node has all the streams that it takes")
+		return apierror.Overloaded("this node has all the streams that it takes")
 	}
-	s.metrics.streams.Inc()
-	defer s.metrics.streams.Dec()
+	s.metrics.Streams.Inc()
+	defer s.metrics.Streams.Dec()
 	if err := stream.SendHeader(nil); err != nil { // the client may begin
 		return err
 	}
@@ -80,22 +83,22 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	p.space.L, p.work.L = &p.mu, &p.mu
 	defer p.close()
 	p.touched.Store(time.Now().UnixNano())
-	go p.guard(func() error {
+	go p.runRecovering(func() error {
 		err := p.receive()
 		if err == nil {
-			p.leave(nil)
+			p.drain(nil)
 			return errSaidAll
 		}
 		return err
 	})
-	go p.guard(p.answer)
+	go p.runRecovering(p.answer)
 	return p.watch()
 }
 
 // pipeline is one stream of calls.
 type pipeline struct {
 	s      *Server
-	conn   *connAddr // nil in tests
+	conn   *listener.Peer // nil in tests
 	ctx    context.Context
 	stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]
 	ended  chan error    // why a goroutine has ended; nil: all is answered
@@ -120,11 +123,11 @@ type pipeline struct {
 // errSaidAll ends the receiver alone.
 var errSaidAll = errors.New("the client has said all")
 
-// guard runs one of the two goroutines and keeps a bug in it from ending the node.
-func (p *pipeline) guard(run func() error) {
+// runRecovering runs one of the two goroutines and keeps a bug in it from ending the node.
+func (p *pipeline) runRecovering(run func() error) {
 	defer func() {
 		if bug := recover(); bug != nil {
-			p.ended <- p.s.bug("Pipeline", bug, debug.Stack())
+			p.ended <- p.s.reportPanic("Pipeline", bug, debug.Stack())
 		}
 	}()
 	p.ended <- run()
@@ -132,7 +135,7 @@ func (p *pipeline) guard(run func() error) {
 
 // watch returns when the stream is over, and why.
 func (p *pipeline) watch() error {
-	look := time.NewTicker(p.s.pipes.look)
+	look := time.NewTicker(p.s.pipes.tick)
 	defer look.Stop()
 	stopping := p.s.stopping
 	for {
@@ -142,31 +145,31 @@ func (p *pipeline) watch() error {
 				return err
 			}
 		case <-p.woke:
-			p.letIn()
+			p.resumeWoken()
 		case <-stopping:
 			stopping = nil
-			p.leave(cluster.ErrStopped)
+			p.drain(cluster.ErrStopped)
 		case <-p.ctx.Done():
 			return p.ctx.Err()
 		case now := <-look.C:
-			if end, err := p.look(now); end {
+			if end, err := p.checkTimeouts(now); end {
 				return err
 			}
 		}
 	}
 }
 
-// look is what happens once a second.
-func (p *pipeline) look(now time.Time) (end bool, err error) {
+// checkTimeouts is what happens once a second.
+func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 	since := p.sending.Load()
 	switch {
 	case since != 0 && now.Sub(time.Unix(0, since)) > p.s.pipes.unread:
-		p.s.metrics.slowStreams.Inc()
-		return true, &lease.Refusal{Reason: UnknownOutcome, Message: "the answers of this stream are not read"}
+		p.s.metrics.SlowStreams.Inc()
+		return true, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the answers of this stream are not read"}
 	case now.Sub(time.Unix(0, p.touched.Load())) > p.s.pipes.idle:
-		p.leave(nil)
+		p.drain(nil)
 	case !p.s.cfg.Node.Leading():
-		if p.leave(&cluster.NotLeaderError{}) {
+		if p.drain(&cluster.NotLeaderError{}) {
 			return true, &cluster.NotLeaderError{} // what it has no answer for after a look will have none
 		}
 	}
@@ -174,9 +177,9 @@ func (p *pipeline) look(now time.Time) (end bool, err error) {
 	return false, nil
 }
 
-// leave takes no more calls and ends the stream when all are answered. It says whether
+// drain takes no more calls and ends the stream when all are answered. It says whether
 // the stream was to end already.
-func (p *pipeline) leave(err error) (already bool) {
+func (p *pipeline) drain(err error) (already bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if already = p.drained || p.over != nil; p.over == nil {
@@ -195,10 +198,10 @@ func (p *pipeline) close() {
 	p.work.Broadcast()
 	waiting := p.lined
 	p.lined = nil
-	p.s.metrics.inFlight.Sub(float64(p.open))
+	p.s.metrics.InFlight.Sub(float64(p.open))
 	p.mu.Unlock()
 	for x := range waiting {
-		x.way.abandon()
+		x.attempt.Abandon()
 		p.release(x)
 	}
 	p.giveUp(context.Canceled, time.Now())
@@ -220,25 +223,25 @@ func (p *pipeline) receive() error {
 		now := time.Now()
 		p.touched.Store(now.UnixNano())
 		if n := len(r.GetCalls()); n == 0 || n > pipeWindow {
-			return invalid("a message has 1 to 256 calls")
+			return apierror.Invalid("a message has 1 to 256 calls")
 		}
-		if !p.take(r.GetCalls(), now) {
+		if !p.startCalls(r.GetCalls(), now) {
 			return nil
 		}
 	}
 }
 
-// take brings the calls of one message on their way; false: the stream is over.
-func (p *pipeline) take(calls []*pb.PipelineCall, now time.Time) bool {
+// startCalls brings the calls of one message on their way; false: the stream is over.
+func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 	list := make([]piped, len(calls))
 	var b bundle
 	for i, c := range calls {
 		x := &list[i]
 		x.began = now
 		x.read(p, c)
-		if !p.room(x, false) {
+		if !p.enterWindow(x, false) {
 			b = p.flush(b)
-			if !p.room(x, true) {
+			if !p.enterWindow(x, true) {
 				return false
 			}
 		}
@@ -246,7 +249,7 @@ func (p *pipeline) take(calls []*pb.PipelineCall, now time.Time) bool {
 		case x.err != nil:
 			b.known = append(b.known, x)
 		case x.what == callCheckout:
-			p.ask(x, &b)
+			p.seekAdmission(x, &b)
 		default:
 			b.keep = append(b.keep, x)
 		}
@@ -255,8 +258,8 @@ func (p *pipeline) take(calls []*pb.PipelineCall, now time.Time) bool {
 	return true
 }
 
-// room counts a call into the window, waiting for room if wait says so.
-func (p *pipeline) room(x *piped, wait bool) bool {
+// enterWindow counts a call into the window, waiting for room if wait says so.
+func (p *pipeline) enterWindow(x *piped, wait bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for !p.closed && (p.open >= pipeWindow || p.sessions > 0 && p.sessions+x.size > pipeSessions) {
@@ -270,7 +273,7 @@ func (p *pipeline) room(x *piped, wait bool) bool {
 	}
 	p.open++
 	p.sessions += x.size
-	p.s.metrics.inFlight.Inc()
+	p.s.metrics.InFlight.Inc()
 	if p.over != nil && x.err == nil {
 		x.err = p.over
 	}
@@ -281,7 +284,7 @@ func (p *pipeline) room(x *piped, wait bool) bool {
 func (p *pipeline) answer() error {
 	r := &pb.PipelineResponse{} // each is written from the same memory
 	for {
-		list, over := p.known()
+		list, over := p.awaitFinished()
 		if list == nil {
 			return over
 		}
@@ -295,7 +298,7 @@ func (p *pipeline) answer() error {
 			}
 			r.ResetVT()
 			if lost != nil {
-				p.leave(lost)
+				p.drain(lost)
 			}
 			p.answered(rest[:n])
 			rest = rest[n:]
@@ -303,8 +306,8 @@ func (p *pipeline) answer() error {
 	}
 }
 
-// known waits for calls that can be answered; nil is the end.
-func (p *pipeline) known() ([]*piped, error) {
+// awaitFinished waits for calls that can be answered; nil is the end.
+func (p *pipeline) awaitFinished() ([]*piped, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for !p.closed && len(p.ready) == 0 && !(p.drained && p.open == 0) {
@@ -328,7 +331,7 @@ func (p *pipeline) answered(list []*piped) {
 	for _, x := range list {
 		p.sessions -= x.size
 	}
-	p.s.metrics.inFlight.Sub(float64(len(list)))
+	p.s.metrics.InFlight.Sub(float64(len(list)))
 	p.space.Signal()
 }
 

@@ -16,6 +16,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -241,13 +243,13 @@ func TestPipelineTakesNoEmptyAndNoOversizedMessage(t *testing.T) {
 func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, nil)
-	a.pipes.look = 50 * time.Millisecond
+	a.pipes.tick = 50 * time.Millisecond
 	asked := startAPI(t, node, nil) // it hears of the new leader when it is asked, and not before
-	asked.pipes.look = time.Hour
+	asked.pipes.tick = time.Hour
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	leads := func(err error) {
 		t.Helper()
-		_, to := details(status.Convert(err))
+		_, to := apierror.Details(status.Convert(err))
 		if status.Code(err) != codes.Unavailable || to.GetLeaderAddress() != "10.0.0.2:7800" {
 			t.Errorf("got %v, want UNAVAILABLE with the leader's address", err)
 		}
@@ -267,7 +269,7 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 	})
 	busy.send(renewal(2, id, secret), asksAs(3, "bob"))
 	for n, r := range busy.answers(2) {
-		wantProblem(t, r, NotLeader)
+		wantProblem(t, r, apierror.NotLeader)
 		if r.GetNotLeader().GetLeaderAddress() != "10.0.0.2:7800" {
 			t.Errorf("answer %d: %v, want the leader's address", n, r)
 		}
@@ -290,7 +292,7 @@ func TestPipelineOfAFollowerOrALostLeaderEndsWithWhoLeads(t *testing.T) {
 func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 	node := newFakeNode(t)
 	a := startAPI(t, node, func(c *Config) { c.RequestTimeout = 30 * time.Millisecond })
-	a.pipes.look = 10 * time.Millisecond
+	a.pipes.tick = 10 * time.Millisecond
 	id, secret, _ := a.checkout(t, "cad", "ann")
 	p := a.pipe(t)
 	for name, change := range map[string]func(){
@@ -299,7 +301,7 @@ func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 	} {
 		node.set(change)
 		p.send(renewal(1, id, secret))
-		if r := p.answer(); r.GetProblem().GetReason() != string(UnknownOutcome) {
+		if r := p.answer(); r.GetProblem().GetReason() != string(apierror.UnknownOutcome) {
 			t.Error(name, r)
 		}
 		node.set(func() { node.failEach, node.holdMany = nil, nil })
@@ -313,7 +315,7 @@ func TestOutcomeOfAStreamedCallIsToldHonestly(t *testing.T) {
 func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 	full := func(err error) {
 		t.Helper()
-		if p, _ := details(status.Convert(err)); p.GetReason() != string(lease.Overloaded) || p.GetRetryAfterMs() == 0 {
+		if p, _ := apierror.Details(status.Convert(err)); p.GetReason() != string(lease.Overloaded) || p.GetRetryAfterMs() == 0 {
 			t.Errorf("one too many: %v", err)
 		}
 	}
@@ -347,7 +349,7 @@ func TestPipelinesAreBoundedByNodeAndByConnection(t *testing.T) {
 // A client that asks and does not read its answers is cut off, and told honestly.
 func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	a.pipes.look, a.pipes.unread = 5*time.Millisecond, 50*time.Millisecond
+	a.pipes.tick, a.pipes.unread = 5*time.Millisecond, 50*time.Millisecond
 	p := a.pipe(t)
 	if _, err := p.Header(); err != nil {
 		t.Fatal(err)
@@ -365,14 +367,14 @@ func TestPipelineWhoseAnswersAreNotReadIsCut(t *testing.T) {
 	for err == nil {
 		_, err = p.recv()
 	}
-	if problem, _ := details(status.Convert(err)); problem.GetReason() != string(UnknownOutcome) {
+	if problem, _ := apierror.Details(status.Convert(err)); problem.GetReason() != string(apierror.UnknownOutcome) {
 		t.Errorf("it ends with %v", err)
 	}
 }
 
 func TestIdlePipelineEndsWithoutError(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
-	a.pipes.look, a.pipes.idle = 5*time.Millisecond, time.Second
+	a.pipes.tick, a.pipes.idle = 5*time.Millisecond, time.Second
 	p := a.pipe(t)
 	p.send(asksAs(1, "ann"))
 	p.answer()
@@ -432,7 +434,7 @@ func TestRenewBatchJudgesEachSessionByItself(t *testing.T) {
 		"half an id":           func(b *pb.RenewBatchRequest) { b.SessionIds = b.SessionIds[1:] },
 		"secrets cut":          func(b *pb.RenewBatchRequest) { b.SessionSecrets = b.SessionSecrets[1:] },
 		"no secrets":           func(b *pb.RenewBatchRequest) { b.SessionSecrets = nil },
-		"secrets too long":     func(b *pb.RenewBatchRequest) { b.SessionSecrets = make([]byte, 4*(maxSecret+1)) },
+		"secrets too long":     func(b *pb.RenewBatchRequest) { b.SessionSecrets = make([]byte, 4*(decode.SecretBytes+1)) },
 		"too few incarnations": func(b *pb.RenewBatchRequest) { b.Incarnations = []uint64{1} },
 		"too many sessions": func(b *pb.RenewBatchRequest) {
 			b.SessionIds, b.SessionSecrets = make([]byte, 16*(lease.MaxRenewMany+1)), make([]byte, lease.MaxRenewMany+1)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -17,7 +19,7 @@ type policyService struct {
 }
 
 func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (*pb.PolicyGetResponse, error) {
-	tenant, err := tenantOf(r)
+	tenant, err := decode.Tenant(r)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +40,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if r.ExpectedVersion != nil {
 		cmd.Expected = r.GetExpectedVersion()
 	}
-	applied, err := h.s.propose(ctx, cmd)
+	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -78,16 +80,16 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 // policyOf reads a policy out of a request; the tenant of the request counts.
 func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, err error) {
 	if x == nil {
-		return p, invalid("policy is missing")
+		return p, apierror.Invalid("policy is missing")
 	}
 	named := r.GetTenant()
 	if named != "" && x.GetTenant() != "" && named != x.GetTenant() {
-		return p, invalid("the policy is of another tenant than the request")
+		return p, apierror.Invalid("the policy is of another tenant than the request")
 	}
 	if named == "" {
-		p.Tenant, err = tenantOf(x)
+		p.Tenant, err = decode.Tenant(x)
 	} else {
-		p.Tenant, err = tenantOf(r)
+		p.Tenant, err = decode.Tenant(r)
 	}
 	if err != nil {
 		return p, err
@@ -99,12 +101,12 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 	for i, rule := range x.GetRules() {
 		kind, ok := lease.RuleKindOf(rule.GetKind())
 		if !ok {
-			return p, invalid(fmt.Sprintf("rules[%d]: no kind of rule is called %.40q", i, rule.GetKind()))
+			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: no kind of rule is called %.40q", i, rule.GetKind()))
 		}
 		var who lease.Subject
 		if rule.GetWhoType() != "" || rule.GetWho() != "" {
 			if who.Type, ok = lease.SubjectTypeOf(rule.GetWhoType()); !ok {
-				return p, invalid(fmt.Sprintf("rules[%d]: who_type %.40q: want user, host, display, internet, project, group or host_group", i, rule.GetWhoType()))
+				return p, apierror.Invalid(fmt.Sprintf("rules[%d]: who_type %.40q: want user, host, display, internet, project, group or host_group", i, rule.GetWhoType()))
 			}
 			who.Name = rule.GetWho()
 		}

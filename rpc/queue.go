@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -28,7 +30,7 @@ func pageOf(limit uint32) int {
 const turnToken = "%d.%d"
 
 func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*pb.QueueListResponse, error) {
-	if err := checkNames("feature", r.GetFeature()); err != nil {
+	if err := decode.CheckNames("feature", r.GetFeature()); err != nil {
 		return nil, err
 	}
 	var after lease.Turn
@@ -68,11 +70,11 @@ func queueItemsPB(items []lease.Item) (out []*pb.Item) {
 }
 
 func (h *queueService) QueueLeave(ctx context.Context, r *pb.QueueLeaveRequest) (*pb.QueueLeaveResponse, error) {
-	session, err := sessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), 0)
+	session, err := decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), 0)
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, lease.Leave{Session: session, Ticket: r.GetTicket()})
+	applied, err := h.s.replicate(ctx, lease.Leave{Session: session, Ticket: r.GetTicket()})
 	if err != nil {
 		return nil, err
 	}
@@ -86,24 +88,24 @@ func (bookingAsk) GetDisplay() string       { return "" }
 func (bookingAsk) GetVendorDefined() string { return "" }
 
 func (h *queueService) BookingCreate(ctx context.Context, r *pb.BookingCreateRequest) (*pb.BookingCreateResponse, error) {
-	items, err := itemsOf(bookingAsk{r}, r.Count != nil)
+	items, err := decode.Items(bookingAsk{r}, r.Count != nil)
 	if err != nil {
 		return nil, err
 	}
-	only, err := principalOf(bookingAsk{r}, "")
+	only, err := decode.Principal(bookingAsk{r}, "")
 	if err != nil {
 		return nil, err
 	}
-	if err = checkName("id", r.GetId()); err != nil {
+	if err = decode.CheckName("id", r.GetId()); err != nil {
 		return nil, err
 	}
 	if r.GetId() == "" {
-		return nil, invalid("id is missing: the name of the job")
+		return nil, apierror.Invalid("id is missing: the name of the job")
 	}
 	if r.GetForMs() > uint64(lease.MaxBooking/time.Millisecond) {
-		return nil, invalid("for_ms: a booking lasts at most " + lease.MaxBooking.String())
+		return nil, apierror.Invalid("for_ms: a booking lasts at most " + lease.MaxBooking.String())
 	}
-	applied, err := h.s.propose(ctx, lease.MakeBooking{Tenant: r.GetTenant(), ID: r.GetId(), Items: items,
+	applied, err := h.s.replicate(ctx, lease.MakeBooking{Tenant: r.GetTenant(), ID: r.GetId(), Items: items,
 		For: time.Duration(r.GetForMs()) * time.Millisecond, Only: only, By: callerOf(ctx).Name})
 	if err != nil {
 		return nil, err
@@ -146,10 +148,10 @@ func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest
 }
 
 func (h *queueService) BookingCancel(ctx context.Context, r *pb.BookingCancelRequest) (*pb.BookingCancelResponse, error) {
-	if err := checkName("id", r.GetId()); err != nil {
+	if err := decode.CheckName("id", r.GetId()); err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, lease.CancelBooking{Tenant: r.GetTenant(), ID: r.GetId(), By: callerOf(ctx).Name})
+	applied, err := h.s.replicate(ctx, lease.CancelBooking{Tenant: r.GetTenant(), ID: r.GetId(), By: callerOf(ctx).Name})
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	sdk "github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -50,7 +52,7 @@ func TestFollowerRedirectsJSONWith307(t *testing.T) {
 		{http.MethodPost, "/v1/operator/transfer-leader", `{}`},
 	} {
 		got := follower.call(t, c.method, c.path, c.body)
-		wantRefusal(t, got, http.StatusTemporaryRedirect, NotLeader, leader.addr)
+		wantRefusal(t, got, http.StatusTemporaryRedirect, apierror.NotLeader, leader.addr)
 		if to := got.header.Get("Location"); to != "http://"+leader.addr+c.path {
 			t.Errorf("Location %q", to)
 		}
@@ -71,11 +73,11 @@ func TestFollowerGivesGRPCTheTypedLeader(t *testing.T) {
 	if status.Code(err) != codes.Unavailable {
 		t.Fatal(err)
 	}
-	problem, to := details(status.Convert(err))
+	problem, to := apierror.Details(status.Convert(err))
 	if to.GetLeaderAddress() != leader.addr || to.GetEpoch() != 2 || to.GetLeader() != leader.node.id {
 		t.Errorf("NotLeader %v", to)
 	}
-	if problem.GetReason() != string(NotLeader) {
+	if problem.GetReason() != string(apierror.NotLeader) {
 		t.Errorf("Problem %v", problem)
 	}
 }
@@ -84,12 +86,12 @@ func TestNoLeaderIs503WithRetryAfter(t *testing.T) {
 	_, follower := startPair(t)
 	follower.node.set(func() { follower.node.known = false })
 	got := follower.post(t, "/v1/checkout", `{"feature":"cad"}`)
-	wantRefusal(t, got, http.StatusServiceUnavailable, NotLeader)
+	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.NotLeader)
 	if got.header.Get("Retry-After") != "1" || got.header.Get("Location") != "" {
 		t.Errorf("headers %v", got.header)
 	}
 	got = follower.post(t, "/v1/checkout", `{"feature":"cad"}`, "X-Seatkeeper-Forward", "1")
-	wantRefusal(t, got, http.StatusServiceUnavailable, NotLeader)
+	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.NotLeader)
 }
 
 func TestFollowerAnswersStaleReads(t *testing.T) {
@@ -116,7 +118,7 @@ func TestForwardHeaderIsAnsweredInPlace(t *testing.T) {
 	got = follower.post(t, "/v1/checkout", `{"feature":"nope"}`, "X-Seatkeeper-Forward", "1")
 	wantRefusal(t, got, 404, lease.NoFeature)
 
-	ctx := metadata.AppendToOutgoingContext(context.Background(), forwardKey, "1")
+	ctx := metadata.AppendToOutgoingContext(context.Background(), auth.ForwardKey, "1")
 	answer, err := pb.NewSeatsClient(follower.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"})
 	if err != nil || len(answer.GetLeases()) != 1 {
 		t.Error(answer, err)
@@ -178,7 +180,7 @@ func TestAForwardedCallIsThatOfItsCaller(t *testing.T) {
 		defer leader.node.mu.Unlock()
 		return leader.node.proposed[len(leader.node.proposed)-1].(lease.Kill).By
 	}
-	said := metadata.AppendToOutgoingContext(t.Context(), hopKey, "1", callerIPKey, "192.0.2.1", callerNameKey, "cert:boss")
+	said := metadata.AppendToOutgoingContext(t.Context(), auth.HopKey, "1", auth.CallerIPKey, "192.0.2.1", auth.CallerNameKey, "cert:boss")
 	say := func() error {
 		_, err := pb.NewClusterClient(leader.dial(t)).Kill(said, &pb.KillRequest{User: "eve"})
 		return err
@@ -212,13 +214,13 @@ func TestForwardIsOneHopOnly(t *testing.T) {
 		first.node.epoch.Node, first.node.epoch.APIAddress = second.node.id, second.addr
 	})
 	got := second.post(t, "/v1/checkout", `{"feature":"cad"}`, "X-Seatkeeper-Forward", "1")
-	if got.status != http.StatusTemporaryRedirect || got.body["reason"] != string(NotLeader) {
+	if got.status != http.StatusTemporaryRedirect || got.body["reason"] != string(apierror.NotLeader) {
 		t.Fatal(got.status, got.text)
 	}
 	if n := requestsTo(t, second, "Checkout"); n != 1 {
 		t.Errorf("the call came back: %d calls to the node that was asked once", n)
 	}
-	ctx := metadata.AppendToOutgoingContext(context.Background(), forwardKey, "1", hopKey, "1")
+	ctx := metadata.AppendToOutgoingContext(context.Background(), auth.ForwardKey, "1", auth.HopKey, "1")
 	_, err := pb.NewSeatsClient(second.dial(t)).Checkout(ctx, &pb.CheckoutRequest{Feature: "cad"})
 	if status.Code(err) != codes.Unavailable || requestsTo(t, first, "Checkout") != 1 {
 		t.Error("a call that has made its hop is forwarded:", err)
@@ -229,7 +231,7 @@ func TestForwardToADeadLeaderIsNotApplied(t *testing.T) {
 	_, follower := startPair(t)
 	follower.node.set(func() { follower.node.epoch.APIAddress = "127.0.0.1:1" })
 	got := follower.post(t, "/v1/checkout", `{"feature":"cad"}`, "X-Seatkeeper-Forward", "1")
-	wantRefusal(t, got, http.StatusServiceUnavailable, NotLeader, "not applied")
+	wantRefusal(t, got, http.StatusServiceUnavailable, apierror.NotLeader, "not applied")
 }
 
 func TestStatusGathersNodesAndBoundsTheWait(t *testing.T) {

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	crand "crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -17,12 +17,6 @@ import (
 type seats struct {
 	pb.UnimplementedSeatsServer
 	s *Server
-}
-
-// digest is what is kept of a session's secret.
-func digest[T string | []byte](secret T) lease.SecretDigest {
-	sum := sha256.Sum256([]byte(secret))
-	return lease.SecretDigest(sum[:16])
 }
 
 // mint makes a session for a caller who brought none. crypto/rand does not fail.
@@ -40,7 +34,7 @@ func (h *seats) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.Checko
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.checkout(ctx, cmd, waitOf(r), queueOf(r))
+	applied, err := h.checkoutOrWait(ctx, cmd, waitOf(r), queueOf(r))
 	if err != nil {
 		return nil, queuedAnswer(applied, cmp.Or(minted, r.GetSessionSecret()), err)
 	}
@@ -59,46 +53,40 @@ func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
 // checkoutOf reads the command out of a request; minted is the secret of a session
 // made for it.
 func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout, minted string, err error) {
-	if cmd.Items, err = itemsOf(r, r.Count != nil); err != nil {
+	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return cmd, "", err
 	}
-	if cmd.Principal, err = principalOf(r, callerOf(ctx).IP); err != nil {
+	if cmd.Principal, err = decode.Principal(r, callerOf(ctx).IP); err != nil {
 		return cmd, "", err
 	}
-	if err = checkName("instance_id", r.GetInstanceId()); err != nil {
+	if err = decode.CheckName("instance_id", r.GetInstanceId()); err != nil {
 		return cmd, "", err
 	}
-	if cmd.Tenant, err = tenantOf(r); err != nil {
+	if cmd.Tenant, err = decode.Tenant(r); err != nil {
 		return cmd, "", err
 	}
-	if err = checkName("booking", r.GetBooking()); err != nil {
+	if err = decode.CheckName("booking", r.GetBooking()); err != nil {
 		return cmd, "", err
 	}
 	if r.GetPartial() && max(r.GetWaitMs(), r.GetQueueMs()) > 0 {
-		return cmd, "", invalid("a partial checkout takes what is there and does not wait: leave out partial, or wait_ms and queue_ms")
+		return cmd, "", apierror.Invalid("a partial checkout takes what is there and does not wait: leave out partial, or wait_ms and queue_ms")
 	}
 	cmd.InstanceID, cmd.Booking, cmd.Partial = r.GetInstanceId(), r.GetBooking(), r.GetPartial()
 	if r.GetSessionId() != "" {
-		cmd.Session, err = sessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
+		cmd.Session, err = decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
 		return cmd, "", err
 	}
 	if r.GetSessionSecret() != "" || r.GetIncarnation() != 0 || r.GetSeq() != 0 {
-		return cmd, "", invalid("session_id is missing beside session_secret, incarnation or seq")
+		return cmd, "", apierror.Invalid("session_id is missing beside session_secret, incarnation or seq")
 	}
 	id, secret := mint()
-	cmd.Session = lease.SessionRef{ID: id, Digest: digest(secret)}
+	cmd.Session = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}
 	cmd.Ephemeral = true
 	return cmd, secret, nil
 }
 
-// propose has the command replicated within the time of one request, and returns a
-// refusal by the rules as an error.
-func (s *Server) propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
-	if end, ok := ctx.Deadline(); !ok || time.Until(end) > s.cfg.RequestTimeout { // its time includes a wait for seats
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, s.cfg.RequestTimeout)
-		defer cancel()
-	}
+// replicate has the command replicated, and returns a refusal by the rules as an error.
+func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
 	applied, err := s.cfg.Node.Propose(ctx, cmd)
 	if err != nil {
 		return nothingApplied, err
@@ -114,20 +102,20 @@ func (h *seats) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewRespons
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, cmd)
+	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
-	h.s.metrics.renewed.Inc()
+	h.s.metrics.Renewed.Inc()
 	return renewPB(applied), nil
 }
 
 func renewOf(r *pb.RenewRequest) (lease.Renew, error) {
-	session, err := sessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), 0)
+	session, err := decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), 0)
 	if err != nil {
 		return lease.Renew{}, err
 	}
-	held, err := refsOf(nil, r.GetHeld())
+	held, err := decode.Refs(nil, r.GetHeld())
 	return lease.Renew{Session: session, Held: held, Idle: duration(r.GetIdleMs())}, err
 }
 
@@ -143,7 +131,7 @@ func (h *seats) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.CheckinR
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.propose(ctx, cmd)
+	applied, err := h.s.replicate(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -151,11 +139,11 @@ func (h *seats) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.CheckinR
 }
 
 func checkinOf(r *pb.CheckinRequest) (lease.CheckIn, error) {
-	session, err := sessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
+	session, err := decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
 	if err != nil {
 		return lease.CheckIn{}, err
 	}
-	refs, err := refsOf(r.GetLeaseIds(), r.GetRefs())
+	refs, err := decode.Refs(r.GetLeaseIds(), r.GetRefs())
 	return lease.CheckIn{Session: session, Refs: refs, Close: r.GetClose()}, err
 }
 
@@ -168,21 +156,21 @@ func checkinPB(a cluster.Applied) *pb.CheckinResponse {
 func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewResponse, error) {
 	var cmd lease.Checkout
 	var err error
-	if cmd.Items, err = itemsOf(r, r.Count != nil); err != nil {
+	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return nil, err
 	}
-	if cmd.Principal, err = principalOf(r, callerOf(ctx).IP); err != nil {
+	if cmd.Principal, err = decode.Principal(r, callerOf(ctx).IP); err != nil {
 		return nil, err
 	}
-	if cmd.Tenant, err = tenantOf(r); err != nil {
+	if cmd.Tenant, err = decode.Tenant(r); err != nil {
 		return nil, err
 	}
-	if err = checkName("booking", r.GetBooking()); err != nil {
+	if err = decode.CheckName("booking", r.GetBooking()); err != nil {
 		return nil, err
 	}
 	cmd.Booking = r.GetBooking()
 	if r.GetSessionId() != "" {
-		if cmd.Session.ID, err = sessionOf(r.GetSessionId()); err != nil {
+		if cmd.Session.ID, err = decode.SessionID(r.GetSessionId()); err != nil {
 			return nil, err
 		}
 	}
@@ -202,7 +190,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 
 func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {
 	if r.GetLeaseId() == 0 || r.GetFencingToken() == 0 {
-		return nil, invalid("lease_id and fencing_token are both needed")
+		return nil, apierror.Invalid("lease_id and fencing_token are both needed")
 	}
 	ref := lease.Ref{ID: lease.ID(r.GetLeaseId()), Token: lease.Token(r.GetFencingToken())}
 	var found lease.Lease

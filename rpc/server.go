@@ -11,14 +11,18 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/soheilhy/cmux"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
+	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -26,8 +30,9 @@ import (
 // Server serves the API of one node.
 type Server struct {
 	cfg       Config
-	metrics   *metrics
-	admission *admission
+	metrics   *metrics.API
+	admission *admission.Gate
+	auth      auth.Authenticator
 	known     knownTenants
 	peers     *peerConns
 	waiters   *waitRoom
@@ -45,7 +50,7 @@ type Server struct {
 	stopping chan struct{} // closed by Shutdown: waiting requests go home
 
 	mu       sync.Mutex
-	listener *capListener // nil before Serve
+	listener *listener.Listener // nil before Serve
 }
 
 // New makes a server; it listens to nothing before Serve. It returns an error if the
@@ -54,22 +59,23 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	m, err := newMetrics(cfg.Registerer)
+	m, err := metrics.NewAPI(cfg.Registerer)
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.Registerer.Register(newPoolMetrics(cfg.Node)); err != nil {
+	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []string { return nodeAlarms(cfg.Node) })); err != nil {
 		return nil, err
 	}
 	if read := cfg.Diagnosis.Certificates; read != nil {
-		if err := cfg.Registerer.Register(newCertificateEnds(read)); err != nil {
+		if err := cfg.Registerer.Register(metrics.NewCertificateEnds(read)); err != nil {
 			return nil, err
 		}
 	}
 	s := &Server{
 		cfg:       cfg,
 		metrics:   m,
-		admission: newAdmission(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
+		admission: admission.New(cfg.Limits, cfg.AdmitWait, cfg.Node.EntryTime, m),
+		auth:      auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName},
 		known:     knownTenants{node: cfg.Node},
 		peers:     newPeerConns(cfg.PeerTLS),
 		waiters:   newWaitRoom(cfg.Waiters),
@@ -84,13 +90,13 @@ func New(cfg Config) (*Server, error) {
 	pb.RegisterOperatorServer(s.grpc, s.operator) // its calls are streams
 	s.diagnosis = newDiagnosisService(s)
 	if book := cfg.Diagnosis.Log; book != nil {
-		for _, c := range []prometheus.Collector{book.reading, book.dropped} {
+		for _, c := range book.Metrics() {
 			if err := cfg.Registerer.Register(c); err != nil {
 				return nil, err
 			}
 		}
 	}
-	local := newInProcess(s.intercept)
+	local := gateway.NewInProcess(s.intercept)
 	for _, r := range []grpc.ServiceRegistrar{s.grpc, local} {
 		pb.RegisterSeatsServer(r, &seats{s: s})
 		pb.RegisterClusterServer(r, &clusterService{s: s})
@@ -112,7 +118,7 @@ func New(cfg Config) (*Server, error) {
 		ReadHeaderTimeout: headerTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    MaxHeader,
-		ConnContext:       withConn,
+		ConnContext:       listener.WithPeer,
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),
 	}
 	return s, nil
@@ -135,24 +141,24 @@ func (s *Server) SetTrustedKeys(keys []string) { s.trusted.Store(&keys) }
 
 // SetLimits replaces Config.Limits for all that comes from now on. It fails as Config.Validate does,
 // and changes nothing then.
-func (s *Server) SetLimits(l Limits) error {
-	if err := l.validate(); err != nil {
+func (s *Server) SetLimits(l admission.Limits) error {
+	if err := l.Validate(); err != nil {
 		return err
 	}
-	s.admission.set(l)
+	s.admission.SetLimits(l)
 	return nil
 }
 
 func (s *Server) newGRPC() *grpc.Server {
 	g := grpc.NewServer(
-		grpc.ForceServerCodecV2(wire.NewCodec(looksAtStrings)),
+		grpc.ForceServerCodecV2(wire.NewCodec(decode.ChecksUTF8)),
 		grpc.UnaryInterceptor(s.intercept),
 		grpc.StreamInterceptor(s.interceptStream),
 		grpc.UnknownServiceHandler(s.unknownMethod),
-		grpc.MaxRecvMsgSize(MaxBody),
+		grpc.MaxRecvMsgSize(gateway.MaxBody),
 		grpc.MaxHeaderListSize(MaxHeader),
 		grpc.MaxConcurrentStreams(MaxStreams),
-		grpc.ConnectionTimeout(handshakeTimeout),
+		grpc.ConnectionTimeout(listener.HandshakeTimeout),
 		grpc.ReadBufferSize(readBuffer),
 		// Windows that grow cost a ping for each request of a quiet connection, to measure the
 		// path, and one wake-up more for its answer.
@@ -174,7 +180,7 @@ func (s *Server) newGRPC() *grpc.Server {
 // Serve takes connections from l until Shutdown, then returns nil. It owns l and
 // may be called once.
 func (s *Server) Serve(l net.Listener) error {
-	capped := newCapListener(l, s.cfg.Connections, s.cfg.TLS, s.metrics)
+	capped := listener.New(l, s.cfg.Connections, s.cfg.TLS, s.metrics)
 	s.mu.Lock()
 	if s.listener != nil {
 		s.mu.Unlock()
@@ -188,21 +194,7 @@ func (s *Server) Serve(l net.Listener) error {
 	default:
 	}
 
-	mux := cmux.New(capped)
-	mux.SetReadTimeout(sniffTimeout)
-	mux.HandleError(func(err error) bool {
-		s.cfg.Logger.Debug("connection closed: neither gRPC nor HTTP", "error", err)
-		return true
-	})
-	// The HTTP/2 preface alone decides, not the headers after it: 24 bytes cost no
-	// memory, and a client that connects early and calls late is not cut off.
-	grpcListener := mux.Match(cmux.HTTP2())
-	httpListener := halfClosing{mux.Match(cmux.HTTP1Fast(http.MethodPatch))}
-	var doors sync.WaitGroup
-	doors.Go(func() { _ = s.grpc.Serve(grpcListener) })
-	doors.Go(func() { _ = s.http.Serve(httpListener) })
-	err := mux.Serve()
-	doors.Wait()
+	err := capped.Serve(s.grpc.Serve, s.http.Serve)
 	select {
 	case <-s.stopping:
 		return nil
@@ -220,7 +212,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	l := s.listener
 	s.mu.Unlock()
 	if l != nil {
-		_ = l.Listener.Close()
+		_ = l.Close()
 	}
 	drained := make(chan struct{})
 	go func() {
@@ -234,7 +226,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		err = ctx.Err()
 	}
 	if l != nil {
-		l.closeAll() // those that never said what they are, and those cut off
+		l.CloseAll() // those that never said what they are, and those cut off
 	}
 	s.grpc.Stop()
 	_ = s.http.Close()

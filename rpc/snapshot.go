@@ -14,6 +14,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -51,22 +53,22 @@ func newOperatorService(s *Server) *operatorService {
 // answer authenticates, lets work do the call, and turns its error into a status.
 func (o *operatorService) answer(ctx context.Context, method string, work func(ctx context.Context) error) error {
 	start := time.Now()
-	who, err := o.s.authenticate(ctx, method, nil)
+	who, err := o.s.auth.Authenticate(ctx, method, nil)
 	if err == nil {
 		err = work(context.WithValue(ctx, callerKey{}, who))
 	}
 	switch {
 	case errors.Is(err, cluster.ErrBadBackup):
-		err = invalid(err.Error())
+		err = apierror.Invalid(err.Error())
 	case errors.Is(err, cluster.ErrRestoring):
-		err = overloaded("not restored: " + err.Error())
+		err = apierror.Overloaded("not restored: " + err.Error())
 	}
 	if err == nil {
-		o.s.metrics.answered(method, nil, time.Since(start))
+		o.s.metrics.Answered(method, nil, time.Since(start))
 		return nil
 	}
-	st := statusOf(err, o.s.cfg.Node.ID(), o.s.cfg.Node.Leader)
-	o.s.metrics.answered(method, st, time.Since(start))
+	st := o.s.errorStatus(err)
+	o.s.metrics.Answered(method, st, time.Since(start))
 	return st.Err()
 }
 
@@ -76,7 +78,7 @@ func (o *operatorService) save(ctx context.Context, begin func(fsm.BackupHeader)
 	case o.saves <- struct{}{}:
 		defer func() { <-o.saves }()
 	default:
-		return overloaded(fmt.Sprintf("%d backups are being sent already", maxSaves))
+		return apierror.Overloaded(fmt.Sprintf("%d backups are being sent already", maxSaves))
 	}
 	b, err := o.s.cfg.Node.Backup(ctx)
 	if err != nil {
@@ -110,7 +112,7 @@ func (o *operatorService) SnapshotSave(_ *pb.SnapshotSaveRequest, stream grpc.Se
 func (o *operatorService) sender(stream grpc.ServerStreamingServer[pb.SnapshotSaveResponse]) io.Writer {
 	return writerFunc(func(p []byte) (int, error) {
 		m := &pb.SnapshotSaveResponse{Data: bytes.Clone(p)} // it may be in use when we have given up
-		if err := o.within(writeTimeout, func() error { return stream.Send(m) }); err != nil {
+		if err := o.within(gateway.WriteTimeout, func() error { return stream.Send(m) }); err != nil {
 			return 0, err
 		}
 		return len(p), nil
@@ -159,7 +161,7 @@ func (o *operatorService) SnapshotRestore(stream grpc.ClientStreamingServer[pb.S
 		}
 		return stream.SendAndClose(&pb.SnapshotRestoreResponse{
 			RaftIndex: r.Index, BackupRaftIndex: r.Backup.Index, Sha256: hex.EncodeToString(r.Sum[:]), ClusterId: r.Backup.ClusterID,
-			Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: millisUp(r.Fence),
+			Sessions: uint32(r.Backup.Sessions), Leases: uint32(r.Backup.Leases), CheckoutsWaitMs: apierror.MillisUp(r.Fence),
 		})
 	})
 }
@@ -173,7 +175,7 @@ type receiver struct {
 
 func (r *receiver) next() (m *pb.SnapshotRestoreRequest, err error) {
 	got := make(chan *pb.SnapshotRestoreRequest, 1)
-	err = r.o.within(bodyTimeout, func() error {
+	err = r.o.within(gateway.BodyTimeout, func() error {
 		m, err := r.stream.Recv()
 		got <- m
 		return err
@@ -223,7 +225,7 @@ func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	case began:
 		panic(http.ErrAbortHandler) // the only way to tell that the end is missing
 	default:
-		apiError(r.Context(), nil, nil, w, r, err)
+		gateway.WriteError(w, r, err)
 	}
 }
 
@@ -232,7 +234,7 @@ func saveOnly(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			w.Header().Set("Allow", "GET")
-			routingError(r.Context(), nil, nil, w, r, http.StatusMethodNotAllowed)
+			gateway.RoutingError(r.Context(), nil, nil, w, r, http.StatusMethodNotAllowed)
 			return
 		}
 		next(w, r)

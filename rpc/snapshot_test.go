@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -114,7 +115,7 @@ func TestBadUploadIsRefusedForGood(t *testing.T) {
 	flipped[len(flipped)-40] ^= 1
 	for name, bad := range map[string][]byte{"nothing": nil, "text": []byte("this is no backup at all"), "cut": file[:len(file)-5], "flipped": flipped} {
 		_, err := upload(t, a, bad)
-		problem := problemOf(status.Convert(err))
+		problem := apierror.ProblemOf(status.Convert(err))
 		if status.Code(err) != codes.InvalidArgument || problem.Reason != string(lease.Invalid) || !problem.Final {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -130,12 +131,12 @@ func TestOutcomesOfARestoreStayApart(t *testing.T) {
 		reason lease.Reason
 	}{
 		{cluster.ErrRestoring, codes.ResourceExhausted, lease.Overloaded},
-		{cluster.ErrNotApplied, codes.Unavailable, NotLeader},
-		{cluster.ErrUnknown, codes.Unknown, UnknownOutcome},
+		{cluster.ErrNotApplied, codes.Unavailable, apierror.NotLeader},
+		{cluster.ErrUnknown, codes.Unknown, apierror.UnknownOutcome},
 	} {
 		node.set(func() { node.fail = c.fail })
 		_, err := upload(t, a, []byte("x"))
-		if p := problemOf(status.Convert(err)); status.Code(err) != c.code || p.Reason != string(c.reason) {
+		if p := apierror.ProblemOf(status.Convert(err)); status.Code(err) != c.code || p.Reason != string(c.reason) {
 			t.Errorf("%v: %v, %v", c.fail, err, p)
 		}
 	}
@@ -148,7 +149,7 @@ func TestBackupsAreTheLeadersBusiness(t *testing.T) {
 	_, errDown := download(t, a)
 	_, errUp := upload(t, a, []byte("x"))
 	for _, err := range []error{errDown, errUp} {
-		if _, to := details(status.Convert(err)); to.GetLeaderAddress() != "n2:7800" || status.Code(err) != codes.Unavailable {
+		if _, to := apierror.Details(status.Convert(err)); to.GetLeaderAddress() != "n2:7800" || status.Code(err) != codes.Unavailable {
 			t.Errorf("%v", err)
 		}
 	}
@@ -164,7 +165,7 @@ func TestBackupsAtOnceAreBounded(t *testing.T) {
 	for range maxSaves {
 		a.operator.saves <- struct{}{}
 	}
-	if _, err := download(t, a); problemOf(status.Convert(err)).Reason != string(lease.Overloaded) {
+	if _, err := download(t, a); apierror.ProblemOf(status.Convert(err)).Reason != string(lease.Overloaded) {
 		t.Errorf("%v", err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -25,7 +27,7 @@ func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Book)) (fs
 }
 
 func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
-	if hopped(ctx) && r.GetStale() {
+	if auth.Hopped(ctx) && r.GetStale() {
 		st := h.s.cfg.Node.ReadStale(func(*lease.Book) {})
 		return &pb.StatusResponse{ClusterId: st.ClusterID, Nodes: []*pb.NodeStatus{h.self(st)}}, nil // another node gathers
 	}
@@ -113,7 +115,7 @@ func roleOf(p cluster.Peer) string {
 // nodes lists every member in the order of Peers, each by its own word.
 func (h *clusterService) nodes(ctx context.Context, st fsm.Status) []*pb.NodeStatus {
 	peers := h.s.cfg.Node.Peers()
-	found := h.s.gather(ctx, peers)
+	found := h.s.statusOfPeers(ctx, peers)
 	self := h.self(st)
 	found[self.GetId()] = self
 	out := make([]*pb.NodeStatus, 0, len(peers))
@@ -202,7 +204,7 @@ func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest
 // removable finds the member that is to be removed, by id or by a name that is its alone.
 func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	if id == "" {
-		return found, invalid("id is missing: say which member to remove")
+		return found, apierror.Invalid("id is missing: say which member to remove")
 	}
 	for _, p := range h.s.cfg.Node.Peers() {
 		switch {
@@ -214,7 +216,7 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 			found = p
 			continue
 		default:
-			err = invalid("two members are called " + id + ": name the one to remove by its id")
+			err = apierror.Invalid("two members are called " + id + ": name the one to remove by its id")
 			continue
 		}
 		break
@@ -222,11 +224,11 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	switch {
 	case err != nil:
 	case found.ID == "":
-		err = invalid("no member is called " + id)
+		err = apierror.Invalid("no member is called " + id)
 	case found.ID == h.s.cfg.Node.ID():
-		err = invalid(found.ID + " leads: transfer leadership first")
+		err = apierror.Invalid(found.ID + " leads: transfer leadership first")
 	case found.Health == "alive":
-		err = invalid(found.ID + " is alive: stop it first")
+		err = apierror.Invalid(found.ID + " is alive: stop it first")
 	}
 	return found, err
 }
@@ -239,11 +241,11 @@ func (h *clusterService) successor(to string) (cluster.Peer, error) {
 		}
 		switch {
 		case p.ID == h.s.cfg.Node.ID():
-			return p, invalid("node " + to + " is the leader already")
+			return p, apierror.Invalid("node " + to + " is the leader already")
 		case !p.Voter:
-			return p, invalid("node " + to + " is a learner and cannot lead yet")
+			return p, apierror.Invalid("node " + to + " is a learner and cannot lead yet")
 		}
 		return p, nil
 	}
-	return cluster.Peer{}, invalid("no member is called " + to)
+	return cluster.Peer{}, apierror.Invalid("no member is called " + to)
 }

@@ -8,40 +8,35 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 const (
-	// DefaultInFlightStrangers requests of all tenants that nobody has licensed are worked on
-	// at once. They can only be refused; a few places answer them as fast as anybody can read,
-	// and half of what one of two active tenants has cannot slow that one down.
-	DefaultInFlightStrangers = 8
 
-	// strangers is the room of all tenants that nobody knows; no tenant is called so.
-	strangers = ""
 	// knownFor is how long a tenant is taken for known without looking again: its licence may
 	// be gone.
 	knownFor = 5 * time.Second
-	// lookAgain is how often the ledger is looked at because of an unknown name, at most: a
+	// refreshEvery is how often the ledger is looked at because of an unknown name, at most: a
 	// tenant that was just licensed is known a moment later, and a flood of names costs no more
 	// than five looks a second.
-	lookAgain = 200 * time.Millisecond
-	// maxTurnedAway bounds the tenants whose turned-away requests are counted one by one: some MiB.
-	maxTurnedAway = 4096
+	refreshEvery = 200 * time.Millisecond
 )
 
 // roomFor is the room of admission in which a call for a tenant belongs: its own, if it has
 // a licence, seats in use or a token, else that of all strangers. Whoever may ask at all can
 // invent a tenant, so a name alone gets nothing that others would miss. An operator's token
 // is trusted with names: the first licence of a tenant comes by it.
-func (s *Server) roomFor(tenant string, who caller) string {
+func (s *Server) roomFor(tenant string, who auth.Caller) string {
 	switch {
 	case who.Token != nil && (who.Token.Tenant == tenant || who.Token.Role != access.Client):
 	case tenant == lease.DefaultTenant: // everybody's who names none
 	case s.known.has(tenant):
 	default:
-		s.metrics.strangers.Inc()
-		return strangers
+		s.metrics.Strangers.Inc()
+		return admission.UnknownTenants
 	}
 	return tenant
 }
@@ -66,7 +61,7 @@ func (k *knownTenants) has(tenant string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if known, fresh = k.found.Load().has(tenant); !fresh {
-		k.look()
+		k.refresh()
 		known, _ = k.found.Load().has(tenant)
 	}
 	return known
@@ -77,16 +72,16 @@ func (f *tenantsFound) has(tenant string) (known, fresh bool) {
 		return false, false
 	}
 	_, known = f.names[tenant]
-	limit := lookAgain
+	limit := refreshEvery
 	if known {
 		limit = knownFor
 	}
 	return known, time.Since(f.at) < limit
 }
 
-// look asks this node's own ledger and tokens; a follower that is behind makes strangers of
+// refresh asks this node's own ledger and tokens; a follower that is behind makes strangers of
 // new tenants for a moment.
-func (k *knownTenants) look() {
+func (k *knownTenants) refresh() {
 	names := make(map[string]struct{})
 	k.node.ReadStale(func(b *lease.Book) {
 		for _, name := range b.LicensedTenants() {
@@ -110,18 +105,6 @@ func tokensByTenant(table *access.Table, today lease.Calendar) map[string]int {
 	return n
 }
 
-// traffic is what a tenant has in admission now, and was refused.
-func (a *admission) traffic(tenant string) *pb.TenantTraffic {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	t := &pb.TenantTraffic{Overloaded: a.turned[tenant]}
-	if r := a.tenants[tenant]; r != nil {
-		t.InFlight, t.InFlightKeep = uint32(r.inside[0]), uint32(r.inside[1])
-		t.Waiting = uint32(r.waiting(0) + r.waiting(1))
-	}
-	return t
-}
-
 // tenantsService serves Tenants.
 type tenantsService struct {
 	pb.UnimplementedTenantsServer
@@ -129,7 +112,7 @@ type tenantsService struct {
 }
 
 func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest) (*pb.TenantListResponse, error) {
-	if err := checkNames("tenant", r.GetTenant(), "after", r.GetAfter()); err != nil {
+	if err := decode.CheckNames("tenant", r.GetTenant(), "after", r.GetAfter()); err != nil {
 		return nil, err
 	}
 	tokens := tokensByTenant(h.s.cfg.Node.Access())
@@ -146,7 +129,7 @@ func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.TenantListResponse{RaftIndex: st.AppliedIndex, Limits: h.s.admission.limits.Load().shown(r.GetTenant())}
+	answer := &pb.TenantListResponse{RaftIndex: st.AppliedIndex, Limits: h.s.admission.LimitsOf(r.GetTenant())}
 	limit := MaxPage
 	if n := int(r.GetLimit()); n > 0 {
 		limit = min(n, MaxPage)
@@ -160,23 +143,13 @@ func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest
 			answer.Next = answer.Tenants[limit-1].Name
 			break
 		}
-		answer.Tenants = append(answer.Tenants, tenantPB(t, tokens[t.Name], h.s.admission.traffic(t.Name)))
+		answer.Tenants = append(answer.Tenants, tenantPB(t, tokens[t.Name], h.s.admission.Traffic(t.Name)))
 	}
 	if r.GetTenant() == "" {
 		answer.Strangers = &pb.StrangersUse{Tenants: uint32(others.Tenants), Sessions: uint32(others.Sessions),
-			SessionsUnleased: uint32(others.Unleased), Traffic: h.s.admission.traffic(strangers)}
+			SessionsUnleased: uint32(others.Unleased), Traffic: h.s.admission.Traffic(admission.UnknownTenants)}
 	}
 	return answer, nil
-}
-
-// shown is what a tenant may have; "": one without a number of its own.
-func (l *Limits) shown(tenant string) *pb.TenantLimits {
-	most := l.of(tenant)
-	shared := min(most, l.InFlightShared)
-	return &pb.TenantLimits{
-		InFlight: uint32(most), InFlightShared: uint32(shared), InFlightBesideQuiet: uint32(min(shared, l.InFlightBesideQuiet)),
-		InFlightStrangers: uint32(l.InFlightStrangers), InFlightClient: uint32(l.ClientInFlight), SessionsUnleased: lease.MaxUnleased,
-	}
 }
 
 func tenantPB(t *lease.TenantStatus, tokens int, traffic *pb.TenantTraffic) *pb.TenantUse {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +13,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 )
 
 func inventLicence(t *testing.T, n *fakeNode, tenant string) {
@@ -34,33 +36,33 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t)
 		registry := prometheus.NewRegistry()
-		m, err := newMetrics(registry)
+		m, err := metrics.NewAPI(registry)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := &Server{cfg: Config{Node: n}, metrics: m, known: knownTenants{node: n}}
-		anybody := caller{}
-		room := func(want, tenant string, who caller) {
+		anybody := auth.Caller{}
+		room := func(want, tenant string, who auth.Caller) {
 			t.Helper()
 			if got := s.roomFor(tenant, who); got != want {
 				t.Errorf("tenant %q has the room %q, want %q", tenant, got, want)
 			}
 		}
 		room("default", "default", anybody)
-		room(strangers, "acme", anybody)
+		room(admission.UnknownTenants, "acme", anybody)
 		inventLicence(t, n, "acme")
-		room(strangers, "acme", anybody) // looked at a moment ago
-		time.Sleep(lookAgain)
+		room(admission.UnknownTenants, "acme", anybody) // looked at a moment ago
+		time.Sleep(refreshEvery)
 		room("acme", "acme", anybody)
 		if _, err := n.Propose(t.Context(), lease.RemoveLicence{Tenant: "acme", ID: "lic-acme"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(knownFor)
-		room(strangers, "acme", anybody)
+		room(admission.UnknownTenants, "acme", anybody)
 
-		room("umbra", "umbra", caller{Token: &access.Token{Role: access.Client, Tenant: "umbra"}})
-		room(strangers, "umbra", caller{Token: &access.Token{Role: access.Client}})
-		room("umbra", "umbra", caller{Token: &access.Token{Role: access.Operator}}) // who brings the first licence
+		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Client, Tenant: "umbra"}})
+		room(admission.UnknownTenants, "umbra", auth.Caller{Token: &access.Token{Role: access.Client}})
+		room("umbra", "umbra", auth.Caller{Token: &access.Token{Role: access.Operator}}) // who brings the first licence
 		bound := access.Token{ID: "0011223344556677", Digest: [32]byte{1}, Role: access.Client, Tenant: "umbra"}
 		first := access.Token{ID: "0011223344556678", Digest: [32]byte{2}, Role: access.Admin}
 		for _, c := range []lease.Command{fsm.CreateToken{Token: first, First: true}, fsm.CreateToken{Token: bound}} {
@@ -68,12 +70,12 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 				t.Fatal(err, r.Reply.Refusal)
 			}
 		}
-		time.Sleep(lookAgain)
+		time.Sleep(refreshEvery)
 		room("umbra", "umbra", anybody)
 
 		looks := n.staleReads
 		for i := range 10_000 {
-			room(strangers, fmt.Sprint("x", i), anybody)
+			room(admission.UnknownTenants, fmt.Sprint("x", i), anybody)
 		}
 		if n.staleReads > looks+1 {
 			t.Errorf("10,000 invented names had the ledger looked at %d times", n.staleReads-looks)
@@ -91,62 +93,6 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 		if counted < 10_000 {
 			t.Errorf("%v strangers are counted", counted)
 		}
-	})
-}
-
-// However many names somebody invents, all of them have a few places together; a tenant that
-// is known keeps all of its own, is never refused and never waits.
-func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
-	limits := someLimits
-	limits.InFlightStrangers = DefaultInFlightStrangers
-	lasts := 3 * time.Second // on virtual time
-	if testing.Short() {
-		lasts = time.Second
-	}
-	atDoor(t, limits, func(d door) {
-		ctx, cancel := context.WithTimeout(d.t.Context(), lasts)
-		defer cancel()
-		var all sync.WaitGroup
-		most := 0
-		for i := range 500 {
-			all.Go(func() {
-				for try := 0; ctx.Err() == nil; try++ {
-					tk := d.ticket(strangers, asking, fmt.Sprint("s", i, "-", try)) // another name each time
-					if tk.enter(ctx) != nil {
-						time.Sleep(50 * time.Millisecond)
-						continue
-					}
-					d.mu.Lock()
-					most = max(most, d.tenants[strangers].inside[0])
-					d.mu.Unlock()
-					time.Sleep(5 * time.Millisecond)
-					tk.leave()
-				}
-			})
-		}
-		synctest.Wait()
-		in := d.inside("known", asking, limits.InFlight) // all its places: nobody else counts as active
-		leaveAll(in)
-		for ctx.Err() == nil {
-			tk := d.ticket("known", asking, "k")
-			begin := time.Now()
-			if err := tk.enter(ctx); err != nil || time.Since(begin) > 0 {
-				t.Fatalf("the known tenant waited %v: %v", time.Since(begin), err)
-			}
-			time.Sleep(2 * time.Millisecond)
-			tk.leave()
-		}
-		all.Wait()
-		if most != limits.InFlightStrangers {
-			t.Errorf("%d strangers at once, want %d", most, limits.InFlightStrangers)
-		}
-		if len(d.active.of) > 1 || len(d.turned) != 1 || d.turned[strangers] == 0 {
-			t.Errorf("%d tenants are active, %v were turned away", len(d.active.of), d.turned)
-		}
-		if len(d.penalties.of) > 0 || len(d.strange.of) > maxPenalties/strangersPart {
-			t.Errorf("%d penalties of tenants, %d of strangers", len(d.penalties.of), len(d.strange.of))
-		}
-		d.strange.of = nil
 	})
 }
 
@@ -202,7 +148,7 @@ func TestTenantListSaysWhoHasAndUsesWhat(t *testing.T) {
 	if v := dig(got.body, "strangers", "sessions_unleased"); v != 3.0 || dig(got.body, "strangers", "tenants") != 3.0 {
 		t.Errorf("strangers: %s", got.text)
 	}
-	if v := dig(got.body, "limits", "in_flight_strangers"); v != float64(DefaultInFlightStrangers) {
+	if v := dig(got.body, "limits", "in_flight_strangers"); v != float64(admission.DefaultInFlightStrangers) {
 		t.Errorf("limits: %s", got.text)
 	}
 

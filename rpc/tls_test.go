@@ -19,11 +19,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/soheilhy/cmux"
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
+	"github.com/seatkeeper/seatkeeper/rpc/listener"
+	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -219,9 +222,9 @@ func TestOversizedBodyOverTLSReadsItsRefusal(t *testing.T) {
 	}
 	defer conn.Close()
 	go func() {
-		fmt.Fprintf(conn, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", 8*MaxBody)
+		fmt.Fprintf(conn, "POST /v1/checkout HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", 8*gateway.MaxBody)
 		for range 8 {
-			if _, err := conn.Write(make([]byte, MaxBody)); err != nil {
+			if _, err := conn.Write(make([]byte, gateway.MaxBody)); err != nil {
 				return
 			}
 		}
@@ -233,36 +236,6 @@ func TestOversizedBodyOverTLSReadsItsRefusal(t *testing.T) {
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusRequestEntityTooLarge {
 		t.Errorf("status %d, want 413", resp.StatusCode)
-	}
-}
-
-// What ends the answer over TLS must leave the reading side open. (That a client then reads
-// its refusal cannot be shown on one machine: Linux keeps what came before a reset.)
-func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
-	p := newPKI(t)
-	near, far := net.Pipe()
-	defer near.Close()
-	defer far.Close()
-	for _, c := range []net.Conn{near, far} {
-		_ = c.SetDeadline(time.Now().Add(patience))
-	}
-	server := tls.Server(far, &tls.Config{Certificates: []tls.Certificate{p.sign("node-1", true)}})
-	settings := p.client().Clone()
-	settings.InsecureSkipVerify = true // whose certificate it is, is not what is asked here
-	client := tls.Client(near, settings)
-	shaken := make(chan error, 1)
-	go func() { shaken <- server.Handshake() }()
-	if err := errors.Join(client.Handshake(), <-shaken); err != nil {
-		t.Fatal(err)
-	}
-	held := &capConn{Conn: server}
-	go func() { _ = halfClosingConn{&cmux.MuxConn{Conn: held}}.CloseWrite() }()
-	if n, err := client.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-		t.Fatalf("after the answer a client reads %d, %v, want its end", n, err)
-	}
-	go func() { _, _ = client.Write([]byte("x")) }()
-	if n, err := held.Read(make([]byte, 1)); n != 1 || err != nil {
-		t.Errorf("what the client still sends is read as %d, %v", n, err)
 	}
 }
 
@@ -303,4 +276,45 @@ func metricValue(t *testing.T, a *api, name string) (sum float64) {
 		}
 	}
 	return sum
+}
+
+// What ends the answer over TLS must leave the reading side open. (That a client then reads
+// its refusal cannot be shown on one machine: Linux keeps what came before a reset.)
+func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
+	p := newPKI(t)
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	m, unregistered := metrics.NewAPI(prometheus.NewRegistry())
+	if err := errors.Join(err, unregistered); err != nil {
+		t.Fatal(err)
+	}
+	l := listener.New(socket, 1, &tls.Config{Certificates: []tls.Certificate{p.sign("node-1", true)}}, m)
+	defer l.CloseAll()
+	defer l.Close()
+	read := make(chan string, 1)
+	go l.Serve(func(net.Listener) error { return nil }, func(l net.Listener) error {
+		c, err := l.Accept()
+		if err != nil {
+			return err
+		}
+		_ = c.(interface{ CloseWrite() error }).CloseWrite()
+		all, err := io.ReadAll(c)
+		read <- string(all)
+		return err
+	})
+	settings := p.client().Clone()
+	settings.InsecureSkipVerify = true // whose certificate it is, is not what is asked here
+	client, err := tls.Dial("tcp", socket.Addr().String(), settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = client.SetDeadline(time.Now().Add(patience))
+	_, _ = io.WriteString(client, "POST /")
+	if n, err := client.Read(make([]byte, 1)); n != 0 || err != io.EOF {
+		t.Fatalf("after the answer a client reads %d, %v, want its end", n, err)
+	}
+	_, _ = io.WriteString(client, "more")
+	client.Close()
+	if got := <-read; got != "POST /more" {
+		t.Errorf("what the client sent is read as %q", got)
+	}
 }

@@ -12,6 +12,9 @@ import (
 	grpccodes "google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 // A traced call is a span here with its admission, and what the cluster makes of it, below
@@ -60,25 +63,25 @@ func (s *Server) beginSpan(ctx context.Context, method string) (context.Context,
 func endSpan(span trace.Span, st *status.Status) {
 	span.SetAttributes(attribute.Int("rpc.grpc.status_code", int(st.Code())))
 	if st.Code() != grpccodes.OK {
-		problem, elsewhere := details(st)
+		problem, elsewhere := apierror.Details(st)
 		if reason := problem.GetReason(); reason != "" {
 			span.SetAttributes(attribute.String("seatkeeper.reason", reason))
 		}
 		if elsewhere == nil { // to be redirected is no error
-			span.SetStatus(codes.Error, codeName(st.Code()))
+			span.SetStatus(codes.Error, apierror.CodeName(st.Code()))
 		}
 	}
 	span.End()
 }
 
-// enter is ticket.enter as a span of a traced call.
-func (s *Server) enter(ctx context.Context, t *ticket) error {
+// admit is ticket.enter as a span of a traced call.
+func (s *Server) admit(ctx context.Context, t *admission.Ticket) error {
 	if s.cfg.Tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
-		return t.enter(ctx)
+		return t.Enter(ctx)
 	}
-	_, span := s.cfg.Tracer.Start(ctx, "seatkeeper.admission", trace.WithAttributes(attribute.String("seatkeeper.class", classNames[t.class])))
+	_, span := s.cfg.Tracer.Start(ctx, "seatkeeper.admission", trace.WithAttributes(attribute.String("seatkeeper.class", t.Class.String())))
 	defer span.End()
-	err := t.enter(ctx)
+	err := t.Enter(ctx)
 	if err != nil {
 		span.SetStatus(codes.Error, "refused")
 	}

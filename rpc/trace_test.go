@@ -3,35 +3,39 @@ package rpc
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 func TestTracingThatIsOffCostsNothing(t *testing.T) {
-	m, err := newMetrics(prometheus.NewRegistry())
+	m, err := metrics.NewAPI(prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)
 	}
 	s := &Server{}
-	tk := &ticket{a: newAdmission(Limits{InFlight: 8, InFlightShared: 8, ClientInFlight: 8, MaxInFlight: 8}, DefaultAdmitWait, nearby, m), tenant: "default", class: keeping}
+	gate := admission.New(admission.Limits{InFlight: 8, InFlightShared: 8, ClientInFlight: 8, MaxInFlight: 8}, admission.DefaultWait, func() time.Duration { return 0 }, m)
+	tk := new(gate.NewTicket("default", admission.Keeping, admission.Client{}))
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"))
 	plain := testing.AllocsPerRun(200, func() {
-		if err := tk.enter(ctx); err != nil {
+		if err := tk.Enter(ctx); err != nil {
 			t.Fatal(err)
 		}
-		tk.leave()
+		tk.Leave()
 	})
 	tracingOff := testing.AllocsPerRun(200, func() {
 		if s.tracing(pb.Seats_Checkout_FullMethodName) {
 			t.Fatal("it is on")
 		}
-		if err := s.enter(ctx, tk); err != nil {
+		if err := s.admit(ctx, tk); err != nil {
 			t.Fatal(err)
 		}
-		tk.leave()
+		tk.Leave()
 	})
 	if tracingOff > plain {
 		t.Errorf("%v allocations a call without a tracer, %v before", tracingOff, plain)

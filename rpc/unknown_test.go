@@ -11,6 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
 // A newer program is told which version does not know its call; strangers are not.
@@ -28,8 +29,8 @@ func TestACallOfANewerProgramIsToldTheVersion(t *testing.T) {
 	older := func(method, token, name string) {
 		t.Helper()
 		err := call(method, token)
-		p, _ := details(status.Convert(err))
-		if status.Code(err) != codes.Unimplemented || p == nil || p.Reason != string(NotUpgraded) || !p.Final {
+		p, _ := apierror.Details(status.Convert(err))
+		if status.Code(err) != codes.Unimplemented || p == nil || p.Reason != string(apierror.NotUpgraded) || !p.Final {
 			t.Fatalf("%s: %v", method, err)
 		}
 		for _, word := range []string{"n1-00000001 runs version v0.1.0", name, "upgrade it"} {

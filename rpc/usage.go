@@ -10,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -57,7 +58,7 @@ func historyQuery(r historyRequest) (q cluster.HistoryQuery, err error) {
 		return q, err
 	}
 	if q.To != 0 && q.From > q.To {
-		return q, invalid("from is later than to")
+		return q, apierror.Invalid("from is later than to")
 	}
 	return q, nil
 }
@@ -144,7 +145,7 @@ func (h *historyService) records(q cluster.HistoryQuery) (records []lease.UsageR
 func (h *historyService) UsageSums(_ context.Context, r *pb.UsageSumsRequest) (*pb.UsageSumsResponse, error) {
 	sum, keys, ok := h.summing(r.GetBy())
 	if !ok {
-		return nil, invalid("by: want feature, user, host, project, group or host_group")
+		return nil, apierror.Invalid("by: want feature, user, host, project, group or host_group")
 	}
 	q, err := historyQuery(r)
 	if err != nil {
@@ -218,7 +219,7 @@ func (h *historyService) Concurrency(_ context.Context, r *pb.ConcurrencyRequest
 		return nil, err
 	}
 	if q.From == 0 {
-		return nil, invalid("from is missing: say since when")
+		return nil, apierror.Invalid("from is missing: say since when")
 	}
 	step := defaultStep
 	if ms := r.GetStepMs(); ms > 0 {
@@ -238,7 +239,7 @@ func (h *historyService) Concurrency(_ context.Context, r *pb.ConcurrencyRequest
 		features[feature{records[i].Tenant, records[i].Feature}] = true
 	}
 	if steps := int64(to-q.From) / max(step.Milliseconds(), 1); steps > maxPoints/int64(max(1, len(features))) {
-		return nil, invalid(fmt.Sprintf("%d steps of %v for %d feature(s): at most %d points are told; take longer steps or a shorter span, or name a feature", steps, step, len(features), maxPoints))
+		return nil, apierror.Invalid(fmt.Sprintf("%d steps of %v for %d feature(s): at most %d points are told; take longer steps or a shorter span, or name a feature", steps, step, len(features), maxPoints))
 	}
 	answer := &pb.ConcurrencyResponse{Truncated: !complete}
 	for _, p := range lease.Concurrency(records, q.From, to, step) {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -141,7 +142,7 @@ func TestStringsOfHotRequestsAreUTF8(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, known := requests[messages.Get(i).Name()]
-		if m, fast := kind.New().Interface().(wire.Fast); !fast || looksAtStrings(m) != known {
+		if m, fast := kind.New().Interface().(wire.Fast); !fast || decode.ChecksUTF8(m) != known {
 			t.Errorf("%s: looksAtStrings says %v, and this test knows %v", messages.Get(i).Name(), !known, known)
 		}
 	}

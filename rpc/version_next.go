@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -23,7 +24,7 @@ func (s *Server) handleNext(mux *http.ServeMux) {
 			return err
 		})
 		if err != nil {
-			apiError(r.Context(), nil, nil, w, r, err)
+			gateway.WriteError(w, r, err)
 		}
 	})))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
 )
 
 // Config is the whole config file: what a server needs, and under client what the
@@ -219,10 +220,10 @@ func Default() Config {
 		TLS:             TLS{ClientCerts: ClientCertsNone, PeerName: DefaultPeerName},
 		Log:             Log{Level: "info", Format: "text"},
 		Limits: Limits{
-			InFlightPerTenant: rpc.DefaultInFlight, InFlightShared: rpc.DefaultInFlightShared,
-			InFlightBesideQuiet: rpc.DefaultInFlightBesideQuiet, InFlightStrangers: rpc.DefaultInFlightStrangers,
-			InFlightPerClient:     rpc.DefaultClientInFlight,
-			InFlightPerConnection: rpc.DefaultConnInFlight, InFlight: rpc.DefaultMaxInFlight, Connections: rpc.DefaultConnections,
+			InFlightPerTenant: admission.DefaultInFlight, InFlightShared: admission.DefaultInFlightShared,
+			InFlightBesideQuiet: admission.DefaultInFlightBesideQuiet, InFlightStrangers: admission.DefaultInFlightStrangers,
+			InFlightPerClient:     admission.DefaultClientInFlight,
+			InFlightPerConnection: admission.DefaultConnInFlight, InFlight: admission.DefaultMaxInFlight, Connections: rpc.DefaultConnections,
 			Waiting: rpc.DefaultWaiters, Pipelines: rpc.DefaultPipelines,
 		},
 		Snapshots: Snapshots{Entries: cluster.DefaultSnapshotThreshold, Bytes: cluster.DefaultSnapshotBytes},

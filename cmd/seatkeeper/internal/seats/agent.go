@@ -27,8 +27,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
-	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -146,7 +146,7 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	ttl, _ := time.ParseDuration(c.DefaultTTL) // checked
 	rejoin, _ := time.ParseDuration(c.Rejoin)
 	keeper, err := agent.New(agent.Config{Settings: c.Settings(), Client: cl, StateDir: c.States(), Host: host, User: config.OSUser(),
-		DefaultTTL: ttl, Rejoin: rejoin, Face: rpc.Face, Version: cli.BuildVersion(), Logger: log, Registerer: registry, Gatherer: registry})
+		DefaultTTL: ttl, Rejoin: rejoin, Face: apierror.Face, Version: cli.BuildVersion(), Logger: log, Registerer: registry, Gatherer: registry})
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitError1, "%w", err)
 	}

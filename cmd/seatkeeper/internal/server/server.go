@@ -15,18 +15,18 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/logbook"
 )
 
 // Bounds of a graceful stop. Together they stay below the ten seconds after which
@@ -73,7 +73,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	defer stopReloads()
 
 	log := NewLogger(l.Log, a.Stderr)
-	book := rpc.NewLogBook(log.GetLevel())
+	book := logbook.New(log.GetLevel())
 	log.RegisterSink(book)
 	if err := cluster.CheckSpent(l.DataDir); err != nil { // before any port is open
 		return startError(err)
@@ -201,8 +201,8 @@ func debugLogOf(c *config.Config) string {
 }
 
 // inFlight are those limits that a reload changes.
-func inFlight(l *config.Limits) rpc.Limits {
-	return rpc.Limits{
+func inFlight(l *config.Limits) admission.Limits {
+	return admission.Limits{
 		InFlight: l.InFlightPerTenant, InFlightOf: l.InFlightOf, InFlightShared: l.InFlightShared, InFlightBesideQuiet: l.InFlightBesideQuiet,
 		InFlightStrangers: l.InFlightStrangers, ClientInFlight: l.InFlightPerClient, ConnInFlight: l.InFlightPerConnection, MaxInFlight: l.InFlight,
 	}

@@ -1,0 +1,86 @@
+package admission
+
+import pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+
+// Class says what a method is worth under load; a higher one goes first.
+type Class uint8
+
+const (
+	// Reading methods look at more than one lease: previews and lists.
+	Reading Class = iota
+	// Asking methods want something new.
+	Asking
+	// Keeping methods hold or free what was given before, or let an operator see and
+	// act: refusing a heartbeat costs a lease, refusing a check-in costs a seat.
+	Keeping
+	classes
+)
+
+var classNames = [classes]string{"read", "ask", "keep"}
+
+// String names the class in metrics and traces.
+func (c Class) String() string { return classNames[c] }
+
+// side is where a class is counted: what keeps has room of its own, so that checkouts
+// that hang hold up no heartbeat.
+func (c Class) side() int {
+	if c == Keeping {
+		return 1
+	}
+	return 0
+}
+
+// MethodClasses has every method of the API; TestEveryMethodHasARule names one that is missing.
+var MethodClasses = map[string]Class{
+	pb.Seats_Checkout_FullMethodName:      Asking,
+	pb.Borrowing_Borrow_FullMethodName:    Asking,
+	pb.Seats_Preview_FullMethodName:       Reading,
+	pb.Cluster_Leases_FullMethodName:      Reading,
+	pb.Cluster_Usage_FullMethodName:       Reading,
+	pb.Cluster_LicenseList_FullMethodName: Reading,
+	pb.History_Denials_FullMethodName:     Reading,
+	pb.History_UsageSums_FullMethodName:   Reading,
+	pb.History_Concurrency_FullMethodName: Reading,
+	pb.Queue_QueueList_FullMethodName:     Reading,
+	pb.Queue_BookingList_FullMethodName:   Reading,
+	pb.Queue_BookingCreate_FullMethodName: Asking,
+	pb.Tenants_TenantList_FullMethodName:  Reading,
+
+	pb.Seats_Renew_FullMethodName:                Keeping,
+	pb.Seats_RenewBatch_FullMethodName:           Keeping,
+	pb.Seats_Pipeline_FullMethodName:             Keeping,
+	pb.Seats_Checkin_FullMethodName:              Keeping,
+	pb.Seats_Verify_FullMethodName:               Keeping,
+	pb.Cluster_Status_FullMethodName:             Keeping,
+	pb.Cluster_StatusLeader_FullMethodName:       Keeping,
+	pb.Cluster_StatusPeers_FullMethodName:        Keeping,
+	pb.Cluster_Kill_FullMethodName:               Keeping,
+	pb.Cluster_LicenseApply_FullMethodName:       Keeping,
+	pb.Cluster_LicenseRemove_FullMethodName:      Keeping,
+	pb.Cluster_TransferLeadership_FullMethodName: Keeping,
+	pb.Cluster_RemovePeer_FullMethodName:         Keeping,
+	pb.Operator_SnapshotSave_FullMethodName:      Keeping,
+	pb.Operator_SnapshotRestore_FullMethodName:   Keeping,
+	pb.Borrowing_RenewBorrow_FullMethodName:      Keeping,
+	pb.Borrowing_ReturnBorrow_FullMethodName:     Keeping,
+	pb.Borrowing_RevokeBorrow_FullMethodName:     Keeping,
+	pb.Borrowing_BorrowKeys_FullMethodName:       Keeping,
+	pb.Borrowing_RotateBorrowKey_FullMethodName:  Keeping,
+	pb.Policies_PolicyGet_FullMethodName:         Keeping,
+	pb.Policies_PolicyApply_FullMethodName:       Keeping,
+	pb.Policies_PolicyCheck_FullMethodName:       Keeping,
+	pb.Queue_QueueLeave_FullMethodName:           Keeping,
+	pb.Queue_BookingCancel_FullMethodName:        Keeping,
+	pb.Access_AclBootstrap_FullMethodName:        Keeping,
+	pb.Access_TokenCreate_FullMethodName:         Keeping,
+	pb.Access_TokenList_FullMethodName:           Keeping,
+	pb.Access_TokenRevoke_FullMethodName:         Keeping,
+	pb.Access_WhoAmI_FullMethodName:              Keeping,
+	pb.Diagnosis_Examine_FullMethodName:          Keeping,
+	pb.Diagnosis_Clock_FullMethodName:            Keeping,
+	pb.Diagnosis_Monitor_FullMethodName:          Keeping,
+	pb.Diagnosis_Collect_FullMethodName:          Keeping,
+	pb.Membership_AutopilotState_FullMethodName:  Keeping,
+	pb.Membership_AddPeer_FullMethodName:         Keeping,
+	pb.Membership_ReplacePeer_FullMethodName:     Keeping,
+}

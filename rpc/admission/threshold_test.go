@@ -1,0 +1,246 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// clients are n clients of a tenant that send one request after the other until ctx ends, each of
+// which takes work; it returns how often each was served and refused.
+func (d door) clients(ctx context.Context, tenant string, n int, work, pause time.Duration) (served, refused []int) {
+	served, refused = make([]int, n), make([]int, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() {
+			for ctx.Err() == nil {
+				tk := d.ticket(tenant, Asking, fmt.Sprint("c", i))
+				switch err := tk.Enter(ctx); {
+				case err == nil:
+					d.pass(work)
+					tk.Leave()
+					served[i]++
+				case !errors.Is(err, context.DeadlineExceeded):
+					refused[i]++
+				}
+				d.pass(pause)
+			}
+		})
+	}
+	all.Wait()
+	return served, refused
+}
+
+// A tenant may have sixty requests in flight. Whoever else is there, they wait and are served.
+func TestNobodyIsRefusedWithinTheThresholdOfItsTenant(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"four seats a second": 250 * time.Millisecond, "a hundred seats a second": 10 * time.Millisecond} {
+		t.Run("beside a tenant that takes "+name, func(t *testing.T) {
+			atDoor(t, someLimits, func(d door) {
+				const clients, work, seconds = 50, 3 * time.Millisecond, 10
+				ctx, cancel := context.WithTimeout(d.t.Context(), seconds*time.Second)
+				defer cancel()
+				var all sync.WaitGroup
+				all.Go(func() {
+					if _, refused := d.clients(ctx, "quiet", 1, work, pause); refused[0] > 0 {
+						t.Errorf("the quiet tenant is refused %d times", refused[0])
+					}
+				})
+				served, refused := d.clients(ctx, "busy", clients, work, 0)
+				all.Wait()
+				for i := range clients {
+					if served[i] < 3*seconds || refused[i] > 0 {
+						t.Errorf("client %d is served %d times in %d s and refused %d times", i, served[i], seconds, refused[i])
+					}
+				}
+			})
+		})
+	}
+}
+
+// A hundred at once are forty more than a tenant may have.
+func TestOnlyWhatIsBeyondTheThresholdIsRefused(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		leaveAll(d.inside("quiet", Asking, 1))
+		var all sync.WaitGroup
+		var mu sync.Mutex
+		served := 0
+		for i := range 100 {
+			all.Go(func() {
+				tk := d.ticket("busy", Asking, fmt.Sprint("c", i))
+				if err := tk.Enter(d.t.Context()); err != nil {
+					return
+				}
+				d.pass(5 * time.Millisecond)
+				tk.Leave()
+				mu.Lock()
+				served++
+				mu.Unlock()
+			})
+		}
+		all.Wait()
+		if served < someLimits.InFlight {
+			t.Errorf("%d of a hundred are served, want %d at least", served, someLimits.InFlight)
+		}
+	})
+}
+
+// What one client has in flight is bounded where others of its tenant would miss it.
+func TestOneClientMayHaveAllThatItsTenantMay(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		var in []*Ticket
+		for i := range someLimits.InFlight {
+			tk := d.ticket("a", Asking, "ci")
+			if err := tk.Enter(d.t.Context()); err != nil {
+				d.t.Fatalf("request %d is refused: %v", i+1, err)
+			}
+			in = append(in, tk)
+		}
+		if err := d.ticket("a", Asking, "ci").Enter(d.t.Context()); !isOverloaded(err) {
+			t.Errorf("one more: %v", err)
+		}
+		leaveAll(in)
+	})
+}
+
+// More clients than a tenant may have requests are refused now and then, and each is served when it is
+// its turn, also where each request takes long.
+func TestAThousandClientsAreServedInTurn(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		const clients, work = 1000, 200 * time.Millisecond
+		turn := clients * work / time.Duration(someLimits.InFlight)
+		ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+		defer cancel()
+		var all sync.WaitGroup
+		for i := range clients {
+			all.Go(func() {
+				begin := time.Now()
+				for ctx.Err() == nil {
+					tk := d.ticket("a", Asking, fmt.Sprint("c", i))
+					err := tk.Enter(ctx)
+					var refusal *lease.Refusal
+					if errors.As(err, &refusal) {
+						d.pass(refusal.RetryAfter)
+						continue
+					}
+					if waited := time.Since(begin); waited > 3*turn {
+						t.Errorf("client %d waited for %v, its turn comes every %v", i, waited, turn)
+					}
+					if err == nil {
+						d.pass(work)
+						tk.Leave()
+					}
+					begin = time.Now()
+				}
+			})
+		}
+		all.Wait()
+	})
+}
+
+func TestTheThresholdOfOneTenantChangesWhileItAsks(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		in := d.inside("acme", Asking, someLimits.InFlight)
+		next := d.ticket("acme", Asking, "next")
+		known := d.queued(next)
+		more := someLimits
+		more.InFlightOf = map[string]int{"acme": 100}
+		d.SetLimits(more)
+		begin := time.Now()
+		if err := <-known; err != nil || time.Since(begin) > 0 {
+			t.Errorf("who waits when its tenant may have more is let in after %v: %v", time.Since(begin), err)
+		}
+		leaveAll(append(append(in, next), d.inside("acme", Asking, 39)...))
+		d.pass(2 * activeFor)
+		in = d.inside("other", Asking, someLimits.InFlight)
+		known = d.queued(d.ticket("other", Asking, "next"))
+		if err := <-known; !isOverloaded(err) {
+			t.Errorf("another tenant has more, too: %v", err)
+		}
+		leaveAll(in)
+	})
+}
+
+// Nobody says goodbye: a tenant is gone when it has asked for nothing for a moment.
+func TestCompanyEndsWithTheOneThatWasThere(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		in := d.together("busy", 30)
+		quiet := d.inside("quiet", Asking, 1)
+		d.pass(time.Second) // however long its request takes, it is there
+		late := d.ticket("busy", Asking, "late")
+		known := d.queued(late)
+		if d.tenants["busy"].waiting(0) != 1 {
+			t.Error("a busy tenant has more than its share beside a quiet one")
+		}
+		leaveAll(quiet)
+		d.pass(2 * activeFor)
+		begin := time.Now()
+		leaveAll(in[:1])
+		if err := <-known; err != nil || time.Since(begin) > 0 {
+			t.Errorf("when it is gone a busy tenant still waits for %v: %v", time.Since(begin), err)
+		}
+		leaveAll(append(in[1:], d.inside("busy", Asking, someLimits.InFlight-30)...))
+		late.Leave()
+	})
+}
+
+// However many names somebody invents, all of them have a few places together; a tenant that
+// is known keeps all of its own, is never refused and never waits.
+func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
+	limits := someLimits
+	limits.InFlightStrangers = DefaultInFlightStrangers
+	lasts := 3 * time.Second // on virtual time
+	if testing.Short() {
+		lasts = time.Second
+	}
+	atDoor(t, limits, func(d door) {
+		ctx, cancel := context.WithTimeout(d.t.Context(), lasts)
+		defer cancel()
+		var all sync.WaitGroup
+		most := 0
+		for i := range 500 {
+			all.Go(func() {
+				for try := 0; ctx.Err() == nil; try++ {
+					tk := d.ticket(UnknownTenants, Asking, fmt.Sprint("s", i, "-", try)) // another name each time
+					if tk.Enter(ctx) != nil {
+						time.Sleep(50 * time.Millisecond)
+						continue
+					}
+					d.mu.Lock()
+					most = max(most, d.tenants[UnknownTenants].inside[0])
+					d.mu.Unlock()
+					time.Sleep(5 * time.Millisecond)
+					tk.Leave()
+				}
+			})
+		}
+		synctest.Wait()
+		in := d.inside("known", Asking, limits.InFlight) // all its places: nobody else counts as active
+		leaveAll(in)
+		for ctx.Err() == nil {
+			tk := d.ticket("known", Asking, "k")
+			begin := time.Now()
+			if err := tk.Enter(ctx); err != nil || time.Since(begin) > 0 {
+				t.Fatalf("the known tenant waited %v: %v", time.Since(begin), err)
+			}
+			time.Sleep(2 * time.Millisecond)
+			tk.Leave()
+		}
+		all.Wait()
+		if most != limits.InFlightStrangers {
+			t.Errorf("%d strangers at once, want %d", most, limits.InFlightStrangers)
+		}
+		if len(d.active.of) > 1 || len(d.refusals) != 1 || d.refusals[UnknownTenants] == 0 {
+			t.Errorf("%d tenants are active, %v were turned away", len(d.active.of), d.refusals)
+		}
+		if len(d.penalties.of) > 0 || len(d.unknownPenalties.of) > maxPenalties/strangersPart {
+			t.Errorf("%d penalties of tenants, %d of strangers", len(d.penalties.of), len(d.unknownPenalties.of))
+		}
+		d.unknownPenalties.of = nil
+	})
+}

@@ -1,0 +1,82 @@
+package gateway
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// InProcess is the connection between the JSON side and the services: it calls the
+// same handlers through the same interceptor as the gRPC server does. It is not a
+// socket, so the caller's address stays in the context, where nobody can forge it,
+// and calls that wait for seats use up no stream.
+type InProcess struct {
+	intercept grpc.UnaryServerInterceptor
+	methods   map[string]inProcessMethod
+}
+
+type inProcessMethod struct {
+	service any
+	desc    grpc.MethodDesc
+}
+
+// NewInProcess makes a connection without services; each call will pass intercept.
+func NewInProcess(intercept grpc.UnaryServerInterceptor) *InProcess {
+	return &InProcess{intercept: intercept, methods: make(map[string]inProcessMethod)}
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (c *InProcess) RegisterService(desc *grpc.ServiceDesc, service any) {
+	for _, m := range desc.Methods {
+		c.methods["/"+desc.ServiceName+"/"+m.MethodName] = inProcessMethod{service, m}
+	}
+}
+
+// Invoke implements grpc.ClientConnInterface.
+func (c *InProcess) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+	m, ok := c.methods[method]
+	if !ok {
+		return status.Errorf(codes.Unimplemented, "no such method: %s", method)
+	}
+	if out, ok := metadata.FromOutgoingContext(ctx); ok {
+		ctx = metadata.NewIncomingContext(ctx, out)
+	}
+	decode := func(into any) error {
+		proto.Merge(into.(proto.Message), args.(proto.Message))
+		return nil
+	}
+	resp, err := m.desc.Handler(m.service, ctx, decode, c.intercept)
+	if err != nil {
+		return err
+	}
+	proto.Merge(reply.(proto.Message), resp.(proto.Message))
+	repeatSecret(args, reply)
+	return nil
+}
+
+// repeatSecret shows a caller of the JSON API the secret that its request carried, and that
+// was right: a script that keeps the session of the newest answer must not lose its seat.
+func repeatSecret(request, reply any) {
+	asked, ok := request.(interface{ GetSessionSecret() string })
+	if !ok {
+		return
+	}
+	answer, ok := reply.(interface{ GetSession() *pb.Session })
+	if !ok {
+		return
+	}
+	if s := answer.GetSession(); s != nil && s.Secret == "" {
+		s.Secret = asked.GetSessionSecret()
+	}
+}
+
+// NewStream implements grpc.ClientConnInterface. No JSON path streams.
+func (c *InProcess) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return nil, status.Error(codes.Unimplemented, "streams are served by gRPC only")
+}

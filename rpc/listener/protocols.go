@@ -1,0 +1,91 @@
+package listener
+
+import (
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// sniffTimeout is how long a connection may stay silent before its first bytes.
+	sniffTimeout = 10 * time.Second
+	// sniffBytes tell the HTTP/2 preface from every method of HTTP/1. The headers after them do not
+	// matter, so a client that connects early and calls late is not cut off.
+	sniffBytes = 4
+)
+
+// Serve hands connections that speak HTTP/2 to serveGRPC and those that speak HTTP/1 to serveHTTP,
+// and closes all others. It returns when the listener is closed and both have returned.
+func (l *Listener) Serve(serveGRPC, serveHTTP func(net.Listener) error) error {
+	closed := make(chan struct{})
+	grpc, http := &branch{l, make(chan net.Conn), closed}, &branch{l, make(chan net.Conn), closed}
+	var servers sync.WaitGroup
+	servers.Go(func() { _ = serveGRPC(grpc) })
+	servers.Go(func() { _ = serveHTTP(http) })
+	defer servers.Wait()
+	defer close(closed)
+	for {
+		c, err := l.accept()
+		if err != nil {
+			return err
+		}
+		go func() { // a slow client holds nobody up
+			switch err := c.sniff(); {
+			case err == nil && string(c.unread) == "PRI ":
+				grpc.handOver(c)
+			case err == nil && looksLikeHTTP(c.unread):
+				http.handOver(c)
+			default:
+				_ = c.Close()
+			}
+		}()
+	}
+}
+
+// sniff completes the TLS handshake, if there is one, and reads the first bytes.
+func (c *capConn) sniff() error {
+	_ = c.SetReadDeadline(time.Now().Add(sniffTimeout))
+	if c.secure != nil {
+		if err := c.handshake(); err != nil {
+			return err
+		}
+	}
+	c.unread = make([]byte, sniffBytes)
+	if _, err := io.ReadFull(c.Conn, c.unread); err != nil {
+		return err
+	}
+	return c.SetReadDeadline(time.Time{})
+}
+
+func looksLikeHTTP(head []byte) bool {
+	return slices.Contains([]string{"GET ", "HEAD", "POST", "PUT ", "PATC", "DELE", "OPTI", "TRAC", "CONN"}, string(head[:sniffBytes]))
+}
+
+// branch is the net.Listener of one protocol. Closing it closes the port.
+type branch struct {
+	port   *Listener
+	conns  chan net.Conn
+	closed <-chan struct{}
+}
+
+func (b *branch) handOver(c net.Conn) {
+	select {
+	case b.conns <- c:
+	case <-b.closed:
+		_ = c.Close()
+	}
+}
+
+func (b *branch) Accept() (net.Conn, error) {
+	select {
+	case c := <-b.conns:
+		return c, nil
+	case <-b.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (b *branch) Close() error   { return b.port.Close() }
+func (b *branch) Addr() net.Addr { return b.port.socket.Addr() }

@@ -1,0 +1,61 @@
+package listener
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+)
+
+// handshake agrees on TLS within handshakeTimeout, whichever way the client is slow. It
+// runs before the first byte is looked at, so that everything behind it sees plain text
+// and knows of TLS by the address of the connection only.
+func (c *capConn) handshake() error {
+	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
+	defer cancel()
+	err := c.secure.HandshakeContext(ctx)
+	if err == nil {
+		c.addr.Secure = true
+		if chain := c.secure.ConnectionState().PeerCertificates; len(chain) > 0 {
+			c.addr.Cert = chain[0]
+		}
+		return nil
+	}
+	c.l.metrics.HandshakesFailed.Inc()
+	var plain tls.RecordHeaderError
+	if errors.As(err, &plain) && plain.Conn != nil && looksLikeHTTP(plain.RecordHeader[:]) {
+		answerPlain(plain.Conn)
+	}
+	c.linger()
+	return fmt.Errorf("TLS: %w", err)
+}
+
+const (
+	// HandshakeTimeout is how long a slow peer holds a connection before TLS is agreed on.
+	HandshakeTimeout = 10 * time.Second
+	// lingerTime and lingerBytes bound what is still read from a client whose handshake
+	// failed. It believes that the handshake succeeded and is sending its first request; were the
+	// connection closed on that, it would lose the alert that says why.
+	lingerTime  = 500 * time.Millisecond
+	lingerBytes = 16 << 10
+)
+
+func (c *capConn) linger() {
+	tcp, ok := c.secure.NetConn().(interface{ CloseWrite() error })
+	if !ok || tcp.CloseWrite() != nil {
+		return
+	}
+	raw := c.secure.NetConn()
+	_ = raw.SetReadDeadline(time.Now().Add(lingerTime))
+	_, _ = io.CopyN(io.Discard, raw, lingerBytes)
+}
+
+// answerPlain says to a client that speaks HTTP in plain text what it did wrong.
+func answerPlain(c net.Conn) {
+	const body = `{"code":"INVALID_ARGUMENT","message":"this port speaks TLS: write https://","reason":"invalid","final":true,"retry_after_ms":0}` + "\n"
+	_ = c.SetWriteDeadline(time.Now().Add(time.Second))
+	_, _ = fmt.Fprintf(c, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
+}

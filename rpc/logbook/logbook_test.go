@@ -1,0 +1,30 @@
+package logbook
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+func TestReadersOfTheLogAreBoundedAndSoIsWhatIsKept(t *testing.T) {
+	book := New(hclog.Info)
+	for range Readers {
+		if _, w, full := book.Recent(hclog.Info, 0, true); full || w == nil {
+			t.Fatal("refused too early")
+		}
+	}
+	if _, _, full := book.Recent(hclog.Info, 0, true); !full {
+		t.Error("one too many is let in")
+	}
+	if _, _, full := book.Recent(hclog.Info, 10, false); full {
+		t.Error("the past can be read by any number")
+	}
+	for i := range 3 * logBytes / LogLineBytes {
+		book.Accept("test", hclog.Info, strings.Repeat("y", 2*LogLineBytes), "n", i)
+	}
+	lines, _, _ := book.Recent(hclog.Info, Lines, false)
+	if total := len(strings.Join(lines, "")); total > logBytes || total < logBytes/2 || len(lines[0]) > LogLineBytes {
+		t.Errorf("%d lines of %d bytes are kept, the first of %d", len(lines), total, len(lines[0]))
+	}
+}

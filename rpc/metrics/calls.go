@@ -1,0 +1,130 @@
+package metrics
+
+import (
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// API are the metrics of calls, connections and admission.
+type API struct {
+	methods            sync.Map // of *methodMetrics by name
+	requests           *prometheus.CounterVec
+	refused            *prometheus.CounterVec
+	seconds            *prometheus.HistogramVec
+	InFlight           prometheus.Gauge
+	Waiting            prometheus.Gauge
+	Connections        prometheus.Gauge
+	ConnectionsRefused prometheus.Counter
+	HandshakesFailed   prometheus.Counter
+	Bugs               prometheus.Counter
+	Renewed            prometheus.Counter
+	Streams            prometheus.Gauge
+	SlowStreams        prometheus.Counter
+	Overloaded         *prometheus.CounterVec
+	Queued             *prometheus.GaugeVec
+	Held               prometheus.Gauge
+	Rests              prometheus.Counter
+	Tenants            prometheus.Gauge
+	Strangers          prometheus.Counter
+}
+
+// NewAPI makes and registers them.
+func NewAPI(r prometheus.Registerer) (*API, error) {
+	const ns, sub = "seatkeeper", "rpc"
+	m := &API{
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "requests_total", Help: "API calls answered, by method and gRPC code; those on a pipeline count as the calls they stand for."}, []string{"method", "code"}),
+		refused: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "refused_total", Help: "API calls refused, by reason."}, []string{"reason"}),
+		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Namespace: ns, Subsystem: sub,
+			Name: "request_seconds", Help: "Time to answer an API call, its wait for seats included.",
+			Buckets: []float64{.0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10}}, []string{"method"}),
+		InFlight: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "in_flight", Help: "API calls being worked on or waiting."}),
+		Waiting: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "waiting", Help: "Checkouts that wait for seats."}),
+		Connections: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "connections", Help: "Open connections."}),
+		ConnectionsRefused: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "connections_refused_total", Help: "Connections closed at once because too many were open."}),
+		HandshakesFailed: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "tls_handshakes_failed_total", Help: "Connections closed because TLS was not agreed on: plain text, no certificate or a wrong one."}),
+		Bugs: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "bugs_total", Help: "API calls that met a bug of the server; the log has each."}),
+		Renewed: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "heartbeats_total", Help: "Sessions whose heartbeat was replicated, one by one, streamed or in batches."}),
+		Streams: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "pipelines", Help: "Open pipelines."}),
+		SlowStreams: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "pipelines_slow_total", Help: "Pipelines ended because their answers were not read."}),
+		Overloaded: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "overloaded_total", Help: "API calls refused for want of room, by class (keep, ask, read) and by the limit reached (tenant, strangers, client, connection, node, held), or because no turn came in time (wait)."},
+			[]string{"class", "limit"}),
+		Held: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "held", Help: "API calls held back because their client came again sooner than it was asked to."}),
+		Rests: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "rests_total", Help: "API calls whose place stayed empty for a while, because their tenant or client asks for much beside one that does not."}),
+		Tenants: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+			Name: "active_tenants", Help: "Tenants that asked within the last tenth of a second; with more than one, fewer requests of each are worked on at once."}),
+		Strangers: prometheus.NewCounter(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
+			Name: "strangers_total", Help: "API calls for tenants without a licence or a token, which share the room of one."}),
+	}
+	m.Queued = prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
+		Name: "queued", Help: "API calls waiting for room, by class."}, []string{"class"})
+	for _, c := range []prometheus.Collector{m.requests, m.refused, m.seconds, m.InFlight, m.Waiting,
+		m.Connections, m.ConnectionsRefused, m.HandshakesFailed, m.Bugs, m.Renewed, m.Streams, m.SlowStreams, m.Overloaded, m.Queued, m.Held, m.Rests, m.Tenants, m.Strangers} {
+		if err := r.Register(c); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}
+
+// Method are the metrics of one method that are looked up once: by name it costs
+// more than the rest of the interceptor.
+type Method struct {
+	Done    prometheus.Counter
+	Seconds prometheus.Observer
+}
+
+// Of finds the metrics of a method. There are as many as the API has methods.
+func (m *API) Of(method string) *Method {
+	if x, ok := m.methods.Load(method); ok {
+		return x.(*Method)
+	}
+	x, _ := m.methods.LoadOrStore(method, &Method{
+		Done: m.requests.WithLabelValues(method, apierror.CodeName(codes.OK)), Seconds: m.seconds.WithLabelValues(method)})
+	return x.(*Method)
+}
+
+// Answered notes one call; st is nil when it succeeded. method is one of the served
+// methods and a reason one of the table, so the labels are bounded.
+func (m *API) Answered(method string, st *status.Status, took time.Duration) {
+	m.Of(method).Seconds.Observe(took.Seconds())
+	m.Ended(method, st)
+}
+
+// Ended notes how a call or a stream ended.
+func (m *API) Ended(method string, st *status.Status) {
+	if st == nil {
+		m.Of(method).Done.Inc()
+		return
+	}
+	p, _ := apierror.Details(st)
+	m.Failed(method, st.Code(), p)
+}
+
+// Failed counts a call that was refused; p may be nil.
+func (m *API) Failed(method string, code codes.Code, p *pb.Problem) {
+	m.requests.WithLabelValues(method, apierror.CodeName(code)).Inc()
+	if p != nil {
+		m.refused.WithLabelValues(p.Reason).Inc()
+	}
+}
