@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
@@ -112,13 +113,13 @@ func wantRows(t *testing.T, r *load.Report, names ...string) {
 func raftEcho(t *testing.T) func() (Peer, error) {
 	address := make(chan string, 1)
 	ctx, served := t.Context(), make(chan error, 1)
-	go func() { served <- cluster.ServeRaftEcho(ctx, func(a string) { address <- a }) }()
+	go func() { served <- transport.ServeRaftEcho(ctx, func(a string) { address <- a }) }()
 	t.Cleanup(func() {
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
 	})
-	return func() (Peer, error) { return cluster.DialRaftEcho(<-address) }
+	return func() (Peer, error) { return transport.DialRaftEcho(<-address) }
 }
 
 // wantNothingHeld checks that the benchmark gave back what it took.

@@ -13,25 +13,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Equal logs make equal ledgers, or something is broken: a rule, a memory, a disk. So nodes compare all
-// the time what they made of the log, each for itself. Who differs from a majority ends. Who leads serves
-// only once a majority agrees, and stops when somebody differs and no majority agrees any more.
+// Equal logs make equal ledgers, unless a rule, a memory or a disk is broken. So every node keeps
+// comparing its ledger's digest with the others'. A node that a majority contradicts ends. A leader
+// serves only once a majority agrees with it, and stops when a member differs and no majority agrees
+// any more.
 
 const (
-	// compareInterval is how often a node compares, and how old what it compares is: whoever keeps up
-	// has applied it by then. It is raft's timeout where that is longer, because nodes are far apart.
+	// compareInterval is how often a node compares, and how old the compared entry is: members that
+	// keep up have applied it by then. Raft's timeout takes its place where that is longer.
 	compareInterval = 500 * time.Millisecond
-	// askAgain is the pause before a new leader asks a member again, which hears meanwhile what is
-	// committed.
+	// askAgain is the pause before a new leader asks a member again. The member learns meanwhile what
+	// is committed.
 	askAgain = DefaultCommitTimeout
-	// wholeLog asks for all that was made of the log.
+	// wholeLog asks for the digest after the last applied entry.
 	wholeLog = math.MaxUint64
 )
 
-// verdict is what the others' words mean for this node's ledger.
+// verdict is the result of comparing this node's ledger with the others'.
 type verdict struct {
 	voters  int
-	with    int      // voters that made the same of the log, this node among them
+	with    int      // voters with the same ledger, this node among them
 	against int      // the most voters that agree on another ledger
 	differ  []string // members with another ledger
 }
@@ -40,12 +41,12 @@ type verdict struct {
 func (v verdict) upheld() bool  { return v.with > v.voters/2 }
 func (v verdict) refuted() bool { return v.against > v.voters/2 }
 
-// unsettled says that nobody can tell whose ledger is right.
-func (v verdict) unsettled() bool { return len(v.differ) > 0 && !v.upheld() && !v.refuted() }
+// undecided reports that ledgers differ and none has a majority.
+func (v verdict) undecided() bool { return len(v.differ) > 0 && !v.upheld() && !v.refuted() }
 
-// judge compares what members made of the log with what the node called self did, which own tells. A
-// build that does not say it votes for everybody, or no cluster could be upgraded.
-func judge(servers []raft.Server, self string, own func(upTo uint64) fsm.Digest, told []heard) (v verdict) {
+// compareLedgers compares the members' digests with those of the node self, which own returns. A build
+// too old to send a digest counts as agreeing, or no cluster could be upgraded.
+func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fsm.Digest, reports []report) (v verdict) {
 	votes := map[string]int{}
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter {
@@ -54,34 +55,34 @@ func judge(servers []raft.Server, self string, own func(upTo uint64) fsm.Digest,
 	}
 	v.voters, v.with = len(votes), votes[self]
 	rivals := map[fsm.Digest]int{}
-	for _, h := range told {
-		if h.ID == self || h.err != nil {
+	for _, r := range reports {
+		if r.ID == self || r.err != nil {
 			continue
 		}
-		theirs, says := h.digest()
+		theirs, known := r.Digest()
 		switch mine := own(theirs.Index); {
-		case !says, mine == theirs:
-			v.with += votes[h.ID]
+		case !known, mine == theirs:
+			v.with += votes[r.ID]
 		case mine.Index == theirs.Index:
-			v.differ = append(v.differ, h.ID)
-			rivals[theirs] += votes[h.ID]
+			v.differ = append(v.differ, r.ID)
+			rivals[theirs] += votes[r.ID]
 			v.against = max(v.against, rivals[theirs])
-		} // else they are too far apart in the log to tell
+		} // else they are too far apart in the log to compare
 	}
 	return v
 }
 
-func (n *Node) judge(told []heard) verdict {
-	return judge(n.configuration().Servers, n.id, n.fsm.Digest, told)
+func (n *Node) compareLedgers(reports []report) verdict {
+	return compareLedgers(n.configuration().Servers, n.id, n.fsm.Digest, reports)
 }
 
-// dispute is what there is to say of ledgers that differ.
+// dispute describes ledgers that differ.
 type dispute struct {
 	members   []string // that differ from this node, or did when they were last heard
-	unsettled bool     // no majority agrees on one
+	undecided bool     // no majority agrees on one
 }
 
-// disputed is the dispute of now.
+// disputed returns the current dispute, which is empty if all agree.
 func (n *Node) disputed() dispute {
 	if d := n.dispute.Load(); d != nil {
 		return *d
@@ -93,15 +94,15 @@ func (d dispute) alarms() (out []string) {
 	for _, id := range d.members {
 		out = append(out, fmt.Sprintf("node %s: its ledger differs from this node's; the one that a majority contradicts ends: rebuild it", id))
 	}
-	if d.unsettled {
+	if d.undecided {
 		out = append(out, "the ledgers of the nodes differ and no majority agrees on one: nobody serves until it does; bring back the nodes that are away")
 	}
 	return out
 }
 
-// tendLedger compares this node with the others until ctx ends.
-func (n *Node) tendLedger(ctx context.Context) {
-	differ := map[string]bool{} // they end, so it is remembered until they are members no more
+// watchLedgers compares this node with the others until ctx ends.
+func (n *Node) watchLedgers(ctx context.Context) {
+	differ := map[string]bool{} // such members end, so they are remembered until they are removed
 	for refuted := false; ; {
 		upTo := n.fsm.Digest(wholeLog).Index
 		select {
@@ -110,18 +111,18 @@ func (n *Node) tendLedger(ctx context.Context) {
 			return
 		}
 		e := n.current.Load()
-		told := n.askMembers(ctx, upTo)
-		v := n.judge(told)
-		for _, h := range told {
-			if h.err == nil {
-				delete(differ, h.ID)
+		reports := n.askMembers(ctx, upTo)
+		v := n.compareLedgers(reports)
+		for _, r := range reports {
+			if r.err == nil {
+				delete(differ, r.ID)
 			}
 		}
 		for _, id := range v.differ {
 			differ[id] = true
 		}
 		maps.DeleteFunc(differ, func(id string, _ bool) bool { return !n.isMember(id) })
-		n.noteDispute(dispute{slices.Sorted(maps.Keys(differ)), v.unsettled()})
+		n.publishDispute(dispute{slices.Sorted(maps.Keys(differ)), v.undecided()})
 
 		// One round later, so that the others have seen it too and name this node.
 		if refuted && v.refuted() {
@@ -130,13 +131,13 @@ func (n *Node) tendLedger(ctx context.Context) {
 		}
 		refuted = v.refuted()
 		if e != nil && len(v.differ) > 0 && !v.upheld() {
-			n.superseded(e)
+			n.restartEpoch(e)
 		}
 	}
 }
 
-// noteDispute shows a dispute, and logs what is new about it.
-func (n *Node) noteDispute(d dispute) {
+// publishDispute shows a dispute, and logs what is new about it.
+func (n *Node) publishDispute(d dispute) {
 	known := n.disputed().alarms()
 	n.dispute.Store(&d)
 	n.metrics.differing.Set(float64(len(d.members)))
@@ -147,18 +148,18 @@ func (n *Node) noteDispute(d dispute) {
 	}
 }
 
-// askAround asks every other member what it made of the log, again and again until ctx ends.
-func (n *Node) askAround(ctx context.Context) <-chan heard {
-	answers := make(chan heard)
+// pollDigests keeps asking every other member for its digest until ctx ends.
+func (n *Node) pollDigests(ctx context.Context) <-chan report {
+	answers := make(chan report)
 	for _, s := range n.configuration().Servers {
 		if string(s.ID) == n.id || n.asker == nil {
 			continue
 		}
 		n.waiters.Go(func() {
 			for {
-				h := n.askServer(ctx, s.ID, s.Address, wholeLog)
+				r := n.askServer(ctx, s, wholeLog)
 				select {
-				case answers <- h:
+				case answers <- r:
 				case <-ctx.Done():
 					return
 				}
@@ -174,13 +175,13 @@ func (n *Node) askAround(ctx context.Context) <-chan heard {
 }
 
 // awaitMajority waits until a majority agrees with this node, and says whether one did before ctx ended.
-func (n *Node) awaitMajority(ctx context.Context, answers <-chan heard) bool {
-	told := map[string]heard{}
+func (n *Node) awaitMajority(ctx context.Context, answers <-chan report) bool {
+	reports := map[string]report{}
 	late := time.After(compareInterval)
-	for n.asker != nil && !n.judge(slices.Collect(maps.Values(told))).upheld() {
+	for n.asker != nil && !n.compareLedgers(slices.Collect(maps.Values(reports))).upheld() {
 		select {
-		case h := <-answers:
-			told[h.ID] = h
+		case r := <-answers:
+			reports[r.ID] = r
 		case <-late:
 			n.log.Warn("this node leads and does not serve yet: no majority has said that it made the same of the log")
 		case <-ctx.Done():
@@ -188,12 +189,4 @@ func (n *Node) awaitMajority(ctx context.Context, answers <-chan heard) bool {
 		}
 	}
 	return true
-}
-
-// digestAsker asks for nothing else; see Parts.Digest.
-type digestAsker func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
-
-func (ask digestAsker) askVersion(ctx context.Context, id raft.ServerID, _ raft.ServerAddress, _ currentVersion, upTo uint64) (said, error) {
-	d, err := ask(ctx, id, upTo)
-	return said{ID: string(id), Index: d.Index, Hash: d.Hash[:]}, err
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -22,7 +24,7 @@ func corrupt(t *testing.T, n *Node) {
 	n.FSM().Apply(&raft.Log{Index: st.AppliedIndex, Term: st.Epoch.Term, Data: data})
 }
 
-// abreast says whether nodes have applied the same entries.
+// abreast reports whether nodes have applied the same entries.
 func abreast(nodes []*Node) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool {
@@ -54,7 +56,7 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 		}
 	}
 	crash(t, wrong)
-	checkLine(t, CheckSpent(wrong.cfg.DataDir), "start with an empty one")
+	checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "start with an empty one")
 	propose(t, leaderOf(t, others(nodes, wrong)...))
 }
 
@@ -88,45 +90,45 @@ func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
 
 func TestWhoseLedgerIsRight(t *testing.T) {
 	own := func(upTo uint64) fsm.Digest { return fsm.Digest{Index: min(max(upTo, 10), 90), Hash: [32]byte{1}} }
-	says := func(index uint64, hash byte) heard {
-		return heard{said: said{Index: index, Hash: slices.Concat([]byte{hash}, make([]byte, 31))}}
+	says := func(index uint64, hash byte) report {
+		return report{Answer: transport.Answer{Index: index, Hash: slices.Concat([]byte{hash}, make([]byte, 31))}}
 	}
 	same, other, third := says(50, 1), says(50, 2), says(50, 3)
-	old, silent := heard{}, heard{err: raft.ErrTransportShutdown}
+	old, silent := report{}, report{err: raft.ErrTransportShutdown}
 	for _, c := range []struct {
 		name                       string
-		told                       []heard // by voters; this node is one more
-		upheld, refuted, unsettled bool
+		reports                    []report // by voters; this node is one more
+		upheld, refuted, undecided bool
 	}{
 		{name: "alone", upheld: true},
-		{name: "all agree", told: []heard{same, same}, upheld: true},
-		{name: "one is away", told: []heard{same, silent}, upheld: true},
-		{name: "all are away", told: []heard{silent, silent}},
-		{name: "another one differs", told: []heard{same, other}, upheld: true},
-		{name: "this one differs", told: []heard{other, other}, refuted: true},
-		{name: "each has its own", told: []heard{other, third}, unsettled: true},
-		{name: "one differs and one is away", told: []heard{other, silent}, unsettled: true},
-		{name: "two against two", told: []heard{same, other, other}, unsettled: true},
-		{name: "two against two, and one is away", told: []heard{same, other, other, silent}, unsettled: true},
-		{name: "three of five", told: []heard{same, other, other, other}, refuted: true},
-		{name: "older builds do not say", told: []heard{old, old}, upheld: true},
-		{name: "an older build lets an upgrade go on", told: []heard{other, old}, upheld: true},
-		{name: "too long ago to compare", told: []heard{says(5, 2), says(5, 2)}},
-		{name: "too far ahead to compare", told: []heard{says(95, 2), says(95, 2)}},
+		{name: "all agree", reports: []report{same, same}, upheld: true},
+		{name: "one is away", reports: []report{same, silent}, upheld: true},
+		{name: "all are away", reports: []report{silent, silent}},
+		{name: "another one differs", reports: []report{same, other}, upheld: true},
+		{name: "this one differs", reports: []report{other, other}, refuted: true},
+		{name: "each has its own", reports: []report{other, third}, undecided: true},
+		{name: "one differs and one is away", reports: []report{other, silent}, undecided: true},
+		{name: "two against two", reports: []report{same, other, other}, undecided: true},
+		{name: "two against two, and one is away", reports: []report{same, other, other, silent}, undecided: true},
+		{name: "three of five", reports: []report{same, other, other, other}, refuted: true},
+		{name: "older builds do not say", reports: []report{old, old}, upheld: true},
+		{name: "an older build lets an upgrade go on", reports: []report{other, old}, upheld: true},
+		{name: "too long ago to compare", reports: []report{says(5, 2), says(5, 2)}},
+		{name: "too far ahead to compare", reports: []report{says(95, 2), says(95, 2)}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			servers, told := []raft.Server{{ID: "self"}}, []heard{{said: said{ID: "self"}}}
-			for i, h := range c.told {
+			servers, reports := []raft.Server{{ID: "self"}}, []report{{Answer: transport.Answer{ID: "self"}}}
+			for i, h := range c.reports {
 				h.ID = strings.Repeat("v", i+1)
-				servers, told = append(servers, raft.Server{ID: raft.ServerID(h.ID)}), append(told, h)
+				servers, reports = append(servers, raft.Server{ID: raft.ServerID(h.ID)}), append(reports, h)
 			}
-			if v := judge(servers, "self", own, told); v.upheld() != c.upheld || v.refuted() != c.refuted || v.unsettled() != c.unsettled {
-				t.Errorf("upheld %t, refuted %t, unsettled %t: %+v", v.upheld(), v.refuted(), v.unsettled(), v)
+			if v := compareLedgers(servers, "self", own, reports); v.upheld() != c.upheld || v.refuted() != c.refuted || v.undecided() != c.undecided {
+				t.Errorf("upheld %t, refuted %t, unsettled %t: %+v", v.upheld(), v.refuted(), v.undecided(), v)
 			}
 		})
 	}
-	learner := heard{said: said{ID: "learner", Index: 50, Hash: other.Hash}}
-	v := judge([]raft.Server{{ID: "self"}, {ID: "learner", Suffrage: raft.Nonvoter}}, "self", own, []heard{learner})
+	learner := report{Answer: transport.Answer{ID: "learner", Index: 50, Hash: other.Hash}}
+	v := compareLedgers([]raft.Server{{ID: "self"}, {ID: "learner", Suffrage: raft.Nonvoter}}, "self", own, []report{learner})
 	if !v.upheld() || !slices.Equal(v.differ, []string{"learner"}) {
 		t.Errorf("a member without a vote is named and decides nothing: %+v", v)
 	}

@@ -7,30 +7,26 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 const (
-	// restoreFile is where a backup is kept while it is checked, in the data directory.
-	restoreFile = "restore.tmp"
 	// resumeTimeout bounds the wait for the epoch after a restore: several elections fit.
 	resumeTimeout = 5 * time.Second
 	// pieceTimeout bounds one piece of a restore. The batcher takes it within
 	// milliseconds; a disk may be slow.
 	pieceTimeout = 5 * time.Second
-	// loadRate is how much of a backup a busy machine loads in a second at least, a tenth of what
-	// two cores do. The last entry of a restore is answered when all of it is loaded.
+	// loadRate is how many bytes of a backup even a busy machine loads in a second. The last entry of
+	// a restore is answered when all of it is loaded.
 	loadRate = 4 << 20
 )
 
-// Outcomes of Restore, beside those of Propose. In all but ErrUnknown nothing changed.
+// Errors of Restore, in addition to those of Propose. Except after ErrUnknown nothing has changed.
 var (
-	// ErrBadBackup is wrapped when the backup cannot be restored here, whoever asks.
+	// ErrBadBackup is wrapped when the backup cannot be restored here, so a retry does not help.
 	ErrBadBackup = errors.New("not restored")
 	// ErrRestoring is returned while another restore is under way.
 	ErrRestoring = errors.New("another restore is under way")
@@ -84,7 +80,7 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	if e == nil || n.stopping.Load() {
 		return Restored{}, n.notLeader()
 	}
-	file, size, err := n.keepBackup(backup)
+	file, size, err := n.bufferBackup(backup)
 	if err != nil {
 		return Restored{}, err
 	}
@@ -104,7 +100,7 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	cmd := fsm.Restore{Sum: b.Sum, Size: size, ClusterID: b.Header.ClusterID, BackupIndex: b.Header.Index, By: o.By}
 	hash, _ := hex.DecodeString(b.Header.StateHash)
 	copy(cmd.BackupHash[:], hash)
-	// It is not left half-known by a caller who goes away.
+	// A caller that goes away must not make the outcome unknown.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ProposeTimeout+time.Duration(size/loadRate)*time.Second)
 	defer cancel()
 	applied, err := e.proposer.propose(ctx, cmd)
@@ -122,16 +118,12 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	return r, nil
 }
 
-// keepBackup writes the backup to a file of this node: it is read twice, and a slow
+// bufferBackup writes the backup to a file of this node: it is read twice, and a slow
 // sender must not hold up the log.
-func (n *Node) keepBackup(backup io.Reader) (*os.File, uint64, error) {
-	dir := n.cfg.DataDir
-	if dir == "" {
-		dir = os.TempDir() // a node without a directory is one of a simulation or test
-	}
-	file, err := os.CreateTemp(dir, restoreFile+"*")
+func (n *Node) bufferBackup(backup io.Reader) (*os.File, uint64, error) {
+	file, err := storage.CreateRestoreFile(n.cfg.DataDir)
 	if err != nil {
-		return nil, 0, fmt.Errorf("%w: no place to keep the backup: %w", ErrBadBackup, plain(err))
+		return nil, 0, fmt.Errorf("%w: no place to keep the backup: %w", ErrBadBackup, err)
 	}
 	size, err := io.Copy(file, io.LimitReader(backup, fsm.MaxBackup+1))
 	if err == nil && size > fsm.MaxBackup {
@@ -145,18 +137,10 @@ func (n *Node) keepBackup(backup io.Reader) (*os.File, uint64, error) {
 	return file, uint64(size), nil
 }
 
-// sweepBackups removes what a crash in the middle of a restore left in the directory.
-func sweepBackups(dir string) {
-	left, _ := filepath.Glob(filepath.Join(dir, restoreFile+"*"))
-	for _, name := range left {
-		os.Remove(name)
-	}
-}
-
 // checkBackup reads all of the backup.
 func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrBadBackup, plain(err))
+		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	b, err := fsm.ReadBackup(file)
 	if err != nil {
@@ -171,11 +155,10 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 	return b, nil
 }
 
-// stageBackup commits the pieces. Whatever becomes of one that fails, it changes nothing
-// that anybody sees; so its error is definite.
+// stageBackup commits the pieces. They change nothing visible, so no error here is an unknown outcome.
 func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32]byte) error {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("%w: %w", ErrBadBackup, plain(err))
+		return fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	for at := uint64(0); ; {
 		data := make([]byte, fsm.MaxPart)
@@ -184,7 +167,7 @@ func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32
 			return nil
 		}
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return fmt.Errorf("%w: %w", ErrBadBackup, plain(err))
+			return fmt.Errorf("%w: %w", ErrBadBackup, err)
 		}
 		bounded, cancel := context.WithTimeout(ctx, pieceTimeout)
 		applied, err := e.proposer.propose(bounded, fsm.RestorePart{Sum: sum, Offset: at, Data: data[:k]})
@@ -225,18 +208,4 @@ func (n *Node) awaitEpoch(ctx context.Context, restored uint64) {
 			return
 		}
 	}
-}
-
-// superseded starts the next epoch of a leader whose epoch a restore has ended: the
-// clock needs a new base, and what is still in flight has no effect.
-func (n *Node) superseded(e *epoch) {
-	select {
-	case n.epochOver <- e:
-	default: // it is told already
-	}
-}
-
-// begunAnew says whether raft still has this node as the leader whose epoch e was.
-func (n *Node) begunAnew(ended, e *epoch) bool {
-	return ended == e && e != nil && n.raft.State() == raft.Leader
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -150,13 +152,13 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 		if reason := o.refusedFor(lease.Renew{Session: person(2)}); reason != lease.SessionUnknown {
 			t.Errorf("a session that the backup does not know: %q", reason)
 		}
-		records := o.leader().Usage(HistoryQuery{Feature: "cad"}).Records
+		usage := o.leader().Usage(records.Query{Feature: "cad"}).Records
 		ended := map[lease.ID]int{}
-		for _, u := range records {
+		for _, u := range usage {
 			ended[u.Lease]++
 		}
-		if len(records) != 2 || ended[bob.ID] != 1 || ended[ann.ID] != 0 {
-			t.Errorf("usage records of what was given back and of what was taken away, once each: %+v", records)
+		if len(usage) != 2 || ended[bob.ID] != 1 || ended[ann.ID] != 0 {
+			t.Errorf("usage records of what was given back and of what was taken away, once each: %+v", usage)
 		}
 		// What was given back has another holder since, and does not come back.
 		if held := o.must(lease.Renew{Session: person(4)}).Reply.Leases; len(held) > 0 {
@@ -170,7 +172,7 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 			o.must(lease.Renew{Session: person(1)})
 			time.Sleep(5 * time.Second)
 		}
-		time.Sleep(r.Fence/ClockMargin + 5*time.Second)
+		time.Sleep(r.Fence/lease.MarginParts + 5*time.Second)
 		checkout := wantsCAD(3)
 		checkout.Session.Seq = 0
 		carl := o.must(checkout).Reply.Leases[0]
@@ -421,7 +423,7 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 	}
 
 	eventually(t, "the new one tells others", func() bool {
-		return slices.ContainsFunc(taker.discovery.Members(), func(m Member) bool { return m.ID == taker.ID() && m.Recoveries == 1 })
+		return slices.ContainsFunc(taker.gossip.Members(), func(m Member) bool { return m.ID == taker.ID() && m.Recoveries == 1 })
 	})
 
 	// With the new one among its join addresses the old node does not start.
@@ -431,13 +433,13 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 	checkLine(t, err, "restored in its place")
 	checkLine(t, err, "start with an empty one")
 	// Without, and never told, it is the lost cluster until it hears of the new one.
-	must(t, os.Remove(filepath.Join(lost.cfg.DataDir, spentFile)))
+	must(t, os.Remove(filepath.Join(lost.cfg.DataDir, "spent")))
 	fatal := make(chan string, 1)
 	cfg := again(lost)
 	cfg.Fatal = func(reason string) { fatal <- reason }
 	back := start(t, cfg)
 	leaderOf(t, back)
-	if _, err := back.discovery.(*gossip).list.Join([]string{gossipAddr(taker)}); err != nil {
+	if err := back.gossip.Join(gossipAddr(taker)); err != nil {
 		t.Fatal(err)
 	}
 	if reason := <-fatal; !strings.Contains(reason, "restored in its place") {
@@ -462,11 +464,11 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 		return err == nil && len(list) > 0
 	})
 	crash(t, taker)
-	s, err := openStorage(taker.cfg.DataDir, taker.Name(), "", hclog.NewNullLogger())
+	s, err := storage.Open(taker.cfg.DataDir, taker.Name(), hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if found, err := s.origin(); err != nil || found.clusterID != st.ClusterID || found.recoveries != 1 || found.lineage != st.Lineage {
+	if found, err := s.Origin(); err != nil || found.ClusterID != st.ClusterID || found.Recoveries != 1 || found.Lineage != st.Lineage {
 		t.Errorf("its data say %+v, %v", found, err)
 	}
 	must(t, s.Close())

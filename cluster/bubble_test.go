@@ -12,8 +12,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
-	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -94,7 +95,7 @@ func newBenchWith(t *testing.T, size, nonVoters int, set func(*Config)) *bench {
 // add starts one of the first members on an empty disk.
 func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raft.Configuration, set func(*Config)) {
 	t.Helper()
-	name, _, _ := cutIncarnation(string(s.ID))
+	name, _, _ := storage.SplitID(string(s.ID))
 	disk := &slowLog{InmemStore: raft.NewInmemStore()}
 	snaps := &sizedSnapshots{SnapshotStore: raft.NewInmemSnapshotStore()}
 	rc := raft.DefaultConfig()
@@ -102,17 +103,11 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 	if err := raft.BootstrapCluster(rc, disk, disk, snaps, trans, first); err != nil {
 		t.Fatal(err)
 	}
-	kept, err := openHistory(t.TempDir(), testLogger(name))
+	kept, err := records.Open(records.Config{DataDir: t.TempDir(), Logger: testLogger(name)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	machine := fsm.New(fsm.Options{
-		Observe: func(l *raft.Log, _ *logv1.Entry, _ fsm.Outcome, b *lease.Book, events []lease.Event) {
-			kept.observe(l, b.Calendar(), events)
-		},
-		Restored:   func(s fsm.Status, _ *lease.Book) { kept.restored(s) },
-		Persisting: func(s fsm.Status) { kept.persist(s.Calendar) },
-	})
+	machine := fsm.New(fsm.Options{Observe: kept.Observe, Restored: kept.Restored, Persisting: kept.Persist})
 	began := time.Now()
 	cfg := Config{Name: name, APIAddress: name + ":7800", Logger: testLogger(name),
 		Fatal: func(reason string) { b.fatal <- reason }}
@@ -120,7 +115,7 @@ func (b *bench) add(t *testing.T, s raft.Server, trans raft.Transport, first raf
 	n, err := New(cfg, Parts{
 		ID: string(s.ID), LogStore: disk, StableStore: disk, Snapshots: snaps, Transport: trans,
 		Clocks: Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
-		FSM:    machine, history: kept, Close: kept.Close,
+		FSM:    machine, history: kept.History, Close: kept.Close,
 		HandOver: func(entry []byte) []byte {
 			if hold := b.hold.Load(); hold != nil {
 				(*hold)(entry)
@@ -215,7 +210,7 @@ func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
 		if got := live(); got != sessions {
 			t.Errorf("%d leases before their time, want %d", got, sessions)
 		}
-		time.Sleep(time.Second + life/ClockMargin + 2*DefaultTick)
+		time.Sleep(time.Second + life/lease.MarginParts + 2*DefaultTick)
 		if got := live(); got != 0 {
 			t.Errorf("%d leases left after lifespan, grace and a tick", got)
 		}
@@ -378,7 +373,7 @@ func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var p progress
-		go n.watch(ctx, &p)
+		go n.runWatchdog(ctx, &p)
 		refuse := func(d time.Duration) {
 			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(DefaultTick) {
 				p.transferring.Add(1)
@@ -398,5 +393,43 @@ func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
 		if len(fatal) == 0 {
 			t.Error("a transfer without end was not noticed")
 		}
+	})
+}
+
+// A leader's disk takes its time: its followers have the entry meanwhile, and nobody is
+// answered or applies it before the leader's disk has it, too.
+func TestNothingIsKnownOfAnEntryBeforeTheLeadersDiskHasIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, 3, 0)
+		leader := leaderOf(t, b.nodes...)
+		propose(t, leader)
+		time.Sleep(time.Second)
+		at := b.index(leader)
+		free := b.disks[at].hang()
+		before := leader.FSM().Status().AppliedIndex
+		answered := make(chan Applied, 1)
+		go func() { answered <- propose(t, leader) }()
+		time.Sleep(time.Second)
+		for i, n := range b.nodes {
+			last, err := b.disks[i].LastIndex()
+			if i != at && last <= before || i == at && last > before || err != nil {
+				t.Errorf("%s (leader: %v): the log ends at %d, error %v; before the entry the leader had applied %d", n.Name(), i == at, last, err, before)
+			}
+			if got := n.FSM().Status().AppliedIndex; got > before {
+				t.Errorf("%s applied entry %d, which the leader's disk does not have", n.Name(), got)
+			}
+		}
+		if len(answered) > 0 {
+			t.Error("answered before the leader's disk had the entry")
+		}
+		free()
+		a := <-answered
+		time.Sleep(time.Second)
+		for _, n := range b.nodes {
+			if got := n.FSM().Status().AppliedIndex; got < a.Index {
+				t.Errorf("%s applied %d, want %d", n.Name(), got, a.Index)
+			}
+		}
+		b.stop(t)
 	})
 }

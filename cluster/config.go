@@ -13,23 +13,23 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
 // Defaults of one node, each with its reason.
 const (
-	// DefaultRaftTimeout is how long a follower waits for its leader, and a candidate
-	// for votes. On a local network it gives a median failover under half a second
-	// and no needless election under load; 25 ms lost leaders to fsync alone.
+	// DefaultRaftTimeout is how long a follower waits for its leader, and a candidate for votes. It
+	// keeps failover on a local network short, and is long enough that a slow sync causes no election.
 	DefaultRaftTimeout = 200 * time.Millisecond
 	// DefaultCommitTimeout is how long an idle leader waits before it tells followers
 	// what is committed: it costs two messages.
 	DefaultCommitTimeout = 50 * time.Millisecond
 	// DefaultSnapshotThreshold: 32k entries of one command each replay in about a second.
 	DefaultSnapshotThreshold = 32768
-	// DefaultSnapshotBytes bounds the replay where entries are full: some 80,000 commands, half
-	// a second. With 32 MiB a node that had just come back could be elected while it still
-	// applied two seconds of log. A small state costs next to nothing to write.
+	// DefaultSnapshotBytes bounds the replay after a restart when entries are full: some 80,000
+	// commands. With much more, a restarted node could be elected long before it can serve.
 	DefaultSnapshotBytes = 8 << 20
 	// minSnapshotBytes: less, and a node writes its state all the time.
 	minSnapshotBytes = 64 << 10
@@ -56,9 +56,9 @@ const (
 	// could not commit for longer forgets the rest. It is three ticks, so that one
 	// slow commit costs nobody anything.
 	MaxStep = 3 * time.Second
-	// ClockMargin is 1/ρ: leaders and clients run their clocks slow by 1/500 = 0.002,
-	// several times what a broken crystal drifts (NTP steers by at most 0.0005).
-	ClockMargin = 500
+	// MaxBootstrapExpect: a cluster has three to five nodes, and two more allow a rolling replacement.
+	// Beyond that every write waits for too many disks.
+	MaxBootstrapExpect = 7
 	// DefaultWatchdog: a leader that commits nothing of its own for so long has a hung
 	// disk: without a majority it would have stepped down long before. It is far above
 	// any fsync, and low enough that no client's shortest lifespan runs out meanwhile.
@@ -78,8 +78,8 @@ const (
 	gossipKeyLen = 32
 )
 
-// Config is what one node is told. Zero values of the fields after Fatal mean the
-// defaults above.
+// Config holds the settings of one node. Zero values of the fields after Fatal mean the defaults
+// above.
 type Config struct {
 	// Name is the node's name for people; letters, digits, '.', '_' and '-'.
 	Name string
@@ -88,9 +88,6 @@ type Config struct {
 	// DataDir holds everything that must survive a restart. It is created if its
 	// parent exists.
 	DataDir string
-	// LogStore says how a new data directory keeps its log, and what an old one must be;
-	// empty means LogBolt.
-	LogStore LogStore
 	// RaftAddr and GossipAddr are host:port to listen on; port 0 picks a free one.
 	RaftAddr, GossipAddr string
 	// RaftAdvertise and GossipAdvertise are host:port by which others reach this node;
@@ -146,7 +143,7 @@ type Config struct {
 	HeartbeatTimeout, ElectionTimeout, LeaderLeaseTimeout time.Duration
 	CommitTimeout, SnapshotInterval                       time.Duration
 	SnapshotThreshold, TrailingLogs                       uint64
-	// SnapshotBytes is how large the log since the last snapshot may become; see shorten.
+	// SnapshotBytes is how large the log since the last snapshot may become; see snapshotBySize.
 	SnapshotBytes             int64
 	EntriesInFlight, MaxQueue int
 	Tick, Watchdog            time.Duration
@@ -160,9 +157,6 @@ func (c Config) withDefaults() Config {
 		if *d == 0 {
 			*d = v
 		}
-	}
-	if c.LogStore == "" {
-		c.LogStore = LogBolt
 	}
 	set(&c.HeartbeatTimeout, DefaultRaftTimeout)
 	set(&c.ElectionTimeout, c.HeartbeatTimeout)
@@ -202,10 +196,10 @@ func (c Config) withDefaults() Config {
 		c.LowSpace.MiB = DefaultLowMiB
 	}
 	if c.DiskSpace == nil {
-		c.DiskSpace = diskSpace
+		c.DiskSpace = storage.DiskSpace
 	}
 	if c.SyncProbe == nil {
-		c.SyncProbe = syncProbe
+		c.SyncProbe = storage.SyncProbe
 	}
 	if c.Fatal == nil {
 		c.Fatal = func(reason string) { panic("seatkeeper: " + reason) }
@@ -225,12 +219,10 @@ func (c Config) Validate() error {
 		return errors.New("API address is missing: clients could not be sent to this node")
 	case len(c.APIAddress) > 2*maxNameLen:
 		return fmt.Errorf("API address %.80q is longer than %d bytes", c.APIAddress, 2*maxNameLen)
-	case c.BootstrapExpect < 0 || c.BootstrapExpect > 9:
-		return fmt.Errorf("bootstrap_expect %d: want 0 to 9 (three or five is usual)", c.BootstrapExpect)
+	case c.BootstrapExpect < 0 || c.BootstrapExpect > MaxBootstrapExpect:
+		return fmt.Errorf("bootstrap_expect %d: want 0 to %d (three or five is usual)", c.BootstrapExpect, MaxBootstrapExpect)
 	case c.BootstrapExpect == 1 && len(c.Join) > 0:
 		return errors.New("bootstrap_expect 1 founds a cluster of this node alone: leave it out to join others")
-	case !c.LogStore.known():
-		return fmt.Errorf("log_store %q: want %s or %s", c.LogStore, LogBolt, LogWAL)
 	case c.EntriesInFlight < 1 || c.EntriesInFlight > MaxEntriesInFlight:
 		return fmt.Errorf("entries in flight %d: want 1 to %d", c.EntriesInFlight, MaxEntriesInFlight)
 	case c.TrailingLogs <= uint64(c.EntriesInFlight) || c.TrailingLogs <= MaxEntriesInFlight:
@@ -262,7 +254,7 @@ func (c Config) ValidateStart() error {
 	if c.DataDir == "" {
 		return errors.New("data directory is missing")
 	}
-	if err := checkDataDir(c.DataDir); err != nil {
+	if err := storage.CheckPath(c.DataDir); err != nil {
 		return err
 	}
 	for _, a := range []struct {
@@ -293,7 +285,7 @@ func (c Config) ValidateStart() error {
 			return fmt.Errorf("gossip key has %d bytes: want %d", len(key), gossipKeyLen)
 		}
 	}
-	if host, _, _ := net.SplitHostPort(c.GossipAddr); len(c.GossipKeys) == 0 && !c.Insecure && !isLoopback(host) {
+	if host, _, _ := net.SplitHostPort(c.GossipAddr); len(c.GossipKeys) == 0 && !c.Insecure && !transport.IsLoopback(host) {
 		return fmt.Errorf("gossip on %s without a key would take in anybody: set a gossip key", c.GossipAddr)
 	}
 	return nil
@@ -308,12 +300,4 @@ func checkAddr(what, addr string) (host string, err error) {
 		return "", fmt.Errorf("%s %q: port must be a number from 0 to 65535", what, addr)
 	}
 	return host, nil
-}
-
-func isLoopback(host string) bool {
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Licence dates follow the wall clocks of the nodes. One of them may be wrong by years, so the
-// leader asks the others, proposes the date in the middle, and names who is off.
+// Licence dates follow the wall clocks of the nodes. One of them may be wrong by years, so the leader
+// asks the others, proposes the median, and raises an alarm for each clock that is off.
 
 const (
 	// dateInterval is how often the leader compares the clocks: quartz drifts by less than a
@@ -34,9 +34,9 @@ type dates struct {
 // leads.
 func (n *Node) date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
 
-// tendDate compares the clocks while this node leads. When the calendar holds a jump on which a
-// majority agrees, as after a weekend for which all nodes were off, it says so.
-func (n *Node) tendDate(ctx context.Context) {
+// watchDates compares the clocks while this node leads. If the ledger holds back a jump of the date on
+// which a majority agrees, as after all nodes were off for a weekend, it confirms the jump.
+func (n *Node) watchDates(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	var compared *epoch
@@ -85,9 +85,9 @@ func (n *Node) askClocks(ctx context.Context) []ahead {
 			continue
 		}
 		before := n.clocks.Wall()
-		h := n.askServer(ctx, s.ID, s.Address, 0)
+		r := n.askServer(ctx, s, 0)
 		middle := before.Add(n.clocks.Wall().Sub(before) / 2)
-		list = append(list, ahead{string(s.ID), time.UnixMilli(h.Wall).Sub(middle), h.err == nil && h.Wall != 0})
+		list = append(list, ahead{string(s.ID), time.UnixMilli(r.Wall).Sub(middle), r.err == nil && r.Wall != 0})
 	}
 	return list
 }
@@ -95,11 +95,11 @@ func (n *Node) askClocks(ctx context.Context) []ahead {
 type comparison struct {
 	middle time.Duration // how far the clock in the middle is ahead of this node's
 	agreed bool          // a majority of the voters is within dateTolerance of it
-	wrong  []string      // who is off, if it is agreed
+	wrong  []string      // alarms
 }
 
-// compareClocks finds the clock in the middle; of two the one that is behind, which ends no licence
-// early. Without a majority each node has only its own.
+// compareClocks finds the median clock; of two it takes the earlier, which ends no licence too soon.
+// Without answers from a majority this node's own clock counts.
 func compareClocks(list []ahead) (c comparison) {
 	var known []time.Duration
 	for _, a := range list {

@@ -14,8 +14,11 @@
 // majority has confirmed the leader after the read.
 //
 // Its clock assumption: the leader's monotonic clock runs at most one part in
-// ClockMargin too fast. It may stop, and it may be as slow as it likes. Wall clocks
+// lease.MarginParts too fast. It may stop, and it may be as slow as it likes. Wall clocks
 // are passed on for licence dates and decide nothing here.
+//
+// Packages below it have the data directory (storage), the ports for nodes (transport) and the
+// history and logs (records).
 //
 // There are two ways in. Start opens a data directory and ports. New takes the parts
 // ready-made: the simulator gives it disks, networks and clocks of its own and runs

@@ -2,11 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -41,7 +44,7 @@ func (n *Node) followLeadership(ctx context.Context) {
 				e = n.establish(ctx)
 			}
 		case ended := <-n.epochOver:
-			if n.begunAnew(ended, e) {
+			if n.stillLeads(ended, e) {
 				n.revoke(e)
 				e = n.establish(ctx)
 			}
@@ -57,13 +60,13 @@ func (n *Node) followLeadership(ctx context.Context) {
 func (n *Node) establish(ctx context.Context) *epoch {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &epoch{cancel: cancel}
-	e.tasks.Go(func() { n.watch(ctx, &e.progress) })
+	e.tasks.Go(func() { n.runWatchdog(ctx, &e.progress) })
 	e.tasks.Go(func() {
-		// The others are asked while the entry is on its way, and judged by what this node has
-		// made of all that was committed before it.
+		// The others are asked while the Lead entry is on its way, so that failover takes no longer.
+		// Their answers are compared once this node has applied all that came before it.
 		asking, asked := context.WithCancel(ctx)
 		defer asked()
-		answers := n.askAround(asking)
+		answers := n.pollDigests(asking)
 		base, ok := n.proposeLead(ctx, e)
 		if !ok || !n.awaitMajority(ctx, answers) {
 			return
@@ -82,8 +85,8 @@ func (n *Node) revoke(e *epoch) {
 	n.current.CompareAndSwap(e, nil)
 	e.cancel()
 	e.tasks.Wait()
-	n.replaced.Store(nil)
-	n.stability.forget()
+	n.joinAlarms.Store(nil)
+	n.stability.reset()
 	n.metrics.revoked()
 }
 
@@ -154,18 +157,18 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 		waiters: &n.waiters, progress: &e.progress, metrics: n.metrics, quickest: &e.quickest, warn: n.log.Warn, handOver: n.handOver,
 		version: n.fsm.LogVersion, located: n.fsm.Located,
 		tracer: n.cfg.Tracer, applies: &n.applies,
-		over: func() { n.superseded(e) },
+		over: func() { n.restartEpoch(e) },
 	}
 	e.verifier = &verifier{
 		term: e.Term, ctx: ctx, raft: n.raft, waiters: &n.waiters, count: n.metrics.verifies.Inc,
-		mark: n.acks.mark,
+		mark: n.acks.Mark,
 		confirmed: func(mark uint64) bool {
 			return n.votersSince(e.Term, mark)
 		},
 	}
 	e.tasks.Go(func() { e.proposer.run(ctx) })
 	e.tasks.Go(func() { n.expire(ctx, e) })
-	e.tasks.Go(func() { n.tendMembers(ctx, e) })
+	e.tasks.Go(func() { n.manageMembers(ctx, e) })
 	n.current.Store(e)
 	if ctx.Err() != nil { // revoked meanwhile: revoke may have looked too early
 		n.current.CompareAndSwap(e, nil)
@@ -175,20 +178,65 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	n.log.Info("leading", "epoch", e.Index, "term", e.Term)
 }
 
-// votersSince says whether a majority of voters, this node among them, has answered
-// a request of term that was sent after mark. Raft's own VerifyLeader also counts
-// non-voters, and answers to requests sent before it was asked: after a pause those
-// may be older than a new leader's writes.
-func (n *Node) votersSince(term, mark uint64) bool {
-	voters, yes := 0, 0
-	for _, s := range n.configuration().Servers {
-		if s.Suffrage != raft.Voter {
-			continue
+// restartEpoch has this leader end e and begin a new epoch: after a restore the clock needs a new
+// base, and in a dispute a majority has to agree again.
+func (n *Node) restartEpoch(e *epoch) {
+	select {
+	case n.epochOver <- e:
+	default: // a restart is pending
+	}
+}
+
+// stillLeads reports whether raft still has this node as the leader whose epoch e was.
+func (n *Node) stillLeads(ended, e *epoch) bool {
+	return ended == e && e != nil && n.raft.State() == raft.Leader
+}
+
+// TransferLeadership hands leadership to a voter, named by server id or name; "" lets
+// raft choose. Its errors are those of Propose, or say why that cannot be.
+func (n *Node) TransferLeadership(ctx context.Context, to string) error {
+	if n.raft.State() != raft.Leader {
+		return n.notLeader()
+	}
+	var target *raft.Server
+	if to == "" && !n.otherVoters() {
+		return errors.New("no other node has a vote: leadership stays here")
+	}
+	if to != "" {
+		for _, s := range n.configuration().Servers {
+			name, _, _ := storage.SplitID(string(s.ID))
+			if s.Suffrage == raft.Voter && (string(s.ID) == to || name == to) {
+				target = &s
+			}
 		}
-		voters++
-		if string(s.ID) == n.id || n.acks.since(s.ID, term, mark) {
-			yes++
+		switch {
+		case target == nil:
+			return fmt.Errorf("no voter is called %.80q", to)
+		case string(target.ID) == n.id:
+			return fmt.Errorf("%s leads already", to)
 		}
 	}
-	return yes > voters/2
+	n.transferring.Add(1)
+	defer n.transferring.Add(-1)
+	ctx, cancel := withTimeout(ctx, transferTimeout)
+	defer cancel()
+	var future raft.Future
+	if target == nil {
+		future = n.raft.LeadershipTransfer()
+	} else {
+		future = n.raft.LeadershipTransferToServer(target.ID, target.Address)
+	}
+	if err := n.awaitChange(ctx, future); err != nil {
+		return fmt.Errorf("handing leadership over: %w", err)
+	}
+	return nil
+}
+
+func (n *Node) otherVoters() bool {
+	for _, s := range n.configuration().Servers {
+		if s.Suffrage == raft.Voter && string(s.ID) != n.id {
+			return true
+		}
+	}
+	return false
 }

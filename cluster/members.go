@@ -2,15 +2,14 @@ package cluster
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
 // Limits of membership work.
@@ -22,178 +21,56 @@ const (
 	memberTimeout = 5 * time.Second
 )
 
-// Discovery finds other nodes. It is a hint, never truth: what it says makes this
-// node propose to add members, and never to remove one.
-type Discovery interface {
-	// Members returns the live members known, this node among them, in any order.
-	Members() []Member
-	// Publish replaces what others are told of this node.
-	Publish(Member) error
-	// Changed delivers a token when Members may have changed.
-	Changed() <-chan struct{}
-	// Leave tells the others that this node goes away on purpose, waiting at most
-	// timeout.
-	Leave(timeout time.Duration) error
+// Member is what a node says of itself by gossip. That is a hint: it makes a leader add members,
+// and never remove one.
+type Member = transport.Member
+
+func memberOf(cfg Config, id string, o storage.Origin) Member {
+	return Member{ID: id, Name: cfg.Name, APIAddress: cfg.APIAddress, Expect: cfg.BootstrapExpect,
+		Founded: o.Founded, ClusterID: o.ClusterID, Recoveries: o.Recoveries, Lineage: o.Lineage}
 }
 
-// departures is a Discovery that knows who went away on purpose.
-type departures interface{ HasLeft(id string) bool }
+// self describes this node as it is now.
+func (n *Node) self() Member {
+	m := memberOf(n.cfg, n.id, n.origin())
+	disk := fullness(n.disk.Load())
+	m.RaftAddress, m.DiskLow, m.DiskFull = n.raftAddress, disk != hasSpace, disk == full
+	m.Founded = m.Founded || len(n.configuration().Servers) > 0
+	return m
+}
 
-// Member is what a node tells others of itself. It travels in gossip metadata, so
-// its JSON names are short and never change their meaning.
-type Member struct {
-	ID          string `json:"i"`           // NAME-INCARNATION
-	Name        string `json:"n"`           // for people
-	RaftAddress string `json:"r"`           // host:port
-	APIAddress  string `json:"a"`           // host:port
-	IP          string `json:"-"`           // where gossip finds it
-	Expect      int    `json:"e,omitempty"` // its bootstrap_expect
-	// Founded is set once the node has a raft configuration, by founding or joining.
-	Founded bool `json:"b,omitempty"`
-	// ClusterID is the cluster it belongs to, when it knows.
-	ClusterID string `json:"c,omitempty"`
-	// DiskLow says that its disk is nearly full.
-	DiskLow bool `json:"d,omitempty"`
-	// DiskFull says that it has only its last reserve.
-	DiskFull bool `json:"k,omitempty"`
-	// Recoveries and Lineage say which recovery from the loss of a majority, or restore in the
-	// place of a lost cluster, its data comes after; see fsm.Status.
-	Recoveries uint64 `json:"g,omitempty"`
-	Lineage    string `json:"l,omitempty"`
-	// Founders is a digest of the configuration it is ready to found a cluster with.
-	Founders string `json:"f,omitempty"`
-	// Run is another one after each start of its process.
-	Run string `json:"u,omitempty"`
-	// Knows says that it has the node that looks at this among its members: gossip cannot tell.
-	Knows bool `json:"-"`
+func serverOf(m Member) raft.Server {
+	return raft.Server{ID: raft.ServerID(m.ID), Address: raft.ServerAddress(m.RaftAddress)}
+}
+
+func hasServer(servers []raft.Server, id string) bool {
+	return slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == id })
+}
+
+func (n *Node) isMember(id string) bool { return hasServer(n.configuration().Servers, id) }
+
+func majority(voters int) int { return voters/2 + 1 }
+
+// servers are the members by id.
+func (n *Node) servers() map[string]raft.Server {
+	byID := make(map[string]raft.Server)
+	for _, s := range n.configuration().Servers {
+		byID[string(s.ID)] = s
+	}
+	return byID
+}
+
+// gossiped are the live members that gossip knows, in the order of their ids.
+func (n *Node) gossiped() []Member {
+	if n.gossip == nil {
+		return nil
+	}
+	return n.gossip.Members()
 }
 
 // configuration returns raft's latest configuration; it does not block.
 func (n *Node) configuration() raft.Configuration {
 	return n.raft.GetConfiguration().Configuration()
-}
-
-// attend publishes what this node is and founds the cluster when the time has come.
-// It runs on every node, as long as it lives.
-func (n *Node) attend(ctx context.Context) {
-	ticker := time.NewTicker(memberInterval)
-	defer ticker.Stop()
-	var published Member
-	for {
-		self := n.self()
-		self.Founded = len(n.configuration().Servers) > 0
-		self = n.origin().of(self)
-		if why := outdated(self, askKnows(ctx, n.asker, self, n.discovery.Members())); why != "" {
-			n.retire(why)
-			return
-		}
-		if !self.Founded && n.cfg.BootstrapExpect > 0 {
-			self.Founders = n.founders
-			if self.Founders == "" {
-				founders, trouble := chooseFounders(n.discovery.Members(), n.cfg.BootstrapExpect)
-				n.warnOfFounding(trouble)
-				self.Founders = digest(founders)
-				n.founders = self.Founders // for good: changing it could found two clusters
-			}
-		}
-		if self != published {
-			if err := n.discovery.Publish(self); err != nil {
-				n.log.Warn("cannot publish to gossip", "error", err)
-			} else {
-				published = self
-			}
-		}
-		if !self.Founded && self.Founders != "" {
-			n.found()
-		}
-		select {
-		case <-ticker.C:
-		case <-n.discovery.Changed():
-			n.wakeLeader()
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// chooseFounders returns the members that should found the cluster, or nil if they
-// are not all there, or if one already belongs to a cluster. Every node chooses
-// alike from the same view: the lowest ids. Two of one name found nothing, and trouble
-// says so: most likely a config file was copied, and who names one would mean both.
-func chooseFounders(members []Member, expect int) (founders []Member, trouble string) {
-	var can []Member
-	for _, m := range members {
-		if m.Founded {
-			return nil, ""
-		}
-		if m.Expect == expect {
-			can = append(can, m)
-		}
-	}
-	slices.SortFunc(can, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
-	called := map[string]Member{}
-	for _, m := range can {
-		if other, taken := called[m.Name]; taken {
-			return nil, fmt.Sprintf("two nodes are called %s, at %s and %s: no cluster is founded; give one of them another name in its config file and restart it",
-				m.Name, other.RaftAddress, m.RaftAddress)
-		}
-		called[m.Name] = m
-	}
-	if len(can) < expect {
-		return nil, ""
-	}
-	return can[:expect], ""
-}
-
-// warnOfFounding says why the cluster is not founded, once until that changes.
-func (n *Node) warnOfFounding(trouble string) {
-	if trouble != "" && trouble != n.foundersWarned {
-		n.log.Warn(trouble)
-	}
-	n.foundersWarned = trouble
-}
-
-func digest(founders []Member) string {
-	if len(founders) == 0 {
-		return ""
-	}
-	h := sha256.New()
-	for _, m := range founders {
-		h.Write([]byte(m.ID + "\n" + m.RaftAddress + "\n"))
-	}
-	return hex.EncodeToString(h.Sum(nil)[:8])
-}
-
-// found bootstraps raft once all founders have said that they would found with the
-// same configuration. What a node has said it keeps to until it stops, so two sets of
-// founders that share a node never both agree.
-func (n *Node) found() {
-	founders, trouble := chooseFounders(n.discovery.Members(), n.cfg.BootstrapExpect)
-	if digest(founders) != n.founders {
-		if len(founders) > 0 {
-			trouble = "other founders are here than were agreed on: restart the nodes that wait for the cluster"
-		}
-		n.warnOfFounding(trouble)
-		return
-	}
-	var cfg raft.Configuration
-	mine := false
-	for _, m := range founders {
-		if m.ID == n.id {
-			mine = true
-		} else if m.Founders != n.founders {
-			return
-		}
-		cfg.Servers = append(cfg.Servers, raft.Server{ID: raft.ServerID(m.ID), Address: raft.ServerAddress(m.RaftAddress)})
-	}
-	if !mine {
-		return
-	}
-	n.log.Info("founding the cluster", "servers", len(cfg.Servers))
-	err := n.raft.BootstrapCluster(cfg).Error()
-	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // another founder was quicker, with the same
-		n.log.Warn("founding failed", "error", err)
-	}
 }
 
 // wakeLeader passes a membership event on to the epoch, if there is one.
@@ -204,25 +81,25 @@ func (n *Node) wakeLeader() {
 	}
 }
 
-// tendMembers is a leader's duty: add members it learns of as non-voters, follow
+// manageMembers is a leader's duty: add members it learns of as non-voters, follow
 // changes of address, and promote a non-voter that has caught up while voters are
 // missing.
-func (n *Node) tendMembers(ctx context.Context, e *epoch) {
-	if n.discovery == nil {
+func (n *Node) manageMembers(ctx context.Context, e *epoch) {
+	if n.gossip == nil {
 		return
 	}
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
-	var goal uint64 // commit index at the last look: who has reached it keeps up
+	var goal uint64 // the commit index one round ago; a member that has reached it keeps up
 	for {
 		members := n.gossiped()
-		for _, c := range n.fit(ctx, n.membershipChanges(e.Term, members, goal)) {
+		for _, c := range n.withoutTooOld(ctx, n.membershipChanges(e.Term, members, goal)) {
 			if n.changeMember(ctx, c) != nil {
 				break
 			}
 		}
 		goal = n.raft.CommitIndex()
-		n.noteHealth()
+		n.updateHealthMetrics()
 		select {
 		case <-ticker.C:
 		case <-n.membersChanged:
@@ -250,7 +127,7 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 			voters++
 		}
 	}
-	n.noteWaiting(members, servers)
+	n.updateJoinAlarms(members, servers)
 	want := n.cfg.BootstrapExpect
 	for _, m := range members {
 		if n.cfg.BootstrapExpect == 0 {
@@ -261,25 +138,25 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 		s, known := servers[m.ID]
 		switch {
 		case m.ID == n.id || m.ID == "" || m.RaftAddress == "":
-		case !known && n.unfit(m, servers) != "":
+		case !known && n.whyCannotJoin(m, servers) != "":
 		case !known:
 			changes = append(changes, memberChange{"joins as non-voter", false, m})
 		case string(s.Address) != m.RaftAddress:
 			changes = append(changes, memberChange{"has a new address", s.Suffrage == raft.Voter, m})
-		case s.Suffrage != raft.Voter && voters < want && goal > 0 && n.acks.index(s.ID, term) >= goal:
+		case s.Suffrage != raft.Voter && voters < want && goal > 0 && n.acks.Index(s.ID, term) >= goal:
 			voters++
 			changes = append(changes, memberChange{"has caught up: becomes voter", true, m})
 		}
 	}
-	return append(changes, n.quietPromotions(term, members, want-voters, goal)...)
+	return append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
 }
 
-// quietPromotions gives a vote to non-voters that gossip does not know of (an operator
+// promotionsWithoutGossip gives a vote to non-voters that gossip does not know of (an operator
 // has added them, or gossip's port is blocked) and that keep up nevertheless.
-func (n *Node) quietPromotions(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
+func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
 	for _, s := range n.configuration().Servers {
-		heard := slices.ContainsFunc(members, func(m Member) bool { return m.ID == string(s.ID) })
-		if heard || s.Suffrage == raft.Voter || missing <= 0 || goal == 0 || n.acks.index(s.ID, term) < goal {
+		report := slices.ContainsFunc(members, func(m Member) bool { return m.ID == string(s.ID) })
+		if report || s.Suffrage == raft.Voter || missing <= 0 || goal == 0 || n.acks.Index(s.ID, term) < goal {
 			continue
 		}
 		missing--
@@ -288,8 +165,8 @@ func (n *Node) quietPromotions(term uint64, members []Member, missing int, goal 
 	return changes
 }
 
-// unfit says why a node that gossip knows of cannot become a member; "" if it can.
-func (n *Node) unfit(m Member, servers map[string]raft.Server) string {
+// whyCannotJoin says why a node that gossip knows of cannot become a member; "" if it can.
+func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	clusterID := n.fsm.Status().ClusterID
 	switch {
 	case m.ClusterID != "" && m.ClusterID != clusterID:
@@ -299,9 +176,8 @@ func (n *Node) unfit(m Member, servers map[string]raft.Server) string {
 	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
 		return fmt.Sprintf("node %s has data from before this cluster was recovered or restored, or of another recovery: not added; stop it, move its data directory away and start it with an empty one", m.ID)
 	}
-	// Most likely it is the server it was itself, before it lost its data directory. Raft
-	// takes no two servers of one address, and only the operator can know that the old
-	// one is gone for good.
+	// Most likely the node has lost its data directory, and the other id is its old one. Raft takes no
+	// two servers of one address, and only the operator can know that the old one will not return.
 	for id, s := range servers {
 		if id != m.ID && string(s.Address) == m.RaftAddress {
 			return fmt.Sprintf("node %s waits to join at the address of %s: if that has lost its data directory, replace it (seatkeeper operator raft replace-peer %s %s) or remove it (seatkeeper operator raft remove-peer %s)",
@@ -317,64 +193,35 @@ type waitingNode struct {
 	Why string
 }
 
-// waiting lists the nodes that gossip knows of and that cannot become members, in the
+// waitingNodes lists the nodes that gossip knows of and that cannot become members, in the
 // order of members.
-func (n *Node) waiting(members []Member, servers map[string]raft.Server) (list []waitingNode) {
+func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (list []waitingNode) {
 	for _, m := range members {
 		if _, known := servers[m.ID]; known || m.ID == n.id || m.ID == "" || m.RaftAddress == "" {
 			continue
 		}
-		if why := n.unfit(m, servers); why != "" {
+		if why := n.whyCannotJoin(m, servers); why != "" {
 			list = append(list, waitingNode{m, why})
 		}
 	}
 	return list
 }
 
-// noteWaiting raises an alarm for each node that would join and cannot, and logs each
+// updateJoinAlarms raises an alarm for each node that would join and cannot, and logs each
 // once.
-func (n *Node) noteWaiting(members []Member, servers map[string]raft.Server) {
+func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server) {
 	var waiting []string
-	for _, w := range n.waiting(members, servers) {
+	for _, w := range n.waitingNodes(members, servers) {
 		waiting = append(waiting, w.Why)
 	}
-	if old := n.replaced.Swap(&waiting); len(waiting) > 0 && (old == nil || !slices.Equal(*old, waiting)) {
+	if old := n.joinAlarms.Swap(&waiting); len(waiting) > 0 && (old == nil || !slices.Equal(*old, waiting)) {
 		for _, w := range waiting {
 			n.log.Warn(w)
 		}
 	}
 }
 
-// RemovePeer takes a server that is gone for good out of the members, named by its
-// server id. It refuses to remove this node, and one that is alive, which would only
-// join again. Its other errors are those of Propose.
-func (n *Node) RemovePeer(ctx context.Context, id string) error {
-	if n.raft.State() != raft.Leader {
-		return n.notLeader()
-	}
-	i := slices.IndexFunc(n.configuration().Servers, func(s raft.Server) bool { return string(s.ID) == id })
-	switch {
-	case i < 0:
-		return fmt.Errorf("no member has the server id %.80q", id)
-	case id == n.id:
-		return fmt.Errorf("%s leads: transfer leadership first", id)
-	case n.aliveInGossip(id):
-		return fmt.Errorf("%s is alive: stop it first", id)
-	}
-	if err := n.electorate().without(id); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
-	defer cancel()
-	if err := n.settle(ctx, n.raft.RemoveServer(raft.ServerID(id), 0, memberTimeout)); err != nil {
-		return fmt.Errorf("removing %s: %w", id, err)
-	}
-	n.log.Info("member removed", "id", id)
-	n.wakeLeader()
-	return nil
-}
-
-// changeMember proposes one change and says what became of it, as settle does.
+// changeMember proposes one change; its errors are those of awaitChange.
 func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	n.log.Info("member "+c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
 	id, addr := raft.ServerID(c.m.ID), raft.ServerAddress(c.m.RaftAddress)
@@ -386,39 +233,58 @@ func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	err := n.settle(ctx, future)
+	err := n.awaitChange(ctx, future)
 	if err != nil {
 		n.log.Warn("membership change not confirmed", "id", c.m.ID, "error", err)
 	}
 	return err
 }
 
+// Peer is one member of the raft group.
+type Peer struct {
+	ID, Name, Address, APIAddress string
+	// IP is where gossip finds it; "": nowhere, or it is this node.
+	IP            string
+	Voter, Leader bool
+	// Health is gossip's opinion ("alive", "left", "failed", "unknown"): a hint only.
+	Health string
+}
+
 // Peers merges raft's configuration with what gossip knows, in raft's order.
 func (n *Node) Peers() []Peer {
 	known := make(map[string]Member)
-	if n.discovery != nil {
-		for _, m := range n.discovery.Members() {
-			known[m.ID] = m
-		}
+	for _, m := range n.gossiped() {
+		known[m.ID] = m
 	}
 	_, leader := n.raft.LeaderWithID()
 	var peers []Peer
 	for _, s := range n.configuration().Servers {
 		p := Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Leader: s.ID == leader, Health: "unknown"}
-		p.Name, _, _ = cutIncarnation(p.ID)
+		p.Name, _, _ = storage.SplitID(p.ID)
 		m, alive := known[p.ID]
 		switch {
 		case p.ID == n.id:
 			p.APIAddress, p.Health = n.cfg.APIAddress, "alive"
 		case alive:
 			p.APIAddress, p.IP, p.Health = m.APIAddress, m.IP, "alive"
-		case n.discovery != nil:
+		case n.gossip != nil:
 			p.Health = "failed"
-			if d, ok := n.discovery.(departures); ok && d.HasLeft(p.ID) {
+			if n.gossip.HasLeft(p.ID) {
 				p.Health = "left"
 			}
 		}
 		peers = append(peers, p)
 	}
 	return peers
+}
+
+// SetGossipKeys replaces the keys of gossip while it runs: the first one encrypts from
+// now on, all of them decrypt. To replace a key nobody may ever be without the one that
+// others encrypt with: add the new one everywhere, then put it first everywhere, then
+// take the old one away. Gossip without keys cannot be given any without a restart.
+func (n *Node) SetGossipKeys(keys [][]byte) error {
+	if n.gossip == nil {
+		return nil
+	}
+	return n.gossip.SetKeys(keys)
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
 func TestFoundersAreChosenAlikeEverywhere(t *testing.T) {
@@ -69,13 +71,13 @@ func TestGossipMetadataAlwaysFits(t *testing.T) {
 	long := strings.Repeat("x", maxNameLen)
 	m := Member{ID: long + "-01234567", Name: long, RaftAddress: strings.Repeat("r", maxNameLen) + ":65535",
 		APIAddress: strings.Repeat("a", 2*maxNameLen), Expect: 9, Founded: true, DiskLow: true, DiskFull: true,
-		ClusterID: randomID(), Founders: digest([]Member{{ID: "x"}}), Recoveries: 99, Lineage: "01234567", Run: "01234567"}
+		ClusterID: randomID(), Founders: foundersDigest([]Member{{ID: "x"}}), Recoveries: 99, Lineage: "01234567", Run: "01234567"}
 	meta, err := json.Marshal(m)
 	if err != nil || len(meta) > memberlist.MetaMaxSize {
 		t.Errorf("%d bytes, error %v: %d would panic in memberlist", len(meta), err, memberlist.MetaMaxSize+1)
 	}
 	m.RaftAddress = strings.Repeat("r", 300)
-	if err := (&gossip{}).setMeta(m); err == nil {
+	if err := (&transport.Gossip{}).Publish(m); err == nil {
 		t.Error("metadata that would panic in memberlist was taken")
 	}
 }
@@ -91,8 +93,8 @@ func TestNodesOfAnotherClusterNameOrKeyStayOut(t *testing.T) {
 			cfg := testConfig(t, "away", filepath.Join(t.TempDir(), "away"), 0, gossipAddr(home))
 			set(&cfg)
 			away := start(t, cfg)
-			if n, err := away.discovery.(*gossip).list.Join(cfg.Join); err == nil || n > 0 {
-				t.Errorf("joined %d, error %v", n, err)
+			if away.gossip.Join(cfg.Join...) == nil {
+				t.Error("it joined")
 			}
 			if p := home.Peers(); len(p) != 1 {
 				t.Errorf("peers %+v", p)

@@ -31,7 +31,7 @@ type metrics struct {
 	differing prometheus.Gauge
 	// unsaved is what a restart would replay.
 	unsaved prometheus.Gauge
-	// logVersion and understands tell how far an upgrade is.
+	// logVersion and understands show how far an upgrade is.
 	logVersion  prometheus.Gauge
 	understands prometheus.Gauge
 	expired     prometheus.Counter
@@ -39,7 +39,7 @@ type metrics struct {
 	reads       prometheus.Counter
 }
 
-// newMetrics makes the collectors and registers them, if there is where.
+// newMetrics makes the collectors and registers them, unless reg is nil.
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	const ns, sub = "seatkeeper", "cluster"
 	gauge := func(name, help string) prometheus.Gauge {

@@ -81,7 +81,7 @@ func crash(t testing.TB, n *Node) {
 	}
 }
 
-func gossipAddr(n *Node) string { return n.discovery.(*gossip).Address() }
+func gossipAddr(n *Node) string { return n.gossip.Address() }
 
 var tick = lease.Tick{}
 
@@ -250,7 +250,7 @@ func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 	if st := again.FSM().Status(); st.AppliedIndex > 0 || voters(leader) != 3 || len(leader.Peers()) != 3 {
 		t.Fatalf("it works in place of its old self: applied %d, members %+v", st.AppliedIndex, leader.Peers())
 	}
-	if last, err := again.gate.LastIndex(); last > 0 || err != nil {
+	if last, err := again.raftLog.LastIndex(); last > 0 || err != nil {
 		t.Errorf("it took entries that were meant for its old self, up to %d, error %v", last, err)
 	}
 	if a := strings.Join(leader.Alarms(), "\n"); !strings.Contains(a, "remove-peer "+old) {
@@ -389,4 +389,22 @@ func BenchmarkReadOnThreeNodes(b *testing.B) {
 			}
 		}
 	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// checkLine wants one line that names the trouble.
+func checkLine(t *testing.T, err error, want string) {
+	t.Helper()
+	switch {
+	case err == nil:
+		t.Errorf("no error, want %q", want)
+	case !strings.Contains(err.Error(), want), strings.Contains(err.Error(), "\n"):
+		t.Errorf("error %q, want one line with %q", err, want)
+	}
 }

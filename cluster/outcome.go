@@ -59,18 +59,18 @@ func outcomeError(err error) error {
 	return fmt.Errorf("%w (%w)", ErrUnknown, err)
 }
 
-// unsureError is the ErrUnknown of a change that has no seq: who asked looks what became of it.
-type unsureError struct{ cause error }
+// unknownChangeError is the ErrUnknown of a change that has no seq to retry with: the operator has to
+// check the result.
+type unknownChangeError struct{ cause error }
 
-func (e *unsureError) Error() string {
+func (e *unknownChangeError) Error() string {
 	return fmt.Sprintf("nobody knows whether it was done (%v)", e.cause)
 }
 
-func (e *unsureError) Is(target error) bool { return target == ErrUnknown }
+func (e *unknownChangeError) Is(target error) bool { return target == ErrUnknown }
 
-// settle waits for a change of the members, or of who leads, and says what became of it: its errors
-// are those above.
-func (n *Node) settle(ctx context.Context, f raft.Future) error {
+// awaitChange waits for a change of the members or of the leader. Its errors are those above.
+func (n *Node) awaitChange(ctx context.Context, f raft.Future) error {
 	cause := n.waitFuture(ctx, f)
 	if cause == nil {
 		return nil
@@ -80,7 +80,7 @@ func (n *Node) settle(ctx context.Context, f raft.Future) error {
 	case errors.Is(err, errEpochOver):
 		return n.notLeader()
 	case errors.Is(err, ErrUnknown):
-		return &unsureError{cause}
+		return &unknownChangeError{cause}
 	}
 	return err
 }
@@ -89,21 +89,11 @@ func (n *Node) settle(ctx context.Context, f raft.Future) error {
 type Applied struct {
 	Index, Term uint64
 	Now         lease.Time
-	Reply       *lease.Reply // nil beside an error
+	Reply       *lease.Reply // nil after an error
 }
 
 // Proposed is the outcome of one of many commands proposed together.
 type Proposed struct {
 	Applied Applied
 	Err     error // as Propose returns it
-}
-
-// Peer is one member of the raft group.
-type Peer struct {
-	ID, Name, Address, APIAddress string
-	// IP is where gossip finds it; "": nowhere, or it is this node.
-	IP            string
-	Voter, Leader bool
-	// Health is gossip's opinion ("alive", "left", "failed", "unknown"): a hint only.
-	Health string
 }

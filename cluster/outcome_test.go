@@ -81,12 +81,12 @@ func TestWhatRaftSaysOfAChangeIsOneOfTheOutcomes(t *testing.T) {
 			raft.ErrRaftShutdown:                      ErrUnknown,
 			errors.New("leadership transfer timeout"): ErrUnknown,
 		} {
-			if err := n.settle(t.Context(), answered{said}); !errors.Is(err, want) {
+			if err := n.awaitChange(t.Context(), answered{said}); !errors.Is(err, want) {
 				t.Errorf("%v is %v, want %v", said, err, want)
 			}
 		}
 		var elsewhere *NotLeaderError
-		if err := n.settle(t.Context(), answered{raft.ErrNotLeader}); !errors.As(err, &elsewhere) {
+		if err := n.awaitChange(t.Context(), answered{raft.ErrNotLeader}); !errors.As(err, &elsewhere) {
 			t.Errorf("%v where another leads", err)
 		}
 		b.stop(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -404,4 +405,21 @@ func outcomeOf(f raft.ApplyFuture) (fsm.Outcome, error) {
 		return out, fmt.Errorf("%w (the entry was of an older epoch)", ErrNotApplied)
 	}
 	return out, nil
+}
+
+// durableFSM applies only what is on this node's disk; see storage.ParallelLog.
+type durableFSM struct {
+	raft.FSM
+	node *Node
+}
+
+// Apply implements raft.FSM. If the disk has failed, the goroutine ends, and so does the node.
+func (f durableFSM) Apply(l *raft.Log) any {
+	if !f.node.raftLog.WaitUntilDurable(l.Index) {
+		runtime.Goexit()
+	}
+	if f.node.cfg.Tracer != nil { // the state machine itself knows no clock
+		defer f.node.applies.record(l.Index, time.Now())
+	}
+	return f.FSM.Apply(l)
 }

@@ -21,7 +21,7 @@ func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answe
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
 		err = n.notLeader()
-	} else if giveUp, err = e.proposer.proposeAsync(cmds, n.refuseNew, n.telling(answered)); errors.Is(err, errEpochOver) {
+	} else if giveUp, err = e.proposer.proposeAsync(cmds, n.checkSpaceFor, n.telling(answered)); errors.Is(err, errEpochOver) {
 		err = n.notLeader()
 	}
 	if err != nil {
@@ -84,7 +84,7 @@ func (p *proposer) proposeAsync(cmds []lease.Command, refuse func(lease.Command)
 	return func(cause error) { p.giveUp(w, cause) }, nil
 }
 
-// note says whether told has yet to hear of these calls.
+// note reports whether told has yet to hear of these calls.
 func (w *party) note(first, n int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,10 +8,42 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // verifyRetry is the pause between two leader checks of one round.
 const verifyRetry = 2 * time.Millisecond
+
+// Read calls fn once with the ledger and returns nil if what fn saw includes every
+// write acknowledged, by any node, before Read was called. On error fn may have run,
+// and what it saw must not be used. fn must not keep the Book.
+func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+	e := n.current.Load()
+	if lease.Broken(lease.GuardVerifyRead) && n.fsm.Status().Epoch.Node == n.id {
+		return n.ReadStale(fn), nil // the newest epoch that it knows is its own
+	}
+	if e == nil || n.stopping.Load() {
+		return fsm.Status{}, n.notLeader()
+	}
+	ctx, cancel := withTimeout(ctx, ReadTimeout)
+	defer cancel()
+	n.metrics.reads.Inc()
+	status := n.ReadStale(fn)
+	if err := e.verifier.verify(ctx); err != nil {
+		if errors.Is(err, errEpochOver) {
+			err = n.notLeader()
+		}
+		return fsm.Status{}, err
+	}
+	return status, nil
+}
+
+// ReadStale calls fn with this node's own state, which may be old.
+func (n *Node) ReadStale(fn func(*lease.Book)) fsm.Status {
+	return n.fsm.Read(fn)
+}
 
 // leaderChecker is what the verifier needs of raft. The future of VerifyLeader may
 // block for as long as raft's main loop hangs.
@@ -20,9 +52,8 @@ type leaderChecker interface {
 	CurrentTerm() uint64
 }
 
-// verifier shares leader checks among the readers of one epoch. A reader has read
-// already when it asks; the check that answers it must start after that, so one who
-// comes during a check waits for the next.
+// verifier shares leader checks among the readers of one epoch. A check must start after the read that
+// it confirms, so a reader that arrives during one waits for the next.
 type verifier struct {
 	term      uint64
 	ctx       context.Context // of the epoch
@@ -111,4 +142,22 @@ func (v *verifier) check() error {
 			return errEpochOver
 		}
 	}
+}
+
+// votersSince reports whether a majority of voters, this node among them, has answered
+// a request of term that was sent after mark. Raft's own VerifyLeader also counts
+// non-voters, and answers to requests sent before it was asked: after a pause those
+// may be older than a new leader's writes.
+func (n *Node) votersSince(term, mark uint64) bool {
+	voters, yes := 0, 0
+	for _, s := range n.configuration().Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if string(s.ID) == n.id || n.acks.AnsweredSince(s.ID, term, mark) {
+			yes++
+		}
+	}
+	return yes > voters/2
 }

@@ -153,35 +153,3 @@ func TestCheckIsRepeatedUntilVotersHaveAnsweredIt(t *testing.T) {
 		}
 	})
 }
-
-func TestAcknowledgementsCountForWhatTheyProve(t *testing.T) {
-	var a acks
-	req := func(term, prev uint64, entries ...uint64) *raft.AppendEntriesRequest {
-		r := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: prev}
-		for _, i := range entries {
-			r.Entries = append(r.Entries, &raft.Log{Index: i})
-		}
-		return r
-	}
-	old := a.next()
-	mark := a.mark()
-	a.record("b", old, req(4, 10, 11, 12))
-	if a.since("b", 4, mark) {
-		t.Error("an answer to an earlier request proves nothing about now")
-	}
-	if a.index("b", 4) != 12 || a.index("b", 5) != 0 {
-		t.Errorf("index %d in term 4, %d in term 5", a.index("b", 4), a.index("b", 5))
-	}
-	a.record("b", a.next(), req(4, 0)) // a heartbeat names no entry
-	if !a.since("b", 4, mark) || a.since("b", 5, mark) || a.since("c", 4, mark) {
-		t.Error("an answer counts for its sender and its term")
-	}
-	if a.index("b", 4) != 12 {
-		t.Error("a heartbeat took the index back")
-	}
-	a.record("b", a.next(), req(6, 8))
-	a.record("b", old, req(4, 20))
-	if a.index("b", 6) != 8 || a.index("b", 4) != 0 {
-		t.Error("a new leader's log starts from nothing, and an old answer does not change that")
-	}
-}

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -19,8 +22,8 @@ func linesOf(t *testing.T, text []byte) (entries map[uint64]string, rest []strin
 	entries = map[uint64]string{}
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
-		if object, _, chained := cutChain([]byte(line)); chained {
-			line = string(object)
+		if object, _, chained := strings.Cut(line, `,"chain":"`); chained {
+			line = object + "}"
 		}
 		var e fsm.AuditEntry
 		if err := json.Unmarshal([]byte(line), &e); err != nil {
@@ -38,10 +41,10 @@ func linesOf(t *testing.T, text []byte) (entries map[uint64]string, rest []strin
 	return entries, rest
 }
 
-func replay(t *testing.T, dir string, r Replay) (map[uint64]string, []string) {
+func replay(t *testing.T, dir string, r storage.Replay) (map[uint64]string, []string) {
 	t.Helper()
 	var out bytes.Buffer
-	if err := ReplayLog(dir, r, &out); err != nil {
+	if err := storage.ReplayLog(dir, r, &out); err != nil {
 		t.Fatal(err)
 	}
 	return linesOf(t, out.Bytes())
@@ -58,7 +61,7 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	checkLine(t, ReplayLog(cfg.DataDir, Replay{}, &bytes.Buffer{}), "is in use by another seatkeeper process")
+	checkLine(t, storage.ReplayLog(cfg.DataDir, storage.Replay{}, &bytes.Buffer{}), "is in use by another seatkeeper process")
 	stop(t, n)
 	n = start(t, cfg) // applies it all again
 	leaderOf(t, n)
@@ -71,7 +74,7 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 	if len(rest) != 2 || !strings.Contains(rest[0], `"run"`) {
 		t.Errorf("beside entries: %q", rest)
 	}
-	have, rest := replay(t, cfg.DataDir, Replay{})
+	have, rest := replay(t, cfg.DataDir, storage.Replay{})
 	if len(rest) != 0 || have[last] == "" {
 		t.Errorf("replay of a whole log: up to %d wanted, beside entries %q", last, rest)
 	}
@@ -92,7 +95,7 @@ func TestReplayOfAStoppedNodeIsWhatItApplied(t *testing.T) {
 	if digest := hex.EncodeToString([]byte{0xd1, 0x9e, 1}); strings.Contains(all, digest) {
 		t.Error("a digest is in the applied log")
 	}
-	if some, _ := replay(t, cfg.DataDir, Replay{From: last - 1, To: last - 1}); len(some) > 1 {
+	if some, _ := replay(t, cfg.DataDir, storage.Replay{From: last - 1, To: last - 1}); len(some) > 1 {
 		t.Errorf("%d entries from %d to %d", len(some), last-1, last-1)
 	}
 }
@@ -108,11 +111,11 @@ func TestReplayOfACompactedLogBeginsWithTheState(t *testing.T) {
 	}
 	must(t, n.raft.Snapshot().Error())
 	upTo := n.FSM().Status().AppliedIndex
-	must(t, n.gate.LogStore.DeleteRange(1, upTo)) // as compaction does, later
+	must(t, n.raftLog.DeleteRange(1, upTo)) // as compaction does, later
 	after := propose(t, n)
 	hash := n.FSM().Status().StateHash
 	stop(t, n)
-	have, rest := replay(t, cfg.DataDir, Replay{})
+	have, rest := replay(t, cfg.DataDir, storage.Replay{})
 	var line struct {
 		Snapshot fsm.AuditSnapshot
 		Hash     string
@@ -135,50 +138,22 @@ func TestReplayStopsWhereNothingShowsThatEntriesWereApplied(t *testing.T) {
 	last := propose(t, n).Index
 	stop(t, n)
 	// An entry that reached the log and no state machine.
-	s, err := openStorage(cfg.DataDir, "n", "", testLogger("n"))
+	s, err := storage.Open(cfg.DataDir, "n", testLogger("n"))
 	must(t, err)
-	at, err := s.log.LastIndex()
+	at, err := s.Log.LastIndex()
 	must(t, err)
-	stray := entry(at+1, 9, 0)
-	stray.Type = 0
+	stray := &raft.Log{Index: at + 1, Term: 9}
 	stray.Data, err = fsm.EncodeLead(fsm.Lead{Node: "n"}, 0)
 	must(t, err)
-	must(t, s.log.StoreLog(stray))
+	must(t, s.Log.StoreLog(stray))
 	must(t, s.Close())
-	have, _ := replay(t, cfg.DataDir, Replay{})
+	have, _ := replay(t, cfg.DataDir, storage.Replay{})
 	if have[last] == "" || have[at+1] != "" {
 		t.Errorf("entry %d must be there, %d must not: %v", last, at+1, have)
 	}
-	have, _ = replay(t, cfg.DataDir, Replay{Tail: true})
+	have, _ = replay(t, cfg.DataDir, storage.Replay{Tail: true})
 	if !strings.Contains(have[at+1], `"uncertain":true`) || strings.Contains(have[last], "uncertain") {
 		t.Errorf("with the tail: %v", have)
-	}
-}
-
-func TestReplayRefusesDamageAndWhatIsNoDataDirectory(t *testing.T) {
-	checkLine(t, ReplayLog(t.TempDir(), Replay{}, &bytes.Buffer{}), "is no data directory")
-	dir, _ := usedDir(t)
-	must(t, os.Truncate(filepath.Join(dir, logFile), 9000))
-	checkLine(t, ReplayLog(dir, Replay{}, &bytes.Buffer{}), "is damaged")
-}
-
-// What the next process writes must not go on in the same line.
-func TestAuditLogLosesTheLineThatAKillTore(t *testing.T) {
-	long := strings.Repeat("x", 100<<10)
-	for _, c := range []struct{ was, want string }{
-		{"", ""}, {"one\n", "one\n"}, {"one\ntw", "one\n"}, {"on", ""}, {"one\n" + long, "one\n"}, {long, ""}, {long + "\n" + long, long + "\n"},
-	} {
-		path := filepath.Join(t.TempDir(), "audit.jsonl")
-		must(t, os.WriteFile(path, []byte(c.was), 0o600))
-		a, err := openAppliedLog(path, "n", "v", testLogger("n"))
-		must(t, err)
-		a.Close()
-		have, err := os.ReadFile(path)
-		must(t, err)
-		rest, ok := strings.CutPrefix(string(have), c.want)
-		if !ok || !strings.HasPrefix(rest, `{"run":`) || strings.Count(rest, "\n") != 1 {
-			t.Errorf("after %.10q (%d bytes): %.40q (%d bytes)", c.was, len(c.was), have, len(have))
-		}
 	}
 }
 
@@ -196,16 +171,4 @@ func TestAuditLogThatCannotBeWrittenIsNoReasonToStop(t *testing.T) {
 	cfg.DataDir += "2"
 	_, err := Start(cfg)
 	checkLine(t, err, "audit log")
-}
-
-func TestAuditLogCountsWhatItLeavesOut(t *testing.T) {
-	a := &appliedLog{pending: make([]byte, auditBuffer)} // nobody writes: its disk hangs
-	a.wake.L = &a.mu
-	a.append([]byte(`{"x":1}`))
-	a.append([]byte(`{"x":2}`))
-	a.pending = nil
-	a.append([]byte(`{"x":3}`))
-	if got, want := string(a.pending), "{\"dropped\":2}\n{\"x\":3}\n"; got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
 }

@@ -2,13 +2,12 @@ package cluster
 
 import (
 	"fmt"
-	"io"
-	"net"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -61,8 +60,8 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 	}{
 		{"a restore, 50 Mbit", 50 * mbit, fsm.MaxPart},
 		{"large licences, 50 Mbit", 50 * mbit, largeLicence},
-		{"a restore over the slowest link", slowestLink, fsm.MaxPart},
-		{"large licences over the slowest link", slowestLink, largeLicence},
+		{"a restore over the slowest link", transport.SlowestLink, fsm.MaxPart},
+		{"large licences over the slowest link", transport.SlowestLink, largeLicence},
 		{"large licences, 10 Mbit", 10 * mbit, largeLicence},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -91,7 +90,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 		leader := leaderOf(t, b.nodes...)
 		began, _ := leader.Leader()
 		for _, p := range ports {
-			p.set(slowestLink, false)
+			p.set(transport.SlowestLink, false)
 		}
 		var writers sync.WaitGroup
 		for range 4 {
@@ -191,28 +190,4 @@ func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestWhoTakesNothingOfAStateIsGivenUpSoon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		defer far.Close()
-		c := &called{Conn: near, gone: func() {}}
-		defer c.Close()
-		must(t, c.SetDeadline(time.Now().Add(time.Hour)))
-		const size = 20 * writtenAtOnce
-		go func() {
-			for range size / writtenAtOnce { // slower than any link, but it goes on
-				time.Sleep(stalled / 2)
-				_, _ = io.ReadFull(far, make([]byte, writtenAtOnce))
-			}
-		}()
-		if n, err := c.Write(make([]byte, size)); n != size || err != nil {
-			t.Fatalf("%d bytes, error %v", n, err)
-		}
-		began := time.Now()
-		if _, err := c.Write(make([]byte, size)); !isTimeout(err) || time.Since(began) > stalled {
-			t.Errorf("%v after %v", err, time.Since(began))
-		}
-	})
 }

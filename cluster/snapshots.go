@@ -1,255 +1,118 @@
 package cluster
 
 import (
-	"bytes"
-	"encoding/json"
+	"context"
 	"errors"
-	"fmt"
-	"hash/crc32"
-	"io"
-	"os"
-	"path/filepath"
-	"strings"
+	"math/rand/v2"
+	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Names that raft's file snapshot store uses.
-const (
-	snapshotsDir  = "snapshots"
-	snapshotMeta  = "meta.json"
-	snapshotState = "state.bin"
-	snapshotTmp   = ".tmp"
-)
+// snapshotCheckInterval is how often the growth of the log is looked at: at full load it grows by a
+// few MiB meanwhile.
+const snapshotCheckInterval = time.Second
 
-// snapshotMagic begins the state file of a snapshot; a copy of the metadata follows.
-const snapshotMagic = "SKMETA01"
+// maxTrailing bounds, roughly, the bytes of log kept behind a snapshot for followers that were away. A
+// bound on entries alone would allow hundreds of megabytes, which every start reads through.
+const maxTrailing = 64 << 20
 
-// maxSnapshotMeta bounds that copy: a few hundred bytes for each member.
-const maxSnapshotMeta = 1 << 20
-
-// checkedSnapshots is raft's file snapshot store with two holes closed: the metadata
-// (index, term, members) is covered by no checksum there, so a copy of it, with one,
-// goes in front of the state; and the directory of a new snapshot is not synced, so that
-// a power failure could leave it without its files after the log was shortened.
-type checkedSnapshots struct {
-	files *raft.FileSnapshotStore
-	dir   string // of the snapshots
-	id    string // server id, for messages
-	// whole are the snapshots that check has read and found whole. Who opens one of them does not
-	// have it read once more first: a start needs the newest four times. What comes after the head
-	// has a checksum of its own, which is looked at when the state is restored.
-	whole map[string]*raft.SnapshotMeta
-}
-
-// Create begins a snapshot.
-func (c *checkedSnapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
-	sink, err := c.files.Create(v, index, term, conf, confIndex, t)
-	if err != nil {
-		c.sweep(fmt.Sprintf("%d-%d-", term, index)) // raft leaves it there, on a disk that may be full
-		return nil, err
-	}
-	s := &checkedSink{SnapshotSink: sink, tmp: filepath.Join(c.dir, sink.ID()+snapshotTmp)}
-	head, err := snapshotHead(&raft.SnapshotMeta{Version: v, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex})
-	if err == nil {
-		_, err = sink.Write(head)
-	}
-	if err == nil {
-		err = syncDir(s.tmp) // its two files have been made; their contents are synced at Close
-	}
-	if err != nil {
-		_ = s.Cancel()
-		return nil, err
-	}
-	return s, nil
-}
-
-// List returns the newest snapshot only: an older one would leave a hole between it and
-// the log, which goes back further than the newest one only by chance.
-func (c *checkedSnapshots) List() ([]*raft.SnapshotMeta, error) {
-	list, err := c.files.List()
-	return list[:min(1, len(list))], err
-}
-
-// Open returns a snapshot, and checks all of it unless that was done at the start.
-func (c *checkedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, state, err := c.openFile(id)
-	if err != nil {
-		return nil, nil, err
-	}
-	head, err := c.checkHead(meta, state)
-	if err != nil {
-		state.Close()
-		return nil, nil, fmt.Errorf("snapshot %s: %w", id, err)
-	}
-	m := *meta
-	m.Size -= head
-	return &m, state, nil
-}
-
-// openFile opens the file of the state, head and all.
-func (c *checkedSnapshots) openFile(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	meta, ok := c.whole[id]
-	if !ok {
-		return c.files.Open(id) // which reads it to the end
-	}
-	state, err := os.Open(filepath.Join(c.dir, id, snapshotState))
-	return meta, state, err
-}
-
-// checkHead reads the copy of the metadata in front of the state, and returns how long it is.
-func (c *checkedSnapshots) checkHead(meta *raft.SnapshotMeta, state io.Reader) (int64, error) {
-	want, err := snapshotHead(meta)
-	if err != nil {
-		return 0, err
-	}
-	if info, err := os.Stat(filepath.Join(c.dir, meta.ID, snapshotState)); err != nil || info.Size() != meta.Size {
-		return 0, fmt.Errorf("%s has another size than %s says", snapshotState, snapshotMeta)
-	}
-	have := make([]byte, len(want))
-	if _, err := io.ReadFull(state, have); err != nil || !bytes.Equal(have, want) {
-		return 0, errors.New("its metadata does not match the copy in its state")
-	}
-	return int64(len(want)), nil
-}
-
-// snapshotHead is the copy of the metadata that stands in front of the state.
-func snapshotHead(m *raft.SnapshotMeta) ([]byte, error) {
-	body, err := json.Marshal(struct {
-		Version         raft.SnapshotVersion
-		Index, Term     uint64
-		Configuration   raft.Configuration
-		ConfigurationAt uint64
-	}{m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex})
-	if err != nil || len(body) > maxSnapshotMeta {
-		return nil, fmt.Errorf("metadata of %d bytes: %w", len(body), err)
-	}
-	head := append([]byte(snapshotMagic), little.AppendUint32(nil, uint32(len(body)))...)
-	head = append(head, body...)
-	return little.AppendUint32(head, crc32.Checksum(head, castagnoli)), nil
-}
-
-// snapshotSyncBytes is how much of a snapshot may wait in the kernel for its disk. All of it
-// at once, 200 MB of a million leases, would hold up every sync of the log behind it for
-// longer than followers wait for their leader.
-const snapshotSyncBytes = 4 << 20
-
-type checkedSink struct {
-	raft.SnapshotSink
-	tmp      string
-	state    *os.File // opened by the first sync
-	unsynced int
-}
-
-// Write adds to the state, and syncs what has come together.
-func (s *checkedSink) Write(p []byte) (int, error) {
-	n, err := s.SnapshotSink.Write(p)
-	if s.unsynced += n; err != nil || s.unsynced < snapshotSyncBytes {
-		return n, err
-	}
-	s.unsynced = 0
-	if s.state == nil { // Windows syncs only what is open for writing
-		if s.state, err = os.OpenFile(filepath.Join(s.tmp, snapshotState), os.O_WRONLY, 0); err != nil {
-			return n, err
+// snapshotBySize has raft write a snapshot when the log since the last one has reached both
+// SnapshotBytes and the size of that snapshot. Raft itself only counts entries, which hold up to 512
+// commands each, so a replay could take very long. The second condition keeps snapshots from more than
+// doubling what is written. Each node waits for a random extra of up to half, so that they do not all
+// write at once.
+//
+// A new lineage is saved at once: at its next start the node must know, before it votes or serves,
+// whether the cluster was recovered without it.
+func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore) {
+	ticker := time.NewTicker(snapshotCheckInterval)
+	defer ticker.Stop()
+	lateness := func() float64 { return 1 + rand.Float64()/2 }
+	late := lateness()
+	saved := n.storedOrigin
+	var log growth
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
 		}
-	}
-	return n, syncData(s.state)
-}
-
-func (s *checkedSink) closeState() {
-	if s.state != nil {
-		s.state.Close() // nothing was written by it
-	}
-}
-
-// Close ends the snapshot; on error nothing of it stays.
-func (s *checkedSink) Close() error {
-	s.closeState()
-	err := s.SnapshotSink.Close()
-	if err != nil {
-		os.RemoveAll(s.tmp)
-	}
-	return err
-}
-
-// Cancel drops the snapshot. Raft's own leaves its files there if it cannot flush them,
-// which on a full disk is always.
-func (s *checkedSink) Cancel() error {
-	s.closeState()
-	err := s.SnapshotSink.Cancel()
-	return errors.Join(err, os.RemoveAll(s.tmp))
-}
-
-// sweep removes unfinished snapshots whose name begins with prefix.
-func (c *checkedSnapshots) sweep(prefix string) {
-	entries, _ := os.ReadDir(c.dir)
-	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), snapshotTmp) {
-			os.RemoveAll(filepath.Join(c.dir, e.Name()))
+		grown := n.fsm.Unsaved()
+		n.metrics.unsaved.Set(float64(grown))
+		log.update(n.fsm.Status().AppliedIndex, grown)
+		if !log.trailingSet && log.entries() > n.cfg.SnapshotThreshold/2 { // raft will have one made soon
+			log.trailingSet = true
+			n.keepTrailing(log, newestSnapshot(snapshots).Size)
 		}
-	}
-}
-
-// check reads all snapshots and returns where the newest one ends, 0 if there is none.
-func (c *checkedSnapshots) check() (newest uint64, err error) {
-	entries, err := os.ReadDir(c.dir)
-	if err != nil {
-		return 0, fmt.Errorf("snapshots cannot be read: %w", err)
-	}
-	whole := map[string]*raft.SnapshotMeta{}
-	for _, e := range entries {
-		if !e.IsDir() || strings.HasSuffix(e.Name(), snapshotTmp) {
+		enough := int64(float64(grown) / late)
+		now := n.origin()
+		newLineage := now.Recoveries != saved.Recoveries || now.Lineage != saved.Lineage
+		if !newLineage && (enough < n.cfg.SnapshotBytes || n.replaying() || enough < newestSnapshot(snapshots).Size) {
+			continue // the disk is asked last, and seldom
+		}
+		late = lateness()
+		n.keepTrailing(log, newestSnapshot(snapshots).Size)
+		if err := n.waitFuture(ctx, n.raft.Snapshot()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
+			n.log.Warn("the log could not be shortened by a snapshot; it is tried again", "log_bytes", grown, "error", err)
 			continue
 		}
-		meta, err := c.checkOne(e.Name())
-		if err != nil {
-			return 0, &DamageError{File: filepath.Join(c.dir, e.Name()), What: err.Error(), ID: c.id}
-		}
-		newest = max(newest, meta.Index)
-		whole[e.Name()] = meta
+		saved = now
 	}
-	c.whole = whole
-	return newest, nil
 }
 
-func (c *checkedSnapshots) checkOne(name string) (*raft.SnapshotMeta, error) {
-	if meta, ok := c.checkSum(name); ok {
-		return meta, nil
+// newestSnapshot describes the newest snapshot, by zeros if there is none.
+func newestSnapshot(snapshots raft.SnapshotStore) raft.SnapshotMeta {
+	list, err := snapshots.List()
+	if err != nil || len(list) == 0 {
+		return raft.SnapshotMeta{}
 	}
-	meta, state, err := c.files.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer state.Close()
-	if meta.ID != name {
-		return nil, fmt.Errorf("%s names snapshot %s", snapshotMeta, meta.ID)
-	}
-	_, err = c.checkHead(meta, state)
-	return meta, err
+	return *list[0]
 }
 
-// checkSum looks at the checksum that the state machine ends its snapshots with: it takes a
-// quarter of the time of raft's own, which is left to say what is wrong if this one does not match.
-func (c *checkedSnapshots) checkSum(name string) (*raft.SnapshotMeta, bool) {
-	text, err := os.ReadFile(filepath.Join(c.dir, name, snapshotMeta))
-	if err != nil {
-		return nil, false
+// growth measures the entries that were applied since there was a snapshot.
+type growth struct {
+	from, to    uint64 // indexes
+	had, bytes  int64  // in no snapshot, at from and at to
+	trailingSet bool   // keepTrailing was called, halfway to raft's own threshold
+}
+
+// update takes in how far the log is.
+func (g *growth) update(applied uint64, unsaved int64) {
+	if unsaved < g.bytes || g.to == 0 {
+		*g = growth{from: applied, had: unsaved}
 	}
-	var file struct { // as raft reads it: what it cannot read, it does not list
-		raft.SnapshotMeta
-		CRC []byte
+	g.to, g.bytes = applied, unsaved
+}
+
+func (g *growth) entries() uint64 { return g.to - g.from }
+
+// entriesIn is how many entries of this size have so many bytes.
+func (g *growth) entriesIn(bytes int64) uint64 {
+	return uint64(float64(bytes) * float64(g.entries()) / float64(max(1, g.bytes-g.had)))
+}
+
+// keepTrailing sets how many entries raft keeps behind the next snapshot: TrailingLogs, or as many
+// bytes as the state has. While a snapshot travels over a slow link newer ones are written. The log
+// since the first must still be there when it arrives, or the member would get snapshots forever.
+func (n *Node) keepTrailing(log growth, state int64) {
+	if log.entries() == 0 {
+		return
 	}
-	if err := json.Unmarshal(text, &file); err != nil || file.ID != name {
-		return nil, false
+	keep := max(n.cfg.TrailingLogs, log.entriesIn(state))
+	keep = max(min(keep, log.entriesIn(maxTrailing)), MaxEntriesInFlight+1)
+	rc := n.raft.ReloadableConfig()
+	if rc.TrailingLogs == keep {
+		return
 	}
-	meta := &file.SnapshotMeta
-	state, err := os.Open(filepath.Join(c.dir, name, snapshotState))
-	if err != nil {
-		return nil, false
+	rc.TrailingLogs = keep
+	if err := n.raft.ReloadConfig(rc); err != nil {
+		n.log.Warn("the number of log entries that are kept stays as it was", "error", err)
 	}
-	defer state.Close()
-	head, err := c.checkHead(meta, state)
-	return meta, err == nil && fsm.SnapshotWhole(state, meta.Size-head)
+}
+
+// replaying reports whether this node is far behind what is committed, as after its start. A snapshot
+// would only delay it then.
+func (n *Node) replaying() bool {
+	return n.raft.AppliedIndex()+MaxEntriesInFlight < n.raft.CommitIndex()
 }

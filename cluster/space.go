@@ -44,13 +44,14 @@ type LowSpace struct{ Percent, MiB int }
 type fullness int32
 
 const (
-	roomy      fullness = iota
+	hasSpace   fullness = iota
 	nearlyFull          // below LowSpace
 	full                // below spaceLast of it
 )
 
-// judge says how full a disk is that was as full as that before.
-func (l LowSpace) judge(was fullness, free, total uint64) fullness {
+// classify returns how full a disk is. It leaves the level that it was at only with spaceClear to
+// spare.
+func (l LowSpace) classify(was fullness, free, total uint64) fullness {
 	below := func(level fullness, part float64) bool {
 		if was >= level {
 			part *= spaceClear
@@ -63,14 +64,16 @@ func (l LowSpace) judge(was fullness, free, total uint64) fullness {
 	case below(nearlyFull, 1):
 		return nearlyFull
 	}
-	return roomy
+	return hasSpace
 }
 
-// Lacks says whether a disk is nearly full.
-func (l LowSpace) Lacks(free, total uint64) bool { return l.judge(roomy, free, total) != roomy }
+// Lacks reports whether a disk is nearly full.
+func (l LowSpace) Lacks(free, total uint64) bool {
+	return l.classify(hasSpace, free, total) != hasSpace
+}
 
 // fullError is returned for what takes seats while disks are nearly full. It is an
-// ErrOverloaded to those who ask.
+// ErrOverloaded to callers.
 type fullError struct{ why string }
 
 func (e *fullError) Error() string {
@@ -115,11 +118,11 @@ func (n *Node) watchSpace(ctx context.Context) {
 		case r := <-answers:
 			asked = false
 			if r.err == nil && r.total > 0 {
-				n.noteSpace(r.free, r.total)
+				n.updateDiskAlarm(r.free, r.total)
 			}
 			disks := n.disks()
-			n.full.Store(refusal(n.configuration().Servers, disks))
-			if to := n.roomyVoter(disks); to != "" && time.Since(handed) >= spaceRest {
+			n.full.Store(spaceRefusal(n.configuration().Servers, disks))
+			if to := n.voterWithSpace(disks); to != "" && time.Since(handed) >= spaceRest {
 				handed = time.Now()
 				n.leaveForSpace(ctx, to)
 			}
@@ -134,20 +137,20 @@ func (n *Node) watchSpace(ctx context.Context) {
 	}
 }
 
-// noteSpace raises or ends this node's alarm.
-func (n *Node) noteSpace(free, total uint64) {
+// updateDiskAlarm raises or ends this node's alarm.
+func (n *Node) updateDiskAlarm(free, total uint64) {
 	share := float64(free) / float64(total)
 	n.metrics.diskFree.Set(share)
 	low := *n.lowSpace.Load()
 	was := fullness(n.disk.Load())
-	is := low.judge(was, free, total)
+	is := low.classify(was, free, total)
 	n.disk.Store(int32(is))
 	switch {
-	case was == roomy && is != roomy:
+	case was == hasSpace && is != hasSpace:
 		n.metrics.diskAlarm.Set(1)
 		n.log.Error("disk nearly full: this node leads only where no other has space; free space or enlarge the disk",
 			"data_dir", n.cfg.DataDir, "free_mib", free>>20, "free_percent", int(share*100), "low_mib", low.MiB, "low_percent", low.Percent)
-	case was != roomy && is == roomy:
+	case was != hasSpace && is == hasSpace:
 		n.metrics.diskAlarm.Set(0)
 		n.log.Info("disk has space again", "data_dir", n.cfg.DataDir, "free_mib", free>>20, "free_percent", int(share*100))
 	}
@@ -156,7 +159,7 @@ func (n *Node) noteSpace(free, total uint64) {
 // SetLowSpace changes when the disk counts as nearly full, from the next look at it on.
 func (n *Node) SetLowSpace(l LowSpace) { n.lowSpace.Store(&l) }
 
-// refusal says why a leader must refuse what takes seats, nil if it need not. A nearly full disk
+// spaceRefusal says why a leader must refuse what takes seats, nil if it need not. A nearly full disk
 // still takes entries, so a leader that has one goes on until a voter with space leads in its place.
 // Refused is only
 //   - where no voter that lives has space, for then nobody could take over, and
@@ -164,7 +167,7 @@ func (n *Node) SetLowSpace(l LowSpace) { n.lowSpace.Store(&l) }
 //     disks are full nothing can be committed, and that must not come before its time.
 //
 // What is left is for heartbeats, check-ins and expirations, which go on.
-func refusal(servers []raft.Server, disks map[string]fullness) *fullError {
+func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
 	voters, space, spent := 0, 0, 0
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
@@ -172,7 +175,7 @@ func refusal(servers []raft.Server, disks map[string]fullness) *fullError {
 		}
 		voters++
 		switch disk, lives := disks[string(s.ID)]; {
-		case lives && disk == roomy:
+		case lives && disk == hasSpace:
 			space++
 		case disk == full:
 			spent++
@@ -189,12 +192,12 @@ func refusal(servers []raft.Server, disks map[string]fullness) *fullError {
 	return nil
 }
 
-// disks are how full those of the living members are, each by its own word.
+// disks returns how full each living member reports its disk to be.
 func (n *Node) disks() map[string]fullness {
 	disks := map[string]fullness{}
-	if n.discovery == nil { // nobody says who lives
+	if n.gossip == nil { // without gossip all count as alive
 		for id := range n.servers() {
-			disks[id] = roomy
+			disks[id] = hasSpace
 		}
 	}
 	for _, m := range n.gossiped() {
@@ -204,26 +207,26 @@ func (n *Node) disks() map[string]fullness {
 		case m.DiskLow:
 			disks[m.ID] = nearlyFull
 		default:
-			disks[m.ID] = roomy
+			disks[m.ID] = hasSpace
 		}
 	}
 	disks[n.id] = fullness(n.disk.Load())
 	return disks
 }
 
-// roomyVoter finds who should lead in the place of this node: if that leads on a nearly full disk,
-// the voter with space that has most of the log.
-func (n *Node) roomyVoter(disks map[string]fullness) (id string) {
-	if !n.Leading() || disks[n.id] == roomy || n.restoring.Load() {
+// voterWithSpace returns the voter with space that has most of the log, if this node leads on a nearly
+// full disk.
+func (n *Node) voterWithSpace(disks map[string]fullness) (id string) {
+	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
 	}
 	var most uint64
 	for _, s := range n.configuration().Servers {
 		disk, lives := disks[string(s.ID)]
-		if s.Suffrage != raft.Voter || !lives || disk != roomy || !n.answers(string(s.ID)) {
+		if s.Suffrage != raft.Voter || !lives || disk != hasSpace || !n.inContact(string(s.ID)) {
 			continue
 		}
-		if has := n.acks.index(s.ID, n.raft.CurrentTerm()); id == "" || has > most {
+		if has := n.acks.Index(s.ID, n.raft.CurrentTerm()); id == "" || has > most {
 			id, most = string(s.ID), has
 		}
 	}
@@ -238,9 +241,9 @@ func (n *Node) leaveForSpace(ctx context.Context, to string) {
 	}
 }
 
-// refuseNew returns an error for a command that must wait for disk space: one that takes
+// checkSpaceFor returns an error for a command that must wait for disk space: one that takes
 // seats, by whatever name.
-func (n *Node) refuseNew(cmd lease.Command) error {
+func (n *Node) checkSpaceFor(cmd lease.Command) error {
 	switch cmd.(type) {
 	case lease.Checkout, lease.Borrow, lease.MakeBooking:
 	default:
@@ -250,28 +253,4 @@ func (n *Node) refuseNew(cmd lease.Command) error {
 		return full
 	}
 	return nil
-}
-
-// Alarms lists what an operator should look at on this node and, where gossip knows of
-// it, on others; one line each, in the order of the members.
-func (n *Node) Alarms() []string {
-	var out []string
-	disks := n.disks()
-	for _, s := range n.configuration().Servers {
-		if disks[string(s.ID)] != roomy {
-			out = append(out, fmt.Sprintf("node %s: its disk is nearly full", s.ID))
-		}
-	}
-	if why := n.full.Load(); why != nil {
-		out = append(out, why.Error())
-	}
-	if waiting := n.replaced.Load(); waiting != nil {
-		out = append(out, *waiting...)
-	}
-	out = append(out, n.versionAlarms()...)
-	out = append(out, n.disputed().alarms()...)
-	if wrong := n.dates.wrong.Load(); wrong != nil {
-		out = append(out, *wrong...)
-	}
-	return out
 }

@@ -138,20 +138,20 @@ func TestADiskIsNearlyFullByItsShareAndByItsBytes(t *testing.T) {
 		free, total uint64
 		want        fullness
 	}{
-		{"93 GB of a large disk", usual, roomy, 93 * gib, 1000 * gib, roomy},
-		{"a small share of little", usual, roomy, 4*gib - 1, 100 * gib, nearlyFull},
-		{"little, and half of the disk", usual, roomy, 48 * mib, 96 * mib, roomy},
-		{"8 % of a very small disk", usual, roomy, 8 * mib, 96 * mib, nearlyFull},
-		{"the last of it", usual, roomy, 2 * mib, 96 * mib, full},
-		{"nothing", usual, roomy, 0, 96 * mib, full},
+		{"93 GB of a large disk", usual, hasSpace, 93 * gib, 1000 * gib, hasSpace},
+		{"a small share of little", usual, hasSpace, 4*gib - 1, 100 * gib, nearlyFull},
+		{"little, and half of the disk", usual, hasSpace, 48 * mib, 96 * mib, hasSpace},
+		{"8 % of a very small disk", usual, hasSpace, 8 * mib, 96 * mib, nearlyFull},
+		{"the last of it", usual, hasSpace, 2 * mib, 96 * mib, full},
+		{"nothing", usual, hasSpace, 0, 96 * mib, full},
 		{"a little more than when it began", usual, nearlyFull, 11 * mib, 100 * mib, nearlyFull},
-		{"a fifth more than when it began", usual, nearlyFull, 12 * mib, 100 * mib, roomy},
+		{"a fifth more than when it began", usual, nearlyFull, 12 * mib, 100 * mib, hasSpace},
 		{"a little more than the last of it", usual, full, 29 * mib / 10, 100 * mib, full},
-		{"full, and then emptied", usual, full, 50 * mib, 100 * mib, roomy},
-		{"the operator goes by the share alone", LowSpace{10, 1 << 30}, roomy, 93 * gib, 1000 * gib, nearlyFull},
-		{"the operator goes by the bytes alone", LowSpace{100, 64}, roomy, 63 * mib, 100 * mib, nearlyFull},
+		{"full, and then emptied", usual, full, 50 * mib, 100 * mib, hasSpace},
+		{"the operator goes by the share alone", LowSpace{10, 1 << 30}, hasSpace, 93 * gib, 1000 * gib, nearlyFull},
+		{"the operator goes by the bytes alone", LowSpace{100, 64}, hasSpace, 63 * mib, 100 * mib, nearlyFull},
 	} {
-		if got := c.low.judge(c.was, c.free, c.total); got != c.want {
+		if got := c.low.classify(c.was, c.free, c.total); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -172,7 +172,7 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 		{"", "abc", "", "all nodes that could lead"},
 		{"", "", "bc", ""}, // that is not for want of space
 	} {
-		disks := map[string]fullness{"a": roomy, "b": roomy, "c": roomy, "d": roomy}
+		disks := map[string]fullness{"a": hasSpace, "b": hasSpace, "c": hasSpace, "d": hasSpace}
 		for _, id := range c.low {
 			disks[string(id)] = nearlyFull
 		}
@@ -182,7 +182,7 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 		for _, id := range c.gone {
 			delete(disks, string(id))
 		}
-		if got := refusal(servers, disks); (got != nil) != (c.want != "") || got != nil && !strings.Contains(got.Error(), c.want) {
+		if got := spaceRefusal(servers, disks); (got != nil) != (c.want != "") || got != nil && !strings.Contains(got.Error(), c.want) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
@@ -224,7 +224,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 	third := leaderOf(t, nodes...)
 	eventually(t, "it hears of the others' disks", func() bool {
 		known := third.disks()
-		return known[first.ID()] != roomy && known[second.ID()] != roomy
+		return known[first.ID()] != hasSpace && known[second.ID()] != hasSpace
 	})
 	disks[third.Name()].percent.Store(9)
 	var refused error
@@ -291,7 +291,7 @@ func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
 	}
 	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
 	must(t, os.Mkdir(cfg.DataDir, 0o700))
-	left := filepath.Join(cfg.DataDir, journalFile+".tmp")
+	left := filepath.Join(cfg.DataDir, "raft.journal.tmp")
 	must(t, os.Symlink("/dev/full", left))
 	_, err := Start(cfg)
 	checkLine(t, err, "disk of data directory "+cfg.DataDir+" is full")
@@ -320,11 +320,5 @@ func TestHungDiskDoesNotHoldUpTheEndOfANode(t *testing.T) {
 	defer cancel()
 	if err := n.Shutdown(ctx); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestSpaceOfARealDirectoryIsMeasured(t *testing.T) {
-	if free, total, err := diskSpace(t.TempDir()); err != nil || total == 0 || free > total {
-		t.Errorf("%d of %d free, error %v", free, total, err)
 	}
 }

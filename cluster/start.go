@@ -1,14 +1,16 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"slices"
-	"sync/atomic"
-	"time"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -32,77 +34,72 @@ func Start(cfg Config) (*Node, error) {
 // assemble opens what a node stands on, in order. What it has opened is in opened, also
 // when it fails.
 func assemble(cfg Config, opened *closers) (*Node, error) {
-	store, err := openStorage(cfg.DataDir, cfg.Name, cfg.LogStore, cfg.Logger)
-	if err != nil && isFull(err) { // to open writes: bolt takes over what the journal has
-		return nil, fmt.Errorf("disk of data directory %s is full (%w); free space, then start again", cfg.DataDir, err)
-	}
+	dir, err := storage.Open(cfg.DataDir, cfg.Name, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
-	opened.add(store.Close)
-	members, err := store.members()
+	opened.add(dir.Close)
+	parts := Parts{ID: dir.ID, LogStore: dir.Log, StableStore: dir.Log, Snapshots: dir.Snapshots, Clocks: systemClocks(), Close: opened.Close}
+	if cfg.wall != nil {
+		parts.Clocks.Wall = cfg.wall
+	}
+	members, err := dir.Members()
 	if err != nil {
 		return nil, err
 	}
-	if err := store.checkName(cfg.DataDir, cfg.Name, members); err != nil {
+	if err := cmp.Or(dir.CheckName(members), checkSpaceToStart(cfg.DataDir, cfg.DiskSpace)); err != nil {
 		return nil, err
 	}
-	if err := checkSpaceToStart(cfg.DataDir, cfg.DiskSpace); err != nil {
+	if parts.storedVersion, err = dir.CheckVersion(cfg.Understands); err != nil {
 		return nil, err
 	}
-	marked, err := checkVersion(cfg.DataDir, store.snapshots, cfg.Understands)
+	if parts.FSM, parts.history, err = startMachine(cfg, dir, opened); err != nil {
+		return nil, err
+	}
+	if parts.storedOrigin, err = dir.Origin(); err != nil {
+		return nil, err
+	}
+	if err := checkFirstStart(cfg, dir.ID, parts.storedOrigin); err != nil {
+		return nil, err
+	}
+	port, g, err := openPorts(cfg, memberOf(cfg, dir.ID, parts.storedOrigin), members, opened)
 	if err != nil {
 		return nil, err
 	}
-	machine, kept, err := startMachine(cfg, store, opened)
+	parts.Transport, parts.gossip = port, g
+	n, err := New(cfg, parts)
 	if err != nil {
 		return nil, err
 	}
-	doors, closeDoors, err := newDoorMetrics(cfg.Metrics)
+	port.SetResponder(n.respond)
+	dir.Log.OnFailure(n.fail, n.stopping.Load)
+	return n, nil
+}
+
+// openPorts opens the ports for nodes, and asks the others whether this node may still serve.
+func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) (*transport.Raft, *transport.Gossip, error) {
+	var asking sync.WaitGroup // ends soon after the ports are closed
+	opened.add(func() error { asking.Wait(); return nil })
+	m, unregister, err := transport.NewMetrics(cfg.Metrics)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	opened.add(closeDoors)
-	found, err := store.origin()
+	opened.add(unregister)
+	port, err := transport.ListenRaft(cfg.RaftAddr, transport.RaftConfig{ID: self.ID, Advertise: cfg.RaftAdvertise,
+		Dialer: transport.Dialer{TLS: cfg.RaftTLS}, Logger: cfg.Logger, Metrics: m})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if err := checkLost(cfg, store.id, found); err != nil {
-		return nil, err
-	}
-	trans, err := listenRaft(cfg, store.id, doors)
+	opened.add(port.Close)
+	self.RaftAddress = string(port.LocalAddr())
+	port.SetResponder(startingResponder(cfg, self, members))
+	g, err := transport.StartGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
+		Join: cfg.Join, Keys: cfg.GossipKeys, Logger: cfg.Logger, Metrics: m}, self)
 	if err != nil {
-		return nil, err
-	}
-	self := found.of(memberOf(cfg, store.id, string(trans.LocalAddr())))
-	trans.stream.begun.Store(&beginning{self, members})
-	g, err := startGossip(cfg, self, doors)
-	if err != nil {
-		trans.Close()
-		return nil, err
+		return nil, nil, err
 	}
 	opened.add(g.Close)
-	if err := lookAround(cfg, self, trans, members, g); err != nil {
-		trans.Close()
-		return nil, err
-	}
-	clocks := systemClocks()
-	if cfg.wall != nil {
-		clocks.Wall = cfg.wall
-	}
-	n, err := New(cfg, Parts{
-		ID:       store.id,
-		LogStore: store.log, StableStore: store.log, Snapshots: store.snapshots,
-		Transport: trans, Discovery: g, Clocks: clocks, FSM: machine, history: kept, marked: marked, begun: found,
-		Close: opened.Close,
-	})
-	if err != nil {
-		trans.Close()
-		return nil, err
-	}
-	trans.stream.answer(n)
-	store.log.run(n.fail, n.stopping.Load)
-	return n, nil
+	return port, g, checkNotOutdated(cfg, self, port, members, g, &asking)
 }
 
 // closers are what was opened, to be closed in reverse.
@@ -122,74 +119,26 @@ func (c *closers) Close() error {
 // startMachine makes the state machine of a real node: it tells the log how far it has
 // applied, feeds the history and the logs that the config asks for, and ends the process
 // rather than go on after an entry that it cannot trust.
-func startMachine(cfg Config, store *storage, opened *closers) (*fsm.FSM, *history, error) {
-	var applied atomic.Uint64
-	store.log.applied = applied.Load
-	kept, err := openHistory(cfg.DataDir, cfg.Logger.Named("history"))
+func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.History, error) {
+	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
+		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
 	if err != nil {
 		return nil, nil, err
 	}
-	opened.add(kept.Close)
-	followers, err := openLogs(cfg, store.id, opened)
-	if err != nil {
-		return nil, nil, err
-	}
+	opened.add(recorder.Close)
 	return fsm.New(fsm.Options{
 		Understands: cfg.Understands,
-		Named:       len(followers) > 0,
+		Named:       cfg.AuditLog != "" || cfg.DebugLog != "",
 		Fatal: func(err error) {
 			cfg.Logger.Error("giving up", "reason", err)
 			go cfg.Fatal(err.Error())
 			select {} // the process ends; with the next entry it would be another replica
 		},
 		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
-			applied.Store(l.Index)
-			kept.observe(l, b.Calendar(), events)
-			for _, f := range followers {
-				f.observe(l, e, o, b, events)
-			}
+			dir.Log.Applied.Store(l.Index)
+			recorder.Observe(l, e, o, b, events)
 		},
-		Restored: func(s fsm.Status, b *lease.Book) {
-			kept.restored(s)
-			for _, f := range followers {
-				f.restored(s, b)
-			}
-		},
-		Persisting: func(s fsm.Status) {
-			kept.persist(s.Calendar)
-			for _, f := range followers {
-				f.persist()
-			}
-		},
-	}), kept, nil
-}
-
-// follower writes down what a node applies. Its calls must not wait for a disk, but for
-// persist.
-type follower interface {
-	observe(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event)
-	restored(s fsm.Status, b *lease.Book)
-	// persist returns once what was observed so far is on its way to the disk.
-	persist()
-}
-
-// openLogs opens the logs that the config asks for.
-func openLogs(cfg Config, id string, opened *closers) (list []follower, err error) {
-	if cfg.AuditLog != "" {
-		audit, err := openAppliedLog(cfg.AuditLog, id, cfg.Version, cfg.Logger.Named("audit"))
-		if err != nil {
-			return nil, err
-		}
-		opened.add(func() error { audit.Close(); return nil })
-		list = append(list, audit)
-	}
-	if cfg.DebugLog != "" {
-		debug, err := openDebugLog(cfg.DebugLog, cfg.DataDir, time.Local, cfg.Logger.Named("debuglog"))
-		if err != nil {
-			return nil, err
-		}
-		opened.add(debug.Close)
-		list = append(list, debug)
-	}
-	return list, nil
+		Restored:   recorder.Restored,
+		Persisting: recorder.Persist,
+	}), recorder.History, nil
 }

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
 // raftCA makes certificates for nodes ("node.test" in them) and for others.
@@ -87,7 +89,7 @@ func TestNodesReplicateOverTLSAndStrangersStayOut(t *testing.T) {
 		})
 	}
 	ours, _ := first.RaftTLS()
-	if err := greetRaft(a, ours, raftIOTimeout+time.Second); err == nil || !isTimeout(err) {
+	if err := greetRaft(a, ours, 3*time.Second); !isTimeout(err) { // a greeting may take two
 		t.Errorf("a node's own connection: %v, want it to be kept open", err)
 	}
 }
@@ -110,7 +112,7 @@ func greetRaft(n *Node, settings *tls.Config, wait time.Duration) error {
 	if err := conn.SetDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(conn, "%s%s\n", greeting, n.id); err != nil {
+	if _, err := fmt.Fprintf(conn, "seatkeeper-raft 1 %s\n", n.id); err != nil {
 		return err
 	}
 	_, err = io.ReadAll(io.LimitReader(conn, 1))
@@ -130,7 +132,7 @@ func TestGossipKeyIsReplacedWhileNodesGossip(t *testing.T) {
 	second.GossipKeys = [][]byte{old}
 	b := start(t, second)
 	seen := func(n *Node, want int) func() bool {
-		return func() bool { return len(n.discovery.Members()) == want }
+		return func() bool { return len(n.gossip.Members()) == want }
 	}
 	eventually(t, "both to see each other", func() bool { return seen(a, 2)() && seen(b, 2)() })
 	for _, keys := range [][][]byte{{old, fresh}, {fresh, old}, {fresh}} {
@@ -145,12 +147,12 @@ func TestGossipKeyIsReplacedWhileNodesGossip(t *testing.T) {
 		cfg := testConfig(t, "c", filepath.Join(t.TempDir(), "c"), 0, gossipAddr(a))
 		cfg.GossipKeys = [][]byte{[]byte(key)}
 		c := start(t, cfg)
-		if _, err := c.discovery.(*gossip).list.Join(cfg.Join); (err == nil) != want {
+		if err := c.gossip.Join(cfg.Join...); (err == nil) != want {
 			t.Errorf("join with key %.1s…: %v, want joined: %v", key, err, want)
 		}
 	}
-	if keys := a.discovery.(*gossip).keyring.GetKeys(); len(keys) != 1 || string(keys[0]) != string(fresh) {
-		t.Errorf("%d keys are left, want the new one alone", len(keys))
+	if a.gossip.KeyID() != transport.GossipKeyID(fresh) {
+		t.Error("the new key does not encrypt")
 	}
 	if err := a.SetGossipKeys(nil); err == nil {
 		t.Error("encryption is switched off while gossip runs")

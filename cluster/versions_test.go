@@ -79,22 +79,22 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 	eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "not reachable") })
 	for range 2 { // a round that would raise it has ended
 		for _, n := range []*Node{a, b} {
-			last := n.heard.Load()
-			eventually(t, "another round of questions", func() bool { return n.heard.Load() != last })
+			last := n.buildReports.Load()
+			eventually(t, "another round of questions", func() bool { return n.buildReports.Load() != last })
 		}
 	}
 	if !atVersion(1, a, b)() {
 		t.Fatal("the version rose although a member does not understand it")
 	}
-	if _, err := os.Stat(filepath.Join(dir, "a", versionFile)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, "a", "log-version")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the first version is marked: %v", err)
 	}
 
 	c = start(t, config("c", 2, gossipAddr(a)))
 	eventually(t, "the version to rise on all", atVersion(2, a, b, c))
 	eventually(t, "no alarm to be left", func() bool { return len(a.versionAlarms())+len(b.versionAlarms()) == 0 })
-	mark := filepath.Join(dir, "c", versionFile)
-	eventually(t, "the mark", func() bool { v, err := readVersion(mark); return err == nil && v == 2 })
+	mark := filepath.Join(dir, "c", "log-version")
+	eventually(t, "the mark", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
 	stop(t, c)
 
 	_, err := Start(config("c", 1, gossipAddr(a)))

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
 // wires carry what real nodes say on their raft ports between the nodes of a bench, on virtual time.
@@ -133,7 +135,7 @@ func (p *port) Close() error {
 	return nil
 }
 
-func (p *port) Addr() net.Addr { return hostAddr(p.addr) }
+func (p *port) Addr() net.Addr { return &net.UnixAddr{Name: p.addr} }
 
 // newWiredBench is newBench with the transport of real nodes.
 func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) {
@@ -148,11 +150,11 @@ func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) 
 	for _, s := range first.Servers {
 		p := w.port(string(s.Address))
 		ports = append(ports, p)
-		doors, _, err := newDoorMetrics(nil)
+		m, _, err := transport.NewMetrics(nil)
 		must(t, err)
-		trans := raftOver(p, p.connect, Config{Logger: testLogger(string(s.ID))}, string(s.ID), doors)
+		trans := transport.NewRaft(p, transport.RaftConfig{ID: string(s.ID), Dialer: transport.Dialer{Connect: p.connect}, Logger: testLogger(string(s.ID)), Metrics: m})
 		b.add(t, s, trans, first, set)
-		trans.stream.answer(b.nodes[len(b.nodes)-1])
+		trans.SetResponder(b.nodes[len(b.nodes)-1].respond)
 	}
 	return b, ports
 }

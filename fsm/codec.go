@@ -31,7 +31,8 @@ const entryVersion = 1
 // raft-boltdb hands back a flipped bit as good data; the CRC finds it.
 const envelope = 5
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// CRCTable is for CRC-32C, the checksum of entries, snapshots and the files of a data directory.
+var CRCTable = crc32.MakeTable(crc32.Castagnoli)
 
 // ErrCorrupt is wrapped by decoding errors: the entry is not what was proposed.
 var ErrCorrupt = errors.New("corrupt log entry")
@@ -89,7 +90,7 @@ func decode(data []byte, into *logv1.Entry) error {
 	if data[0] != entryVersion {
 		return fmt.Errorf("log entry version %d is unknown to this build: run the version that wrote it, or a later one", data[0])
 	}
-	if crc32.Checksum(data[envelope:], castagnoli) != binary.BigEndian.Uint32(data[1:]) {
+	if crc32.Checksum(data[envelope:], CRCTable) != binary.BigEndian.Uint32(data[1:]) {
 		return fmt.Errorf("%w: checksum does not match", ErrCorrupt)
 	}
 	if err := into.UnmarshalVT(data[envelope:]); err != nil {

@@ -92,7 +92,7 @@ func finish(buf []byte) ([]byte, error) {
 		return nil, fmt.Errorf("log entry of %d bytes; at most %d are possible", len(buf), MaxEntryBytes)
 	}
 	buf[0] = entryVersion
-	binary.BigEndian.PutUint32(buf[1:], crc32.Checksum(buf[envelope:], castagnoli))
+	binary.BigEndian.PutUint32(buf[1:], crc32.Checksum(buf[envelope:], CRCTable))
 	return buf, nil
 }
 

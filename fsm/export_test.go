@@ -38,7 +38,7 @@ const Envelope = envelope
 // Sealed puts a payload into an envelope whose checksum is right.
 func Sealed(payload []byte) []byte {
 	buf := append([]byte{entryVersion, 0, 0, 0, 0}, payload...)
-	sum := crc32.Checksum(payload, castagnoli)
+	sum := crc32.Checksum(payload, CRCTable)
 	for i := range 4 {
 		buf[1+i] = byte(sum >> (24 - 8*i))
 	}
@@ -145,7 +145,7 @@ func Records() map[string][2]any {
 
 // OpenSnapshot gives the records of a snapshot without the last one.
 func OpenSnapshot(snap []byte) (out []*logv1.SnapshotRecord, err error) {
-	r := &recordReader{r: bufio.NewReader(bytes.NewReader(snap)), crc: crc32.New(castagnoli)}
+	r := &recordReader{r: bufio.NewReader(bytes.NewReader(snap)), crc: crc32.New(CRCTable)}
 	if err := r.full(make([]byte, len(snapshotMagic))); err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func (f *FSM) Recover(r Recovery) {
 
 // ReadStatus reads what a snapshot says of itself at its beginning.
 func ReadStatus(in io.Reader) (Status, error) {
-	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(castagnoli)}
+	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
 		return Status{}, errors.New("this is not a Seatkeeper snapshot of a version this build knows")

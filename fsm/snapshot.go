@@ -85,7 +85,7 @@ type recordWriter struct {
 }
 
 func newRecordWriter(out io.Writer) *recordWriter {
-	return &recordWriter{w: bufio.NewWriterSize(out, 64<<10), crc: crc32.New(castagnoli)}
+	return &recordWriter{w: bufio.NewWriterSize(out, 64<<10), crc: crc32.New(CRCTable)}
 }
 
 func (w *recordWriter) put(r *logv1.SnapshotRecord) bool {
@@ -169,7 +169,7 @@ func writePool(w *recordWriter, slot uint32, p *lease.PoolRecord) bool {
 // readSnapshot decodes a whole snapshot before anything is done with it. One of a version
 // beyond what is understood is a *NewerError.
 func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book, staged stage, tokens *access.Table, err error) {
-	crc := crc32.New(castagnoli)
+	crc := crc32.New(CRCTable)
 	r := &recordReader{r: bufio.NewReaderSize(in, 64<<10), crc: crc}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
@@ -295,7 +295,7 @@ func (r *recordReader) checksum() error {
 // SnapshotWhole reads a snapshot of so many bytes and says whether its checksum matches. What is
 // in it comes to light when it is restored.
 func SnapshotWhole(in io.Reader, size int64) bool {
-	sum, want := crc32.New(castagnoli), make([]byte, crc32.Size)
+	sum, want := crc32.New(CRCTable), make([]byte, crc32.Size)
 	if _, err := io.CopyN(sum, in, size-crc32.Size); err != nil {
 		return false
 	}

@@ -126,7 +126,7 @@ func (f *FSM) Understands() uint32 { return f.opts.Understands }
 
 // SnapshotVersion reads from the beginning of a snapshot which log version it needs.
 func SnapshotVersion(in io.Reader) (uint32, error) {
-	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(castagnoli)}
+	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
 		return 0, errNoSnapshot

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -52,7 +53,7 @@ type diagnosed interface {
 	Facts() cluster.Facts
 	RaftStats() map[string]string
 	Clocks() (wall time.Time, mono time.Duration)
-	Reach(ctx context.Context) []cluster.Reached
+	Reach(ctx context.Context) []transport.Reached
 	TryDisk(ctx context.Context) cluster.DiskTried
 }
 
@@ -124,7 +125,7 @@ func (d *diagnosisService) Examine(ctx context.Context, r *pb.ExamineRequest) (*
 // probe tries everything at once; each try has its own bound.
 func (d *diagnosisService) probe(ctx context.Context, n diagnosed, peers []cluster.Peer, answer *pb.ExamineResponse) {
 	var wg sync.WaitGroup
-	var reached []cluster.Reached
+	var reached []transport.Reached
 	wg.Go(func() { reached = n.Reach(ctx) })
 	wg.Go(func() { answer.Disk = diskPB(n.TryDisk(ctx)) })
 	apis := make([]*pb.PeerProbe, len(peers))

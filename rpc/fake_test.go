@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -281,24 +282,24 @@ func (n *fakeNode) DequeuedSince(m fsm.Mark) ([]lease.Event, fsm.Mark, bool, <-c
 	return slices.Clone(n.events[m.Next:]), fsm.Mark{Next: uint64(len(n.events))}, true, n.more
 }
 
-func (n *fakeNode) Usage(q cluster.HistoryQuery) cluster.UsagePage {
+func (n *fakeNode) Usage(q records.Query) records.UsagePage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	left := 0
 	if q.Limit > 0 {
 		left = max(0, len(n.usage)-q.Limit)
 	}
-	page := cluster.UsagePage{Records: n.usage[left:], Complete: true}
+	page := records.UsagePage{Records: n.usage[left:], Complete: true}
 	if left > 0 {
 		page.Next = lease.DenialID{Index: uint64(left)}
 	}
 	return page
 }
 
-func (n *fakeNode) Denials(cluster.HistoryQuery) cluster.DenialPage {
+func (n *fakeNode) Denials(records.Query) records.DenialPage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return cluster.DenialPage{Records: n.denials, Complete: true}
+	return records.DenialPage{Records: n.denials, Complete: true}
 }
 
 func (n *fakeNode) set(change func()) {

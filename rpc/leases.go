@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -102,7 +102,7 @@ func (h *clusterService) Usage(_ context.Context, r *pb.UsageRequest) (*pb.Usage
 	if err != nil {
 		return nil, err
 	}
-	page := h.s.cfg.Node.Usage(cluster.HistoryQuery{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(),
+	page := h.s.cfg.Node.Usage(records.Query{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(),
 		Project: r.GetProject(), From: from, To: to, ByEnd: true, Before: before, Limit: size})
 	token := pageToken(page.Next)
 	return &pb.UsageResponse{Records: usagePB(page.Records), Truncated: !page.Complete || !current || token != "", NextPageToken: token}, nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
@@ -61,6 +62,6 @@ type Node interface {
 	DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{})
 	// Usage and Denials list the newest records that this node keeps and that match, oldest
 	// first.
-	Usage(q cluster.HistoryQuery) cluster.UsagePage
-	Denials(q cluster.HistoryQuery) cluster.DenialPage
+	Usage(q records.Query) records.UsagePage
+	Denials(q records.Query) records.DenialPage
 }

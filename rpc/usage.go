@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -49,8 +50,8 @@ func (s *Server) current() (bool, error) {
 	return live, nil
 }
 
-func historyQuery(r historyRequest) (q cluster.HistoryQuery, err error) {
-	q = cluster.HistoryQuery{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(), Project: r.GetProject()}
+func historyQuery(r historyRequest) (q records.Query, err error) {
+	q = records.Query{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(), Project: r.GetProject()}
 	if q.From, err = dateOf("from", r.GetFrom()); err != nil {
 		return q, err
 	}
@@ -118,7 +119,7 @@ func denialPB(d *lease.DenialRecord) *pb.Denial {
 }
 
 // records are what ended and what goes on, and the calendar date of now.
-func (h *historyService) records(q cluster.HistoryQuery) (records []lease.UsageRecord, now lease.Calendar, complete bool, err error) {
+func (h *historyService) records(q records.Query) (records []lease.UsageRecord, now lease.Calendar, complete bool, err error) {
 	current, err := h.s.current()
 	if err != nil {
 		return nil, 0, false, err

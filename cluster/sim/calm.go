@@ -38,7 +38,7 @@ func (w *world) seatBound(p lease.Profile) time.Duration {
 		// a late duplicate, may be served once more and keep the seat for a lifespan.
 		held = max(held, longestBorrow, lateness+longestWait) + slow.Lifespan
 	}
-	return w.electionBound() + held + 2*held/cluster.ClockMargin + cluster.MaxStep + 3*cluster.DefaultTick + retryEvery + answerWithin
+	return w.electionBound() + held + 2*held/lease.MarginParts + cluster.MaxStep + 3*cluster.DefaultTick + retryEvery + answerWithin
 }
 
 // calmDown undoes all faults and then asks for what must hold: a leader serves soon,

@@ -20,7 +20,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
@@ -56,11 +55,8 @@ reserve:
   - {feature: mesh, group: designers, seats: 1}
 `
 
-// releasedLogs are the kinds of log that a set has a data directory of.
-func releasedLogs() []cluster.LogStore { return []cluster.LogStore{cluster.LogBolt, cluster.LogWAL} }
-
 // startReleased starts one server on a folder that may hold what an earlier one left.
-func startReleased(t *testing.T, dir string, store cluster.LogStore) *story {
+func startReleased(t *testing.T, dir, store string) *story {
 	t.Helper()
 	d, err := dev.NewCluster(programUnderTest(t), dir, 1, takePorts(t))
 	if err != nil {
@@ -70,7 +66,7 @@ func startReleased(t *testing.T, dir string, store cluster.LogStore) *story {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings = bytes.Replace(settings, []byte("log_store: bolt"), []byte("log_store: "+string(store)), 1)
+	settings = bytes.Replace(settings, []byte("log_store: bolt"), []byte("log_store: "+store), 1)
 	settings = bytes.Replace(settings, []byte("entries: 32768"), fmt.Appendf(nil, "entries: %d", config.MinSnapshotEntries), 1)
 	if err := os.WriteFile(d.Nodes[0].Config, settings, 0o600); err != nil {
 		t.Fatal(err)
@@ -90,7 +86,7 @@ func startReleased(t *testing.T, dir string, store cluster.LogStore) *story {
 }
 
 // A set of every release is read by today's build: a server goes on with its data
-// directories, of either kind of log, and the programs with their state files.
+// directories, whatever log_store they were written with, and the programs with their state files.
 func TestWhatEarlierReleasesWroteIsRead(t *testing.T) {
 	inFull(t)
 	sets, err := filepath.Glob(filepath.Join(releasedDir, "v*"))
@@ -99,16 +95,21 @@ func TestWhatEarlierReleasesWroteIsRead(t *testing.T) {
 	}
 	for _, set := range sets {
 		t.Run(filepath.Base(set)+"/files", func(t *testing.T) { readReleasedFiles(t, set) })
-		for _, store := range releasedLogs() {
-			t.Run(filepath.Base(set)+"/"+string(store), func(t *testing.T) { serveReleased(t, set, store) })
+		dirs, err := filepath.Glob(filepath.Join(set, "*.tar.gz"))
+		if err != nil || len(dirs) == 0 {
+			t.Fatalf("no data directory in %s: %v", set, err)
+		}
+		for _, dir := range dirs {
+			store := strings.TrimSuffix(filepath.Base(dir), ".tar.gz")
+			t.Run(filepath.Base(set)+"/"+store, func(t *testing.T) { serveReleased(t, set, store) })
 		}
 	}
 }
 
 // serveReleased goes on with a data directory as if the server had been stopped a moment ago.
-func serveReleased(t *testing.T, set string, store cluster.LogStore) {
+func serveReleased(t *testing.T, set, store string) {
 	dir := t.TempDir()
-	unpack(t, filepath.Join(set, string(store)+".tar.gz"), dir)
+	unpack(t, filepath.Join(set, store+".tar.gz"), dir)
 	s := startReleased(t, dir, store)
 	st := s.status(t)
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
@@ -240,36 +241,32 @@ func TestWriteReleasedSet(t *testing.T) {
 		}
 	}
 	must(os.WriteFile(filepath.Join(set, "seatkeeper.yaml"), []byte(settings), 0o644))
-	for _, store := range releasedLogs() {
-		dir := t.TempDir()
-		s := startReleased(t, dir, store)
-		must(s.InstallLicence(t.Context(), releasedFeatures))
-		s.does(t, "policy", "apply", write(t, "policy.yaml", releasedPolicy))
-		s.does(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
-		s.does(t, "checkin", "--state", filepath.Join(dir, "gone.json"))
-		if code, _, _ := s.cli(t, "checkout", "nothing", "--user", "bob", "--host", "ws-2"); code == cli.ExitOK {
-			t.Fatal("a feature that nobody has licensed is given")
-		}
-		s.fill(t)
-		s.does(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
-		s.does(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
-		c, err := client.New(client.Config{Addresses: []string{s.Address()}})
-		must(err)
-		session, err := c.OpenSession(t.Context(), client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "ws-1"}, StateFile: filepath.Join(dir, "sdk.json")})
-		must(err)
-		_, err = session.Checkout(t.Context(), client.Item{Feature: "cad"})
-		must(err)
-		if store == cluster.LogBolt {
-			s.does(t, "snapshot", "save", filepath.Join(set, "backup.snap"))
-		}
-		session.Suspend()
-		s.Nodes[0].Kill() // as a crash leaves it
-		<-s.Nodes[0].Exited
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		_ = c.Close(ctx)
-		must(pack(filepath.Join(set, string(store)+".tar.gz"), dir))
+	dir := t.TempDir()
+	s := startReleased(t, dir, "bolt")
+	must(s.InstallLicence(t.Context(), releasedFeatures))
+	s.does(t, "policy", "apply", write(t, "policy.yaml", releasedPolicy))
+	s.does(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
+	s.does(t, "checkin", "--state", filepath.Join(dir, "gone.json"))
+	if code, _, _ := s.cli(t, "checkout", "nothing", "--user", "bob", "--host", "ws-2"); code == cli.ExitOK {
+		t.Fatal("a feature that nobody has licensed is given")
 	}
+	s.fill(t)
+	s.does(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
+	s.does(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
+	c, err := client.New(client.Config{Addresses: []string{s.Address()}})
+	must(err)
+	session, err := c.OpenSession(t.Context(), client.SessionConfig{Principal: lease.Principal{User: "ann", Host: "ws-1"}, StateFile: filepath.Join(dir, "sdk.json")})
+	must(err)
+	_, err = session.Checkout(t.Context(), client.Item{Feature: "cad"})
+	must(err)
+	s.does(t, "snapshot", "save", filepath.Join(set, "backup.snap"))
+	session.Suspend()
+	s.Nodes[0].Kill() // as a crash leaves it
+	<-s.Nodes[0].Exited
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_ = c.Close(ctx)
+	must(pack(filepath.Join(set, "bolt.tar.gz"), dir))
 }
 
 func (s *story) does(t *testing.T, args ...string) {

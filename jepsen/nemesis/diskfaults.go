@@ -27,13 +27,13 @@ func diskFamilies() []Family {
 		knob("full-disk", long, true, disk.Faults{Full: true}),
 		{Name: "lying-fsync", For: processFor, begin: lyingFsync},
 		{Name: "bit-flip-log", For: 5 * time.Second, begin: func(_ context.Context, a *attempt) (*active, error) {
-			return a.damage(a.logFiles(), flipBits)
+			return a.damage(a.logFile(), flipBits)
 		}},
 		{Name: "bit-flip-snapshot", For: 5 * time.Second, Needs: hasSnapshot, begin: func(_ context.Context, a *attempt) (*active, error) {
 			return a.damage("snapshots/*/state.bin", flipBits)
 		}},
 		{Name: "truncate-log", For: 5 * time.Second, begin: func(_ context.Context, a *attempt) (*active, error) {
-			return a.damage(a.logFiles(), truncate)
+			return a.damage(a.logFile(), truncate)
 		}},
 	}
 }
@@ -157,12 +157,9 @@ func (a *attempt) damage(pattern string, do func(*attempt, string) (change, erro
 	return f.on(one, one), nil
 }
 
-// logFiles are files that hold entries of the log; the last one is written to.
-func (a *attempt) logFiles() string {
-	switch {
-	case a.Cluster.LogStore == "wal":
-		return "wal/*.wal"
-	case a.rng.IntN(2) == 0:
+// logFile picks a file that holds entries of the log.
+func (a *attempt) logFile() string {
+	if a.rng.IntN(2) == 0 {
 		return "raft.journal" // the newest ones
 	}
 	return "raft.db"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
@@ -71,7 +71,7 @@ func verifyAudits(names []string) ([]auditVerdict, error) {
 		if err != nil {
 			return nil, cli.Exitf(cli.ExitError1, "%s: %s", name, files.Message(err))
 		}
-		r, err := cluster.VerifyAudit(f, func(index uint64, object []byte) error {
+		r, err := records.VerifyAudit(f, func(index uint64, object []byte) error {
 			sum := sha256.Sum256(object)
 			if before, known := entries[index]; known && before.sum != sum {
 				return fmt.Errorf("entry %d is told otherwise in %s", index, before.file)

@@ -27,7 +27,7 @@ type Config struct {
 	Name        string `yaml:"name"`
 	ClusterName string `yaml:"cluster_name"`
 	DataDir     string `yaml:"data_dir"`
-	// LogStore is how a new data directory keeps its log: bolt or wal.
+	// LogStore has no effect: there is one store. The key is released, so it stays accepted.
 	LogStore        string   `yaml:"log_store"`
 	API             Endpoint `yaml:"api"`
 	Raft            Raft     `yaml:"raft"`
@@ -193,10 +193,6 @@ const (
 	GossipPort = 7802
 )
 
-// maxBootstrapExpect: a cluster has three to five nodes; two more leave room for a
-// rolling replacement, and beyond that every write waits for too many disks.
-const maxBootstrapExpect = 7
-
 // MinSnapshotEntries and the others: more often, a node writes its whole state for
 // next to nothing; less often, a restart replays its log for minutes.
 const (
@@ -212,7 +208,7 @@ func Default() Config {
 		Name:            defaultNodeName(),
 		ClusterName:     "seatkeeper",
 		DataDir:         "/var/lib/seatkeeper",
-		LogStore:        string(cluster.LogBolt),
+		LogStore:        "bolt",
 		API:             Endpoint{Bind: loopback(APIPort)},
 		Raft:            Raft{Bind: loopback(RaftPort), Timeout: cluster.DefaultRaftTimeout.String()},
 		Gossip:          Gossip{Bind: loopback(GossipPort)},
@@ -251,7 +247,7 @@ var nodeName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 var (
 	LogLevels  = []string{"trace", "debug", "info", "warn", "error"}
 	logFormats = []string{"text", "json"}
-	logStores  = []string{string(cluster.LogBolt), string(cluster.LogWAL)}
+	logStores  = []string{"bolt", "wal"}
 )
 
 // Problem is one thing wrong with a config, at a key, and in a file at a place.
@@ -461,8 +457,8 @@ func (c *Config) validateMembership(bad func(key, format string, args ...any)) {
 	} else if host, err := splitAddress(c.Gossip.Bind); err == nil && !IsLoopback(host) {
 		bad("gossip.key", "must be set when gossip leaves this host: try openssl rand -base64 32, the same on all nodes")
 	}
-	if c.BootstrapExpect < 0 || c.BootstrapExpect > maxBootstrapExpect {
-		bad("bootstrap_expect", "%d: must be 0 (join an existing cluster only) to %d", c.BootstrapExpect, maxBootstrapExpect)
+	if c.BootstrapExpect < 0 || c.BootstrapExpect > cluster.MaxBootstrapExpect {
+		bad("bootstrap_expect", "%d: must be 0 (join an existing cluster only) to %d", c.BootstrapExpect, cluster.MaxBootstrapExpect)
 	}
 	if c.BootstrapExpect != 1 && len(c.Join) == 0 {
 		bad("join", "must list gossip addresses of other nodes unless bootstrap_expect is 1")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
@@ -25,13 +25,13 @@ func benchEchoCommand(a *cli.App) *cobra.Command {
 			_, _ = io.Copy(io.Discard, os.Stdin)
 			stop()
 		}()
-		return cluster.ServeRaftEcho(ctx, func(address string) { fmt.Fprintln(a.Stdout, address) })
+		return transport.ServeRaftEcho(ctx, func(address string) { fmt.Fprintln(a.Stdout, address) })
 	}}
 }
 
 // echo is such a process and the connection to it.
 type echo struct {
-	*cluster.RaftEcho
+	*transport.RaftEcho
 	process *exec.Cmd
 	open    io.Closer // its standard input
 }
@@ -55,7 +55,7 @@ func startEcho(ctx context.Context) (*echo, error) {
 	}
 	address, err := bufio.NewReader(out).ReadString('\n')
 	if err == nil {
-		e.RaftEcho, err = cluster.DialRaftEcho(strings.TrimSpace(address))
+		e.RaftEcho, err = transport.DialRaftEcho(strings.TrimSpace(address))
 	}
 	if err != nil {
 		e.end()

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -19,9 +21,9 @@ const (
 	// certificates go by them, leases do not. The cluster believes five minutes.
 	clockWarn = 2 * time.Second
 	clockFail = time.Minute
-	// RateWarn is what NTP may steer by; at 1/ClockMargin leases lose their safety.
+	// RateWarn is what NTP may steer by; at 1/lease.MarginParts leases lose their safety.
 	RateWarn = 0.0005
-	RateFail = 1.0 / cluster.ClockMargin
+	RateFail = 1.0 / lease.MarginParts
 	// syncWarn and syncFail: every commit waits for an fsync on a majority.
 	syncWarn = 25 * time.Millisecond
 	syncFail = 250 * time.Millisecond
@@ -302,7 +304,7 @@ func (d *Doctor) judgeGossipKeys(nodes []*Visit) {
 	}
 	if d.Server != nil {
 		if keys, err := d.Server.Gossip.GossipKeys(); err == nil && len(keys) > 0 {
-			id := cluster.GossipKeyID(keys[0])
+			id := transport.GossipKeyID(keys[0])
 			by[id] = append(by[id], d.Server.File)
 		}
 	}

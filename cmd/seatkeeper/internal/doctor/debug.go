@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
@@ -28,7 +28,7 @@ func DebugCommand(a *cli.App) *cobra.Command {
 
 func debugLogCommand(a *cli.App) *cobra.Command {
 	var dataDir, file string
-	var r cluster.Replay
+	var r storage.Replay
 	cmd := &cobra.Command{
 		Use:   "log (--data-dir DIR | --file FILE)",
 		Short: "Print what one node applied: index, term, time, commands, results, hash",
@@ -54,7 +54,7 @@ from the newest snapshot on, and {"dropped": n} where the disk was too slow.`,
 			out := bufio.NewWriter(a.Stdout)
 			var err error
 			if dataDir != "" {
-				err = cluster.ReplayLog(dataDir, r, out)
+				err = storage.ReplayLog(dataDir, r, out)
 			} else {
 				err = printApplied(file, r, out)
 			}
@@ -71,7 +71,7 @@ from the newest snapshot on, and {"dropped": n} where the disk was too slow.`,
 }
 
 // printApplied copies the lines of a file that a running server may be writing.
-func printApplied(file string, r cluster.Replay, out io.Writer) error {
+func printApplied(file string, r storage.Replay, out io.Writer) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return fmt.Errorf("%s: %s", file, files.Message(err))

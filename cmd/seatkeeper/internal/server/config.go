@@ -156,8 +156,7 @@ cluster_name: {{.ClusterName}}
 # empty directory joins as a new one.
 data_dir: {{.DataDir}}
 
-# How a new directory keeps its log; it cannot be changed later. bolt, or wal: segment files,
-# by a library that calls itself experimental. wal is not faster.
+# Has no effect. A directory that was written with wal is converted at the start.
 # log_store: bolt
 
 # Where clients connect: JSON and gRPC. advertise is what redirects name; it is bind

@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
@@ -75,7 +76,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	log := NewLogger(l.Log, a.Stderr)
 	book := logbook.New(log.GetLevel())
 	log.RegisterSink(book)
-	if err := cluster.CheckSpent(l.DataDir); err != nil { // before any port is open
+	if err := storage.CheckSpent(l.DataDir); err != nil { // before any port is open
 		return startError(err)
 	}
 	registry, err := newRegistry()
@@ -178,7 +179,7 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 	keys, _ := l.Gossip.GossipKeys() // Validate has read both
 	timeout, _ := l.Raft.Patience()
 	return cluster.Config{
-		Name: l.Name, ClusterName: l.ClusterName, DataDir: l.DataDir, LogStore: cluster.LogStore(l.LogStore),
+		Name: l.Name, ClusterName: l.ClusterName, DataDir: l.DataDir,
 		RaftAddr: l.Raft.Bind, RaftAdvertise: l.Raft.Advertise, HeartbeatTimeout: timeout,
 		GossipAddr: l.Gossip.Bind, GossipAdvertise: l.Gossip.Advertise, GossipKeys: keys,
 		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
@@ -246,7 +247,7 @@ func listenAPI(address string) (net.Listener, error) {
 // startError says what to do about a node that does not start. Where a restart would change
 // nothing, its exit code keeps supervisors from trying.
 func startError(err error) error {
-	if spent := (*cluster.SpentError)(nil); errors.As(err, &spent) {
+	if spent := (*storage.SpentError)(nil); errors.As(err, &spent) {
 		return cli.Exitf(cli.ExitConfig, "%w", err)
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {

@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// The first release asks with three words and answers with four fields.
+func TestTheFirstReleaseAsksAndIsAsked(t *testing.T) {
+	t.Parallel()
+	n := start(t, testConfig(t, "n1", filepath.Join(t.TempDir(), "n1"), 1))
+	leaderOf(t, n)
+	own := n.FSM().Status().ClusterID
+	for id, want := range map[string]transport.Answer{
+		n.ID():        {ID: n.ID(), ClusterID: own, LogVersion: n.Understands(), Build: "test"},
+		"n1-00000000": {ID: n.ID(), ClusterID: own}, // who was there before
+	} {
+		conn := dialFor(t, n.raftAddress)
+		fmt.Fprintf(conn, "seatkeeper-version 1 %s %s 1\n", id, own)
+		var got transport.Answer
+		if err := json.NewDecoder(conn).Decode(&got); err != nil {
+			t.Fatal(err)
+		}
+		if got.Wall = 0; fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s is asked for: %+v, want %+v", id, got, want)
+		}
+	}
+
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		line, _ := bufio.NewReader(conn).ReadString('\n')
+		question, _ := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "seatkeeper-version 1 ")
+		var id, cluster string
+		var version uint32
+		if k, err := fmt.Sscanf(question, "%s %s %d", &id, &cluster, &version); err == nil && k == 3 {
+			fmt.Fprintf(conn, `{"id":%q,"log_version":1,"build":"v1","wall":5}`+"\n", id)
+		}
+	}()
+	h := n.askServer(t.Context(), raft.Server{ID: "n2-00000000", Address: raft.ServerAddress(l.Addr().String())}, 7)
+	if h.err != nil || h.LogVersion != 1 || h.Build != "v1" || n.Spent() != nil {
+		t.Errorf("it says %+v", h)
+	}
+}
+
+func dialFor(t *testing.T, addr string) net.Conn {
+	t.Helper()
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+		t.Fatal(err)
+	}
+	return conn
+}

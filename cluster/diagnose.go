@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// Facts describe a node for diagnosis. They contain no secret.
+type Facts struct {
+	ClusterName, DataDir           string
+	RaftBind, RaftAdvertise        string
+	GossipBind, GossipAdvertise    string
+	GossipKeyID                    string   // equal where the gossip key is; empty: none
+	GossipMembers                  []string // server ids, sorted
+	State                          string   // follower, candidate, leader or shutdown
+	Leader                         string   // server id; empty: none is known
+	Term                           uint64
+	LastLog, Commit, Applied, Snap uint64
+	RaftTimeout                    time.Duration // how long it waits for its leader
+	LastContact                    time.Duration // since the leader was heard of
+	Heard                          bool          // a leader was ever heard of
+	Match                          map[string]uint64
+	HistoryTrouble                 string
+}
+
+// Facts describes this node; it does not block.
+func (n *Node) Facts() Facts {
+	f := Facts{ClusterName: n.cfg.ClusterName, DataDir: n.cfg.DataDir,
+		RaftBind: n.cfg.RaftAddr, RaftAdvertise: n.raftAddress, GossipBind: n.cfg.GossipAddr, GossipAdvertise: n.cfg.GossipAdvertise,
+		RaftTimeout: n.cfg.HeartbeatTimeout, State: strings.ToLower(n.raft.State().String()), Term: n.raft.CurrentTerm(),
+		LastLog: n.raft.LastIndex(), Commit: n.raft.CommitIndex(), Applied: n.raft.AppliedIndex()}
+	_, id := n.raft.LeaderWithID()
+	f.Leader = string(id)
+	f.Snap, _ = strconv.ParseUint(n.raft.Stats()["last_snapshot_index"], 10, 64)
+	if at := n.raft.LastContact(); !at.IsZero() {
+		f.Heard, f.LastContact = true, time.Since(at)
+	}
+	if g := n.gossip; g != nil {
+		f.GossipAdvertise, f.GossipKeyID = g.Address(), g.KeyID()
+		for _, m := range g.Members() {
+			f.GossipMembers = append(f.GossipMembers, m.ID)
+		}
+	}
+	if n.raft.State() == raft.Leader {
+		f.Match = map[string]uint64{}
+		for _, s := range n.configuration().Servers {
+			f.Match[string(s.ID)] = n.acks.Index(s.ID, f.Term)
+		}
+	}
+	if n.history != nil {
+		f.HistoryTrouble = n.history.Trouble()
+	}
+	return f
+}
+
+// RaftStats are raft's own numbers.
+func (n *Node) RaftStats() map[string]string { return n.raft.Stats() }
+
+// Clocks reads the node's two clocks.
+func (n *Node) Clocks() (wall time.Time, mono time.Duration) {
+	return n.clocks.Wall(), n.clocks.Mono()
+}
+
+// DiskTried is what became of trying the disk of the data directory.
+type DiskTried struct {
+	Dir         string
+	Free, Total uint64
+	NearlyFull  bool            // what the node goes by; see LowSpace
+	Syncs       []time.Duration // sorted
+	Err         error
+}
+
+// TryDisk syncs a few small writes in the data directory and looks at its space. A disk
+// that hangs costs one goroutine until it is back, and an error now.
+func (n *Node) TryDisk(ctx context.Context) DiskTried {
+	if !n.tryingDisk.CompareAndSwap(false, true) {
+		return DiskTried{Dir: n.cfg.DataDir, Err: errors.New("another look at the disk has not ended: is it hung?")}
+	}
+	d := tryDir(ctx, n.cfg, func() { n.tryingDisk.Store(false) })
+	d.NearlyFull = fullness(n.disk.Load()) != hasSpace
+	return d
+}
+
+// TryDir is TryDisk for a directory whose node does not run.
+func TryDir(ctx context.Context, dir string) DiskTried {
+	return tryDir(ctx, Config{DataDir: dir}.withDefaults(), func() {})
+}
+
+func tryDir(ctx context.Context, cfg Config, ended func()) DiskTried {
+	d := DiskTried{Dir: cfg.DataDir}
+	done := make(chan DiskTried, 1)
+	go func(d DiskTried) { // its own: we may have given up
+		defer ended()
+		if d.Free, d.Total, d.Err = cfg.DiskSpace(d.Dir); d.Err == nil {
+			d.Syncs, d.Err = cfg.SyncProbe(d.Dir)
+		}
+		slices.Sort(d.Syncs)
+		done <- d
+	}(d)
+	ctx, cancel := context.WithTimeout(ctx, storage.SyncBound+time.Second)
+	defer cancel()
+	select {
+	case d := <-done:
+		return d
+	case <-ctx.Done():
+		d.Err = fmt.Errorf("the disk has not answered for %s: is it hung?", storage.SyncBound+time.Second)
+		return d
+	}
+}
+
+// Reach tries the ports of the other members and the join addresses from this node.
+func (n *Node) Reach(ctx context.Context) []transport.Reached {
+	if n.gossip == nil {
+		return nil
+	}
+	return transport.Dialer{TLS: n.cfg.RaftTLS}.Reach(ctx, n.configuration().Servers, n.gossip, n.cfg.Join)
+}
+
+// Alarms lists what an operator should look at on this node and, where gossip knows of
+// it, on others; one line each, in the order of the members.
+func (n *Node) Alarms() []string {
+	var out []string
+	disks := n.disks()
+	for _, s := range n.configuration().Servers {
+		if disks[string(s.ID)] != hasSpace {
+			out = append(out, fmt.Sprintf("node %s: its disk is nearly full", s.ID))
+		}
+	}
+	if why := n.full.Load(); why != nil {
+		out = append(out, why.Error())
+	}
+	if waiting := n.joinAlarms.Load(); waiting != nil {
+		out = append(out, *waiting...)
+	}
+	out = append(out, n.versionAlarms()...)
+	out = append(out, n.disputed().alarms()...)
+	if wrong := n.dates.wrong.Load(); wrong != nil {
+		out = append(out, *wrong...)
+	}
+	return out
+}

@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// lockedBuffer keeps what several nodes log.
+type lockedBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+// tried finds what became of one port of one node.
+func tried(list []transport.Reached, id, port string) *transport.Reached {
+	i := slices.IndexFunc(list, func(r transport.Reached) bool { return r.ID == id && r.Port == port })
+	if i < 0 {
+		return nil
+	}
+	return &list[i]
+}
+
+func TestNodeReachesTheOthersOnEveryPort(t *testing.T) {
+	var logs lockedBuffer
+	nodes := startThreeWith(t, func(c *Config) {
+		c.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: &logs})
+	})
+	a := nodes[0]
+	eventually(t, "every port of both others to answer", func() bool {
+		list := a.Reach(t.Context())
+		for _, n := range nodes[1:] {
+			for _, port := range []string{transport.PortRaft, transport.PortGossipTCP, transport.PortGossipUDP} {
+				if r := tried(list, n.ID(), port); r == nil || r.Err != nil {
+					return false
+				}
+			}
+		}
+		return len(list) == 6
+	})
+	for _, n := range nodes[1:] { // it has done with what came before
+		if err := a.gossip.Join(gossipAddr(n)); err != nil {
+			t.Error(err)
+		}
+	}
+	if text := logs.String(); strings.Contains(text, "memberlist") {
+		t.Errorf("to be tried is an error to the others: %s", text)
+	}
+	// One that is gone is found on each of its ports that is tried, and the other is not.
+	gone := nodes[1]
+	crash(t, gone)
+	list := a.Reach(t.Context())
+	if r := tried(list, gone.ID(), transport.PortRaft); r == nil || r.Err == nil || !strings.Contains(r.Err.Error(), "refused") {
+		t.Errorf("the Raft port of the node that is gone: %+v", r)
+	}
+	if r := tried(list, nodes[2].ID(), transport.PortRaft); r == nil || r.Err != nil {
+		t.Errorf("the Raft port of the other one: %+v", r)
+	}
+}
+
+func TestDiskIsTriedAndAHungOneCostsNobodyTheirTime(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a")
+	cfg := testConfig(t, "a", dir, 1)
+	hang := make(chan struct{})
+	hung := false
+	cfg.SyncProbe = func(dir string) ([]time.Duration, error) {
+		if hung {
+			<-hang
+		}
+		return storage.SyncProbe(dir)
+	}
+	a := start(t, cfg)
+	d := a.TryDisk(t.Context())
+	if d.Err != nil || len(d.Syncs) == 0 || d.Total == 0 || !slices.IsSorted(d.Syncs) {
+		t.Errorf("a good disk: %+v", d)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "disk.probe")); err == nil {
+		t.Error("the probe leaves its file behind")
+	}
+	hung = true
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if d := a.TryDisk(ctx); d.Err == nil || !strings.Contains(d.Err.Error(), "hung") {
+		t.Errorf("a disk that hangs: %+v", d)
+	}
+	if d := a.TryDisk(t.Context()); d.Err == nil || !strings.Contains(d.Err.Error(), "has not ended") {
+		t.Errorf("a second try beside it: %+v", d)
+	}
+	close(hang)
+	eventually(t, "the try that hung to end", func() bool { return !a.tryingDisk.Load() })
+}

@@ -1,0 +1,163 @@
+package records
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// auditBuffer bounds what waits for a slow disk: some seconds of a busy cluster. What
+// comes beyond it is left out and counted, because nobody waits for this file.
+const auditBuffer = 64 << 20
+
+// droppedLine stands for lines that are missing.
+const droppedLine = `{"dropped":%d}` + "\n"
+
+// auditLog writes what this node applied to a file, one JSON object a line: the
+// entries in order, after a restart again from the newest snapshot on. A line
+// {"run": …} begins each run of the process, {"dropped": n} stands for n lines that are
+// missing. Its lines are chained (see audit_chain.go). It is for judging a node afterwards
+// and never a reason to stop.
+type auditLog struct {
+	file *os.File
+	disk io.Writer // the file, but in tests
+	log  hclog.Logger
+	out  *spool[[]byte]
+
+	// Owned by write.
+	last   chain // of the last line
+	failed bool  // the last write
+	lost   int   // lines that are not in the file and not yet counted there
+}
+
+func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	var last chain
+	if err == nil {
+		err = cutTornLine(f)
+	}
+	if err == nil {
+		last, err = lastChain(f)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("audit log cannot be written: %w", err)
+	}
+	a := &auditLog{file: f, disk: f, log: log, last: last}
+	a.out = startSpool(auditBuffer, 0, a.write) // no delay, so that a killed process loses little
+	a.addObject(map[string]any{"run": map[string]string{"node": id, "version": version, "started": time.Now().UTC().Format(time.RFC3339Nano)}})
+	return a, nil
+}
+
+// cutTornLine takes off what a killed process left of its last line.
+func cutTornLine(f *os.File) error {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	piece := make([]byte, 64<<10)
+	for end := info.Size(); end > 0; {
+		from := max(0, end-int64(len(piece)))
+		n, err := f.ReadAt(piece[:end-from], from)
+		if err != nil {
+			return err
+		}
+		if at := bytes.LastIndexByte(piece[:n], '\n'); at >= 0 {
+			return f.Truncate(from + int64(at) + 1)
+		}
+		end = from
+	}
+	return f.Truncate(0)
+}
+
+func (a *auditLog) addObject(v any) {
+	line, err := json.Marshal(v)
+	if err != nil {
+		a.log.Warn("audit log: a line was left out", "error", err)
+		return
+	}
+	a.addLine(line)
+}
+
+func (a *auditLog) addLine(line []byte) { a.out.add(line, len(line)+1) }
+
+// write is the spool's writer.
+func (a *auditLog) write(b batch[[]byte]) {
+	lines := make([]byte, 0, b.size)
+	for _, line := range b.items {
+		lines = append(append(lines, line...), '\n')
+	}
+	if b.dropped > 0 {
+		lines = fmt.Appendf(lines, droppedLine, b.dropped)
+	}
+	a.store(lines)
+}
+
+// store writes lines. Those that a full disk does not take are lost, and counted as soon as it takes any.
+func (a *auditLog) store(lines []byte) {
+	if a.lost > 0 {
+		lines = append(fmt.Appendf(nil, droppedLine, a.lost), lines...)
+	}
+	left, err := a.writeChained(lines)
+	a.lost = countLines(left)
+	switch {
+	case err != nil && !a.failed:
+		a.log.Error("audit log cannot be written: it is not complete", "file", a.file.Name(), "error", err)
+	case err == nil && a.failed:
+		a.log.Warn("audit log is written again", "file", a.file.Name())
+	}
+	a.failed = err != nil
+}
+
+// writeChained returns the lines that are not in the file whole. The next try cuts off what is left of one.
+func (a *auditLog) writeChained(lines []byte) (left []byte, err error) {
+	if a.failed {
+		if err := cutTornLine(a.file); err != nil {
+			return lines, err
+		}
+	}
+	before := a.last
+	out := a.chained(lines)
+	n, err := a.disk.Write(out)
+	if err == nil {
+		return nil, nil
+	}
+	left = lines
+	for range bytes.Count(out[:n], []byte("\n")) {
+		left = left[bytes.IndexByte(left, '\n')+1:]
+	}
+	a.last = before
+	a.chained(lines[:len(lines)-len(left)]) // the chain goes on from the last whole line
+	return left, err
+}
+
+// countLines counts lines, and those that were missing already.
+func countLines(text []byte) (n int) {
+	for line := range bytes.Lines(text) {
+		stands := 1
+		_, _ = fmt.Sscanf(string(line), droppedLine, &stands)
+		n += stands
+	}
+	return n
+}
+
+// chained adds its chain to each line.
+func (a *auditLog) chained(chunk []byte) []byte {
+	out := make([]byte, 0, len(chunk)+len(chunk)/2)
+	for line := range bytes.Lines(chunk) {
+		out = a.last.appendChained(out, bytes.TrimSuffix(line, []byte("\n")))
+	}
+	return out
+}
+
+func (a *auditLog) close() error {
+	if !a.out.close() {
+		a.log.Warn("audit log: its disk does not answer")
+		return nil
+	}
+	return a.file.Close()
+}

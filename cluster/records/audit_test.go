@@ -1,0 +1,156 @@
+package records
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// auditOf writes a log in several runs, as restarts make it.
+func auditOf(t *testing.T, runs ...[]string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "applied.jsonl")
+	for _, lines := range runs {
+		a, err := openAuditLog(path, "node-1", "v1", hclog.NewNullLogger())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range lines {
+			a.addLine([]byte(l))
+		}
+		a.close()
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func auditEntry(index int, what string) string {
+	return fmt.Sprintf(`{"index":"%d","hash":"%s","commands":[]}`, index, what)
+}
+
+func TestAuditLogIsChainedAcrossRuns(t *testing.T) {
+	text := auditOf(t, []string{auditEntry(1, "aa"), auditEntry(2, "bb")}, []string{auditEntry(2, "bb"), auditEntry(3, "cc")})
+	r, err := VerifyAudit(strings.NewReader(text), nil)
+	if err != nil || r.Lines != 6 || r.Entries != 3 || r.First != 1 || r.Last != 3 || r.Hash != "cc" {
+		t.Fatalf("%+v, %v\n%s", r, err, text)
+	}
+	lines := strings.SplitAfter(strings.TrimSuffix(text, "\n"), "\n")
+	lines[len(lines)-1] += "\n"
+	join := func(l ...[]string) string {
+		var b strings.Builder
+		for _, x := range l {
+			b.WriteString(strings.Join(x, ""))
+		}
+		return b.String()
+	}
+	for name, broken := range map[string]string{
+		"a value changed":     strings.Replace(text, `"commands":[]`, `"commands":[{}]`, 1),
+		"a line dropped":      join(lines[:2], lines[3:]),
+		"the first dropped":   join(lines[1:]),
+		"two lines exchanged": join(lines[:1], lines[2:3], lines[1:2], lines[3:]),
+		"a line twice":        join(lines[:2], lines[1:]),
+		"a line inserted":     join(lines[:2], []string{auditEntry(9, "zz") + "\n"}, lines[2:]),
+		"a chain changed":     strings.Replace(text, `"chain":"`, `"chain":"00`, 1),
+	} {
+		var bad *AuditError
+		if _, err := VerifyAudit(strings.NewReader(broken), nil); !errors.As(err, &bad) {
+			t.Errorf("%s: not found out (%v)", name, err)
+		}
+	}
+	if r, err := VerifyAudit(strings.NewReader(text[:len(text)-5]), nil); err != nil || r.Lines != 5 {
+		t.Errorf("with a last line that is still being written: %+v %v", r, err)
+	}
+	if _, err := VerifyAudit(strings.NewReader(auditOf(t, []string{auditEntry(2, "bb")}, []string{auditEntry(2, "other")})), nil); err == nil {
+		t.Error("one entry with two hashes is taken")
+	}
+}
+
+// smallDisk takes so many bytes and is full then.
+type smallDisk struct {
+	*os.File
+	room int
+}
+
+func (d *smallDisk) Write(p []byte) (int, error) {
+	n, err := d.File.Write(p[:min(len(p), d.room)])
+	d.room -= n
+	if err == nil && n < len(p) {
+		err = syscall.ENOSPC
+	}
+	return n, err
+}
+
+// Lines that found no space are missing. That must not look as if somebody had changed the log.
+func TestAuditLogGoesOnAfterAFullDisk(t *testing.T) {
+	file, err := os.OpenFile(filepath.Join(t.TempDir(), "applied.jsonl"), os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	disk := &smallDisk{File: file}
+	a := &auditLog{file: file, disk: disk, log: hclog.NewNullLogger()}
+	for i, room := range []int{1000, 200, 0, 10, 1000} { // a line has some 120 bytes with its chain
+		disk.room = room
+		a.store([]byte(auditEntry(2*i+1, "aa") + "\n" + auditEntry(2*i+2, "bb") + "\n"))
+	}
+	text, err := os.ReadFile(file.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The second write had room for its first line, and the two after it for none.
+	r, err := VerifyAudit(bytes.NewReader(text), nil)
+	if err != nil || r.Entries != 5 || r.Dropped != 5 || r.Last != 10 || a.failed {
+		t.Errorf("%+v, %v\n%s", r, err, text)
+	}
+}
+
+func TestChainsAreCutOffWhole(t *testing.T) {
+	var c chain
+	line := []byte(`{"a":"x\"}","chain":"not this one"}`)
+	object, got, ok := cutChain(c.appendChained(nil, line))
+	if !ok || !bytes.Equal(object, line) || got != c {
+		t.Errorf("%s %v", object, ok)
+	}
+	for _, bad := range []string{"", "{}", `{"a":1}`, `,"chain":"` + strings.Repeat("0", 64) + `"}`, `{"a":1,"chain":"` + strings.Repeat("g", 64) + `"}`} {
+		if _, _, ok := cutChain([]byte(bad)); ok {
+			t.Errorf("%q has a chain", bad)
+		}
+	}
+}
+
+// What the next process writes must not go on in the same line.
+func TestAuditLogLosesTheLineThatAKillTore(t *testing.T) {
+	long := strings.Repeat("x", 100<<10)
+	for _, c := range []struct{ was, want string }{
+		{"", ""}, {"one\n", "one\n"}, {"one\ntw", "one\n"}, {"on", ""}, {"one\n" + long, "one\n"}, {long, ""}, {long + "\n" + long, long + "\n"},
+	} {
+		path := filepath.Join(t.TempDir(), "audit.jsonl")
+		must(t, os.WriteFile(path, []byte(c.was), 0o600))
+		a, err := openAuditLog(path, "n", "v", hclog.NewNullLogger())
+		must(t, err)
+		a.close()
+		have, err := os.ReadFile(path)
+		must(t, err)
+		rest, ok := strings.CutPrefix(string(have), c.want)
+		if !ok || !strings.HasPrefix(rest, `{"run":`) || strings.Count(rest, "\n") != 1 {
+			t.Errorf("after %.10q (%d bytes): %.40q (%d bytes)", c.was, len(c.was), have, len(have))
+		}
+	}
+}
+
+func TestAuditLogCountsWhatItLeavesOut(t *testing.T) {
+	text := auditOf(t, []string{auditEntry(1, "aa"), strings.Repeat("x", auditBuffer)})
+	if r, err := VerifyAudit(strings.NewReader(text), nil); err != nil || r.Entries != 1 || r.Dropped != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}

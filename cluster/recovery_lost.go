@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// A recovery ends the old cluster permanently, so that must really have lost its majority. The command
+// checks it, and the recovered node checks again at its first start, because the others may have come
+// back in between.
+
+// presence is what is at the Raft address of a server.
+type presence struct {
+	transport.Answer // empty if it does not answer
+	connects         bool
+}
+
+// isOf reports whether it is that server, or another one of its cluster. The first release says its
+// id only.
+func (p presence) isOf(id, clusterID string) bool {
+	return p.ID != "" && (p.ID == id || p.ClusterID == clusterID)
+}
+
+// identifyAll asks which servers are at these Raft addresses. It does not mention the recovery,
+// because a node that learns of one ends.
+func identifyAll(servers []raft.Server, asking string, settings func() (dial, accept *tls.Config)) []presence {
+	ctx, cancel := context.WithTimeout(context.Background(), searchTimeout)
+	defer cancel()
+	found := make([]presence, len(servers))
+	var wg sync.WaitGroup
+	for i, s := range servers {
+		wg.Go(func() { found[i].Answer, found[i].connects = transport.Dialer{TLS: settings}.Identify(ctx, s, asking) })
+	}
+	wg.Wait()
+	return found
+}
+
+// recoveredSince is outdated for a node as it was before its recovery.
+func recoveredSince(before Member, found []presence) string {
+	var answers []transport.Answer
+	for _, p := range found {
+		answers = append(answers, p.Answer)
+	}
+	return outdated(before, answers...)
+}
+
+// checkFirstStart marks a recovered node that has never served as spent, if the old cluster has its
+// majority or goes on in another recovered node. Nobody has a seat from this one yet. It must not just
+// wait, or it would take the others' place the next time they are away.
+func checkFirstStart(cfg Config, id string, found storage.Origin) error {
+	voters, err := storage.LostVoters(cfg.DataDir)
+	if err != nil || len(voters) == 0 {
+		return err
+	}
+	before := Member{ID: id, ClusterID: found.ClusterID, Recoveries: found.Recoveries - 1}
+	there := identifyAll(voters, id, cfg.RaftTLS)
+	alive := 0
+	for i, p := range there {
+		if p.isOf(string(voters[i].ID), before.ClusterID) {
+			alive++
+		}
+	}
+	why := recoveredSince(before, there)
+	if why == "" && alive >= majority(len(voters)) {
+		why = fmt.Sprintf("%d of %d voters of before the recovery are back: their cluster goes on, and this node gave nothing to anybody since", alive, len(voters))
+	}
+	if why == "" {
+		return nil
+	}
+	return errors.Join(&storage.SpentError{Dir: cfg.DataDir, Why: why}, storage.MarkSpent(cfg.DataDir, why))
+}
+
+// checkMajorityLost asks whether the majority is really lost, and nobody else was recovered before.
+func (r *Recovery) checkMajorityLost() error {
+	lost, err := storage.LostVoters(r.opts.DataDir)
+	if err != nil {
+		return err
+	}
+	if len(lost) > 0 { // recovered, and never started since: the cluster of before is still the one
+		r.self.Recoveries--
+		r.next.Former = lost
+	}
+	there := identifyAll(r.next.Former, r.self.ID, r.opts.RaftTLS)
+	if why := recoveredSince(r.self, there); why != "" {
+		return &storage.SpentError{Dir: r.opts.DataDir, Why: why}
+	}
+	voters, alive := 0, 0
+	for i, p := range there {
+		s := r.next.Former[i]
+		m := RecoveredMember{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Answers: p.connects}
+		r.Plan.Members = append(r.Plan.Members, m)
+		if p.ID == r.Plan.OldID {
+			return fmt.Errorf("these data are a copy: %s runs at %s, and a recovery here would end it for good; "+
+				"if its majority is lost, stop it and recover it there; to try a recovery, use a machine that never reaches it", p.ID, m.Address)
+		}
+		if !m.Voter {
+			continue
+		}
+		voters++
+		// A server that accepts connections and does not answer may hang, or reject our certificate.
+		silent := p.connects && p.ID == "" && m.ID != r.Plan.OldID
+		if silent || p.isOf(m.ID, r.self.ClusterID) {
+			alive++
+		}
+	}
+	if alive >= majority(voters) {
+		return fmt.Errorf("%d of %d voters answer: a majority is there, and a recovery would end their cluster for good; nothing is lost, start this node as usual; "+
+			"if they cannot elect a leader, stop them first; to try a recovery, use a machine that never reaches them", alive, voters)
+	}
+	return nil
+}

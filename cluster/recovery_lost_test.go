@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+)
+
+// endsUnserved starts a recovered node for the first time, which must end for good.
+func endsUnserved(t *testing.T, recovered Config, why string) {
+	t.Helper()
+	for range 2 {
+		var spent *storage.SpentError
+		n, err := Start(recovered)
+		if err == nil {
+			crash(t, n)
+			t.Fatal("it serves")
+		}
+		checkLine(t, err, why)
+		if !errors.As(err, &spent) {
+			t.Errorf("its supervisor starts it again after %v", err)
+		}
+	}
+}
+
+// Who tries a recovery has a copy of the data of a node that runs, and one that is away makes no
+// difference.
+func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
+	t.Parallel()
+	nodes := lostMajority(t)
+	o := recoveryOf(nodes[0])
+	o.DataDir, o.RaftAddress = filepath.Join(t.TempDir(), "copy"), "127.0.0.1:1"
+	must(t, os.CopyFS(o.DataDir, os.DirFS(nodes[0].cfg.DataDir)))
+	first := start(t, again(nodes[0]))
+	_, err := OpenRecovery(o)
+	checkLine(t, err, "these data are a copy: "+first.ID()+" runs at "+first.raftAddress)
+	second := start(t, again(nodes[1], gossipAddr(first)))
+	leaderOf(t, first, second)
+	_, err = OpenRecovery(o)
+	checkLine(t, err, "these data are a copy")
+	propose(t, leaderOf(t, first, second))
+}
+
+// The others were away during the recovery and are a healthy cluster by now, which the recovered
+// node would end.
+func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
+	t.Parallel()
+	nodes := lostMajority(t)
+	recoverNode(t, recoveryOf(nodes[0]))
+	a := start(t, again(nodes[1]))
+	b := start(t, again(nodes[2], gossipAddr(a)))
+	leaderOf(t, a, b)
+	_, err := OpenRecovery(recoveryOf(nodes[0]))
+	checkLine(t, err, "2 of 3 voters answer")
+	endsUnserved(t, again(nodes[0], gossipAddr(a)), "2 of 3 voters of before the recovery are back")
+	propose(t, leaderOf(t, a, b))
+
+	crash(t, a)
+	crash(t, b)
+	o := recoveryOf(nodes[0])
+	kept, err := filepath.Glob(filepath.Join(o.DataDir, "before-recovery-*"))
+	if err != nil || len(kept) != 1 {
+		t.Fatal(kept, err)
+	}
+	o.DataDir = kept[0]
+	recoverNode(t, o) // its data of before are as good as they were
+}
+
+// Both were recovered while neither served, so the command could not know.
+func TestOfTwoRecoveredNodesOnlyTheFirstServes(t *testing.T) {
+	t.Parallel()
+	nodes := lostMajority(t)
+	recoverNode(t, recoveryOf(nodes[0]))
+	recoverNode(t, recoveryOf(nodes[1]))
+	first := start(t, again(nodes[0]))
+	leaderOf(t, first)
+	_, err := OpenRecovery(recoveryOf(nodes[1]))
+	checkLine(t, err, "recovered without this node")
+	endsUnserved(t, again(nodes[1]), "recovered without this node")
+	propose(t, first)
+}
+
+// New nodes wait at the old addresses for a cluster to join. They are nobody's majority.
+func TestEmptiedNodesDoNotKeepOneFromRecovery(t *testing.T) {
+	t.Parallel()
+	nodes := lostMajority(t)
+	var empty []*Node
+	for _, n := range nodes[1:] {
+		must(t, os.RemoveAll(n.cfg.DataDir))
+		empty = append(empty, start(t, again(n)))
+	}
+	recoverNode(t, recoveryOf(nodes[0]))
+	recovered := start(t, again(nodes[0], gossipAddr(empty[0]), gossipAddr(empty[1])))
+	leaderOf(t, recovered)
+	for _, n := range empty {
+		eventually(t, "it joins and votes", func() bool { return votes(recovered, n.ID()) })
+	}
+	if _, err := os.Stat(filepath.Join(nodes[0].cfg.DataDir, "lost-voters")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("it serves, and would yield to old nodes at its next start: %v", err)
+	}
+}
+
+// Nodes of the first release answer to their own id only, and say no cluster.
+func TestVotersOfTheFirstReleaseCountAsThere(t *testing.T) {
+	t.Parallel()
+	nodes := lostMajority(t)
+	recoverNode(t, recoveryOf(nodes[0]))
+	for _, n := range nodes[1:] {
+		answerAsFirstRelease(t, n.raftAddress, n.ID())
+	}
+	endsUnserved(t, again(nodes[0]), "2 of 3 voters of before the recovery are back")
+}
+
+func answerAsFirstRelease(t *testing.T, address, id string) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			line, _ := bufio.NewReader(conn).ReadString('\n')
+			if strings.HasPrefix(line, "seatkeeper-version 1 "+id+" ") {
+				fmt.Fprintf(conn, `{"id":%q,"log_version":1,"build":"v1","wall":5}`+"\n", id)
+			}
+			conn.Close()
+		}
+	}()
+}

@@ -1,0 +1,112 @@
+package cluster
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// lostMajority is a cluster of three whose nodes have all stopped.
+func lostMajority(t *testing.T) (stopped []*Node) {
+	t.Helper()
+	stopped = startThree(t)
+	leader := leaderOf(t, stopped...)
+	a := propose(t, leader)
+	for _, n := range stopped {
+		eventually(t, "all have it", func() bool { return n.FSM().Status().AppliedIndex >= a.Index })
+	}
+	for _, n := range stopped {
+		crash(t, n)
+	}
+	return stopped
+}
+
+func recoveryOf(n *Node) RecoverOptions {
+	return RecoverOptions{DataDir: n.cfg.DataDir, Name: n.Name(), RaftAddress: n.raftAddress}
+}
+
+// again is the config of a stopped node, at its addresses.
+func again(n *Node, join ...string) Config {
+	cfg := n.cfg
+	cfg.RaftAddr, cfg.GossipAddr, cfg.Join = n.raftAddress, gossipAddr(n), join
+	return cfg
+}
+
+func TestRecoveryNeedsAStoppedMemberAndALostMajority(t *testing.T) {
+	t.Parallel()
+	nodes := startThree(t)
+	leaderOf(t, nodes...)
+	_, err := OpenRecovery(recoveryOf(nodes[0]))
+	checkLine(t, err, "stop the server first")
+	crash(t, nodes[0])
+	_, err = OpenRecovery(recoveryOf(nodes[0]))
+	checkLine(t, err, "a majority is there")
+	crash(t, nodes[1])
+	r, err := OpenRecovery(recoveryOf(nodes[0]))
+	if err != nil {
+		t.Fatalf("one of three is left, besides it: %v", err)
+	}
+	r.Close()
+
+	empty := recoveryOf(nodes[0])
+	empty.DataDir = t.TempDir()
+	_, err = OpenRecovery(empty)
+	checkLine(t, err, "no data directory of a node")
+	fresh := start(t, testConfig(t, "n9", filepath.Join(t.TempDir(), "n9"), 0))
+	crash(t, fresh)
+	_, err = OpenRecovery(recoveryOf(fresh))
+	checkLine(t, err, "was never a member")
+}
+
+func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
+	t.Parallel()
+	n := start(t, testConfig(t, "solo", filepath.Join(t.TempDir(), "solo"), 1))
+	leaderOf(t, n)
+	install := lease.InstallLicence{Licence: lease.Licence{ID: "l", Vendor: "v", Tenant: lease.DefaultTenant,
+		Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1", Count: 3, Serial: "1", Profile: lease.Profiles["wan"]}}}}
+	if _, err := n.Propose(t.Context(), install); err != nil {
+		t.Fatal(err)
+	}
+	before, err := n.Propose(t.Context(), wantsCAD(1))
+	if err != nil || before.Reply.Refusal != nil {
+		t.Fatal(err, before.Reply.Refusal)
+	}
+	last := propose(t, n)
+	crash(t, n)
+	o := recoveryOf(n)
+	o.Fence = 1 // never less than the longest term
+	r, err := OpenRecovery(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := lease.Profiles["wan"].Lifespan + lease.Profiles["wan"].Grace; r.Plan.FenceMs != want.Milliseconds() {
+		t.Errorf("checkouts wait for %d ms, want %v", r.Plan.FenceMs, want)
+	}
+	if _, err := r.Commit(); err != nil {
+		t.Fatal(err)
+	}
+	r.Close()
+	n = start(t, again(n))
+	leaderOf(t, n)
+	after := propose(t, n)
+	if after.Index <= last.Index+recoveryLift || after.Now < last.Now {
+		t.Errorf("place %d after %d, time %v after %v", after.Index, last.Index, after.Now, last.Now)
+	}
+	got, err := n.Propose(t.Context(), wantsCAD(2))
+	if err != nil || got.Reply.Refusal == nil || got.Reply.Refusal.Reason != lease.Overloaded || got.Reply.Refusal.Final {
+		t.Errorf("a checkout within the fence: %+v, %v", got.Reply, err)
+	}
+	got, err = n.Propose(t.Context(), lease.Renew{Session: person(1)})
+	if err != nil || len(got.Reply.Leases) != 1 || got.Reply.Leases[0].Token != before.Reply.Leases[0].Token {
+		t.Errorf("a session that is known: %+v, %v", got.Reply, err)
+	}
+	if left := got.Reply.Leases[0].Deadline.Sub(got.Now); left < lease.Profiles["wan"].Lifespan {
+		t.Errorf("it has %v left, want a whole lifespan", left)
+	}
+	var floor lease.Token
+	n.ReadStale(func(b *lease.Book) { floor = b.Floor })
+	if floor <= before.Reply.Leases[0].Token+recoveryLift/2 {
+		t.Errorf("tokens go on from %d, after %d", floor, before.Reply.Leases[0].Token)
+	}
+}

@@ -1,0 +1,165 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+)
+
+// Under another name a node would be a new member without a vote. Two of three would stop the
+// cluster.
+func TestARenamedMemberIsToldItsOldName(t *testing.T) {
+	for _, compacted := range []bool{false, true} {
+		cfg := testConfig(t, "before", filepath.Join(t.TempDir(), "data"), 1)
+		n := start(t, cfg)
+		leaderOf(t, n)
+		if compacted {
+			if err := n.raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		stop(t, n)
+		if compacted { // then the snapshot alone knows the members
+			s, err := storage.Open(cfg.DataDir, cfg.Name, testLogger("n"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Log.DeleteRange(1, 1); err != nil { // the configuration
+				t.Fatal(err)
+			}
+			s.Close()
+		}
+		cfg.Name = "after"
+		_, err := Start(cfg)
+		checkLine(t, err, "set name: before again")
+		cfg.Name = "before"
+		leaderOf(t, start(t, cfg))
+	}
+}
+
+func TestPortInUseIsSaidInOneLine(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	for what, set := range map[string]func(c *Config){
+		"raft address":   func(c *Config) { c.RaftAddr = l.Addr().String() },
+		"gossip address": func(c *Config) { c.GossipAddr = l.Addr().String() },
+	} {
+		cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
+		set(&cfg)
+		_, err := Start(cfg)
+		checkLine(t, err, what+" "+l.Addr().String()+" is in use by another process")
+		// Nothing is left open: the same directory starts on other ports.
+		stop(t, start(t, testConfig(t, "n", cfg.DataDir, 1)))
+	}
+}
+
+func TestLogThatBeginsAfterTheSnapshotIsRefused(t *testing.T) {
+	logs, snaps := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	for i := uint64(5); i < 8; i++ {
+		if err := logs.StoreLog(&raft.Log{Index: i}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	checkLine(t, checkLog(logs, snaps), "entries are missing")
+	_, trans := raft.NewInmemTransport("")
+	sink, err := snaps.Create(raft.SnapshotVersionMax, 4, 1, raft.Configuration{}, 1, trans)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sink.Close()
+	if err := checkLog(logs, snaps); err != nil {
+		t.Errorf("snapshot up to 4, log from 5: %v", err)
+	}
+}
+
+func TestNodeOnDamagedDiskDoesNotStart(t *testing.T) {
+	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
+	n := start(t, cfg)
+	leaderOf(t, n)
+	propose(t, n)
+	id := n.ID()
+	stop(t, n)
+	db, err := bbolt.Open(filepath.Join(cfg.DataDir, "raft.db"), 0o600, nil)
+	must(t, err)
+	err = db.Update(func(tx *bbolt.Tx) error {
+		b := tx.Bucket([]byte("logs"))
+		k, v := b.Cursor().Last()
+		v = bytes.Clone(v)
+		v[len(v)/2] ^= 4
+		return b.Put(k, v)
+	})
+	must(t, errors.Join(err, db.Close()))
+	_, err = Start(cfg)
+	checkLine(t, err, "rebuild this node: move "+cfg.DataDir+" away")
+	if err != nil && !strings.Contains(err.Error(), "remove "+id) {
+		t.Errorf("%v does not name %s", err, id)
+	}
+}
+
+// breakLog makes the next write of a node fail.
+func breakLog(t *testing.T, n *Node) {
+	t.Helper()
+	must(t, n.raftLog.LogStore.(*storage.Log).Close())
+}
+
+// Raft tries a failed write again for ever, or steps down and is elected again. Once it has ended
+// it answers no task that waits for it, and the node must stop all the same.
+func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
+	for _, leads := range []bool{true, false} {
+		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
+			gaveUp := make(chan string, 9)
+			nodes := startThreeWith(t, func(c *Config) { c.Fatal = func(reason string) { gaveUp <- reason } })
+			leader := leaderOf(t, nodes...)
+			victim := leader
+			if !leads {
+				victim = others(nodes, leader)[0]
+			}
+			breakLog(t, victim)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, _ = leader.Propose(ctx, tick)
+			select {
+			case reason := <-gaveUp:
+				checkLine(t, errors.New(reason), "cannot be written") // and not that its watchdog ended it
+			case <-time.After(patience):
+				t.Fatal("nobody gave up")
+			}
+			next := leaderOf(t, others(nodes, victim)...)
+			propose(t, next)
+			// A task of its own may have asked raft something just then: it must stop all the same.
+			victim.tasks.Go(func() { victim.raft.BootstrapCluster(raft.Configuration{}) })
+			stopped := make(chan struct{})
+			go func() {
+				defer close(stopped)
+				crash(t, victim)
+			}()
+			select {
+			case <-stopped:
+			case <-time.After(patience):
+				t.Fatal("it does not stop")
+			}
+			cfg := victim.cfg
+			cfg.RaftAddr, cfg.GossipAddr, cfg.Join = victim.raftAddress, gossipAddr(victim), []string{gossipAddr(next)}
+			again := start(t, cfg)
+			a := propose(t, leaderOf(t, others(nodes, victim)...))
+			eventually(t, "it works again after a restart", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
+			if len(gaveUp) > 0 {
+				t.Errorf("also gave up: %s", <-gaveUp)
+			}
+		})
+	}
+}

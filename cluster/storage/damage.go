@@ -1,0 +1,169 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+)
+
+// DamageError is returned when a file of the data directory is not what this node
+// wrote. A node must not go on with it: it might forget an acknowledged checkout or a
+// vote.
+type DamageError struct {
+	File string // the damaged file
+	What string // what is wrong with it
+	ID   string // server id of the node, if it could be read
+}
+
+func (e *DamageError) Error() string {
+	id := e.ID
+	if id == "" {
+		id = "this node's old server id"
+	}
+	return fmt.Sprintf("%s is damaged: %s; rebuild this node: move %s away, start with an empty one (it joins as a new member), then remove %s (seatkeeper operator raft remove-peer)",
+		e.File, e.What, dataDirOf(e.File), id)
+}
+
+// dataDirOf is the data directory that a file of it belongs to.
+func dataDirOf(file string) string {
+	dir := filepath.Dir(file)
+	for d := dir; d != filepath.Dir(d); d = filepath.Dir(d) {
+		if filepath.Base(d) == snapshotsDir {
+			return filepath.Dir(d)
+		}
+	}
+	return dir
+}
+
+// logState is what inspectLog found.
+type logState struct {
+	incarnation string
+	layout      string
+	txid, last  uint64
+	mark        mark
+	unused      bool         // Raft has never written anything
+	journal     journalState // with layoutJournal
+	walList     []byte       // with layoutWAL: the value of keySegments
+	walEntries  []*raft.Log  // with layoutWAL: the whole log
+}
+
+// inspectLog reads all files of the log, without bolt, and returns what they hold or a
+// *DamageError. Only entries up to snapshotIndex, where the newest snapshot ends, may be missing.
+func inspectLog(dir, id string, snapshotIndex uint64) (st logState, err error) {
+	path := filepath.Join(dir, markFile)
+	if st.mark, err = readMark(path); err == nil {
+		path = filepath.Join(dir, logFile)
+		err = st.inspectBolt(path, snapshotIndex)
+	}
+	switch {
+	case err != nil, st.layout == layoutBolt:
+	case st.layout == layoutJournal:
+		path = filepath.Join(dir, journalFile)
+		err = st.inspectJournal(path, snapshotIndex)
+	case st.layout == layoutWAL:
+		path = filepath.Join(dir, segmentsDir)
+		err = st.inspectSegments(path, snapshotIndex)
+	default:
+		err = fmt.Errorf("it names a log store %q", st.layout)
+	}
+	if errors.Is(err, fs.ErrPermission) { // no reason to rebuild the node
+		return logState{}, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+	}
+	if err != nil {
+		return logState{}, &DamageError{File: path, What: err.Error(), ID: id}
+	}
+	return st, nil
+}
+
+func (st *logState) inspectBolt(path string, snapshotIndex uint64) error {
+	buckets, txid, err := readBolt(path, "logs")
+	if err != nil {
+		return err
+	}
+	logs, hasLogs := buckets["logs"]
+	conf, hasConf := buckets["conf"]
+	if !hasLogs || !hasConf || len(buckets) != 2 {
+		return errors.New("its buckets are not those of a log")
+	}
+	st.txid, st.layout, st.unused = txid, layoutBolt, len(logs) == 0
+	if err := st.inspectValues(conf); err != nil {
+		return err
+	}
+	for i, p := range logs {
+		if len(p.key) != 8 {
+			return errors.New("an entry has an impossible index")
+		}
+		index := binary.BigEndian.Uint64(p.key)
+		switch {
+		case i == 0 && index > snapshotIndex+1:
+			return fmt.Errorf("it begins at entry %d but the newest snapshot ends at %d", index, snapshotIndex)
+		case i > 0 && index != st.last+1 && index > snapshotIndex+1:
+			return fmt.Errorf("entries %d to %d are missing", st.last+1, index-1)
+		}
+		st.last = index
+	}
+	if m := st.mark; txid < m.txid || st.layout == layoutBolt && txid == m.txid && st.last != m.last {
+		return fmt.Errorf("its newest writes are gone (transaction %d of %d, entry %d of %d)", txid, m.txid, st.last, m.last)
+	}
+	return nil
+}
+
+func (st *logState) inspectValues(conf []boltPair) error {
+	for _, p := range conf {
+		switch value, ok := unsealValue(p.key, p.value); {
+		case !ok:
+			return fmt.Errorf("the value of %q does not match its checksum", p.key)
+		case bytes.Equal(p.key, keyIncarnation):
+			st.incarnation = string(value)
+		case bytes.Equal(p.key, keyLayout):
+			st.layout = string(value)
+		case bytes.Equal(p.key, keySegments):
+			st.walList, st.unused = value, false
+		default:
+			st.unused = false
+		}
+	}
+	return nil
+}
+
+func (st *logState) inspectJournal(path string, snapshotIndex uint64) (err error) {
+	if st.journal, err = readJournal(path); err != nil {
+		return err
+	}
+	for _, l := range st.journal.logs {
+		if l.Index > st.last+1 && l.Index > snapshotIndex+1 {
+			return fmt.Errorf("entries %d to %d are missing before it", st.last+1, l.Index-1)
+		}
+		st.last = max(st.last, l.Index)
+	}
+	if st.journal.seq < st.mark.journal {
+		return fmt.Errorf("its newest writes are gone (record %d of %d)", st.journal.seq, st.mark.journal)
+	}
+	return nil
+}
+
+// checkEntries reads every entry once, so that damage is found at the start and not
+// when an entry is needed.
+func (c *Log) checkEntries() error {
+	first, last, err := c.ends()
+	if err != nil {
+		return err
+	}
+	for i := first; i <= last && first > 0; i++ {
+		var l raft.Log // a new one each time: its bytes may be the journal's
+		switch err := c.get(i, &l); {
+		case errors.Is(err, raft.ErrLogNotFound):
+			// inspectLog has found the gap to be covered by a snapshot
+		case err != nil:
+			return err
+		case l.Type == raft.LogConfiguration:
+			c.members, c.membersAt = bytes.Clone(l.Data), i
+		}
+	}
+	return nil
+}

@@ -1,0 +1,175 @@
+package storage
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var incarnationForm = regexp.MustCompile(`^[0-9a-f]{8}$`)
+
+// SplitID splits a server id.
+func SplitID(id string) (name, incarnation string, ok bool) {
+	i := strings.LastIndexByte(id, '-')
+	if i < 0 || !incarnationForm.MatchString(id[i+1:]) {
+		return id, "", false
+	}
+	return id[:i], id[i+1:], true
+}
+
+// ensureIncarnation reads the node's incarnation, or makes it in an empty directory: the
+// log first, with the incarnation in it, then the file that says so to people. A
+// directory that has one without the other has lost something, and is refused, unless
+// it was only never finished.
+func ensureIncarnation(dir string) (string, error) {
+	logPath, idPath := filepath.Join(dir, logFile), filepath.Join(dir, idFile)
+	incarnation, err := readIncarnation(idPath)
+	if err != nil {
+		return "", err
+	}
+	switch _, err := os.Stat(logPath); {
+	case err == nil && incarnation != "":
+		return incarnation, nil
+	case err == nil:
+		st, err := inspectLog(dir, "", 0)
+		if err != nil || !st.unused || !incarnationForm.MatchString(st.incarnation) {
+			return "", fmt.Errorf("%s is missing beside %s: restore it from a backup or start with an empty data directory", idPath, logFile)
+		}
+		incarnation = st.incarnation
+	case !errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("data directory %s cannot be read: %w", dir, withoutPath(err))
+	case incarnation != "":
+		return "", &DamageError{File: logPath, What: "it is missing beside " + idFile}
+	default:
+		for _, left := range []string{snapshotsDir, markFile, segmentsDir, journalFile} {
+			if entries, err := os.ReadDir(filepath.Join(dir, left)); len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return "", &DamageError{File: logPath, What: "it is missing beside " + left}
+			}
+		}
+		if err := os.Remove(filepath.Join(dir, tokensFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", fmt.Errorf("data directory %s: %w", dir, withoutPath(err)) // its tokens may be of another cluster
+		}
+		var random [4]byte
+		if !lease.Broken(lease.GuardIdentity) {
+			rand.Read(random[:]) // never fails
+		}
+		incarnation = hex.EncodeToString(random[:])
+		if err := createLog(logPath, incarnation); err != nil {
+			return "", err
+		}
+	}
+	if err := writeSynced(idPath, incarnation+"\n"); err != nil {
+		return "", fmt.Errorf("data directory %s: %w", dir, err)
+	}
+	return incarnation, nil
+}
+
+// readIncarnation returns "" if there is no such file.
+func readIncarnation(path string) (string, error) {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+	}
+	id := strings.TrimSpace(string(b))
+	if !incarnationForm.MatchString(id) {
+		return "", fmt.Errorf("%s does not hold 8 hexadecimal digits: restore it from a backup or start with an empty data directory", path)
+	}
+	return id, nil
+}
+
+// CheckName refuses a node that was renamed since it became a member. The others would count the old
+// name as a dead voter, and this node as a new one.
+func (d *Dir) CheckName(members []raft.Server) error {
+	name, own, _ := SplitID(d.ID)
+	was := ""
+	for _, m := range members {
+		if string(m.ID) == d.ID {
+			return nil
+		}
+		if old, incarnation, ok := SplitID(string(m.ID)); ok && incarnation == own {
+			was = old
+		}
+	}
+	if was == "" {
+		return nil
+	}
+	return fmt.Errorf("data directory %s is of node %s, and the cluster knows it by that name only: set name: %s again (a node called %s needs an empty directory)",
+		d.path, was, was, name)
+}
+
+// Members returns the servers of the newest configuration in the data.
+func (d *Dir) Members() ([]raft.Server, error) {
+	list, err := d.Snapshots.List()
+	if err != nil {
+		return nil, fmt.Errorf("snapshots cannot be read: %w", err)
+	}
+	switch at := d.Log.membersAt; {
+	case len(list) > 0 && list[0].ConfigurationIndex >= at:
+		return list[0].Configuration.Servers, nil
+	case at > 0:
+		return raft.DecodeConfiguration(d.Log.members).Servers, nil
+	}
+	return nil, nil
+}
+
+// originEntries is how many entries are searched for the first Lead, which names the cluster.
+// Before it a log has a configuration and an empty entry for each election.
+const originEntries = 10000
+
+// Origin is the cluster that a node's data belong to; see fsm.Status.
+type Origin struct {
+	ClusterID  string
+	Recoveries uint64
+	Lineage    string
+	Founded    bool // there are data
+}
+
+// Origin reads the newest snapshot, or else the first entries of the log.
+func (d *Dir) Origin() (o Origin, err error) {
+	list, err := d.Snapshots.List()
+	if err != nil {
+		return o, fmt.Errorf("snapshots cannot be read: %w", err)
+	}
+	if len(list) > 0 {
+		_, state, err := d.Snapshots.Open(list[0].ID)
+		if err != nil {
+			return o, err
+		}
+		defer state.Close()
+		st, err := fsm.ReadStatus(state)
+		return Origin{ClusterID: st.ClusterID, Recoveries: st.Recoveries, Lineage: st.Lineage, Founded: true}, err
+	}
+	last, err := d.Log.LastIndex()
+	if err != nil {
+		return o, err
+	}
+	o.Founded = last > 0
+	for i := uint64(1); i <= min(last, originEntries); i++ {
+		var l raft.Log
+		if err := d.Log.GetLog(i, &l); err != nil {
+			return o, err
+		}
+		if l.Type != raft.LogCommand {
+			continue
+		}
+		if e, err := fsm.Decode(l.Data); err == nil && e.Lead.GetClusterId() != "" {
+			o.ClusterID = e.Lead.GetClusterId()
+			return o, nil
+		}
+	}
+	return o, nil
+}

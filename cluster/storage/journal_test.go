@@ -1,0 +1,546 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unsafe"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+// boltInMemory is bolt as the journal sees it: each write is whole and on the disk, or not
+// there.
+type boltInMemory struct {
+	raft.LogStore
+	have map[uint64]*raft.Log
+	busy chan struct{} // one transaction at a time
+}
+
+func newBoltInMemory(have map[uint64]*raft.Log) *boltInMemory {
+	return &boltInMemory{have: have, busy: make(chan struct{}, 1)}
+}
+
+func (b *boltInMemory) locked(do func()) {
+	b.busy <- struct{}{}
+	defer func() { <-b.busy }()
+	do()
+}
+
+func (b *boltInMemory) ends(pick func(...uint64) uint64) (index uint64) {
+	b.locked(func() {
+		for i := range b.have {
+			if index = pick(index, i); index == 0 {
+				index = i
+			}
+		}
+	})
+	return index
+}
+
+func (b *boltInMemory) LastIndex() (uint64, error) {
+	return b.ends(func(x ...uint64) uint64 { return slices.Max(x) }), nil
+}
+
+func (b *boltInMemory) FirstIndex() (uint64, error) {
+	return b.ends(func(x ...uint64) uint64 { return slices.Min(x) }), nil
+}
+
+func (b *boltInMemory) GetLog(index uint64, l *raft.Log) (err error) {
+	b.locked(func() {
+		if have := b.have[index]; have != nil {
+			*l = *have
+		} else {
+			err = raft.ErrLogNotFound
+		}
+	})
+	return err
+}
+
+func (b *boltInMemory) StoreLogs(logs []*raft.Log) error {
+	b.locked(func() {
+		for _, l := range logs {
+			b.have[l.Index] = l
+		}
+	})
+	return nil
+}
+
+func (b *boltInMemory) DeleteRange(lo, hi uint64) error {
+	b.locked(func() { maps.DeleteFunc(b.have, func(i uint64, _ *raft.Log) bool { return i >= lo && i <= hi }) })
+	return nil
+}
+
+// mediumInMemory is a file: what is on the disk, and what a process reads, which a power failure
+// takes away as far as it was not synced.
+type mediumInMemory struct {
+	disk, cache []byte
+	onWrite     func()
+}
+
+func newMediumInMemory(file []byte) *mediumInMemory {
+	return &mediumInMemory{disk: file, cache: bytes.Clone(file)}
+}
+
+func (m *mediumInMemory) WriteAt(b []byte, at int64) (int, error) {
+	if memory := uintptr(unsafe.Pointer(unsafe.SliceData(b))); (memory|uintptr(len(b))|uintptr(at))%journalPage != 0 {
+		return 0, errors.New("openDirect takes whole pages only, from memory that begins at one")
+	}
+	copy(m.cache[at:], b)
+	m.onWrite()
+	return len(b), nil
+}
+
+func (m *mediumInMemory) Sync() error { copy(m.disk, m.cache); return nil }
+
+func (m *mediumInMemory) Close() error { return nil }
+
+// killed is what the next process finds after this one was killed.
+func (m *mediumInMemory) killed() *mediumInMemory {
+	return &mediumInMemory{disk: bytes.Clone(m.disk), cache: bytes.Clone(m.cache)}
+}
+
+// unplugged is what a power failure may leave: any sectors, or pages, of what was not synced.
+func (m *mediumInMemory) unplugged(rnd *rand.Rand) *mediumInMemory {
+	file := bytes.Clone(m.disk)
+	for at, piece := 0, 512<<rnd.IntN(6); at < len(file); at += piece {
+		if rnd.IntN(4) > 0 {
+			copy(file[at:at+piece], m.cache[at:])
+		}
+	}
+	return newMediumInMemory(file)
+}
+
+// journalWorld is a journal before a bolt, and what they should hold.
+type journalWorld struct {
+	t      *testing.T
+	rnd    *rand.Rand
+	bolt   *boltInMemory
+	medium *mediumInMemory
+	log    *journal
+	want   map[uint64]string // what was acknowledged
+	next   map[uint64]string // with what is being written
+	marked uint64            // what the mark says of the journal
+	crash  *leftovers        // of this moment, if the node was lost in it
+	term   uint64
+}
+
+// leftovers are what the next process finds.
+type leftovers struct {
+	file   *mediumInMemory
+	bolt   map[uint64]*raft.Log
+	marked uint64
+}
+
+func (w *journalWorld) open(found *leftovers) {
+	w.t.Helper()
+	st, err := parseJournal(bytes.Clone(found.file.cache), int64(len(found.file.cache)/2))
+	must(w.t, err)
+	w.bolt, w.medium, w.marked, w.crash = newBoltInMemory(found.bolt), found.file, found.marked, nil
+	last, _ := w.bolt.LastIndex()
+	if st.seq < w.marked || len(st.logs) > 0 && st.logs[0].Index > last+1 {
+		w.t.Fatalf("taken for damaged: record %d of %d, bolt ends at entry %d, then %d entries", st.seq, w.marked, last, len(st.logs))
+	}
+	w.medium.onWrite = func() {
+		if w.rnd.IntN(6) == 0 {
+			w.dies()
+		}
+	}
+	w.log, err = newJournal(w.bolt, w.medium, st, func(err error) { w.t.Error(err) })
+	must(w.t, err)
+	w.log.spare = w.rnd.Int64N(w.log.size)
+	w.marked = w.log.seq
+	w.term++
+}
+
+// dies keeps what would be left if power or the process ended at this moment.
+func (w *journalWorld) dies() {
+	w.crash = &leftovers{file: w.medium.killed(), marked: w.marked}
+	if w.rnd.IntN(2) == 0 {
+		w.crash.file = w.medium.unplugged(w.rnd)
+	}
+	w.bolt.locked(func() { w.crash.bolt = maps.Clone(w.bolt.have) })
+}
+
+func contentOfLog(t *testing.T, log raft.LogStore) map[uint64]string {
+	t.Helper()
+	first, err := log.FirstIndex()
+	must(t, err)
+	last, err := log.LastIndex()
+	must(t, err)
+	have := map[uint64]string{}
+	for i := first; i <= last && i > 0; i++ {
+		var l raft.Log
+		if err := log.GetLog(i, &l); err == nil {
+			have[i] = fmt.Sprint(l.Index, l.Term, l.Type, len(l.Data), string(l.Extensions), l.AppendedAt.UnixNano())
+		} else if !errors.Is(err, raft.ErrLogNotFound) {
+			t.Fatal(err)
+		}
+	}
+	return have
+}
+
+func (w *journalWorld) write(do func() error) {
+	w.t.Helper()
+	must(w.t, do())
+	w.want, w.marked = maps.Clone(w.next), w.log.seq
+}
+
+// step does one thing that raft does.
+func (w *journalWorld) step() {
+	w.t.Helper()
+	first, last := uint64(0), uint64(0)
+	if len(w.want) > 0 {
+		indexes := slices.Collect(maps.Keys(w.want))
+		first, last = slices.Min(indexes), slices.Max(indexes)
+	}
+	w.next = maps.Clone(w.want)
+	cut := func(lo, hi uint64) {
+		maps.DeleteFunc(w.next, func(i uint64, _ string) bool { return i >= lo && i <= hi })
+		w.write(func() error { return w.log.DeleteRange(lo, hi) })
+	}
+	switch dice := w.rnd.IntN(100); {
+	case dice < 2 && last > 0: // another leader's log differs
+		cut(last-min(last-first, w.rnd.Uint64N(20)), last)
+	case dice < 4 && last > 0: // a snapshot was made
+		cut(first, first+w.rnd.Uint64N(last-first+1))
+	default:
+		if dice == 5 {
+			last += 1000 // a snapshot was received
+		}
+		var logs []*raft.Log
+		for range 1 + w.rnd.IntN(5) {
+			last++
+			l := entry(last, w.term, w.rnd.IntN(5_000))
+			if dice == 6 {
+				l = entry(last, w.term, 50_000)
+			}
+			logs = append(logs, l)
+			w.next[last] = fmt.Sprint(l.Index, l.Term, l.Type, len(l.Data), string(l.Extensions), l.AppendedAt.UnixNano())
+		}
+		w.write(func() error { return w.log.StoreLogs(logs) })
+	}
+}
+
+// Power fails in a first write over an older half, which leaves some of its old records and not
+// others, or between a record's write and its sync, and again at the next start. None of this may
+// keep the node from starting.
+func TestJournalHoldsWhatWasAcknowledgedWhereverItCrashes(t *testing.T) {
+	crashes, turns := 0, 0
+	for seed := range uint64(20) {
+		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(seed, 0)), want: map[uint64]string{}}
+		w.open(&leftovers{file: newMediumInMemory(make([]byte, 256<<10)), bolt: map[uint64]*raft.Log{}})
+		for range 400 {
+			half, before := w.log.half, w.want
+			w.step()
+			if w.log.half != half {
+				turns++
+			}
+			if w.rnd.IntN(50) == 0 {
+				w.dies() // between two writes
+				before = w.want
+			}
+			for w.crash != nil {
+				crashes++
+				must(t, w.log.waitForBolt())
+				w.open(w.crash)
+				have := contentOfLog(t, w.log)
+				if !maps.Equal(have, before) && !maps.Equal(have, w.want) {
+					t.Fatalf("seed %d: after a crash it holds %d entries, neither the %d of before the write nor the %d after it", seed, len(have), len(before), len(w.want))
+				}
+				w.want, before = have, have
+				if w.crash == nil && w.rnd.IntN(4) == 0 {
+					w.dies() // before anything is written
+				}
+			}
+		}
+		must(t, w.log.waitForBolt())
+	}
+	t.Logf("%d crashes, %d turns of the halves", crashes, turns)
+	if crashes < 1000 || turns < 400 {
+		t.Error("too little happened")
+	}
+}
+
+func TestAnAppendGoesToTheJournalAsLongAsItFitsIntoAHalf(t *testing.T) {
+	const half = 128 << 10
+	w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0)), want: map[uint64]string{}}
+	w.open(&leftovers{file: newMediumInMemory(make([]byte, 2*half)), bolt: map[uint64]*raft.Log{}})
+	journaled, direct := 0, 0
+	for size := half - 2*journalPage; size < half; size += 7 {
+		last, err := w.log.LastIndex()
+		must(t, err)
+		must(t, w.log.StoreLog(entry(last+1, 1, size)))
+		if w.log.used > half {
+			t.Fatalf("an append of %d bytes took %d of a half of %d", size, w.log.used, half)
+		}
+		if w.log.find(last+1) == nil {
+			direct++
+		} else {
+			journaled++
+		}
+	}
+	if journaled == 0 || direct == 0 {
+		t.Errorf("%d went to the journal and %d to bolt", journaled, direct)
+	}
+	must(t, w.log.waitForBolt())
+}
+
+// All nodes write the same; if bolt took over on all of them at once, nobody would be there to
+// commit meanwhile.
+func TestNodesHaveBoltTakeOverAtDifferentTimes(t *testing.T) {
+	s, _ := storageInUse(t)
+	other, _ := storageInUse(t)
+	j := s.Log.journal
+	if j.spare == other.Log.journal.spare {
+		t.Errorf("both nodes leave %d bytes of the first half empty", j.spare)
+	}
+	j.spare = journalHalf / 2
+	var turned []int64 // how full each half was
+	for index := uint64(2); len(turned) < 3; index++ {
+		half, used := j.half, j.used
+		must(t, s.Log.StoreLog(entry(index, 1, 400_000)))
+		if j.half != half {
+			turned = append(turned, used)
+		}
+	}
+	const most = journalHalf - 450_000
+	if turned[0] > journalHalf/2 || turned[1] < most || turned[2] < most {
+		t.Errorf("the halves turned at %v bytes of %d: the first one ends early, no other", turned, journalHalf)
+	}
+}
+
+// slowBolt takes ten milliseconds for a transaction.
+type slowBolt struct{ raft.LogStore }
+
+func (b slowBolt) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(10 * time.Millisecond)
+	return b.LogStore.StoreLogs(logs)
+}
+
+// Who stores an entry shares the disk with bolt. So bolt takes its time, unless the half that it
+// takes over from is needed.
+func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &journalWorld{t: t, rnd: rand.New(rand.NewPCG(1, 0))}
+		w.open(&leftovers{file: newMediumInMemory(make([]byte, 2<<20)), bolt: map[uint64]*raft.Log{}})
+		w.log.bolt, w.log.spare = slowBolt{w.log.bolt}, 0
+		last := uint64(0)
+		turn := func() (took time.Duration) { // fills a half, with a page for each entry
+			began := time.Now()
+			for half := w.log.half; w.log.half == half; {
+				last++
+				must(t, w.log.StoreLog(entry(last, 1, 10)))
+			}
+			return time.Since(began)
+		}
+		if took := turn(); took != 0 {
+			t.Errorf("entries waited %s for bolt, which had nothing to take over yet", took)
+		}
+		if took := turn(); took != 20*time.Millisecond {
+			t.Errorf("a half that was needed at once was free after %s, want 20 ms: a short transaction, and one for all the rest", took)
+		}
+		began := time.Now()
+		w.log.mu.Lock()
+		for w.log.hurry != nil {
+			w.log.changed.Wait()
+		}
+		w.log.mu.Unlock()
+		if took := time.Since(began); took != (4+3*restShare)*10*time.Millisecond {
+			t.Errorf("with nobody waiting bolt took over within %s, want rests of %d times each transaction", took, restShare)
+		}
+	})
+}
+
+func TestBoltThatCannotTakeOverEndsTheNode(t *testing.T) {
+	s, said := storageInUse(t)
+	must(t, s.Log.bolt.Close())
+	var err error
+	for i := uint64(2); err == nil; i++ {
+		err = s.Log.StoreLog(entry(i, 1, 500_000))
+		if i > 4*journalHalf/500_000 {
+			t.Fatal("bolt took over nothing, and nobody noticed")
+		}
+	}
+	checkLine(t, errors.New(<-said), "raft.db cannot be written")
+}
+
+// killedWithJournal is the data directory of a node that was killed: its newest entries are in
+// the journal only.
+func killedWithJournal(t *testing.T) (dir string, want content) {
+	t.Helper()
+	dir, _ = usedDir(t)
+	s, err := Open(dir, "n", hclog.NewNullLogger())
+	must(t, err)
+	s.Log.journal.spare = 0 // one half takes all of this: bolt has none of it
+	for i := range uint64(40) {
+		must(t, s.Log.StoreLog(entry(193+i, 4, 200)))
+	}
+	must(t, s.Log.DeleteRange(225, 232))
+	for i := range uint64(30) {
+		must(t, s.Log.StoreLog(entry(225+i, 5, 6000)))
+	}
+	want = contentOf(t, s)
+	must(t, killed(s))
+	return dir, want
+}
+
+func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
+	dir, want := killedWithJournal(t)
+	path := filepath.Join(dir, journalFile)
+	file, err := os.ReadFile(path)
+	must(t, err)
+	if reopen(t, dir, journalFile, file, want, "nothing flipped") {
+		t.Fatal("a whole journal was refused")
+	}
+	used := len(bytes.TrimRight(file, "\x00"))
+	rnd := rand.New(rand.NewPCG(5, 6))
+	const flips = 150
+	found := 0
+	for range flips {
+		at, bit := rnd.IntN(used+100), rnd.IntN(8)
+		file[at] ^= 1 << bit
+		if reopen(t, dir, journalFile, file, want, fmt.Sprintf("bit %d of byte %d of %d", bit, at, used)) {
+			found++
+		}
+		file[at] ^= 1 << bit
+	}
+	t.Logf("%d of %d flips in %d bytes found", found, flips, used)
+	if found < flips/4 { // half of the file are the ends of pages
+		t.Errorf("only %d of %d flips were found: did they hit what is used?", found, flips)
+	}
+	// Without the mark, as a power failure may leave it, only the last record can be taken for
+	// one that was never finished.
+	must(t, os.Remove(filepath.Join(dir, markFile)))
+	for at := 0; at < used-2*8192; at += 5000 {
+		if len(bytes.TrimRight(file[at:at+8], "\x00")) == 0 {
+			continue // behind a record
+		}
+		file[at] ^= 1
+		if !reopen(t, dir, journalFile, file, want, fmt.Sprintf("byte %d of %d, without the mark", at, used)) {
+			t.Errorf("a bit of byte %d was not noticed", at)
+		}
+		file[at] ^= 1
+	}
+}
+
+func TestAJournalThatIsNotWholeIsRefused(t *testing.T) {
+	used, _ := killedWithJournal(t)
+	for what, tc := range map[string]struct {
+		damage func(path string) error
+		want   string
+	}{
+		"gone":    {os.Remove, "it is missing beside raft.db"},
+		"cut off": {func(path string) error { return os.Truncate(path, journalHalf) }, "4194304 bytes instead of 8388608"},
+		"emptied": {func(path string) error { return os.WriteFile(path, make([]byte, 2*journalHalf), 0o600) }, "its newest writes are gone"},
+	} {
+		t.Run(what, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "data")
+			must(t, os.CopyFS(dir, os.DirFS(used)))
+			must(t, tc.damage(filepath.Join(dir, journalFile)))
+			for range 2 { // what was refused once does not look whole the next time
+				_, err := Open(dir, "n", hclog.NewNullLogger())
+				checkLine(t, err, tc.want)
+			}
+		})
+	}
+}
+
+// Builds from before there was a journal read raft.db alone.
+func TestAfterAnOrderlyStopTheLogIsWholeWithoutItsJournal(t *testing.T) {
+	dir, want := killedWithJournal(t)
+	looked, err := inspectLog(dir, "", 150)
+	must(t, err)
+	if looked.layout != layoutJournal {
+		t.Error("after a kill nothing says that there is a journal")
+	}
+	s, err := Open(dir, "n", hclog.NewNullLogger())
+	must(t, err)
+	must(t, s.Close())
+	must(t, os.Remove(filepath.Join(dir, journalFile)))
+	bolt, err := openBolt(filepath.Join(dir, logFile), true)
+	must(t, err)
+	kind, err := bolt.Get(keyLayout)
+	must(t, err)
+	must(t, bolt.Close())
+	if value, ok := unsealValue(keyLayout, kind); !ok || string(value) != layoutBolt {
+		t.Errorf("raft.db says %q", value)
+	}
+	s, err = openReadOnly(dir)
+	must(t, err)
+	defer s.Log.Close()
+	if !contentOf(t, s).equal(want) {
+		t.Error("other content")
+	}
+}
+
+// longLog is a log of so many entries in bolt.
+func longLog(t *testing.T, entries uint64) *Log {
+	t.Helper()
+	s, err := Open(filepath.Join(t.TempDir(), "data"), "n", hclog.NewNullLogger())
+	must(t, err)
+	t.Cleanup(func() { s.Close() })
+	for i := uint64(1); i <= entries; i += 256 {
+		var batch []*raft.Log
+		for j := range uint64(256) {
+			batch = append(batch, entry(i+j, 1, 10))
+		}
+		must(t, s.Log.StoreLogs(batch))
+	}
+	must(t, s.Log.journal.drain())
+	return s.Log
+}
+
+// leaves says which entries must be left.
+func leaves(t *testing.T, log *Log, wantFirst, wantLast uint64) {
+	t.Helper()
+	first, last, err := log.ends()
+	must(t, err)
+	if first != wantFirst || last != wantLast {
+		t.Errorf("entries %d to %d are left, want %d to %d", first, last, wantFirst, wantLast)
+	}
+}
+
+// Who stores an entry waits for a transaction of bolt that deletes old ones, so these are short; an
+// end that another leader's log differs from goes in one, or a hole could be left.
+func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
+	const entries = 4 * maxCut
+	log := longLog(t, entries)
+	transactions := func(lo, hi uint64) uint64 {
+		t.Helper()
+		before := log.txid.Load()
+		must(t, log.DeleteRange(lo, hi))
+		return log.txid.Load() - before
+	}
+	if n := transactions(1, 3*maxCut); n != 3 {
+		t.Errorf("%d old entries went in %d transactions, want 3", 3*maxCut, n)
+	}
+	if n := transactions(3*maxCut+10, entries); n != 1 {
+		t.Errorf("the end went in %d transactions, want 1", n)
+	}
+	if n := transactions(3*maxCut+1, 10); n > 1 {
+		t.Errorf("a range that ends before it begins went in %d transactions", n)
+	}
+	leaves(t, log, 3*maxCut+1, 3*maxCut+9)
+}
+
+// Old entries may stay for the next time, so nobody who stops a node waits for them; all others go,
+// whatever the node is about to do.
+func TestANodeThatStopsLeavesOldEntries(t *testing.T) {
+	const entries = 4 * maxCut
+	log := longLog(t, entries)
+	log.OnFailure(func(reason string) { t.Error(reason) }, func() bool { return true })
+	must(t, log.DeleteRange(1, 3*maxCut))
+	leaves(t, log, maxCut+1, entries)
+	must(t, log.DeleteRange(2*maxCut, entries))
+	leaves(t, log, maxCut+1, 2*maxCut-1)
+}

@@ -1,0 +1,195 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"go.etcd.io/bbolt"
+)
+
+// Keys in raft.db other than Raft's own.
+var (
+	// keyIncarnation repeats the file node-id, so that another node's, or none, is noticed.
+	keyIncarnation = []byte("SeatkeeperIncarnation")
+	// keyLayout says where the entries are; without it they are in bolt.
+	keyLayout = []byte("SeatkeeperLogStore")
+)
+
+// The values of keyLayout. A build refuses one that it does not know, so it never takes a part of
+// the log for all of it.
+const (
+	layoutBolt    = "bolt"         // after an orderly stop
+	layoutJournal = "bolt+journal" // the newest entries may be in the journal only
+	layoutWAL     = "wal"          // see wal.go
+)
+
+// openLog checks the log against the snapshots and opens it.
+func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
+	upTo, err := snaps.check()
+	if err != nil {
+		return nil, err
+	}
+	st, err := inspectLog(dir, id, upTo)
+	if err != nil {
+		return nil, err
+	}
+	if _, incarnation, _ := SplitID(id); st.incarnation != incarnation {
+		return nil, &DamageError{File: filepath.Join(dir, idFile), What: "it is not the " + idFile + " that " + logFile + " belongs to", ID: id}
+	}
+	path := filepath.Join(dir, logFile)
+	c := &Log{path: path, id: id, mark: st.mark}
+	c.Applied.Store(st.mark.applied)
+	if c.bolt, err = openBolt(path, readOnly); err != nil {
+		return nil, err
+	}
+	txid, err := boltTransaction(path) // opening it may have made one
+	c.txid.Store(txid)
+	if err == nil {
+		err = c.openEntries(dir, st, readOnly)
+	}
+	if err == nil {
+		err = c.checkEntries()
+	}
+	if err == nil && !readOnly {
+		err = c.openMarks(dir, st.last)
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// openEntries sets c.entries.
+func (c *Log) openEntries(dir string, st logState, readOnly bool) (err error) {
+	c.entries = boltEntries{c.bolt, c}
+	switch {
+	case readOnly && st.layout == layoutWAL:
+		c.entries = raft.NewInmemStore()
+		return c.entries.StoreLogs(st.walEntries)
+	case readOnly:
+		c.entries, err = newJournal(c.entries, nil, st.journal, nil)
+		return err
+	case st.layout == layoutWAL:
+		for _, step := range c.importSteps(st.walEntries) {
+			if err := step(); err != nil {
+				return fmt.Errorf("%s cannot take the entries from %s: %w", c.path, segmentsDir, err)
+			}
+		}
+	}
+	return c.openJournal(dir, st)
+}
+
+// openMarks begins to keep the high-water mark.
+func (c *Log) openMarks(dir string, last uint64) error {
+	path := filepath.Join(dir, markFile)
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return fmt.Errorf("%s cannot be written: %w", path, withoutPath(err))
+	}
+	c.marks = &marks{file: file}
+	c.mark.last = last
+	c.saveMark()
+	return nil
+}
+
+func openBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
+	b, err := raftboltdb.New(raftboltdb.Options{
+		Path: path,
+		BoltOptions: &bbolt.Options{
+			Timeout: boltTimeout,
+			// The freelist is rebuilt at start instead of written with every entry.
+			NoFreelistSync: true,
+			FreelistType:   bbolt.FreelistMapType,
+			ReadOnly:       readOnly,
+		},
+		MsgpackUseNewTimeFormat: true,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("raft log %s: %w", path, err)
+	}
+	return b, nil
+}
+
+// createLog makes an empty log that is there whole, or not at all.
+func createLog(path, incarnation string) error {
+	tmp := path + ".tmp"
+	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s cannot be removed: %w", tmp, withoutPath(err))
+	}
+	b, err := openBolt(tmp, false)
+	if err != nil {
+		return err
+	}
+	err = b.Set(keyIncarnation, sealValue(keyIncarnation, []byte(incarnation)))
+	if err = errors.Join(err, b.Close()); err == nil {
+		if err = os.Rename(tmp, path); err == nil {
+			err = syncDir(filepath.Dir(path))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("raft log %s: %w", path, err)
+	}
+	return nil
+}
+
+// openJournal puts the journal before bolt. Where there was none, or the last one was ended, a
+// new one begins.
+func (c *Log) openJournal(dir string, st logState) (err error) {
+	path := filepath.Join(dir, journalFile)
+	if st.layout != layoutJournal {
+		if st.journal, err = createJournal(path, st.mark.journal+1); err != nil {
+			return err
+		}
+		if err := c.set(keyLayout, []byte(layoutJournal)); err != nil {
+			return err
+		}
+	}
+	file, err := openDirect(path)
+	if err != nil {
+		return fmt.Errorf("%s cannot be written: %w", path, withoutPath(err))
+	}
+	c.journal, err = newJournal(c.entries, journalOnDisk{file}, st.journal, func(err error) {
+		if fail := c.fail.Load(); fail != nil {
+			(*fail)(writeFailed(c.path, err).Error())
+		}
+	})
+	c.entries = c.journal
+	// All nodes write the same bytes. A random offset keeps them from moving entries to bolt at the
+	// same time, so that a majority is always free to commit.
+	c.journal.spare = rand.Int64N(c.journal.size)
+	return err
+}
+
+// endJournal leaves a log that is whole without its journal, as builds expect it from before
+// there was one.
+func (c *Log) endJournal() error {
+	if err := c.journal.drain(); err != nil {
+		return err
+	}
+	return c.set(keyLayout, []byte(layoutBolt))
+}
+
+// Close leaves a last mark and closes the files.
+func (c *Log) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var err error
+	if c.marks != nil {
+		if c.broken == nil {
+			err = c.endJournal()
+			c.saveMark()
+		}
+		c.marks.Close()
+		c.marks = nil
+	}
+	if c.journal != nil {
+		err = errors.Join(err, c.journal.Close())
+	}
+	return errors.Join(err, c.bolt.Close())
+}

@@ -1,0 +1,253 @@
+package storage
+
+import (
+	"errors"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"weak"
+
+	"github.com/hashicorp/raft"
+)
+
+// command is an ordinary entry, as a leader's raft stores them.
+func command(index uint64) *raft.Log {
+	return &raft.Log{Index: index, Term: 1, Type: raft.LogCommand, Data: []byte{byte(index)}}
+}
+
+// heldLog is a log whose writes wait for release, one value each.
+type heldLog struct {
+	*raft.InmemStore
+	release chan error
+	mu      sync.Mutex
+	sizes   []int // entries of each write
+}
+
+func (h *heldLog) StoreLogs(logs []*raft.Log) error {
+	if err := <-h.release; err != nil {
+		return err
+	}
+	h.mu.Lock()
+	h.sizes = append(h.sizes, len(logs))
+	h.mu.Unlock()
+	return h.InmemStore.StoreLogs(logs)
+}
+
+func (h *heldLog) StoreLog(l *raft.Log) error { return h.StoreLogs([]*raft.Log{l}) }
+
+// newLeadersLog gives a parallel log that believes that its node leads.
+func newLeadersLog(t *testing.T) (*ParallelLog, *heldLog) {
+	held := &heldLog{InmemStore: raft.NewInmemStore(), release: make(chan error, 10)}
+	p := NewParallelLog(held)
+	leads := func() bool { return true }
+	p.leads.Store(&leads)
+	t.Cleanup(p.Flush)
+	return p, held
+}
+
+func storeAll(t *testing.T, p *ParallelLog, logs ...*raft.Log) {
+	t.Helper()
+	for _, l := range logs {
+		if err := p.StoreLog(l); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestALeadersEntriesAreReadBeforeTheyAreWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, held := newLeadersLog(t)
+		storeAll(t, p, command(1), command(2))
+		synctest.Wait()
+		storeAll(t, p, command(3))
+		if last, err := p.LastIndex(); last != 3 || err != nil {
+			t.Errorf("last index %d, error %v, want 3", last, err)
+		}
+		for i := uint64(1); i <= 3; i++ {
+			var l raft.Log
+			if err := p.GetLog(i, &l); err != nil || l.Index != i || l.Data[0] != byte(i) {
+				t.Errorf("entry %d: %v, error %v", i, l, err)
+			}
+		}
+		if got := p.CapCommit(3); got != 0 {
+			t.Errorf("of commits up to 3 it tells %d, want none: nothing is written", got)
+		}
+		held.release <- nil
+		synctest.Wait()
+		// The first write may have begun before the second entry came.
+		if got := p.CapCommit(9); got != 1 && got != 2 {
+			t.Errorf("after one write it tells commits up to %d", got)
+		}
+		held.release <- nil
+		held.release <- nil
+		synctest.Wait()
+		if got := p.CapCommit(9); got != 9 {
+			t.Errorf("with an empty queue it tells commits up to %d of 9", got)
+		}
+		if last, err := held.LastIndex(); last != 3 || err != nil {
+			t.Errorf("written up to %d, error %v, want 3", last, err)
+		}
+		if n := len(held.sizes); n != 2 {
+			t.Errorf("three entries took %d writes, want 2: what has gathered is written together", n)
+		}
+	})
+}
+
+func TestWhatIsNoCommandOfALeaderIsWrittenBeforeItIsStored(t *testing.T) {
+	for name, l := range map[string]*raft.Log{
+		"first entry of a term": {Index: 2, Term: 1, Type: raft.LogNoop},
+		"change of members":     {Index: 2, Term: 1, Type: raft.LogConfiguration},
+		"entry of a follower":   command(2),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, held := newLeadersLog(t)
+				storeAll(t, p, command(1))
+				if l.Type == raft.LogCommand {
+					follows := func() bool { return false }
+					p.leads.Store(&follows)
+				}
+				stored := make(chan error, 1)
+				go func() { stored <- p.StoreLog(l) }()
+				for range 2 {
+					synctest.Wait()
+					if len(stored) > 0 {
+						t.Fatal("stored while the disk has not taken it and what is before it")
+					}
+					held.release <- nil
+				}
+				if err := <-stored; err != nil {
+					t.Error(err)
+				}
+				if last, _ := held.LastIndex(); last != 2 {
+					t.Errorf("written up to %d, want 2", last)
+				}
+			})
+		})
+	}
+}
+
+func TestEntriesThatAreQueuedAreCutOffWhenTheyAreWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, held := newLeadersLog(t)
+		storeAll(t, p, command(1))
+		held.release <- nil
+		p.Flush()
+		storeAll(t, p, command(2))
+		held.release <- nil
+		p.Flush()
+		storeAll(t, p, command(3))
+		cut := make(chan error, 2)
+		go func() { cut <- p.DeleteRange(1, 1) }() // as a snapshot does
+		synctest.Wait()
+		if len(cut) != 1 || <-cut != nil {
+			t.Fatal("what is written is not deleted while something is queued")
+		}
+		go func() { cut <- p.DeleteRange(3, 3) }() // as a new leader's entry does
+		synctest.Wait()
+		if len(cut) > 0 {
+			t.Fatal("deleted before it was written: it would come back")
+		}
+		held.release <- nil
+		if err := <-cut; err != nil {
+			t.Error(err)
+		}
+		if last, _ := held.LastIndex(); last != 2 {
+			t.Errorf("the log ends at %d, want 2", last)
+		}
+	})
+}
+
+func TestAfterAFailedWriteNothingQueuedIsApplied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, held := newLeadersLog(t)
+		storeAll(t, p, command(1))
+		settled := make(chan bool, 1)
+		go func() { settled <- p.WaitUntilDurable(1) }()
+		held.release <- errors.New("no space left")
+		if <-settled {
+			t.Error("an entry that was not written counts as written")
+		}
+		if err := p.StoreLog(command(2)); err == nil {
+			t.Error("the log took an entry after a failed write")
+		}
+		if err := p.DeleteRange(1, 1); err == nil {
+			t.Error("the log deleted what it could not write")
+		}
+		if got := p.CapCommit(1); got != 0 {
+			t.Errorf("it tells commits up to %d, want none", got)
+		}
+	})
+}
+
+func TestAQueueHasABound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, held := newLeadersLog(t)
+		for i := uint64(1); i <= maxUnwritten; i++ {
+			storeAll(t, p, command(i))
+		}
+		more := make(chan error, 1)
+		go func() { more <- p.StoreLog(command(maxUnwritten + 1)) }()
+		synctest.Wait()
+		if len(more) > 0 {
+			t.Fatal("an entry beyond the bound did not wait")
+		}
+		close(held.release)
+		if err := <-more; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// forgetfulLog keeps nothing.
+type forgetfulLog struct{ raft.LogStore }
+
+func (forgetfulLog) StoreLogs([]*raft.Log) error { return nil }
+
+// Raft hands over entries that are part of their futures. An answer to 512 checkouts is hundreds of
+// kilobytes, and the cache has the last 128.
+func TestTheCacheOfTheLogKeepsEntriesAndNoAnswers(t *testing.T) {
+	cache := NewParallelLog(forgetfulLog{})
+	answered := func() weak.Pointer[[1 << 16]byte] {
+		future := &struct {
+			log     raft.Log
+			answers *[1 << 16]byte
+		}{raft.Log{Index: 7, Data: []byte("entry")}, new([1 << 16]byte)}
+		must(t, cache.StoreLog(&future.log))
+		return weak.Make(future.answers)
+	}()
+	runtime.GC()
+	if answered.Value() != nil {
+		t.Error("the answers to an entry stay in memory with it")
+	}
+	var l raft.Log
+	must(t, cache.GetLog(7, &l))
+	if string(l.Data) != "entry" {
+		t.Errorf("the entry is %q", l.Data)
+	}
+}
+
+func TestADeletedEntryIsNotReadFromTheCache(t *testing.T) {
+	p := NewParallelLog(raft.NewInmemStore())
+	storeAll(t, p, command(1), command(2))
+	must(t, p.DeleteRange(2, 2))
+	for _, index := range []uint64{0, 2, 1 + cachedEntries} {
+		if err := p.GetLog(index, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("entry %d: %v", index, err)
+		}
+	}
+}
+
+func TestAWriteThatHungWhileTheNodeStoppedDoesNotCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, held := newLeadersLog(t)
+		storeAll(t, p, command(1))
+		synctest.Wait()
+		p.RefuseWrites()
+		held.release <- nil
+		if p.WaitUntilDurable(1) {
+			t.Error("it would be applied")
+		}
+	})
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package storage
+
+import "os"
+
+// syncData returns when a file is on the disk.
+func syncData(f *os.File) error { return f.Sync() }
+
+// openDirect opens a file for writing.
+func openDirect(path string) (*os.File, error) { return os.OpenFile(path, os.O_WRONLY, 0) }

@@ -1,0 +1,190 @@
+package storage
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+)
+
+// With log_store: wal, earlier releases kept entries in the segment files of hashicorp/raft-wal 0.4.
+// This file reads such a log, so that Open can import it into bolt.
+//
+// A segment is a header followed by frames, each padded to 8 bytes. A frame begins with its kind
+// and its length, 4 bytes each. Every append ends with a commit frame, which has the CRC-32C of all
+// bytes since the previous one in place of a length.
+const (
+	segmentsDir   = "wal"
+	segmentHeader = 32
+	frameHeader   = 8
+	frameEntry    = 1
+	frameIndex    = 2
+	frameCommit   = 3
+)
+
+// keySegments in raft.db lists the segments, oldest first, as JSON.
+var keySegments = []byte("SeatkeeperSegments")
+
+// segment describes one file. Its entries outside MinIndex to MaxIndex count as deleted.
+type segment struct {
+	ID, BaseIndex      uint64
+	MinIndex, MaxIndex uint64
+	SealTime           time.Time // zero: it is still appended to, and has no MaxIndex
+}
+
+// inspectSegments reads and checks all entries.
+func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
+	if _, err := os.Stat(dir); err != nil {
+		return withoutPath(err)
+	}
+	var list struct{ Segments []segment }
+	if st.walList != nil {
+		if err := json.Unmarshal(st.walList, &list); err != nil {
+			return fmt.Errorf("the list of its files cannot be read (%w)", err)
+		}
+	}
+	st.last = 0 // entries in bolt are left from an import that was cut short
+	for _, s := range list.Segments {
+		entries, err := s.read(dir)
+		if err != nil {
+			return err
+		}
+		for _, l := range entries {
+			switch {
+			case st.last == 0 && l.Index > snapshotIndex+1:
+				return fmt.Errorf("it begins at entry %d but the newest snapshot ends at %d", l.Index, snapshotIndex)
+			case st.last > 0 && l.Index != st.last+1:
+				return fmt.Errorf("entry %d follows entry %d", l.Index, st.last)
+			}
+			st.walEntries, st.last = append(st.walEntries, l), l.Index
+		}
+	}
+	// Every cut of the log changes raft.db first, so otherwise only a loss makes it shorter.
+	if st.txid == st.mark.txid && st.last < st.mark.last {
+		return fmt.Errorf("its newest writes are gone (entry %d of %d)", st.last, st.mark.last)
+	}
+	return nil
+}
+
+// read returns the entries that are not deleted, with their checksums still on.
+func (s segment) read(dir string) (entries []*raft.Log, err error) {
+	name := fmt.Sprintf("%020d-%016x.wal", s.BaseIndex, s.ID)
+	file, err := os.ReadFile(filepath.Join(dir, name))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new segment is listed before it is made
+		return nil, err
+	}
+	frames, damaged := committedFrames(file)
+	sealed, next := !s.SealTime.IsZero(), s.BaseIndex+uint64(len(frames))
+	if damaged || next < s.MinIndex || sealed && next <= s.MaxIndex {
+		return nil, fmt.Errorf("entry %d cannot be read from %s", next, name)
+	}
+	for i, frame := range frames {
+		index := s.BaseIndex + uint64(i)
+		if index < s.MinIndex || sealed && index > s.MaxIndex {
+			continue
+		}
+		l := decodeFrame(frame)
+		if err := unsealEntry(index, new(*l)); err != nil {
+			return nil, err
+		}
+		entries = append(entries, l)
+	}
+	return entries, nil
+}
+
+// committedFrames returns the entry frames up to the first append that is not whole. A crash can
+// tear only the last append, so a whole one after it means damage.
+func committedFrames(file []byte) (frames [][]byte, damaged bool) {
+	for skip := uint64(segmentHeader); ; skip = 0 {
+		more, size := readAppend(file, skip)
+		if size == 0 {
+			break
+		}
+		frames, file = append(frames, more...), file[size:]
+	}
+	for ; len(file) >= frameHeader; file = file[frameHeader:] {
+		if little.Uint32(file) == frameCommit {
+			if later, _ := readAppend(file[frameHeader:], 0); len(later) > 0 {
+				return frames, true
+			}
+		}
+	}
+	return frames, false
+}
+
+// readAppend reads the append that b begins with, whose frames start after skip bytes. Its size is
+// 0 if it is not whole.
+func readAppend(b []byte, skip uint64) (frames [][]byte, size int) {
+	c := cutter{rest: b}
+	c.cut(skip)
+	for {
+		before := b[:len(b)-len(c.rest)]
+		switch kind, n := c.number(4), c.number(4); {
+		case c.short:
+			return nil, 0
+		case kind == frameEntry || kind == frameIndex:
+			if body := c.cut(n); kind == frameEntry {
+				frames = append(frames, body)
+			}
+			c.cut(-n % frameHeader) // the padding
+		case kind == frameCommit && uint32(n) == crc32.Checksum(before, fsm.CRCTable):
+			return frames, len(before) + frameHeader
+		default:
+			return nil, 0
+		}
+	}
+}
+
+// decodeFrame decodes an entry. If the frame is malformed, the entry does not match its checksum.
+func decodeFrame(frame []byte) *raft.Log {
+	c := cutter{rest: frame}
+	varint := func() uint64 {
+		v, n := binary.Uvarint(c.rest)
+		c.cut(uint64(max(n, 0)))
+		return v
+	}
+	l := &raft.Log{Index: varint(), Term: varint(), Type: raft.LogType(varint())}
+	l.Data = c.cut(varint())
+	l.Extensions = c.cut(varint())
+	_ = l.AppendedAt.UnmarshalBinary(c.rest)
+	return l
+}
+
+// importSteps are the transactions that copy entries into bolt. Until the last one the segments
+// remain the log, also for an earlier release, so a crash only makes the next start begin again.
+func (c *Log) importSteps(entries []*raft.Log) []func() error {
+	bolt := boltEntries{c.bolt, c}
+	steps := []func() error{func() error { return bolt.DeleteRange(0, math.MaxUint64) }}
+	for batch := range slices.Chunk(entries, maxMoved) {
+		steps = append(steps, func() error { return bolt.StoreLogs(batch) })
+	}
+	return append(steps, func() error { return c.set(keyLayout, []byte(layoutBolt)) })
+}
+
+// removeSegments deletes the files of a log that has been imported. What fails is tried again at
+// the next start.
+func removeSegments(dataDir string, log hclog.Logger) {
+	dir := filepath.Join(dataDir, segmentsDir)
+	names, _ := fs.Glob(os.DirFS(dir), "*.wal")
+	if len(names) > 0 {
+		log.Info("the log was moved into raft.db; to go back to an earlier release, set log_store: bolt", "from", dir)
+	}
+	for _, name := range names {
+		if err := os.Remove(filepath.Join(dir, name)); err != nil {
+			log.Warn("a file that is no longer needed cannot be removed", "error", err)
+		}
+	}
+	_ = os.Remove(dir) // it stays if it is a mount point or holds something else
+}

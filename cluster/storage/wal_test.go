@@ -1,0 +1,180 @@
+package storage
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+// walDir unpacks a data directory that a build with log_store: wal wrote, with segments of 16 KiB:
+//
+//	new      was opened once
+//	used     has what usedDir writes
+//	longer   is used, then got entries 193 to 800 in appends of 8, and was killed
+//	emptied  is used, then got a snapshot at 500 and dropped its whole log
+//	resumed  is emptied, then got entries 501 and 502
+func walDir(t *testing.T, name string) string {
+	t.Helper()
+	archive, err := zip.OpenReader("testdata/wal.zip")
+	must(t, err)
+	defer archive.Close()
+	files, err := fs.Sub(archive, name)
+	must(t, err)
+	dir := filepath.Join(t.TempDir(), "data")
+	must(t, os.CopyFS(dir, files))
+	return dir
+}
+
+// usedWAL is usedDir with its log in segments. What it should hold comes from usedDir, except for
+// the snapshot, whose format may have changed since.
+func usedWAL(t *testing.T) (dir string, want content) {
+	t.Helper()
+	dir = walDir(t, "used")
+	_, want = usedDir(t)
+	want.snap = readContent(t, dir).snap
+	return dir, want
+}
+
+func readContent(t *testing.T, dir string) content {
+	t.Helper()
+	d, err := openReadOnly(dir)
+	must(t, err)
+	defer d.Close()
+	return contentOf(t, d)
+}
+
+// segmentsOf returns the segment files, oldest first.
+func segmentsOf(t *testing.T, dir string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(dir, segmentsDir, "*.wal"))
+	must(t, err)
+	return files
+}
+
+// written returns a segment without the zeros that fill it up.
+func written(t *testing.T, file string) []byte {
+	t.Helper()
+	b, err := os.ReadFile(file)
+	must(t, err)
+	return b[:(len(bytes.TrimRight(b, "\x00"))+7)&^7]
+}
+
+// imported wants Open to find the content, and to leave no segments.
+func imported(t *testing.T, dir string, want content) *Dir {
+	t.Helper()
+	d, err := Open(dir, "n", hclog.NewNullLogger())
+	must(t, err)
+	if !contentOf(t, d).equal(want) {
+		t.Error("other content after the import")
+	}
+	if _, err := os.Stat(filepath.Join(dir, segmentsDir)); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the segments are still there: %v", err)
+	}
+	return d
+}
+
+func TestALogInSegmentsIsImportedAndGoesOn(t *testing.T) {
+	for name, c := range map[string]struct{ first, last, next uint64 }{
+		"new": {0, 0, 1}, "used": {121, 192, 193}, "longer": {121, 800, 801}, "emptied": {0, 0, 501}, "resumed": {501, 502, 503},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := walDir(t, name)
+			d := imported(t, dir, readContent(t, dir))
+			leaves(t, d.Log, c.first, c.last)
+			must(t, d.Log.StoreLog(entry(c.next, 6, 40)))
+			want := contentOf(t, d)
+			must(t, killed(d))
+			must(t, imported(t, dir, want).Close())
+		})
+	}
+}
+
+func TestAnImportCutShortAnywhereLosesNothing(t *testing.T) {
+	want := readContent(t, walDir(t, "longer"))
+	for cut, steps := 0, 1; cut <= steps; cut++ {
+		dir := walDir(t, "longer")
+		st, err := inspectLog(dir, "", 150)
+		must(t, err)
+		bolt, err := openBolt(filepath.Join(dir, logFile), false)
+		must(t, err)
+		must(t, bolt.StoreLog(entry(100, 1, 10))) // of an even earlier try, deleted from the segments since
+		script := (&Log{bolt: bolt}).importSteps(st.walEntries)
+		steps = len(script)
+		for _, step := range script[:cut] {
+			must(t, step())
+		}
+		must(t, bolt.Close())
+		if cut == steps { // and in the middle of removing the segments
+			must(t, os.Remove(segmentsOf(t, dir)[0]))
+		}
+		if !readContent(t, dir).equal(want) {
+			t.Errorf("other content for a reader after step %d", cut)
+		}
+		must(t, imported(t, dir, want).Close())
+	}
+}
+
+func TestFlippedBitsInSegmentsAreNeverServed(t *testing.T) {
+	dir, want := usedWAL(t)
+	rnd := rand.New(rand.NewPCG(3, 4))
+	for _, path := range segmentsOf(t, dir) {
+		name, file := filepath.Join(segmentsDir, filepath.Base(path)), written(t, path)
+		for at := 0; at < len(file); at += 1 + rnd.IntN(1+at/16) {
+			bit := rnd.IntN(8)
+			file[at] ^= 1 << bit
+			reopen(t, dir, name, file, want, fmt.Sprintf("%s: bit %d of byte %d", name, bit, at))
+			file[at] ^= 1 << bit
+		}
+		if reopen(t, dir, name, file, want, "all flipped back") {
+			t.Error("a whole log was refused")
+		}
+	}
+}
+
+func TestSegmentsThatAreNotWholeAreRefused(t *testing.T) {
+	for what, damage := range map[string]func(dir, first, last string) error{
+		"last append torn": func(_, _, last string) error { return os.Truncate(last, int64(len(written(t, last))-20)) },
+		"emptied":          func(_, _, last string) error { return os.Truncate(last, 0) },
+		"last gone":        func(_, _, last string) error { return os.Remove(last) },
+		"first gone":       func(_, first, _ string) error { return os.Remove(first) },
+		"exchanged":        func(_, first, last string) error { return os.WriteFile(last, written(t, first), 0o600) },
+		"folder gone":      func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, segmentsDir)) },
+		"snapshots gone":   func(dir, _, _ string) error { return os.RemoveAll(filepath.Join(dir, snapshotsDir)) },
+		"raft.db gone":     func(dir, _, _ string) error { return os.Remove(filepath.Join(dir, logFile)) },
+		"an older append spoilt, and no mark": func(dir, _, last string) error {
+			file := written(t, last)
+			file[segmentHeader]++
+			return errors.Join(os.WriteFile(last, file, 0o600), os.Remove(filepath.Join(dir, markFile)))
+		},
+	} {
+		dir := walDir(t, "longer")
+		files := segmentsOf(t, dir)
+		must(t, damage(dir, files[0], files[len(files)-1]))
+		for range 2 { // what was refused once does not look whole the next time
+			var damaged *DamageError
+			if _, err := Open(dir, "n", hclog.NewNullLogger()); !errors.As(err, &damaged) {
+				t.Errorf("%s: %v, want a DamageError", what, err)
+			}
+		}
+	}
+}
+
+// Power failed during the last append, so the mark does not know of it.
+func TestATornAppendThatWasNeverAcknowledgedIsLeftOut(t *testing.T) {
+	dir := walDir(t, "longer")
+	files := segmentsOf(t, dir)
+	last := files[len(files)-1]
+	must(t, os.Truncate(last, int64(len(written(t, last))-20)))
+	must(t, os.Remove(filepath.Join(dir, markFile)))
+	d := imported(t, dir, readContent(t, dir))
+	defer d.Close()
+	leaves(t, d.Log, 121, 792)
+}

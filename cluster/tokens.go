@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+)
+
+// tokensInterval is how often a node checks whether the access tokens have changed.
+const tokensInterval = time.Second
+
+// Access returns the access tokens as this node knows them; see fsm.FSM.Access. Raft applies the log
+// only once there is a leader, so until the node has caught up they are the saved ones. Otherwise a
+// node that starts without a majority would be open to everybody, or refuse the operator.
+func (n *Node) Access() (*access.Table, lease.Calendar) {
+	if g := n.savedTokens.Load(); g != nil {
+		if n.fsm.Status().AppliedIndex < g.Index {
+			return g.Tokens, g.Today
+		}
+		n.savedTokens.Store(nil)
+	}
+	return n.fsm.Access()
+}
+
+// loadTokens reads what keepTokensSaved has kept. Without it the node starts all the same: it
+// learns the tokens from the leader.
+func (n *Node) loadTokens() {
+	g, err := storage.ReadTokens(n.cfg.DataDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err != nil {
+		n.log.Warn("the access tokens known before the start cannot be read; the leader tells them", "error", err)
+		return
+	}
+	g.Today = max(g.Today, lease.CalendarOf(n.clocks.Wall())) // what has expired since is over
+	n.savedTokens.Store(&g)
+}
+
+// keepTokensSaved keeps the access tokens in the data directory, whenever they have changed.
+func (n *Node) keepTokensSaved(ctx context.Context) {
+	ticker := time.NewTicker(tokensInterval)
+	defer ticker.Stop()
+	kept, _ := n.Access()
+	for over := false; ; {
+		if now, _ := n.Access(); now != kept {
+			if err := storage.WriteTokens(n.cfg.DataDir, n.fsm.Guard()); err != nil {
+				n.log.Warn("access tokens not kept in the data directory", "error", err)
+			} else {
+				kept = now
+			}
+		}
+		if over {
+			return
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			over = true // a last time
+		}
+	}
+}

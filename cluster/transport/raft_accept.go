@@ -1,0 +1,173 @@
+package transport
+
+import (
+	"bufio"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// acceptLoop accepts connections until the listener is closed. Until one has greeted it costs a
+// goroutine and a socket, not the buffers that raft keeps for a peer.
+func (s *stream) acceptLoop() {
+	defer close(s.done)
+	for {
+		conn, err := s.Listener.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil:
+			time.Sleep(acceptPause)
+		case !s.rate.allow(conn.RemoteAddr()):
+			s.reject(conn, "rate")
+		default:
+			s.awaitGreeting(conn)
+		}
+	}
+}
+
+func (s *stream) reject(conn net.Conn, limit string) {
+	s.metrics.refused.WithLabelValues("raft", limit).Inc()
+	_ = conn.Close()
+}
+
+// awaitGreeting reads a new connection's greeting in the background. At the limit it closes the
+// connection that has been silent longest.
+func (s *stream) awaitGreeting(conn net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.ungreeted) >= maxRaftUngreeted {
+		s.reject(s.ungreeted[0], "count")
+		s.ungreeted = s.ungreeted[1:]
+	}
+	s.ungreeted = append(s.ungreeted, conn)
+	s.updateGauge()
+	go func() {
+		peer, err := s.readGreeting(conn)
+		if errors.Is(err, errAsked) {
+			s.dropUngreeted(conn)
+		} else if s.promote(conn, err == nil) {
+			select {
+			case s.peers <- peer:
+				return
+			case <-s.done:
+			}
+		}
+		_ = conn.Close()
+	}()
+}
+
+// readGreeting completes the TLS handshake, if there is one, and reads the first line.
+func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
+	conn := raw
+	if s.TLS != nil {
+		_, accept := s.TLS()
+		conn = tls.Server(raw, accept) // the first Read does the handshake
+	}
+	if err := conn.SetDeadline(time.Now().Add(raftIOTimeout)); err != nil {
+		return nil, err
+	}
+	r := bufio.NewReaderSize(conn, maxGreeting)
+	line, err := r.ReadSlice('\n')
+	if err != nil {
+		s.log.Debug("connection closed: silent, or not one of us", "from", raw.RemoteAddr(), "error", err)
+		return nil, io.EOF
+	}
+	if question, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), questionGreeting); ok {
+		s.serveQuestion(conn, question)
+		return nil, errAsked
+	}
+	id, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), greeting)
+	if !ok {
+		return nil, io.EOF
+	}
+	if id != s.id {
+		s.warnOfWrongID(id)
+		return nil, io.EOF
+	}
+	gone := sync.OnceFunc(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.greeted, raw)
+		s.updateGauge()
+	})
+	return &greeted{Conn: conn, r: r, gone: gone}, conn.SetDeadline(time.Time{})
+}
+
+// warnOfWrongID logs, once for each id, that another server was expected at this address.
+func (s *stream) warnOfWrongID(id string) {
+	const most = 100 // ids remembered; a cluster has fewer
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.warned[id] || len(s.warned) >= most {
+		return
+	}
+	s.warned[id] = true
+	s.log.Warn(fmt.Sprintf("another server is looked for at this address: if it lost its data directory, replace it by this one (seatkeeper operator raft replace-peer %s %s)", id, s.id))
+}
+
+// promote makes a peer of a connection that has greeted, and reports whether it may stay.
+func (s *stream) promote(conn net.Conn, greeted bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := slices.Index(s.ungreeted, conn)
+	if at >= 0 {
+		s.ungreeted = slices.Delete(s.ungreeted, at, at+1)
+	}
+	stay := at >= 0 && greeted && len(s.greeted) < maxRaftPeers
+	switch {
+	case stay:
+		s.greeted[conn] = struct{}{}
+	case at >= 0 && greeted:
+		s.metrics.refused.WithLabelValues("raft", "count").Inc()
+	case at >= 0:
+		s.metrics.refused.WithLabelValues("raft", "greeting").Inc()
+	}
+	s.updateGauge()
+	return stay
+}
+
+// errAsked ends a connection that came with a question and has its answer.
+var errAsked = errors.New("answered")
+
+// dropUngreeted forgets a connection that is being closed.
+func (s *stream) dropUngreeted(conn net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ungreeted = slices.DeleteFunc(s.ungreeted, func(c net.Conn) bool { return c == conn })
+	s.updateGauge()
+}
+
+func (s *stream) updateGauge() {
+	s.metrics.open.WithLabelValues("raft").Set(float64(len(s.ungreeted) + len(s.greeted)))
+}
+
+// Accept returns the next connection that has greeted.
+func (s *stream) Accept() (net.Conn, error) {
+	select {
+	case conn := <-s.peers:
+		return conn, nil
+	case <-s.done:
+		return nil, net.ErrClosed
+	}
+}
+
+// greeted is a connection of a peer, with what came behind the greeting.
+type greeted struct {
+	net.Conn
+	r    *bufio.Reader
+	gone func() // once
+}
+
+func (g *greeted) Read(p []byte) (int, error) { return g.r.Read(p) }
+
+func (g *greeted) Close() error {
+	g.gone()
+	return g.Conn.Close()
+}
