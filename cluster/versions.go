@@ -58,6 +58,7 @@ func (n *Node) watchVersions(ctx context.Context) {
 				n.raiseVersion(ctx, e, at, reports)
 			}
 		}
+		n.makeClusterKey(ctx)
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():

@@ -310,6 +310,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "install_licence", Tenant: c.Licence.Tenant, Licence: auditLicence(&c.Licence), Replace: c.Replace}
 	case lease.RemoveLicence:
 		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, Licence: &AuditLicence{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}}
+	case lease.SetClusterKey:
+		return AuditCommand{Kind: "set_cluster_key"}
 	case lease.Fence:
 		return AuditCommand{Kind: "fence"}
 	case lease.Leave:

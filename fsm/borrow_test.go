@@ -77,6 +77,7 @@ func TestAuditShowsNoPrivateHalf(t *testing.T) {
 	for i := range cmd.Seed {
 		cmd.Public[i], cmd.Seed[i] = byte(i), byte(0xc0+i)
 	}
+	clusterKey := lease.SetClusterKey{Seed: cmd.Seed}
 	f := fsm.New(fsm.Options{})
 	var said []string
 	var epoch uint64
@@ -98,12 +99,12 @@ func TestAuditShowsNoPrivateHalf(t *testing.T) {
 		said = append(said, string(line))
 	}
 	apply(fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c1"}, launch))
-	apply(fsm.EncodeBatch(epoch, 5, launch, []lease.Command{cmd}))
-	if !strings.Contains(said[1], `"rotate_borrow_key"`) || !strings.Contains(said[1], `"k1"`) {
+	apply(fsm.EncodeBatch(epoch, 5, launch, []lease.Command{cmd, clusterKey}))
+	if !strings.Contains(said[1], `"rotate_borrow_key"`) || !strings.Contains(said[1], `"set_cluster_key"`) || !strings.Contains(said[1], `"k1"`) {
 		t.Fatal(said[1])
 	}
 	f.Read(func(b *lease.Book) {
-		said = append(said, string(fsm.AuditState(f.Status(), b)), fmt.Sprintf("%+v", b.BorrowKeys()))
+		said = append(said, string(fsm.AuditState(f.Status(), b)), fmt.Sprintf("%+v %+v", b.BorrowKeys(), clusterKey))
 	})
 	for _, line := range said {
 		for _, enc := range []string{hex.EncodeToString(cmd.Seed[:]), base64.StdEncoding.EncodeToString(cmd.Seed[:]), base64.RawURLEncoding.EncodeToString(cmd.Seed[:]), "192 193 194"} {

@@ -185,10 +185,9 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	case lease.Kill:
 		pb.Kind = &logv1.Command_Kill{Kill: &logv1.Kill{Refs: toRefs(nil, c.Refs), By: c.By}}
 	case lease.InstallLicence:
-		x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace}
-		if pb.Kind = (&logv1.Command_InstallLicence{InstallLicence: x}); isNewer(&c.Licence) {
-			pb.Kind = &logv1.Command_InstallLicenceV2{InstallLicenceV2: x}
-		}
+		return toInstall(c), nil
+	case lease.SetClusterKey:
+		pb.Kind = &logv1.Command_SetClusterKey{SetClusterKey: toClusterKey(c.Seed)}
 	case lease.RemoveLicence:
 		pb.Kind = &logv1.Command_RemoveLicence{RemoveLicence: &logv1.RemoveLicence{Tenant: c.Tenant, Id: c.ID, Vendor: c.Vendor}}
 	case lease.ApplyPolicy:
@@ -283,6 +282,10 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 		return lease.InstallLicence{Licence: fromLicence(k.InstallLicence.Licence), Replace: k.InstallLicence.Replace}
 	case *logv1.Command_InstallLicenceV2:
 		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV2.Licence), Replace: k.InstallLicenceV2.Replace}
+	case *logv1.Command_InstallLicenceV3:
+		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV3.Licence), Replace: k.InstallLicenceV3.Replace}
+	case *logv1.Command_SetClusterKey:
+		return lease.SetClusterKey{Seed: fromClusterKey(k.SetClusterKey)}
 	case *logv1.Command_RemoveLicence:
 		return lease.RemoveLicence{Tenant: k.RemoveLicence.Tenant, ID: k.RemoveLicence.Id, Vendor: k.RemoveLicence.Vendor}
 	case *logv1.Command_ApplyPolicy:
@@ -309,7 +312,7 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 }
 
 func toLicence(l *lease.Licence) *logv1.Licence {
-	x := &logv1.Licence{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Cluster: l.Cluster, Issued: int64(l.Issued), Text: l.Text}
+	x := &logv1.Licence{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: int64(l.Issued), Text: l.Text}
 	for i := range l.Entitlements {
 		x.Entitlements = append(x.Entitlements, toEntitlement(&l.Entitlements[i]))
 	}
@@ -317,7 +320,7 @@ func toLicence(l *lease.Licence) *logv1.Licence {
 }
 
 func fromLicence(x *logv1.Licence) lease.Licence {
-	l := lease.Licence{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Cluster: x.GetCluster(), Issued: lease.Calendar(x.GetIssued()), Text: x.GetText()}
+	l := lease.Licence{ID: x.GetId(), Vendor: x.GetVendor(), Tenant: x.GetTenant(), Customer: x.GetCustomer(), Cluster: x.GetCluster(), Issued: lease.Calendar(x.GetIssued()), Text: x.GetText()}
 	for _, e := range x.GetEntitlements() {
 		l.Entitlements = append(l.Entitlements, fromEntitlement(e))
 	}

@@ -11,9 +11,16 @@ import (
 // The two directions of what a licence grants. What is not there costs no byte, so files
 // and snapshots from before it was known read as they did.
 
-// isNewer says whether a licence has what builds before log version 2 would skip in silence.
-func isNewer(x *lease.Licence) bool {
-	return slices.ContainsFunc(x.Entitlements, func(e lease.Entitlement) bool { return e.Share.Total != 0 })
+// toInstall picks the oldest kind of command of which no build would skip a part in silence.
+func toInstall(c lease.InstallLicence) *logv1.Command {
+	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace}
+	switch {
+	case c.Licence.Customer != "":
+		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV3{InstallLicenceV3: x}}
+	case slices.ContainsFunc(c.Licence.Entitlements, func(e lease.Entitlement) bool { return e.Share.Total != 0 }):
+		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV2{InstallLicenceV2: x}}
+	}
+	return &logv1.Command{Kind: &logv1.Command_InstallLicence{InstallLicence: x}}
 }
 
 func toEntitlement(e *lease.Entitlement) *logv1.Entitlement {

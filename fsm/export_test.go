@@ -53,7 +53,7 @@ func EveryCommand() []lease.Command {
 	for _, c := range []lease.Command{
 		&lease.Checkout{}, &lease.Renew{}, &lease.CheckIn{}, &lease.Expire{}, &lease.ExpireSession{}, &lease.Kill{},
 		&lease.InstallLicence{}, &lease.RemoveLicence{}, &lease.Fence{}, &lease.Tick{}, &RestorePart{}, &Restore{}, &lease.RenewMany{}, &lease.RenewAt{}, &lease.ApplyPolicy{},
-		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{},
+		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{}, &lease.SetClusterKey{},
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &RaiseVersion{},
 	} {
@@ -63,7 +63,9 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher one would stop whoever applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
-		if install, ok := out[len(out)-1].(lease.InstallLicence); ok { // one that every build reads
+		if install, ok := out[len(out)-1].(lease.InstallLicence); ok { // and those that older builds read
+			install.Licence.Customer = ""
+			out = append(out, install)
 			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
 			for i := range install.Licence.Entitlements {
 				install.Licence.Entitlements[i].Share.Total = 0

@@ -225,6 +225,9 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 			load.Lease(k.Lease.Slot, fromLeaseRecord(k.Lease))
 			return nil
 		}
+	case *logv1.SnapshotRecord_ClusterKey:
+		load.ClusterSeed(fromClusterKey(k.ClusterKey))
+		return nil
 	case *logv1.SnapshotRecord_BorrowKey:
 		load.BorrowKey(fromBorrowKey(k.BorrowKey))
 		return nil

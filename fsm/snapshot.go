@@ -126,6 +126,9 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	w := newRecordWriter(out)
 	w.write([]byte(snapshotMagic))
 	w.put(headerRecord(st, f.Header()))
+	if seed, ok := f.ClusterSeed(); ok {
+		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_ClusterKey{ClusterKey: toClusterKey(seed)}})
+	}
 	for _, l := range f.Licences() {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Licence{Licence: toLicence(l)}})
 	}

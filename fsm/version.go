@@ -38,6 +38,8 @@ var since = map[protowire.Number]uint32{
 	13:  1, // renew_many
 	14:  1, // renew_at
 	15:  2, // install_licence_v2
+	16:  3, // install_licence_v3
+	17:  3, // set_cluster_key
 	50:  1, // apply_policy
 	60:  1, // leave
 	61:  1, // dequeue

@@ -38,8 +38,15 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := uint32(fsm.FirstVersion)
-		if c, ok := cmd.(lease.InstallLicence); ok && c.Licence.Entitlements[0].Share.Total > 0 { // earlier builds would skip that
-			want = 2
+		switch c := cmd.(type) {
+		case lease.SetClusterKey:
+			want = 3
+		case lease.InstallLicence: // by what earlier builds would skip
+			if c.Licence.Customer != "" {
+				want = 3
+			} else if c.Licence.Entitlements[0].Share.Total > 0 {
+				want = 2
+			}
 		}
 		if got := e.Needs(); got != want {
 			t.Errorf("%T needs %d, want %d: %+v", cmd, got, want, cmd)

@@ -65,6 +65,9 @@ type poolState struct {
 	graceEnd  Calendar // when the first of these end
 	most      int      // with a draw: the largest that one payer could pay
 	packages  []string // that bring seats now
+	// origin and sources are made anew by each recount, because answers share them.
+	origin  *Origin
+	sources []Source
 	// kin are the other pools of the feature; over and heldBack are kept for those that have
 	// any: see carry.
 	kin            *kin
@@ -146,6 +149,9 @@ func (b *Book) carryOut(index uint64, cmd Command) Reply {
 		return b.revokeBorrow(c)
 	case RotateBorrowKey:
 		return b.rotateBorrowKey(c)
+	case SetClusterKey:
+		b.offerClusterKey(c.Seed)
+		return Reply{}
 	}
 	return Reply{Refusal: refuse(Invalid, "unknown command %T", cmd)}
 }
@@ -218,7 +224,7 @@ func (b *Book) show(slot uint32) Lease {
 		x.State = Expiring
 		x.Grace = max(0, end.Add(grace).Sub(b.Now()))
 	}
-	x.Overdraft = b.aboveCount(slot)
+	x.Overdraft, x.Origin = b.aboveCount(slot), b.state[b.poolAt(slot)].origin
 	b.showPin(slot, &x)
 	return x
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // LatestLogVersion is the highest for which there are rules. A new ledger has it.
-const LatestLogVersion = 2
+const LatestLogVersion = 3
 
 // corrects says whether a corrected rule holds.
 func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }

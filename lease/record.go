@@ -124,6 +124,7 @@ type SeatRecord struct {
 // it is while the Book goes on.
 type tables struct {
 	Header
+	clusterSeed ClusterSeed
 	// owners and mores go by session slot, groupMany by that of a charge.
 	sessions  vec[sessionRow]
 	owners    vec[owner]

@@ -12,7 +12,7 @@ import (
 func (b *Book) recount() {
 	b.pools.all(func(i uint32, p *PoolRecord) bool {
 		if p.Feature != "" {
-			b.state[i] = poolState{seats: b.state[i].seats}
+			b.state[i] = poolState{seats: b.state[i].seats, origin: &Origin{Variant: p.Variant}}
 		}
 		return true
 	})
@@ -37,7 +37,9 @@ func (b *Book) recount() {
 			if pkg != "" {
 				named.Feature = pkg
 			}
-			b.state[b.findPool(x.poolKey(e))].add(e, pkg, standing(x, &named, before, now))
+			st, stands := &b.state[b.findPool(x.poolKey(e))], standing(x, &named, before, now)
+			st.add(e, pkg, stands)
+			st.noteSource(x, e, stands)
 		})
 	}
 	b.recountDraws()

@@ -31,6 +31,12 @@ const (
 	BorrowTooLong     Reason = "borrow_too_long"     // longer than licence or policy let a seat be borrowed
 )
 
+// The reasons that a program finds when it checks a proof. No cluster gives them.
+const (
+	NotGenuine Reason = "not_genuine" // the program's vendor did not license this seat for this cluster
+	Forked     Reason = "forked"      // the cluster went back, or a copy of it runs too
+)
+
 // Refusal is a definite "no" that changed nothing. It is the error type of the
 // rules: code, text for a person, and whether asking again can help.
 type Refusal struct {

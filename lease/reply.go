@@ -70,6 +70,8 @@ type Lease struct {
 	Sharers int
 	// Overdraft: it has a seat above the licensed count.
 	Overdraft bool
+	// Origin is shared by the leases of a pool, and must not be written into.
+	Origin *Origin
 }
 
 // Lost is a lease that ended without its holder's doing.

@@ -54,6 +54,7 @@ func (b *Book) Resume(old *Book, known bool) {
 		return true
 	})
 	b.keepKeys(old, known)
+	b.offerClusterKey(old.clusterSeed) // the backup's own comes first: its licences name it
 	b.bringBack(old, b.Now()-old.Now())
 	b.collectOffers()
 	old.endMissing(b)

@@ -166,7 +166,9 @@ type Entitlement struct {
 // Licence is a verified licence file: what InstallLicence puts into the Book.
 type Licence struct {
 	ID, Vendor, Tenant string
-	// Cluster is the id of the only cluster that may use it; empty means any.
+	// Customer is whom it was sold to, for people; it may be empty.
+	Customer string
+	// Cluster is the key or the id of the only cluster that may use it; empty means any.
 	Cluster      string
 	Issued       Calendar
 	Entitlements []Entitlement

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -47,11 +48,11 @@ func (h *borrowing) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb.Borrow
 	if err != nil {
 		return nil, err
 	}
-	t, err := h.token(applied)
+	t, err := h.token(applied, r.GetProve())
 	if err != nil {
 		return nil, err
 	}
-	return &pb.BorrowResponse{Lease: t.lease, Token: t.text, Until: t.until, RenewAfterMs: t.renewAfter, Jwks: t.jwks,
+	return &pb.BorrowResponse{Lease: t.lease, Token: t.text, Until: t.until, RenewAfterMs: t.renewAfter, Jwks: t.jwks, Proof: t.proof,
 		RaftIndex: applied.Index, Term: applied.Term, Replayed: applied.Reply.Replayed}, nil
 }
 
@@ -108,10 +109,11 @@ type issued struct {
 	until      string
 	renewAfter uint64
 	jwks       string
+	proof      *pb.Proof
 }
 
 // token signs what the rules granted.
-func (h *borrowing) token(a cluster.Applied) (issued, error) {
+func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 	if len(a.Reply.Leases) != 1 || a.Reply.Lent == nil {
 		return issued{}, &lease.Refusal{Reason: lease.Fenced, Message: "what this request borrowed has ended meanwhile; borrow again with a new number", Final: true}
 	}
@@ -139,8 +141,12 @@ func (h *borrowing) token(a cluster.Applied) (issued, error) {
 	if err != nil {
 		return issued{}, err
 	}
+	var asked *proof.Request
+	if prove {
+		asked = new(proof.ForToken(text))
+	}
 	set, err := json.Marshal(jwks(keys))
-	return issued{lease: leasePB(l), text: text, until: date(l.Until), jwks: string(set),
+	return issued{lease: leasePB(l), text: text, until: date(l.Until), jwks: string(set), proof: h.s.prove(asked, a),
 		renewAfter: uint64(max(0, l.Remaining/BorrowRenewAfter).Milliseconds())}, err
 }
 
@@ -209,11 +215,11 @@ func (h *borrowing) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (
 	if err != nil {
 		return nil, err
 	}
-	t, err := h.token(applied)
+	t, err := h.token(applied, r.GetProve())
 	if err != nil {
 		return nil, err
 	}
-	return &pb.RenewBorrowResponse{Lease: t.lease, Token: t.text, Until: t.until, RenewAfterMs: t.renewAfter, Jwks: t.jwks,
+	return &pb.RenewBorrowResponse{Lease: t.lease, Token: t.text, Until: t.until, RenewAfterMs: t.renewAfter, Jwks: t.jwks, Proof: t.proof,
 		RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 

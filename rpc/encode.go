@@ -84,6 +84,8 @@ func leasesPB(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 		x.Feature, x.Version, x.Count, x.Seats = l.Feature, l.Version, int32(l.Count), seatsPB(x.Seats, l.Seats)
 		x.State, x.RemainingMs, x.GraceMs = l.State.String(), millis(l.Remaining), millis(l.Grace)
 		x.Until, x.Overdraft = until(*l), overdraftPB(l)
+		x.Vendor, x.Variant = l.Vendor, l.Origin.Variant
+		x.LicenseId, x.Customer, x.LicenseEnd = l.Origin.Licence, l.Origin.Customer, date(l.Origin.End)
 	}
 	return out
 }
@@ -147,6 +149,10 @@ func entryPB(l lease.Lease) *pb.LeaseEntry {
 		Vendor:       l.Vendor,
 		Charge:       l.Charge,
 		Sharers:      uint32(l.Sharers),
+		LicenseId:    l.Origin.Licence,
+		Customer:     l.Origin.Customer,
+		Variant:      l.Origin.Variant,
+		LicenseEnd:   date(l.Origin.End),
 	}
 }
 

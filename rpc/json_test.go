@@ -37,8 +37,8 @@ func TestMinimalCurlCheckoutHasTheListedNames(t *testing.T) {
 	}{
 		{nil, []string{"leases", "raft_index", "refused", "replayed", "session", "term"}},
 		{[]any{"session"}, []string{"heartbeat_ms", "id", "incarnation", "secret"}},
-		{[]any{"leases", 0}, []string{"count", "feature", "fencing_token", "grace_ms", "handle", "id", "remaining_ms",
-			"seats", "state", "version"}},
+		{[]any{"leases", 0}, []string{"count", "customer", "feature", "fencing_token", "grace_ms", "handle", "id", "license_end",
+			"license_id", "remaining_ms", "seats", "state", "variant", "vendor", "version"}},
 	} {
 		if names := keys(dig(got.body, c.path...)); !slices.Equal(names, c.want) {
 			t.Errorf("names at %v: %v, want %v", c.path, names, c.want)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -23,11 +24,12 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 		return nil, apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this licence is for %.80q", mine, l.Tenant))
 	}
 	var current []lease.Standing
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current = b.Standings(&l) })
+	var key string
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key = b.Standings(&l), proof.KeyOf(b) })
 	if err != nil {
 		return nil, err
 	}
-	if err := license.CheckInstall(l, st.ClusterID, st.Calendar, current); err != nil {
+	if err := license.CheckInstall(l, license.ClusterName(l.Cluster, st.ClusterID, key), st.Calendar, current); err != nil {
 		return nil, licenceRefusal(err)
 	}
 	applied, err := h.s.replicate(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace()})

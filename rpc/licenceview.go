@@ -9,7 +9,7 @@ import (
 // LicenseMessage puts a licence into the API's words. standings are those of its features
 // in their order; without them the dates alone are judged, at now.
 func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calendar) *pb.License {
-	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Cluster: l.Cluster, Issued: date(l.Issued)}
+	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued)}
 	for i := range l.Entitlements {
 		e := &l.Entitlements[i]
 		state := e.StandingAt(now)

@@ -348,6 +348,7 @@ func (p *pipeline) response(r *pb.PipelineResponse, list []*piped) (n int, lost 
 			lost = &cluster.NotLeaderError{}
 		}
 		weight += 1 + len(x.applied.Reply.Leases) + len(x.applied.Reply.Lost) + len(x.applied.Reply.Renewed)
+		weight += proofWeight(a.GetCheckout().GetProof()) + proofWeight(a.GetRenewed().GetProof())
 	}
 	return n, lost
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
@@ -42,6 +43,7 @@ type piped struct {
 	minted string // the secret of a session made for it
 	size   int    // sessions
 	began  time.Time
+	asked  *proof.Request // nil: no proof
 
 	applied *cluster.Applied
 	err     error
@@ -80,7 +82,9 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 	}
 	switch r := req.(type) {
 	case *pb.RenewRequest:
-		x.cmd, x.err = renewOf(r)
+		if x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses()); x.err == nil {
+			x.cmd, x.err = renewOf(r)
+		}
 	case *pb.RenewBatchRequest:
 		var many lease.RenewMany
 		many, x.err = renewManyOf(r)
@@ -95,6 +99,9 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller) {
 	if r.GetWaitMs() > 0 || r.GetQueueMs() > 0 {
 		x.err = apierror.Invalid("wait_ms is not served on a stream: use Checkout")
+		return
+	}
+	if x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses()); x.err != nil {
 		return
 	}
 	var cmd lease.Checkout
@@ -128,11 +135,13 @@ func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	case callRenew:
 		s.metrics.Renewed.Inc()
 		a.Of = &pb.PipelineAnswer_Renewed{Renewed: renewPB(*x.applied)}
+		a.GetRenewed().Proof = s.prove(x.asked, *x.applied)
 	case callRenewBatch:
 		s.metrics.Renewed.Add(float64(x.size))
 		a.Of = &pb.PipelineAnswer_Batch{Batch: renewBatchPB(*x.applied)}
 	case callCheckout:
 		a.Of = &pb.PipelineAnswer_Checkout{Checkout: checkoutPB(*x.applied, x.minted)}
+		a.GetCheckout().Proof = s.prove(x.asked, *x.applied)
 	case callCheckin:
 		a.Of = &pb.PipelineAnswer_Checkin{Checkin: checkinPB(*x.applied)}
 	}

@@ -34,11 +34,17 @@ func (h *seats) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.Checko
 	if err != nil {
 		return nil, err
 	}
+	asked, err := proofRequestOf(r.GetNonce(), r.GetKnownLicenses())
+	if err != nil {
+		return nil, err
+	}
 	applied, err := h.checkoutOrWait(ctx, cmd, waitOf(r), queueOf(r))
 	if err != nil {
 		return nil, queuedAnswer(applied, cmp.Or(minted, r.GetSessionSecret()), err)
 	}
-	return checkoutPB(applied, minted), nil
+	answer := checkoutPB(applied, minted)
+	answer.Proof = h.s.prove(asked, applied)
+	return answer, nil
 }
 
 func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
@@ -98,6 +104,10 @@ func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Appl
 }
 
 func (h *seats) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+	asked, err := proofRequestOf(r.GetNonce(), r.GetKnownLicenses())
+	if err != nil {
+		return nil, err
+	}
 	cmd, err := renewOf(r)
 	if err != nil {
 		return nil, err
@@ -107,7 +117,9 @@ func (h *seats) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewRespons
 		return nil, err
 	}
 	h.s.metrics.Renewed.Inc()
-	return renewPB(applied), nil
+	answer := renewPB(applied)
+	answer.Proof = h.s.prove(asked, applied)
+	return answer, nil
 }
 
 func renewOf(r *pb.RenewRequest) (lease.Renew, error) {

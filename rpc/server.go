@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -45,6 +46,7 @@ type Server struct {
 	operator  *operatorService
 	diagnosis *diagnosisService
 	trusted   atomic.Pointer[[]string] // vendors' verifier keys
+	signer    *proof.Signer
 
 	stopOnce sync.Once
 	stopping chan struct{} // closed by Shutdown: waiting requests go home
@@ -82,6 +84,7 @@ func New(cfg Config) (*Server, error) {
 		watch:     newWatch(cfg.Node),
 		streamed:  semaphore.NewWeighted(streamedAtOnce),
 		pipes:     defaultPipeTimes,
+		signer:    proof.NewSigner(),
 		stopping:  make(chan struct{}),
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)

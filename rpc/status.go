@@ -7,6 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -34,9 +35,11 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	var pools []lease.PoolStatus
 	var alarms []string
 	var sessions, leases int
+	var key string
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
 		pools, alarms = b.Pools(r.GetTenant()), b.Alarms(r.GetTenant())
 		sessions, leases = b.CountsOf(r.GetTenant())
+		key = proof.KeyOf(b)
 	})
 	if err != nil {
 		return nil, err
@@ -44,6 +47,7 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	alarms = append(alarms, nodeAlarms(h.s.cfg.Node)...)
 	answer := &pb.StatusResponse{
 		ClusterId:     st.ClusterID,
+		ClusterKey:    key,
 		Epoch:         st.Epoch.Index,
 		Nodes:         h.nodes(ctx, st),
 		Pools:         poolsPB(pools),

@@ -36,7 +36,9 @@ func spoiled(m proto.Message) map[string]proto.Message {
 				find(c).Set(f, protoreflect.ValueOfString("a\xffb"))
 				out[name] = c
 			case f.Kind() == protoreflect.StringKind:
-				panic("teach this test about lists of strings: " + name)
+				c := whole()
+				find(c).Mutable(f).List().Append(protoreflect.ValueOfString("a\xffb"))
+				out[name] = c
 			case f.Kind() == protoreflect.MessageKind && f.IsList() && at.Get(f).List().Len() > 0:
 				walk(name+".", at.Get(f).List().Get(0).Message(), whole,
 					func(c proto.Message) protoreflect.Message { return find(c).Mutable(f).List().Get(0).Message() })

@@ -148,7 +148,9 @@ func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
 			return nil
 		})
 	}
+	program := s.startProgram(t)
 	must("snapshot", "save", backup)
+	program.provesAgain(t)
 	for _, n := range s.Nodes {
 		n.Kill()
 		if err := os.Rename(n.Dir, n.Dir+".old"); err != nil {
@@ -159,6 +161,7 @@ func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	must("snapshot", "restore", backup, "--yes", "--force-cluster-id")
+	program.provesAgain(t)
 
 	old := s.Nodes[0]
 	old.Kill()

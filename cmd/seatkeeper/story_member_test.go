@@ -74,6 +74,7 @@ func idOf(state *pb.AutopilotStateResponse, name string) string {
 
 // A node is lost while clients work, shows in autopilot state, and a new machine takes its
 // place with one command. Nobody loses a seat, and no more are given than there are.
+// When all three are replaced, a licence that is bound to the cluster still serves.
 func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	inFull(t)
 	t.Parallel()
@@ -81,6 +82,7 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	s := startStory(t, unshared("cad", total, patientProfile))
 	_, holder := s.sdk(t, "holder", nil, client.SessionConfig{})
 	held := take(t, holder, "cad", 1)
+	program := s.startProgram(t)
 	most := s.mostInUse(t)
 	var workers sync.WaitGroup
 	ended := make(chan struct{})
@@ -125,6 +127,7 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 		return nil
 	})
 	s.replace(t, lost, id, "node-4")
+	program.provesAgain(t)
 
 	// Moving to a new machine is the same, with an orderly stop, for the leader too.
 	old := s.leader(t)
@@ -140,6 +143,12 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	}
 	close(ended)
 	workers.Wait()
+	program.provesAgain(t)
+	last := s.Nodes[0] // of those that founded the cluster
+	id = idOf(s.autopilot(t), last.Name)
+	last.Kill()
+	s.replace(t, last, id, "node-6")
+	program.provesAgain(t)
 	if !held.Valid() {
 		t.Errorf("the holder lost its seat: %s", held.Reason())
 	}

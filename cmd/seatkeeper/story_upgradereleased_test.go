@@ -117,6 +117,10 @@ func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 		t.Fatal(stderr)
 	}
 
+	s.applyLicence(t, "proved", provedBlock)
+	program := s.newProgram(t, "prover", false)
+	program.checkout(t, "proved", 1)
+
 	c, end := s.crowdOf(t, upgradeClients)
 	defer end()
 	c.waitActs(t, 100)
@@ -134,6 +138,9 @@ func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 		}
 		return nil
 	})
+	program.provesAgain(t)
+	s.does(t, "license", "request")
+	program.provesAgain(t) // now by the cluster's key
 	c.waitActs(t, 100)
 	end()
 	s.allAgree(t)

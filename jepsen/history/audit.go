@@ -72,6 +72,7 @@ const (
 	KindRestorePart   = "restore_part" // of a backup; it changes nothing
 	KindRestore       = "restore"
 	KindRaise         = "raise_version"
+	KindClusterKey    = "set_cluster_key"
 
 	KindPolicy        = "apply_policy"
 	KindLeave         = "leave"

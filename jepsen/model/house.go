@@ -209,7 +209,7 @@ func (h *House) carry(c *history.Command) {
 		h.remove(c)
 	case history.KindFence:
 		h.fence(c)
-	case history.KindTick, history.KindRaise:
+	case history.KindTick, history.KindRaise, history.KindClusterKey:
 		h.agree(c, "")
 	case history.KindRestorePart: // it waits for its restore
 	case history.KindRestore:

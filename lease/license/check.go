@@ -12,9 +12,11 @@ import (
 //	WrongCluster  it is bound to another cluster (also when clusterID is empty)
 //	NotStarted    no feature is valid now, but at least one will be
 //	Expired       no feature is valid now and none will be
+//
+// For a cluster that has a key, clusterID is what ClusterName picks.
 func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	if l.Cluster != "" && l.Cluster != clusterID {
-		return failf(WrongCluster, "licence %s is bound to cluster %q, this is %q: ask %s for one for this cluster", l.ID, l.Cluster, clusterID, l.Vendor)
+		return failf(WrongCluster, "licence %s is bound to cluster %q, this is %q: ask %s for one for this cluster, with the output of seatkeeper license request", l.ID, l.Cluster, clusterID, l.Vendor)
 	}
 	var first, last lease.Calendar
 	for _, e := range l.Entitlements {

@@ -36,7 +36,9 @@
 //	                  use the same names
 //	vendor            letters, digits and "_" only, as lmstat readers expect
 //	tenant, feature   a name: letters, digits, "_", "-", ".", not beginning with "-" or "."
-//	cluster           the id of the one cluster that may use the file, or "any"
+//	customer          any text, which programs may show; it may be left out
+//	cluster           "any", or the one cluster that may use the file: its key, as in a
+//	                  Request, or its id
 //	issued            a date, 2026-02-10
 //	version           a decimal number, 2026.0
 //	count             seats, 1 to lease.MaxCount

@@ -29,6 +29,9 @@ func formatHeader(b *bytes.Buffer, l *lease.Licence) {
 	line("license", l.ID)
 	line("vendor", l.Vendor)
 	line("tenant", l.Tenant)
+	if l.Customer != "" {
+		line("customer", l.Customer)
+	}
 	line("cluster", cmp.Or(l.Cluster, anyCluster))
 	line("issued", formatDay(l.Issued))
 }

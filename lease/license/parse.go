@@ -36,6 +36,7 @@ var headerKeys = []key[lease.Licence]{
 	{name: "license", set: func(l *lease.Licence, v string) error { l.ID = v; return checkName(v) }},
 	{name: "vendor", set: func(l *lease.Licence, v string) error { l.Vendor = v; return checkVendor(v) }},
 	{name: "tenant", set: func(l *lease.Licence, v string) error { l.Tenant = v; return checkName(v) }},
+	{name: "customer", optional: true, set: func(l *lease.Licence, v string) error { l.Customer = v; return checkCustomer(v) }},
 	{name: "cluster", set: func(l *lease.Licence, v string) (err error) { l.Cluster, err = parseCluster(v); return err }},
 	{name: "issued", set: func(l *lease.Licence, v string) (err error) { l.Issued, err = ParseDay(v); return err }},
 }

@@ -41,6 +41,9 @@ func Sign(document []byte, signerKey string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkClusterKey(&l); err != nil {
+		return nil, err
+	}
 	s, err := signer(signerKey)
 	if err != nil {
 		return nil, err

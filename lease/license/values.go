@@ -79,6 +79,13 @@ func parseCluster(s string) (string, error) {
 	return s, checkName(s)
 }
 
+func checkCustomer(s string) error {
+	if len(s) > lease.MaxNameLen {
+		return fmt.Errorf("the name has %d bytes: shorten it to %d", len(s), lease.MaxNameLen)
+	}
+	return nil
+}
+
 func parseCount(s string) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 1 || n > lease.MaxCount || strconv.Itoa(n) != s {

@@ -67,14 +67,16 @@ func AllLeases(ctx context.Context, c *cli.Conn, req *pb.LeasesRequest) (*pb.Lea
 
 // drawEntries draws leases as an operator sees them.
 func drawEntries(t *cli.Table, leases []*pb.LeaseEntry) {
-	t.Row("HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "USER", "HOST", "DISPLAY", "STATE", "REMAINING", "SINCE", "LEASE", "TOKEN")
+	t.Row("HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "USER", "HOST", "DISPLAY", "STATE", "REMAINING", "SINCE", "LEASE", "TOKEN",
+		"VENDOR", "LICENCE", "ENDS", "VARIANT", "CUSTOMER")
 	for _, l := range leases {
 		state := l.State
 		if l.GetOverdraft() {
 			state += " (overdraft)"
 		}
 		t.Row(l.Handle, l.Feature, l.Version, l.Count, cli.Ranges(l.Seats), l.User, l.Host, l.Display, state,
-			cli.Millis(l.RemainingMs), cli.LocalTime(l.Since), l.Id, l.FencingToken)
+			cli.Millis(l.RemainingMs), cli.LocalTime(l.Since), l.Id, l.FencingToken,
+			l.Vendor, l.LicenseId, cli.LocalTime(l.LicenseEnd), l.Variant, l.Customer)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -23,11 +24,12 @@ func LicenseCommand(a *cli.App) *cobra.Command {
 		Short:   "Sign, check and install licence files",
 		Long: `A vendor makes a key pair once (keygen), writes a document and signs it (sign). A
 customer puts the verifier key into trusted_keys of every node and installs the
-signed file (apply). inspect shows what a file claims, verify whether to believe it.`,
+signed file (apply). inspect shows what a file claims, verify whether to believe it.
+For a licence that serves one cluster only, the customer first sends a request.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(licenseKeygenCommand(a), licenseSignCommand(a), licenseVerifyCommand(a),
+	cmd.AddCommand(licenseKeygenCommand(a), licenseRequestCommand(a), licenseSignCommand(a), licenseVerifyCommand(a),
 		licenseInspectCommand(a), licenseApplyCommand(a), licenseListCommand(a), licenseRemoveCommand(a), licenseImportCommand(a))
 	return cmd
 }
@@ -82,12 +84,12 @@ func readInput(a *cli.App, name string, limit int64) ([]byte, error) {
 const MaxLicenceInput = 64 * license.MaxFileBytes
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
-	var keyFile, out string
+	var keyFile, requestFile, out string
 	cmd := &cobra.Command{
 		Use:   "sign DOCUMENT --key FILE",
 		Short: "Sign a licence document (- for stdin)",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			if keyFile == "" {
 				return cli.Usagef("no key: add --key FILE with the signer key of seatkeeper license keygen")
 			}
@@ -99,7 +101,15 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			signed, err := license.Sign(document, string(key))
+			sign := license.Sign
+			if cmd.Flags().Changed("for") { // an empty variable in a script must not sign for any cluster
+				request, err := readRequest(a, requestFile)
+				if err != nil {
+					return err
+				}
+				sign = func(document []byte, key string) ([]byte, error) { return license.SignFor(document, request, key) }
+			}
+			signed, err := sign(document, string(key))
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
@@ -111,6 +121,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&keyFile, "key", "", "file with the vendor's signer key")
+	cmd.Flags().StringVar(&requestFile, "for", "", "bind it to the cluster whose request is in this file (seatkeeper license request)")
 	cmd.Flags().StringVar(&out, "out", "", "write the signed file here (default stdout)")
 	return cmd
 }
@@ -190,6 +201,9 @@ func licenseInspectCommand(a *cli.App) *cobra.Command {
 					signedBy = "nobody"
 				}
 				t.Text("licence %s  vendor %s  tenant %s  cluster %s  issued %s", m.Id, m.Vendor, m.Tenant, orAny(m.Cluster), day(m.Issued))
+				if m.Customer != "" {
+					t.Text("customer %s", m.Customer)
+				}
 				t.Text("signed by %s (not checked here: seatkeeper license verify)", signedBy)
 				drawFeatures(t, []*pb.License{m})
 			})
@@ -241,8 +255,12 @@ func applyLicence(ctx context.Context, a *cli.App, file []byte, replace bool) (*
 		return nil, err
 	}
 	defer c.Close()
-	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
-	return answer, cli.APIError(err)
+	for end := time.Now().Add(foundingPatience); ; time.Sleep(foundingPoll) {
+		answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
+		if client.ReasonOf(err) != client.NotUpgraded || time.Now().After(end) {
+			return answer, cli.APIError(err)
+		}
+	}
 }
 
 func licenseListCommand(a *cli.App) *cobra.Command {

@@ -121,6 +121,8 @@ type Doctor struct {
 	apart  time.Duration
 	visits []*Visit
 	dated  map[string]bool // certificates whose dates were judged, by fingerprint
+
+	clusterKey string // asked for with the first bound licence
 }
 
 // Report is what comes out.

@@ -18,7 +18,7 @@ import (
 // named.
 func (d *Doctor) judgeLicences(ctx context.Context) {
 	for _, f := range d.files {
-		d.judgeFile(f)
+		d.judgeFile(ctx, f)
 	}
 	if !d.anyWho() {
 		return // that was said
@@ -39,7 +39,7 @@ func (d *Doctor) judgeLicences(ctx context.Context) {
 		d.warn("licence", "", fmt.Sprintf("tenant %s has no licence", d.client.Tenant), "seatkeeper license apply FILE (--tenant chooses another tenant)")
 	}
 	for _, l := range list.Licenses {
-		d.judgeLicence(l)
+		d.judgeLicence(ctx, l)
 	}
 	if st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant}); err == nil {
 		for _, p := range st.Pools {
@@ -48,13 +48,32 @@ func (d *Doctor) judgeLicences(ctx context.Context) {
 	}
 }
 
+// clusterAsNamed is the key or the id of our cluster, whichever the cluster line of a licence asks for.
+func (d *Doctor) clusterAsNamed(ctx context.Context, line string) string {
+	if line != "" && d.clusterKey == "" && d.anyWho() {
+		d.clusterKey = d.askClusterKey(ctx)
+	}
+	return license.ClusterName(line, d.cluster(), d.clusterKey)
+}
+
+// askClusterKey needs no leader. If it fails, other findings say why.
+func (d *Doctor) askClusterKey(ctx context.Context) string {
+	c, err := cli.DialCluster(d.client, licenceBound)
+	if err != nil {
+		return ""
+	}
+	defer c.Close()
+	st, _ := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant, Stale: true})
+	return st.GetClusterKey()
+}
+
 func (d *Doctor) anyWho() bool { return len(d.nodes()) > 0 }
 
 const renewLicence = "ask the vendor for a new one, then seatkeeper license apply --replace FILE"
 
-func (d *Doctor) judgeLicence(l *pb.License) {
-	if l.Cluster != "" && l.Cluster != d.cluster() {
-		d.Fail("licence", l.Id, fmt.Sprintf("licence %s is bound to cluster %s, this is %s", l.Id, l.Cluster, d.cluster()), "ask the vendor for one that names this cluster")
+func (d *Doctor) judgeLicence(ctx context.Context, l *pb.License) {
+	if ours := d.clusterAsNamed(ctx, l.Cluster); l.Cluster != "" && l.Cluster != ours {
+		d.Fail("licence", l.Id, fmt.Sprintf("licence %s is bound to cluster %s, this is %s", l.Id, l.Cluster, ours), "ask the vendor for one that names this cluster")
 	}
 	bad := false
 	for _, f := range l.Features {
@@ -97,7 +116,7 @@ func (d *Doctor) judgePool(p *pb.PoolStatus) {
 }
 
 // judgeFile looks at a licence file as the cluster would when it is applied.
-func (d *Doctor) judgeFile(name string) {
+func (d *Doctor) judgeFile(ctx context.Context, name string) {
 	data, err := files.ReadLimited(name, admin.MaxLicenceInput)
 	if err != nil {
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %s", name, files.Message(err)), "name a signed licence file that this user may read")
@@ -115,11 +134,12 @@ func (d *Doctor) judgeFile(name string) {
 		}
 	}
 	var problem *license.Error
-	switch err := license.Check(l, d.cluster(), lease.CalendarOf(d.Now())); {
+	ours := d.clusterAsNamed(ctx, l.Cluster)
+	switch err := license.Check(l, ours, lease.CalendarOf(d.Now())); {
 	case err == nil:
 		d.ok("licence/file", name, "%s: licence %s of %s may be applied", name, l.ID, l.Vendor)
 	case errors.As(err, &problem) && problem.Code == license.WrongCluster:
-		d.Fail("licence/file", name, fmt.Sprintf("%s is bound to cluster %s, this is %s", name, l.Cluster, d.cluster()), "ask the vendor for one that names this cluster (seatkeeper status shows its id)")
+		d.Fail("licence/file", name, fmt.Sprintf("%s is bound to cluster %s, this is %s", name, l.Cluster, ours), "ask the vendor for one that names this cluster (seatkeeper license request)")
 	default:
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), renewLicence)
 	}

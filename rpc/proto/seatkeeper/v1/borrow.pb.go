@@ -41,6 +41,8 @@ type BorrowRequest struct {
 	Incarnation   uint64 `protobuf:"varint,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Seq           uint64 `protobuf:"varint,14,opt,name=seq,proto3" json:"seq,omitempty"`
 	Tenant        string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Asks for a proof of the token.
+	Prove         bool `protobuf:"varint,16,opt,name=prove,proto3" json:"prove,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +182,13 @@ func (x *BorrowRequest) GetTenant() string {
 	return ""
 }
 
+func (x *BorrowRequest) GetProve() bool {
+	if x != nil {
+		return x.Prove
+	}
+	return false
+}
+
 type BorrowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lease *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
@@ -190,10 +199,12 @@ type BorrowResponse struct {
 	// Renew when this much of the term has passed, in milliseconds.
 	RenewAfterMs uint64 `protobuf:"varint,4,opt,name=renew_after_ms,json=renewAfterMs,proto3" json:"renew_after_ms,omitempty"`
 	// The JWK set to verify the token by, as JSON.
-	Jwks          string `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
-	RaftIndex     uint64 `protobuf:"varint,6,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	Replayed      bool   `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	Jwks      string `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
+	RaftIndex uint64 `protobuf:"varint,6,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term      uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
+	Replayed  bool   `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	// Only if it was asked for. It is kept with the token, whose hash is its nonce.
+	Proof         *Proof `protobuf:"bytes,9,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -284,11 +295,20 @@ func (x *BorrowResponse) GetReplayed() bool {
 	return false
 }
 
+func (x *BorrowResponse) GetProof() *Proof {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
 type RenewBorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	// From now, in milliseconds; 0 means as long as it was borrowed for.
-	TermMs        uint64 `protobuf:"varint,2,opt,name=term_ms,json=termMs,proto3" json:"term_ms,omitempty"`
+	TermMs uint64 `protobuf:"varint,2,opt,name=term_ms,json=termMs,proto3" json:"term_ms,omitempty"`
+	// Asks for a proof of the new token.
+	Prove         bool `protobuf:"varint,3,opt,name=prove,proto3" json:"prove,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -337,6 +357,13 @@ func (x *RenewBorrowRequest) GetTermMs() uint64 {
 	return 0
 }
 
+func (x *RenewBorrowRequest) GetProve() bool {
+	if x != nil {
+		return x.Prove
+	}
+	return false
+}
+
 type RenewBorrowResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
@@ -346,6 +373,7 @@ type RenewBorrowResponse struct {
 	Jwks          string                 `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
 	RaftIndex     uint64                 `protobuf:"varint,6,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
+	Proof         *Proof                 `protobuf:"bytes,8,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +455,13 @@ func (x *RenewBorrowResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *RenewBorrowResponse) GetProof() *Proof {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
 }
 
 type ReturnBorrowRequest struct {
@@ -931,7 +966,7 @@ var File_seatkeeper_v1_borrow_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/borrow.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\x1a\x1eseatkeeper/v1/seatkeeper.proto\"\xa8\x03\n" +
+	"\x1aseatkeeper/v1/borrow.proto\x12\rseatkeeper.v1\x1a\x19seatkeeper/v1/seats.proto\x1a\x1eseatkeeper/v1/seatkeeper.proto\"\xbe\x03\n" +
 	"\rBorrowRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -950,7 +985,8 @@ const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\x0esession_secret\x18\f \x01(\tR\rsessionSecret\x12 \n" +
 	"\vincarnation\x18\r \x01(\x04R\vincarnation\x12\x10\n" +
 	"\x03seq\x18\x0e \x01(\x04R\x03seq\x12\x16\n" +
-	"\x06tenant\x18\x0f \x01(\tR\x06tenant\"\xf1\x01\n" +
+	"\x06tenant\x18\x0f \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05prove\x18\x10 \x01(\bR\x05prove\"\xac\x02\n" +
 	"\x0eBorrowResponse\x12*\n" +
 	"\x05lease\x18\x01 \x01(\v2\x14.seatkeeper.v1.LeaseR\x05lease\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
@@ -960,10 +996,13 @@ const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x06 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\a \x01(\x04R\x04term\x12\x1a\n" +
-	"\breplayed\x18\b \x01(\bR\breplayed\"C\n" +
+	"\breplayed\x18\b \x01(\bR\breplayed\x12/\n" +
+	"\x05proof\x18\t \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01B\b\n" +
+	"\x06_proof\"Y\n" +
 	"\x12RenewBorrowRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x17\n" +
-	"\aterm_ms\x18\x02 \x01(\x04R\x06termMs\"\xda\x01\n" +
+	"\aterm_ms\x18\x02 \x01(\x04R\x06termMs\x12\x14\n" +
+	"\x05prove\x18\x03 \x01(\bR\x05prove\"\x95\x02\n" +
 	"\x13RenewBorrowResponse\x12*\n" +
 	"\x05lease\x18\x01 \x01(\v2\x14.seatkeeper.v1.LeaseR\x05lease\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x14\n" +
@@ -972,7 +1011,9 @@ const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\x04jwks\x18\x05 \x01(\tR\x04jwks\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x06 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\a \x01(\x04R\x04term\"+\n" +
+	"\x04term\x18\a \x01(\x04R\x04term\x12/\n" +
+	"\x05proof\x18\b \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01B\b\n" +
+	"\x06_proof\"+\n" +
 	"\x13ReturnBorrowRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\"\x83\x01\n" +
 	"\x14ReturnBorrowResponse\x128\n" +
@@ -1046,33 +1087,36 @@ var file_seatkeeper_v1_borrow_proto_goTypes = []any{
 	(*RotateBorrowKeyRequest)(nil),  // 11: seatkeeper.v1.RotateBorrowKeyRequest
 	(*RotateBorrowKeyResponse)(nil), // 12: seatkeeper.v1.RotateBorrowKeyResponse
 	(*Lease)(nil),                   // 13: seatkeeper.v1.Lease
-	(*ReleasedLease)(nil),           // 14: seatkeeper.v1.ReleasedLease
-	(*LeaseEntry)(nil),              // 15: seatkeeper.v1.LeaseEntry
+	(*Proof)(nil),                   // 14: seatkeeper.v1.Proof
+	(*ReleasedLease)(nil),           // 15: seatkeeper.v1.ReleasedLease
+	(*LeaseEntry)(nil),              // 16: seatkeeper.v1.LeaseEntry
 }
 var file_seatkeeper_v1_borrow_proto_depIdxs = []int32{
 	13, // 0: seatkeeper.v1.BorrowResponse.lease:type_name -> seatkeeper.v1.Lease
-	13, // 1: seatkeeper.v1.RenewBorrowResponse.lease:type_name -> seatkeeper.v1.Lease
-	14, // 2: seatkeeper.v1.ReturnBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	15, // 3: seatkeeper.v1.RevokeBorrowResponse.quarantined:type_name -> seatkeeper.v1.LeaseEntry
-	14, // 4: seatkeeper.v1.RevokeBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	9,  // 5: seatkeeper.v1.BorrowKeysResponse.keys:type_name -> seatkeeper.v1.BorrowKey
-	0,  // 6: seatkeeper.v1.Borrowing.Borrow:input_type -> seatkeeper.v1.BorrowRequest
-	2,  // 7: seatkeeper.v1.Borrowing.RenewBorrow:input_type -> seatkeeper.v1.RenewBorrowRequest
-	4,  // 8: seatkeeper.v1.Borrowing.ReturnBorrow:input_type -> seatkeeper.v1.ReturnBorrowRequest
-	6,  // 9: seatkeeper.v1.Borrowing.RevokeBorrow:input_type -> seatkeeper.v1.RevokeBorrowRequest
-	8,  // 10: seatkeeper.v1.Borrowing.BorrowKeys:input_type -> seatkeeper.v1.BorrowKeysRequest
-	11, // 11: seatkeeper.v1.Borrowing.RotateBorrowKey:input_type -> seatkeeper.v1.RotateBorrowKeyRequest
-	1,  // 12: seatkeeper.v1.Borrowing.Borrow:output_type -> seatkeeper.v1.BorrowResponse
-	3,  // 13: seatkeeper.v1.Borrowing.RenewBorrow:output_type -> seatkeeper.v1.RenewBorrowResponse
-	5,  // 14: seatkeeper.v1.Borrowing.ReturnBorrow:output_type -> seatkeeper.v1.ReturnBorrowResponse
-	7,  // 15: seatkeeper.v1.Borrowing.RevokeBorrow:output_type -> seatkeeper.v1.RevokeBorrowResponse
-	10, // 16: seatkeeper.v1.Borrowing.BorrowKeys:output_type -> seatkeeper.v1.BorrowKeysResponse
-	12, // 17: seatkeeper.v1.Borrowing.RotateBorrowKey:output_type -> seatkeeper.v1.RotateBorrowKeyResponse
-	12, // [12:18] is the sub-list for method output_type
-	6,  // [6:12] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	14, // 1: seatkeeper.v1.BorrowResponse.proof:type_name -> seatkeeper.v1.Proof
+	13, // 2: seatkeeper.v1.RenewBorrowResponse.lease:type_name -> seatkeeper.v1.Lease
+	14, // 3: seatkeeper.v1.RenewBorrowResponse.proof:type_name -> seatkeeper.v1.Proof
+	15, // 4: seatkeeper.v1.ReturnBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	16, // 5: seatkeeper.v1.RevokeBorrowResponse.quarantined:type_name -> seatkeeper.v1.LeaseEntry
+	15, // 6: seatkeeper.v1.RevokeBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	9,  // 7: seatkeeper.v1.BorrowKeysResponse.keys:type_name -> seatkeeper.v1.BorrowKey
+	0,  // 8: seatkeeper.v1.Borrowing.Borrow:input_type -> seatkeeper.v1.BorrowRequest
+	2,  // 9: seatkeeper.v1.Borrowing.RenewBorrow:input_type -> seatkeeper.v1.RenewBorrowRequest
+	4,  // 10: seatkeeper.v1.Borrowing.ReturnBorrow:input_type -> seatkeeper.v1.ReturnBorrowRequest
+	6,  // 11: seatkeeper.v1.Borrowing.RevokeBorrow:input_type -> seatkeeper.v1.RevokeBorrowRequest
+	8,  // 12: seatkeeper.v1.Borrowing.BorrowKeys:input_type -> seatkeeper.v1.BorrowKeysRequest
+	11, // 13: seatkeeper.v1.Borrowing.RotateBorrowKey:input_type -> seatkeeper.v1.RotateBorrowKeyRequest
+	1,  // 14: seatkeeper.v1.Borrowing.Borrow:output_type -> seatkeeper.v1.BorrowResponse
+	3,  // 15: seatkeeper.v1.Borrowing.RenewBorrow:output_type -> seatkeeper.v1.RenewBorrowResponse
+	5,  // 16: seatkeeper.v1.Borrowing.ReturnBorrow:output_type -> seatkeeper.v1.ReturnBorrowResponse
+	7,  // 17: seatkeeper.v1.Borrowing.RevokeBorrow:output_type -> seatkeeper.v1.RevokeBorrowResponse
+	10, // 18: seatkeeper.v1.Borrowing.BorrowKeys:output_type -> seatkeeper.v1.BorrowKeysResponse
+	12, // 19: seatkeeper.v1.Borrowing.RotateBorrowKey:output_type -> seatkeeper.v1.RotateBorrowKeyResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_borrow_proto_init() }
@@ -1082,6 +1126,8 @@ func file_seatkeeper_v1_borrow_proto_init() {
 	}
 	file_seatkeeper_v1_seats_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_init()
+	file_seatkeeper_v1_borrow_proto_msgTypes[1].OneofWrappers = []any{}
+	file_seatkeeper_v1_borrow_proto_msgTypes[3].OneofWrappers = []any{}
 	file_seatkeeper_v1_borrow_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -535,7 +535,9 @@ type StatusResponse struct {
 	Sessions  uint32   `protobuf:"varint,11,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	Leases    uint32   `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
 	// Version of the log that the cluster is at: every member understands it.
-	LogVersion    uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	LogVersion uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	// The public half of the cluster key, as a licence names it; empty before log version 3.
+	ClusterKey    string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -659,6 +661,13 @@ func (x *StatusResponse) GetLogVersion() uint32 {
 		return x.LogVersion
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
 }
 
 type NodeStatus struct {
@@ -1468,7 +1477,12 @@ type LeaseEntry struct {
 	// How many other leases have the same charge: the seats are free when the last one ends.
 	Sharers uint32 `protobuf:"varint,82,opt,name=sharers,proto3" json:"sharers,omitempty"`
 	// It holds a seat above the licensed count.
-	Overdraft     *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
+	Overdraft *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
+	// As in Lease.
+	LicenseId     string `protobuf:"bytes,18,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
+	Customer      string `protobuf:"bytes,19,opt,name=customer,proto3" json:"customer,omitempty"`
+	Variant       string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
+	LicenseEnd    string `protobuf:"bytes,21,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1655,6 +1669,34 @@ func (x *LeaseEntry) GetOverdraft() bool {
 		return *x.Overdraft
 	}
 	return false
+}
+
+func (x *LeaseEntry) GetLicenseId() string {
+	if x != nil {
+		return x.LicenseId
+	}
+	return ""
+}
+
+func (x *LeaseEntry) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
+}
+
+func (x *LeaseEntry) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *LeaseEntry) GetLicenseEnd() string {
+	if x != nil {
+		return x.LicenseEnd
+	}
+	return ""
 }
 
 type LeasesResponse struct {
@@ -2341,6 +2383,7 @@ type License struct {
 	Issued   string                 `protobuf:"bytes,6,opt,name=issued,proto3" json:"issued,omitempty"`
 	// The signed file, only in answers that ask for one licence.
 	File          []byte `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`
+	Customer      string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2422,6 +2465,13 @@ func (x *License) GetFile() []byte {
 		return x.File
 	}
 	return nil
+}
+
+func (x *License) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
 }
 
 type LicenseFeature struct {
@@ -3068,7 +3118,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\"=\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xa4\x03\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xc5\x03\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -3086,7 +3136,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bsessions\x18\v \x01(\rR\bsessions\x12\x16\n" +
 	"\x06leases\x18\f \x01(\rR\x06leases\x12 \n" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
-	"logVersion\"\xca\x01\n" +
+	"logVersion\x12\x1f\n" +
+	"\vcluster_key\x18\r \x01(\tR\n" +
+	"clusterKey\"\xca\x01\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3162,7 +3214,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"page_token\x18\n" +
 	" \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05stale\x18\v \x01(\bR\x05stale\x12\x16\n" +
-	"\x06search\x18n \x01(\tR\x06search\"\xdd\x04\n" +
+	"\x06search\x18n \x01(\tR\x06search\"\xd3\x05\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3189,7 +3241,13 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06vendor\x18P \x01(\tR\x06vendor\x12\x16\n" +
 	"\x06charge\x18Q \x01(\rR\x06charge\x12\x18\n" +
 	"\asharers\x18R \x01(\rR\asharers\x12!\n" +
-	"\toverdraft\x182 \x01(\bH\x01R\toverdraft\x88\x01\x01B\b\n" +
+	"\toverdraft\x182 \x01(\bH\x01R\toverdraft\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"license_id\x18\x12 \x01(\tR\tlicenseId\x12\x1a\n" +
+	"\bcustomer\x18\x13 \x01(\tR\bcustomer\x12\x18\n" +
+	"\avariant\x18\x14 \x01(\tR\avariant\x12\x1f\n" +
+	"\vlicense_end\x18\x15 \x01(\tR\n" +
+	"licenseEndB\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
 	"_overdraft\"\x9e\x01\n" +
@@ -3255,7 +3313,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\xca\x01\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"\xe6\x01\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -3263,7 +3321,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\acluster\x18\x04 \x01(\tR\acluster\x129\n" +
 	"\bfeatures\x18\x05 \x03(\v2\x1d.seatkeeper.v1.LicenseFeatureR\bfeatures\x12\x16\n" +
 	"\x06issued\x18\x06 \x01(\tR\x06issued\x12\x12\n" +
-	"\x04file\x18\a \x01(\fR\x04file\"\x97\x05\n" +
+	"\x04file\x18\a \x01(\fR\x04file\x12\x1a\n" +
+	"\bcustomer\x18\b \x01(\tR\bcustomer\"\x97\x05\n" +
 	"\x0eLicenseFeature\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +

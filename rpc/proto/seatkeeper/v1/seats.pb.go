@@ -177,7 +177,11 @@ type CheckoutRequest struct {
 	// The booking whose seats to use.
 	Booking string `protobuf:"bytes,61,opt,name=booking,proto3" json:"booking,omitempty"`
 	// Take the items that can be had, if any can; refused says why not the others.
-	Partial       bool `protobuf:"varint,62,opt,name=partial,proto3" json:"partial,omitempty"`
+	Partial bool `protobuf:"varint,62,opt,name=partial,proto3" json:"partial,omitempty"`
+	// Asks for a proof: 16 to 128 random characters. A repeated request may have another.
+	Nonce string `protobuf:"bytes,17,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// Hashes of up to 256 licences that need not come with the proof.
+	KnownLicenses []string `protobuf:"bytes,18,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -345,6 +349,20 @@ func (x *CheckoutRequest) GetPartial() bool {
 	return false
 }
 
+func (x *CheckoutRequest) GetNonce() string {
+	if x != nil {
+		return x.Nonce
+	}
+	return ""
+}
+
+func (x *CheckoutRequest) GetKnownLicenses() []string {
+	if x != nil {
+		return x.KnownLicenses
+	}
+	return nil
+}
+
 type Session struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -433,7 +451,15 @@ type Lease struct {
 	// Of a borrowed lease only: RFC 3339.
 	Until *string `protobuf:"bytes,70,opt,name=until,proto3,oneof" json:"until,omitempty"`
 	// It holds a seat above the licensed count.
-	Overdraft     *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
+	Overdraft *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
+	// Of several licences in the pool, the one that ends last; empty once all are removed or superseded.
+	LicenseId string `protobuf:"bytes,11,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
+	// The licence's customer, or else its tenant.
+	Customer string `protobuf:"bytes,12,opt,name=customer,proto3" json:"customer,omitempty"`
+	Vendor   string `protobuf:"bytes,13,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Variant  string `protobuf:"bytes,14,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The first instant after the licence's last day, RFC 3339; empty means never.
+	LicenseEnd    string `protobuf:"bytes,15,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +578,97 @@ func (x *Lease) GetOverdraft() bool {
 	return false
 }
 
+func (x *Lease) GetLicenseId() string {
+	if x != nil {
+		return x.LicenseId
+	}
+	return ""
+}
+
+func (x *Lease) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
+}
+
+func (x *Lease) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *Lease) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *Lease) GetLicenseEnd() string {
+	if x != nil {
+		return x.LicenseEnd
+	}
+	return ""
+}
+
+// Proof shows that the leases of an answer are of licences that their vendor signed. The Go package
+// lease/proof verifies it.
+type Proof struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A JWS in compact form, signed by the cluster key.
+	Statement string `protobuf:"bytes,1,opt,name=statement,proto3" json:"statement,omitempty"`
+	// The signed files that it names, without those in known_licenses.
+	Licenses      []string `protobuf:"bytes,2,rep,name=licenses,proto3" json:"licenses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Proof) Reset() {
+	*x = Proof{}
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Proof) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Proof) ProtoMessage() {}
+
+func (x *Proof) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Proof.ProtoReflect.Descriptor instead.
+func (*Proof) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Proof) GetStatement() string {
+	if x != nil {
+		return x.Statement
+	}
+	return ""
+}
+
+func (x *Proof) GetLicenses() []string {
+	if x != nil {
+		return x.Licenses
+	}
+	return nil
+}
+
 // LostLease is a lease the client may still believe in.
 type LostLease struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -566,7 +683,7 @@ type LostLease struct {
 
 func (x *LostLease) Reset() {
 	*x = LostLease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +695,7 @@ func (x *LostLease) String() string {
 func (*LostLease) ProtoMessage() {}
 
 func (x *LostLease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +708,7 @@ func (x *LostLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostLease.ProtoReflect.Descriptor instead.
 func (*LostLease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LostLease) GetId() uint64 {
@@ -631,14 +748,16 @@ type CheckoutResponse struct {
 	// True when an earlier attempt with the same seq already had this effect.
 	Replayed bool `protobuf:"varint,5,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	// Of a partial checkout: the items it did not get.
-	Refused       []*RefusedItem `protobuf:"bytes,60,rep,name=refused,proto3" json:"refused,omitempty"`
+	Refused []*RefusedItem `protobuf:"bytes,60,rep,name=refused,proto3" json:"refused,omitempty"`
+	// Only if the request had a nonce.
+	Proof         *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckoutResponse) Reset() {
 	*x = CheckoutResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +769,7 @@ func (x *CheckoutResponse) String() string {
 func (*CheckoutResponse) ProtoMessage() {}
 
 func (x *CheckoutResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +782,7 @@ func (x *CheckoutResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutResponse.ProtoReflect.Descriptor instead.
 func (*CheckoutResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckoutResponse) GetSession() *Session {
@@ -708,6 +827,13 @@ func (x *CheckoutResponse) GetRefused() []*RefusedItem {
 	return nil
 }
 
+func (x *CheckoutResponse) GetProof() *Proof {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
 // RefusedItem is an item that a partial checkout did not get, and why.
 type RefusedItem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -723,7 +849,7 @@ type RefusedItem struct {
 
 func (x *RefusedItem) Reset() {
 	*x = RefusedItem{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +861,7 @@ func (x *RefusedItem) String() string {
 func (*RefusedItem) ProtoMessage() {}
 
 func (x *RefusedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +874,7 @@ func (x *RefusedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedItem.ProtoReflect.Descriptor instead.
 func (*RefusedItem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RefusedItem) GetFeature() string {
@@ -803,7 +929,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +941,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +954,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LeaseRef) GetId() uint64 {
@@ -855,14 +981,17 @@ type RenewRequest struct {
 	Held   []*LeaseRef `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
 	Tenant string      `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// How long nobody has worked with the program; the policy may take an idle seat back.
-	IdleMs        *uint64 `protobuf:"varint,50,opt,name=idle_ms,json=idleMs,proto3,oneof" json:"idle_ms,omitempty"`
+	IdleMs *uint64 `protobuf:"varint,50,opt,name=idle_ms,json=idleMs,proto3,oneof" json:"idle_ms,omitempty"`
+	// As in CheckoutRequest.
+	Nonce         string   `protobuf:"bytes,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	KnownLicenses []string `protobuf:"bytes,7,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +1003,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +1016,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RenewRequest) GetSessionId() string {
@@ -932,20 +1061,36 @@ func (x *RenewRequest) GetIdleMs() uint64 {
 	return 0
 }
 
+func (x *RenewRequest) GetNonce() string {
+	if x != nil {
+		return x.Nonce
+	}
+	return ""
+}
+
+func (x *RenewRequest) GetKnownLicenses() []string {
+	if x != nil {
+		return x.KnownLicenses
+	}
+	return nil
+}
+
 type RenewResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       *Session               `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Leases        []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
-	Lost          []*LostLease           `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,4,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Session   *Session               `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Leases    []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	Lost      []*LostLease           `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
+	RaftIndex uint64                 `protobuf:"varint,4,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term      uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	// Only if the request had a nonce.
+	Proof         *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RenewResponse) Reset() {
 	*x = RenewResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1102,7 @@ func (x *RenewResponse) String() string {
 func (*RenewResponse) ProtoMessage() {}
 
 func (x *RenewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1115,7 @@ func (x *RenewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewResponse.ProtoReflect.Descriptor instead.
 func (*RenewResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RenewResponse) GetSession() *Session {
@@ -1008,6 +1153,13 @@ func (x *RenewResponse) GetTerm() uint64 {
 	return 0
 }
 
+func (x *RenewResponse) GetProof() *Proof {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
 // RenewBatchRequest has columns instead of a message for each session: agents send
 // thousands at a time.
 type RenewBatchRequest struct {
@@ -1025,7 +1177,7 @@ type RenewBatchRequest struct {
 
 func (x *RenewBatchRequest) Reset() {
 	*x = RenewBatchRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1189,7 @@ func (x *RenewBatchRequest) String() string {
 func (*RenewBatchRequest) ProtoMessage() {}
 
 func (x *RenewBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1202,7 @@ func (x *RenewBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBatchRequest.ProtoReflect.Descriptor instead.
 func (*RenewBatchRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenewBatchRequest) GetSessionIds() []byte {
@@ -1101,7 +1253,7 @@ type RenewBatchResponse struct {
 
 func (x *RenewBatchResponse) Reset() {
 	*x = RenewBatchResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1265,7 @@ func (x *RenewBatchResponse) String() string {
 func (*RenewBatchResponse) ProtoMessage() {}
 
 func (x *RenewBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1278,7 @@ func (x *RenewBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewBatchResponse.ProtoReflect.Descriptor instead.
 func (*RenewBatchResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RenewBatchResponse) GetResults() []RenewResult {
@@ -1181,7 +1333,7 @@ type PipelineRequest struct {
 
 func (x *PipelineRequest) Reset() {
 	*x = PipelineRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1345,7 @@ func (x *PipelineRequest) String() string {
 func (*PipelineRequest) ProtoMessage() {}
 
 func (x *PipelineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1358,7 @@ func (x *PipelineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineRequest.ProtoReflect.Descriptor instead.
 func (*PipelineRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PipelineRequest) GetCalls() []*PipelineCall {
@@ -1233,7 +1385,7 @@ type PipelineCall struct {
 
 func (x *PipelineCall) Reset() {
 	*x = PipelineCall{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1397,7 @@ func (x *PipelineCall) String() string {
 func (*PipelineCall) ProtoMessage() {}
 
 func (x *PipelineCall) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1410,7 @@ func (x *PipelineCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineCall.ProtoReflect.Descriptor instead.
 func (*PipelineCall) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PipelineCall) GetNumber() uint64 {
@@ -1349,7 +1501,7 @@ type PipelineResponse struct {
 
 func (x *PipelineResponse) Reset() {
 	*x = PipelineResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1513,7 @@ func (x *PipelineResponse) String() string {
 func (*PipelineResponse) ProtoMessage() {}
 
 func (x *PipelineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1526,7 @@ func (x *PipelineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineResponse.ProtoReflect.Descriptor instead.
 func (*PipelineResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PipelineResponse) GetAnswers() []*PipelineAnswer {
@@ -1403,7 +1555,7 @@ type PipelineAnswer struct {
 
 func (x *PipelineAnswer) Reset() {
 	*x = PipelineAnswer{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1567,7 @@ func (x *PipelineAnswer) String() string {
 func (*PipelineAnswer) ProtoMessage() {}
 
 func (x *PipelineAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1580,7 @@ func (x *PipelineAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PipelineAnswer.ProtoReflect.Descriptor instead.
 func (*PipelineAnswer) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PipelineAnswer) GetNumber() uint64 {
@@ -1550,7 +1702,7 @@ type CheckinRequest struct {
 
 func (x *CheckinRequest) Reset() {
 	*x = CheckinRequest{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1562,7 +1714,7 @@ func (x *CheckinRequest) String() string {
 func (*CheckinRequest) ProtoMessage() {}
 
 func (x *CheckinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[16]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1575,7 +1727,7 @@ func (x *CheckinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckinRequest.ProtoReflect.Descriptor instead.
 func (*CheckinRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{16}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CheckinRequest) GetSessionId() string {
@@ -1646,7 +1798,7 @@ type CheckinResponse struct {
 
 func (x *CheckinResponse) Reset() {
 	*x = CheckinResponse{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1810,7 @@ func (x *CheckinResponse) String() string {
 func (*CheckinResponse) ProtoMessage() {}
 
 func (x *CheckinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1823,7 @@ func (x *CheckinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckinResponse.ProtoReflect.Descriptor instead.
 func (*CheckinResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CheckinResponse) GetReleased() []*ReleasedLease {
@@ -1715,7 +1867,7 @@ type ReleasedLease struct {
 
 func (x *ReleasedLease) Reset() {
 	*x = ReleasedLease{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1879,7 @@ func (x *ReleasedLease) String() string {
 func (*ReleasedLease) ProtoMessage() {}
 
 func (x *ReleasedLease) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1892,7 @@ func (x *ReleasedLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedLease.ProtoReflect.Descriptor instead.
 func (*ReleasedLease) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReleasedLease) GetId() uint64 {
@@ -1791,7 +1943,7 @@ type NotLeader struct {
 
 func (x *NotLeader) Reset() {
 	*x = NotLeader{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1955,7 @@ func (x *NotLeader) String() string {
 func (*NotLeader) ProtoMessage() {}
 
 func (x *NotLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1968,7 @@ func (x *NotLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotLeader.ProtoReflect.Descriptor instead.
 func (*NotLeader) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NotLeader) GetLeaderAddress() string {
@@ -1859,7 +2011,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +2023,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seats_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seats_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +2036,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Problem) GetReason() string {
@@ -1944,7 +2096,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x04Item\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x05R\x05count\"\xb3\x04\n" +
+	"\x05count\x18\x03 \x01(\x05R\x05count\"\xf0\x04\n" +
 	"\x0fCheckoutRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -1967,13 +2119,15 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x06tenant\x18\x10 \x01(\tR\x06tenant\x12\x19\n" +
 	"\bqueue_ms\x18< \x01(\rR\aqueueMs\x12\x18\n" +
 	"\abooking\x18= \x01(\tR\abooking\x12\x18\n" +
-	"\apartial\x18> \x01(\bR\apartialB\b\n" +
+	"\apartial\x18> \x01(\bR\apartial\x12\x14\n" +
+	"\x05nonce\x18\x11 \x01(\tR\x05nonce\x12%\n" +
+	"\x0eknown_licenses\x18\x12 \x03(\tR\rknownLicensesB\b\n" +
 	"\x06_count\"v\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12!\n" +
-	"\fheartbeat_ms\x18\x04 \x01(\rR\vheartbeatMs\"\xde\x02\n" +
+	"\fheartbeat_ms\x18\x04 \x01(\rR\vheartbeatMs\"\xec\x03\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\rR\x06handle\x12\x18\n" +
@@ -1987,15 +2141,25 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\bgrace_ms\x18\n" +
 	" \x01(\rR\agraceMs\x12\x19\n" +
 	"\x05until\x18F \x01(\tH\x00R\x05until\x88\x01\x01\x12!\n" +
-	"\toverdraft\x182 \x01(\bH\x01R\toverdraft\x88\x01\x01B\b\n" +
+	"\toverdraft\x182 \x01(\bH\x01R\toverdraft\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"license_id\x18\v \x01(\tR\tlicenseId\x12\x1a\n" +
+	"\bcustomer\x18\f \x01(\tR\bcustomer\x12\x16\n" +
+	"\x06vendor\x18\r \x01(\tR\x06vendor\x12\x18\n" +
+	"\avariant\x18\x0e \x01(\tR\avariant\x12\x1f\n" +
+	"\vlicense_end\x18\x0f \x01(\tR\n" +
+	"licenseEndB\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
-	"_overdraft\"r\n" +
+	"_overdraft\"A\n" +
+	"\x05Proof\x12\x1c\n" +
+	"\tstatement\x18\x01 \x01(\tR\tstatement\x12\x1a\n" +
+	"\blicenses\x18\x02 \x03(\tR\blicenses\"r\n" +
 	"\tLostLease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xf7\x01\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xb2\x02\n" +
 	"\x10CheckoutResponse\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.seatkeeper.v1.SessionR\asession\x12,\n" +
 	"\x06leases\x18\x02 \x03(\v2\x14.seatkeeper.v1.LeaseR\x06leases\x12\x1d\n" +
@@ -2003,7 +2167,9 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x1a\n" +
 	"\breplayed\x18\x05 \x01(\bR\breplayed\x124\n" +
-	"\arefused\x18< \x03(\v2\x1a.seatkeeper.v1.RefusedItemR\arefused\"\x9f\x01\n" +
+	"\arefused\x18< \x03(\v2\x1a.seatkeeper.v1.RefusedItemR\arefused\x12/\n" +
+	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01B\b\n" +
+	"\x06_proof\"\x9f\x01\n" +
 	"\vRefusedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -2013,7 +2179,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x05final\x18\x06 \x01(\bR\x05final\"?\n" +
 	"\bLeaseRef\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
-	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\"\xe5\x01\n" +
+	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\"\xa2\x02\n" +
 	"\fRenewRequest\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12%\n" +
@@ -2021,16 +2187,20 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x04R\vincarnation\x12+\n" +
 	"\x04held\x18\x04 \x03(\v2\x17.seatkeeper.v1.LeaseRefR\x04held\x12\x16\n" +
 	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x1c\n" +
-	"\aidle_ms\x182 \x01(\x04H\x00R\x06idleMs\x88\x01\x01B\n" +
+	"\aidle_ms\x182 \x01(\x04H\x00R\x06idleMs\x88\x01\x01\x12\x14\n" +
+	"\x05nonce\x18\x06 \x01(\tR\x05nonce\x12%\n" +
+	"\x0eknown_licenses\x18\a \x03(\tR\rknownLicensesB\n" +
 	"\n" +
-	"\b_idle_ms\"\xd0\x01\n" +
+	"\b_idle_ms\"\x8b\x02\n" +
 	"\rRenewResponse\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.seatkeeper.v1.SessionR\asession\x12,\n" +
 	"\x06leases\x18\x02 \x03(\v2\x14.seatkeeper.v1.LeaseR\x06leases\x12,\n" +
 	"\x04lost\x18\x03 \x03(\v2\x18.seatkeeper.v1.LostLeaseR\x04lost\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x04 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\x99\x01\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\x12/\n" +
+	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01B\b\n" +
+	"\x06_proof\"\x99\x01\n" +
 	"\x11RenewBatchRequest\x12\x1f\n" +
 	"\vsession_ids\x18\x01 \x01(\fR\n" +
 	"sessionIds\x12'\n" +
@@ -2121,61 +2291,64 @@ func file_seatkeeper_v1_seats_proto_rawDescGZIP() []byte {
 }
 
 var file_seatkeeper_v1_seats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_seatkeeper_v1_seats_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_seatkeeper_v1_seats_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_seatkeeper_v1_seats_proto_goTypes = []any{
 	(RenewResult)(0),           // 0: seatkeeper.v1.RenewResult
 	(*Item)(nil),               // 1: seatkeeper.v1.Item
 	(*CheckoutRequest)(nil),    // 2: seatkeeper.v1.CheckoutRequest
 	(*Session)(nil),            // 3: seatkeeper.v1.Session
 	(*Lease)(nil),              // 4: seatkeeper.v1.Lease
-	(*LostLease)(nil),          // 5: seatkeeper.v1.LostLease
-	(*CheckoutResponse)(nil),   // 6: seatkeeper.v1.CheckoutResponse
-	(*RefusedItem)(nil),        // 7: seatkeeper.v1.RefusedItem
-	(*LeaseRef)(nil),           // 8: seatkeeper.v1.LeaseRef
-	(*RenewRequest)(nil),       // 9: seatkeeper.v1.RenewRequest
-	(*RenewResponse)(nil),      // 10: seatkeeper.v1.RenewResponse
-	(*RenewBatchRequest)(nil),  // 11: seatkeeper.v1.RenewBatchRequest
-	(*RenewBatchResponse)(nil), // 12: seatkeeper.v1.RenewBatchResponse
-	(*PipelineRequest)(nil),    // 13: seatkeeper.v1.PipelineRequest
-	(*PipelineCall)(nil),       // 14: seatkeeper.v1.PipelineCall
-	(*PipelineResponse)(nil),   // 15: seatkeeper.v1.PipelineResponse
-	(*PipelineAnswer)(nil),     // 16: seatkeeper.v1.PipelineAnswer
-	(*CheckinRequest)(nil),     // 17: seatkeeper.v1.CheckinRequest
-	(*CheckinResponse)(nil),    // 18: seatkeeper.v1.CheckinResponse
-	(*ReleasedLease)(nil),      // 19: seatkeeper.v1.ReleasedLease
-	(*NotLeader)(nil),          // 20: seatkeeper.v1.NotLeader
-	(*Problem)(nil),            // 21: seatkeeper.v1.Problem
+	(*Proof)(nil),              // 5: seatkeeper.v1.Proof
+	(*LostLease)(nil),          // 6: seatkeeper.v1.LostLease
+	(*CheckoutResponse)(nil),   // 7: seatkeeper.v1.CheckoutResponse
+	(*RefusedItem)(nil),        // 8: seatkeeper.v1.RefusedItem
+	(*LeaseRef)(nil),           // 9: seatkeeper.v1.LeaseRef
+	(*RenewRequest)(nil),       // 10: seatkeeper.v1.RenewRequest
+	(*RenewResponse)(nil),      // 11: seatkeeper.v1.RenewResponse
+	(*RenewBatchRequest)(nil),  // 12: seatkeeper.v1.RenewBatchRequest
+	(*RenewBatchResponse)(nil), // 13: seatkeeper.v1.RenewBatchResponse
+	(*PipelineRequest)(nil),    // 14: seatkeeper.v1.PipelineRequest
+	(*PipelineCall)(nil),       // 15: seatkeeper.v1.PipelineCall
+	(*PipelineResponse)(nil),   // 16: seatkeeper.v1.PipelineResponse
+	(*PipelineAnswer)(nil),     // 17: seatkeeper.v1.PipelineAnswer
+	(*CheckinRequest)(nil),     // 18: seatkeeper.v1.CheckinRequest
+	(*CheckinResponse)(nil),    // 19: seatkeeper.v1.CheckinResponse
+	(*ReleasedLease)(nil),      // 20: seatkeeper.v1.ReleasedLease
+	(*NotLeader)(nil),          // 21: seatkeeper.v1.NotLeader
+	(*Problem)(nil),            // 22: seatkeeper.v1.Problem
 }
 var file_seatkeeper_v1_seats_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.v1.CheckoutRequest.items:type_name -> seatkeeper.v1.Item
 	3,  // 1: seatkeeper.v1.CheckoutResponse.session:type_name -> seatkeeper.v1.Session
 	4,  // 2: seatkeeper.v1.CheckoutResponse.leases:type_name -> seatkeeper.v1.Lease
-	7,  // 3: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
-	8,  // 4: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
-	3,  // 5: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
-	4,  // 6: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
-	5,  // 7: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
-	0,  // 8: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
-	14, // 9: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
-	9,  // 10: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
-	11, // 11: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
-	2,  // 12: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
-	17, // 13: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
-	16, // 14: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
-	10, // 15: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
-	12, // 16: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
-	6,  // 17: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
-	18, // 18: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
-	21, // 19: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
-	20, // 20: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
-	8,  // 21: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
-	19, // 22: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	3,  // 23: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	8,  // 3: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
+	5,  // 4: seatkeeper.v1.CheckoutResponse.proof:type_name -> seatkeeper.v1.Proof
+	9,  // 5: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
+	3,  // 6: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
+	4,  // 7: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
+	6,  // 8: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
+	5,  // 9: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
+	0,  // 10: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
+	15, // 11: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
+	10, // 12: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
+	12, // 13: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
+	2,  // 14: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
+	18, // 15: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
+	17, // 16: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
+	11, // 17: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
+	13, // 18: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
+	7,  // 19: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
+	19, // 20: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
+	22, // 21: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
+	21, // 22: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
+	9,  // 23: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
+	20, // 24: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	3,  // 25: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seats_proto_init() }
@@ -2185,14 +2358,16 @@ func file_seatkeeper_v1_seats_proto_init() {
 	}
 	file_seatkeeper_v1_seats_proto_msgTypes[1].OneofWrappers = []any{}
 	file_seatkeeper_v1_seats_proto_msgTypes[3].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[8].OneofWrappers = []any{}
-	file_seatkeeper_v1_seats_proto_msgTypes[13].OneofWrappers = []any{
+	file_seatkeeper_v1_seats_proto_msgTypes[6].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[9].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[10].OneofWrappers = []any{}
+	file_seatkeeper_v1_seats_proto_msgTypes[14].OneofWrappers = []any{
 		(*PipelineCall_Renew)(nil),
 		(*PipelineCall_Batch)(nil),
 		(*PipelineCall_Checkout)(nil),
 		(*PipelineCall_Checkin)(nil),
 	}
-	file_seatkeeper_v1_seats_proto_msgTypes[15].OneofWrappers = []any{
+	file_seatkeeper_v1_seats_proto_msgTypes[16].OneofWrappers = []any{
 		(*PipelineAnswer_Renewed)(nil),
 		(*PipelineAnswer_Batch)(nil),
 		(*PipelineAnswer_Checkout)(nil),
@@ -2205,7 +2380,7 @@ func file_seatkeeper_v1_seats_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seats_proto_rawDesc), len(file_seatkeeper_v1_seats_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

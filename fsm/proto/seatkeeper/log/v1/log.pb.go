@@ -193,6 +193,8 @@ type Command struct {
 	//	*Command_RenewMany
 	//	*Command_RenewAt
 	//	*Command_InstallLicenceV2
+	//	*Command_InstallLicenceV3
+	//	*Command_SetClusterKey
 	//	*Command_ApplyPolicy
 	//	*Command_Borrow
 	//	*Command_RenewBorrow
@@ -379,6 +381,24 @@ func (x *Command) GetInstallLicenceV2() *InstallLicence {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_InstallLicenceV2); ok {
 			return x.InstallLicenceV2
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetInstallLicenceV3() *InstallLicence {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_InstallLicenceV3); ok {
+			return x.InstallLicenceV3
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetClusterKey() *ClusterKey {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetClusterKey); ok {
+			return x.SetClusterKey
 		}
 	}
 	return nil
@@ -575,6 +595,15 @@ type Command_InstallLicenceV2 struct {
 	InstallLicenceV2 *InstallLicence `protobuf:"bytes,15,opt,name=install_licence_v2,json=installLicenceV2,proto3,oneof"`
 }
 
+type Command_InstallLicenceV3 struct {
+	// A licence that names its customer.
+	InstallLicenceV3 *InstallLicence `protobuf:"bytes,16,opt,name=install_licence_v3,json=installLicenceV3,proto3,oneof"`
+}
+
+type Command_SetClusterKey struct {
+	SetClusterKey *ClusterKey `protobuf:"bytes,17,opt,name=set_cluster_key,json=setClusterKey,proto3,oneof"`
+}
+
 type Command_ApplyPolicy struct {
 	ApplyPolicy *ApplyPolicy `protobuf:"bytes,50,opt,name=apply_policy,json=applyPolicy,proto3,oneof"`
 }
@@ -660,6 +689,10 @@ func (*Command_RenewMany) isCommand_Kind() {}
 func (*Command_RenewAt) isCommand_Kind() {}
 
 func (*Command_InstallLicenceV2) isCommand_Kind() {}
+
+func (*Command_InstallLicenceV3) isCommand_Kind() {}
+
+func (*Command_SetClusterKey) isCommand_Kind() {}
 
 func (*Command_ApplyPolicy) isCommand_Kind() {}
 
@@ -1892,6 +1925,51 @@ func (x *RotateBorrowKey) GetBy() string {
 	return ""
 }
 
+// ClusterKey is the private half of the key that licences are bound to.
+type ClusterKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seed          []byte                 `protobuf:"bytes,1,opt,name=seed,proto3" json:"seed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterKey) Reset() {
+	*x = ClusterKey{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterKey) ProtoMessage() {}
+
+func (x *ClusterKey) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterKey.ProtoReflect.Descriptor instead.
+func (*ClusterKey) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ClusterKey) GetSeed() []byte {
+	if x != nil {
+		return x.Seed
+	}
+	return nil
+}
+
 type Fence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1900,7 +1978,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1912,7 +1990,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1925,7 +2003,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{23}
 }
 
 type Tick struct {
@@ -1938,7 +2016,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2028,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2041,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Tick) GetAgreed() int64 {
@@ -1985,7 +2063,7 @@ type RestorePart struct {
 
 func (x *RestorePart) Reset() {
 	*x = RestorePart{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2075,7 @@ func (x *RestorePart) String() string {
 func (*RestorePart) ProtoMessage() {}
 
 func (x *RestorePart) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2088,7 @@ func (x *RestorePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePart.ProtoReflect.Descriptor instead.
 func (*RestorePart) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RestorePart) GetSum() []byte {
@@ -2049,7 +2127,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2061,7 +2139,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2074,7 +2152,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Restore) GetSum() []byte {
@@ -2120,21 +2198,23 @@ func (x *Restore) GetBy() string {
 }
 
 type Licence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Vendor        string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Cluster       string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Issued        int64                  `protobuf:"varint,5,opt,name=issued,proto3" json:"issued,omitempty"`
-	Entitlements  []*Entitlement         `protobuf:"bytes,6,rep,name=entitlements,proto3" json:"entitlements,omitempty"`
-	Text          []byte                 `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Id           string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Vendor       string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Tenant       string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Cluster      string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Issued       int64                  `protobuf:"varint,5,opt,name=issued,proto3" json:"issued,omitempty"`
+	Entitlements []*Entitlement         `protobuf:"bytes,6,rep,name=entitlements,proto3" json:"entitlements,omitempty"`
+	Text         []byte                 `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
+	// From log version 3 on; among the commands only in install_licence_v3.
+	Customer      string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2226,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2239,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Licence) GetId() string {
@@ -2211,6 +2291,13 @@ func (x *Licence) GetText() []byte {
 	return nil
 }
 
+func (x *Licence) GetCustomer() string {
+	if x != nil {
+		return x.Customer
+	}
+	return ""
+}
+
 type Entitlement struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Feature          string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
@@ -2239,7 +2326,7 @@ type Entitlement struct {
 
 func (x *Entitlement) Reset() {
 	*x = Entitlement{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2338,7 @@ func (x *Entitlement) String() string {
 func (*Entitlement) ProtoMessage() {}
 
 func (x *Entitlement) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2351,7 @@ func (x *Entitlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entitlement.ProtoReflect.Descriptor instead.
 func (*Entitlement) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Entitlement) GetFeature() string {
@@ -2418,7 +2505,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2517,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2530,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Terms) GetUncounted() bool {
@@ -2516,7 +2603,7 @@ type Draw struct {
 
 func (x *Draw) Reset() {
 	*x = Draw{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2615,7 @@ func (x *Draw) String() string {
 func (*Draw) ProtoMessage() {}
 
 func (x *Draw) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2628,7 @@ func (x *Draw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draw.ProtoReflect.Descriptor instead.
 func (*Draw) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Draw) GetOf() string {
@@ -2591,7 +2678,7 @@ type Component struct {
 
 func (x *Component) Reset() {
 	*x = Component{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2690,7 @@ func (x *Component) String() string {
 func (*Component) ProtoMessage() {}
 
 func (x *Component) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2703,7 @@ func (x *Component) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Component.ProtoReflect.Descriptor instead.
 func (*Component) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Component) GetFeature() string {
@@ -2651,7 +2738,7 @@ type ApplyPolicy struct {
 
 func (x *ApplyPolicy) Reset() {
 	*x = ApplyPolicy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +2750,7 @@ func (x *ApplyPolicy) String() string {
 func (*ApplyPolicy) ProtoMessage() {}
 
 func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +2763,7 @@ func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPolicy.ProtoReflect.Descriptor instead.
 func (*ApplyPolicy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ApplyPolicy) GetPolicy() *Policy {
@@ -2707,7 +2794,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2806,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2819,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Policy) GetTenant() string {
@@ -2782,7 +2869,7 @@ type PolicyGroup struct {
 
 func (x *PolicyGroup) Reset() {
 	*x = PolicyGroup{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2881,7 @@ func (x *PolicyGroup) String() string {
 func (*PolicyGroup) ProtoMessage() {}
 
 func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2894,7 @@ func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyGroup.ProtoReflect.Descriptor instead.
 func (*PolicyGroup) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PolicyGroup) GetName() string {
@@ -2855,7 +2942,7 @@ type PolicyRule struct {
 
 func (x *PolicyRule) Reset() {
 	*x = PolicyRule{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2954,7 @@ func (x *PolicyRule) String() string {
 func (*PolicyRule) ProtoMessage() {}
 
 func (x *PolicyRule) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2967,7 @@ func (x *PolicyRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRule.ProtoReflect.Descriptor instead.
 func (*PolicyRule) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PolicyRule) GetKind() uint32 {
@@ -2943,7 +3030,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2955,7 +3042,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2968,7 +3055,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Leave) GetSession() *SessionRef {
@@ -2995,7 +3082,7 @@ type Dequeue struct {
 
 func (x *Dequeue) Reset() {
 	*x = Dequeue{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3094,7 @@ func (x *Dequeue) String() string {
 func (*Dequeue) ProtoMessage() {}
 
 func (x *Dequeue) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3107,7 @@ func (x *Dequeue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dequeue.ProtoReflect.Descriptor instead.
 func (*Dequeue) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Dequeue) GetSlot() uint32 {
@@ -3051,7 +3138,7 @@ type MakeBooking struct {
 
 func (x *MakeBooking) Reset() {
 	*x = MakeBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3150,7 @@ func (x *MakeBooking) String() string {
 func (*MakeBooking) ProtoMessage() {}
 
 func (x *MakeBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3163,7 @@ func (x *MakeBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeBooking.ProtoReflect.Descriptor instead.
 func (*MakeBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MakeBooking) GetTenant() string {
@@ -3132,7 +3219,7 @@ type CancelBooking struct {
 
 func (x *CancelBooking) Reset() {
 	*x = CancelBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3231,7 @@ func (x *CancelBooking) String() string {
 func (*CancelBooking) ProtoMessage() {}
 
 func (x *CancelBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3244,7 @@ func (x *CancelBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBooking.ProtoReflect.Descriptor instead.
 func (*CancelBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CancelBooking) GetTenant() string {
@@ -3191,7 +3278,7 @@ type ExpireBooking struct {
 
 func (x *ExpireBooking) Reset() {
 	*x = ExpireBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3290,7 @@ func (x *ExpireBooking) String() string {
 func (*ExpireBooking) ProtoMessage() {}
 
 func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3303,7 @@ func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireBooking.ProtoReflect.Descriptor instead.
 func (*ExpireBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExpireBooking) GetSlot() uint32 {
@@ -3247,7 +3334,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3346,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3359,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3313,7 +3400,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3325,7 +3412,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3338,7 +3425,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -3372,7 +3459,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3384,7 +3471,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3397,7 +3484,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Token) GetId() string {
@@ -3469,7 +3556,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +3568,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +3581,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -3522,7 +3609,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3621,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3634,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -3588,7 +3675,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xe6\x0e\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\x82\x10\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -3606,7 +3693,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"renew_many\x18\r \x01(\v2\x1c.seatkeeper.log.v1.RenewManyH\x00R\trenewMany\x127\n" +
 	"\brenew_at\x18\x0e \x01(\v2\x1a.seatkeeper.log.v1.RenewAtH\x00R\arenewAt\x12Q\n" +
-	"\x12install_licence_v2\x18\x0f \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV2\x12C\n" +
+	"\x12install_licence_v2\x18\x0f \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV2\x12Q\n" +
+	"\x12install_licence_v3\x18\x10 \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV3\x12G\n" +
+	"\x0fset_cluster_key\x18\x11 \x01(\v2\x1d.seatkeeper.log.v1.ClusterKeyH\x00R\rsetClusterKey\x12C\n" +
 	"\fapply_policy\x182 \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\vapplyPolicy\x123\n" +
 	"\x06borrow\x18F \x01(\v2\x19.seatkeeper.log.v1.BorrowH\x00R\x06borrow\x12C\n" +
 	"\frenew_borrow\x18G \x01(\v2\x1e.seatkeeper.log.v1.RenewBorrowH\x00R\vrenewBorrow\x12C\n" +
@@ -3707,7 +3796,10 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06public\x18\x02 \x01(\fR\x06public\x12\x12\n" +
 	"\x04seed\x18\x03 \x01(\fR\x04seed\x12\x17\n" +
 	"\aif_none\x18\x04 \x01(\bR\x06ifNone\x12\x0e\n" +
-	"\x02by\x18\x05 \x01(\tR\x02by\"\a\n" +
+	"\x02by\x18\x05 \x01(\tR\x02by\" \n" +
+	"\n" +
+	"ClusterKey\x12\x12\n" +
+	"\x04seed\x18\x01 \x01(\fR\x04seed\"\a\n" +
 	"\x05Fence\"\x1e\n" +
 	"\x04Tick\x12\x16\n" +
 	"\x06agreed\x18\x01 \x01(\x03R\x06agreed\"K\n" +
@@ -3723,7 +3815,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\fbackup_index\x18\x04 \x01(\x04R\vbackupIndex\x12\x1f\n" +
 	"\vbackup_hash\x18\x05 \x01(\fR\n" +
 	"backupHash\x12\x0e\n" +
-	"\x02by\x18\x06 \x01(\tR\x02by\"\xd3\x01\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\"\xef\x01\n" +
 	"\aLicence\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -3731,7 +3823,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\acluster\x18\x04 \x01(\tR\acluster\x12\x16\n" +
 	"\x06issued\x18\x05 \x01(\x03R\x06issued\x12B\n" +
 	"\fentitlements\x18\x06 \x03(\v2\x1e.seatkeeper.log.v1.EntitlementR\fentitlements\x12\x12\n" +
-	"\x04text\x18\a \x01(\fR\x04text\"\xc6\x04\n" +
+	"\x04text\x18\a \x01(\fR\x04text\x12\x1a\n" +
+	"\bcustomer\x18\b \x01(\tR\bcustomer\"\xc6\x04\n" +
 	"\vEntitlement\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -3861,7 +3954,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),           // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),            // 1: seatkeeper.log.v1.Lead
@@ -3885,29 +3978,30 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*ReturnEarly)(nil),     // 19: seatkeeper.log.v1.ReturnEarly
 	(*RevokeBorrow)(nil),    // 20: seatkeeper.log.v1.RevokeBorrow
 	(*RotateBorrowKey)(nil), // 21: seatkeeper.log.v1.RotateBorrowKey
-	(*Fence)(nil),           // 22: seatkeeper.log.v1.Fence
-	(*Tick)(nil),            // 23: seatkeeper.log.v1.Tick
-	(*RestorePart)(nil),     // 24: seatkeeper.log.v1.RestorePart
-	(*Restore)(nil),         // 25: seatkeeper.log.v1.Restore
-	(*Licence)(nil),         // 26: seatkeeper.log.v1.Licence
-	(*Entitlement)(nil),     // 27: seatkeeper.log.v1.Entitlement
-	(*Terms)(nil),           // 28: seatkeeper.log.v1.Terms
-	(*Draw)(nil),            // 29: seatkeeper.log.v1.Draw
-	(*Component)(nil),       // 30: seatkeeper.log.v1.Component
-	(*ApplyPolicy)(nil),     // 31: seatkeeper.log.v1.ApplyPolicy
-	(*Policy)(nil),          // 32: seatkeeper.log.v1.Policy
-	(*PolicyGroup)(nil),     // 33: seatkeeper.log.v1.PolicyGroup
-	(*PolicyRule)(nil),      // 34: seatkeeper.log.v1.PolicyRule
-	(*Leave)(nil),           // 35: seatkeeper.log.v1.Leave
-	(*Dequeue)(nil),         // 36: seatkeeper.log.v1.Dequeue
-	(*MakeBooking)(nil),     // 37: seatkeeper.log.v1.MakeBooking
-	(*CancelBooking)(nil),   // 38: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),   // 39: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),     // 40: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),     // 41: seatkeeper.log.v1.RevokeToken
-	(*Token)(nil),           // 42: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),    // 43: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),     // 44: seatkeeper.log.v1.ToldVersion
+	(*ClusterKey)(nil),      // 22: seatkeeper.log.v1.ClusterKey
+	(*Fence)(nil),           // 23: seatkeeper.log.v1.Fence
+	(*Tick)(nil),            // 24: seatkeeper.log.v1.Tick
+	(*RestorePart)(nil),     // 25: seatkeeper.log.v1.RestorePart
+	(*Restore)(nil),         // 26: seatkeeper.log.v1.Restore
+	(*Licence)(nil),         // 27: seatkeeper.log.v1.Licence
+	(*Entitlement)(nil),     // 28: seatkeeper.log.v1.Entitlement
+	(*Terms)(nil),           // 29: seatkeeper.log.v1.Terms
+	(*Draw)(nil),            // 30: seatkeeper.log.v1.Draw
+	(*Component)(nil),       // 31: seatkeeper.log.v1.Component
+	(*ApplyPolicy)(nil),     // 32: seatkeeper.log.v1.ApplyPolicy
+	(*Policy)(nil),          // 33: seatkeeper.log.v1.Policy
+	(*PolicyGroup)(nil),     // 34: seatkeeper.log.v1.PolicyGroup
+	(*PolicyRule)(nil),      // 35: seatkeeper.log.v1.PolicyRule
+	(*Leave)(nil),           // 36: seatkeeper.log.v1.Leave
+	(*Dequeue)(nil),         // 37: seatkeeper.log.v1.Dequeue
+	(*MakeBooking)(nil),     // 38: seatkeeper.log.v1.MakeBooking
+	(*CancelBooking)(nil),   // 39: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),   // 40: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),     // 41: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),     // 42: seatkeeper.log.v1.RevokeToken
+	(*Token)(nil),           // 43: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),    // 44: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),     // 45: seatkeeper.log.v1.ToldVersion
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -3920,59 +4014,61 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	14, // 7: seatkeeper.log.v1.Command.kill:type_name -> seatkeeper.log.v1.Kill
 	15, // 8: seatkeeper.log.v1.Command.install_licence:type_name -> seatkeeper.log.v1.InstallLicence
 	16, // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
-	22, // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
-	23, // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
-	24, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
-	25, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
+	23, // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
+	24, // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
+	25, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
+	26, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
 	9,  // 14: seatkeeper.log.v1.Command.renew_many:type_name -> seatkeeper.log.v1.RenewMany
 	10, // 15: seatkeeper.log.v1.Command.renew_at:type_name -> seatkeeper.log.v1.RenewAt
 	15, // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
-	31, // 17: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
-	17, // 18: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
-	18, // 19: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
-	19, // 20: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
-	20, // 21: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
-	21, // 22: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
-	35, // 23: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
-	36, // 24: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
-	37, // 25: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	38, // 26: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	39, // 27: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	40, // 28: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	41, // 29: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
-	43, // 30: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
-	3,  // 31: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 32: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 33: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 34: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 35: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 36: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 37: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 38: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 39: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	26, // 40: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 41: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 42: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 43: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 44: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 45: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	27, // 46: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	28, // 47: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	30, // 48: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	29, // 49: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	32, // 50: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	33, // 51: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	34, // 52: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 53: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 54: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 55: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	42, // 56: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	44, // 57: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	15, // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
+	22, // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	32, // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
+	17, // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
+	18, // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
+	19, // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
+	20, // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
+	21, // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
+	36, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
+	37, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
+	38, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
+	39, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	40, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	41, // 30: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	42, // 31: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	44, // 32: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	3,  // 33: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 34: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 35: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 36: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 37: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 38: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 39: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 40: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 41: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	27, // 42: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 43: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 44: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 45: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 46: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 47: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	28, // 48: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	29, // 49: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	31, // 50: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	30, // 51: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	33, // 52: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	34, // 53: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	35, // 54: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 55: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 56: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 57: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	43, // 58: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	45, // 59: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	60, // [60:60] is the sub-list for method output_type
+	60, // [60:60] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -3996,6 +4092,8 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_RenewMany)(nil),
 		(*Command_RenewAt)(nil),
 		(*Command_InstallLicenceV2)(nil),
+		(*Command_InstallLicenceV3)(nil),
+		(*Command_SetClusterKey)(nil),
 		(*Command_ApplyPolicy)(nil),
 		(*Command_Borrow)(nil),
 		(*Command_RenewBorrow)(nil),
@@ -4017,7 +4115,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -39,6 +39,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Lease
 	//	*SnapshotRecord_End
 	//	*SnapshotRecord_Staged
+	//	*SnapshotRecord_ClusterKey
 	//	*SnapshotRecord_Draw
 	//	*SnapshotRecord_Pin
 	//	*SnapshotRecord_Policy
@@ -167,6 +168,15 @@ func (x *SnapshotRecord) GetStaged() *RestorePart {
 	if x != nil {
 		if x, ok := x.Kind.(*SnapshotRecord_Staged); ok {
 			return x.Staged
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetClusterKey() *ClusterKey {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_ClusterKey); ok {
+			return x.ClusterKey
 		}
 	}
 	return nil
@@ -302,6 +312,10 @@ type SnapshotRecord_Staged struct {
 	Staged *RestorePart `protobuf:"bytes,9,opt,name=staged,proto3,oneof"`
 }
 
+type SnapshotRecord_ClusterKey struct {
+	ClusterKey *ClusterKey `protobuf:"bytes,10,opt,name=cluster_key,json=clusterKey,proto3,oneof"`
+}
+
 type SnapshotRecord_Draw struct {
 	Draw *DrawRecord `protobuf:"bytes,40,opt,name=draw,proto3,oneof"`
 }
@@ -359,6 +373,8 @@ func (*SnapshotRecord_Lease) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_End) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Staged) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_ClusterKey) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Draw) isSnapshotRecord_Kind() {}
 
@@ -2411,7 +2427,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xec\b\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xae\t\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -2421,7 +2437,10 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05group\x18\x06 \x01(\v2\x1e.seatkeeper.log.v1.GroupRecordH\x00R\x05group\x126\n" +
 	"\x05lease\x18\a \x01(\v2\x1e.seatkeeper.log.v1.LeaseRecordH\x00R\x05lease\x122\n" +
 	"\x03end\x18\b \x01(\v2\x1e.seatkeeper.log.v1.SnapshotEndH\x00R\x03end\x128\n" +
-	"\x06staged\x18\t \x01(\v2\x1e.seatkeeper.log.v1.RestorePartH\x00R\x06staged\x123\n" +
+	"\x06staged\x18\t \x01(\v2\x1e.seatkeeper.log.v1.RestorePartH\x00R\x06staged\x12@\n" +
+	"\vcluster_key\x18\n" +
+	" \x01(\v2\x1d.seatkeeper.log.v1.ClusterKeyH\x00R\n" +
+	"clusterKey\x123\n" +
 	"\x04draw\x18( \x01(\v2\x1d.seatkeeper.log.v1.DrawRecordH\x00R\x04draw\x120\n" +
 	"\x03pin\x18F \x01(\v2\x1c.seatkeeper.log.v1.PinRecordH\x00R\x03pin\x123\n" +
 	"\x06policy\x182 \x01(\v2\x19.seatkeeper.log.v1.PolicyH\x00R\x06policy\x126\n" +
@@ -2676,12 +2695,13 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotEnd)(nil),       // 21: seatkeeper.log.v1.SnapshotEnd
 	(*Licence)(nil),           // 22: seatkeeper.log.v1.Licence
 	(*RestorePart)(nil),       // 23: seatkeeper.log.v1.RestorePart
-	(*Policy)(nil),            // 24: seatkeeper.log.v1.Policy
-	(*Token)(nil),             // 25: seatkeeper.log.v1.Token
-	(*Terms)(nil),             // 26: seatkeeper.log.v1.Terms
-	(*Ref)(nil),               // 27: seatkeeper.log.v1.Ref
-	(*Principal)(nil),         // 28: seatkeeper.log.v1.Principal
-	(*Item)(nil),              // 29: seatkeeper.log.v1.Item
+	(*ClusterKey)(nil),        // 24: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),            // 25: seatkeeper.log.v1.Policy
+	(*Token)(nil),             // 26: seatkeeper.log.v1.Token
+	(*Terms)(nil),             // 27: seatkeeper.log.v1.Terms
+	(*Ref)(nil),               // 28: seatkeeper.log.v1.Ref
+	(*Principal)(nil),         // 29: seatkeeper.log.v1.Principal
+	(*Item)(nil),              // 30: seatkeeper.log.v1.Item
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
@@ -2693,40 +2713,41 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	10, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
 	21, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
 	23, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	14, // 9: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
-	11, // 10: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	24, // 11: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
-	16, // 12: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
-	17, // 13: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
-	18, // 14: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
-	20, // 15: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
-	12, // 16: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
-	13, // 17: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	25, // 18: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	26, // 19: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	27, // 20: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	27, // 21: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 22: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	27, // 23: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 24: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 25: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 26: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	28, // 27: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 28: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 29: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	27, // 30: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	28, // 31: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	29, // 32: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 33: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	29, // 34: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	28, // 35: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 36: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	29, // 37: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	38, // [38:38] is the sub-list for method output_type
-	38, // [38:38] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	24, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	14, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
+	11, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
+	25, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	16, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
+	17, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
+	18, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
+	20, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
+	12, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
+	13, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
+	26, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	27, // 20: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	28, // 21: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	28, // 22: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	4,  // 23: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	28, // 24: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	6,  // 25: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	5,  // 26: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	15, // 27: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	29, // 28: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	7,  // 29: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	5,  // 30: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	28, // 31: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 32: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	30, // 33: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	4,  // 34: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	30, // 35: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	29, // 36: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 37: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	30, // 38: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -2745,6 +2766,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Lease)(nil),
 		(*SnapshotRecord_End)(nil),
 		(*SnapshotRecord_Staged)(nil),
+		(*SnapshotRecord_ClusterKey)(nil),
 		(*SnapshotRecord_Draw)(nil),
 		(*SnapshotRecord_Pin)(nil),
 		(*SnapshotRecord_Policy)(nil),

@@ -1,0 +1,73 @@
+package admin
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// A new cluster raises its log version and makes its key about a second after it has a leader. A script
+// may ask sooner.
+const (
+	foundingPatience = 10 * time.Second
+	foundingPoll     = 100 * time.Millisecond
+)
+
+func licenseRequestCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "request",
+		Short: "Print the cluster's public key, for a vendor to bind a licence to",
+		Long: `Send the output to the vendor, who signs with --for. Nothing in it is secret. The key
+stays when nodes are replaced, and comes back with a backup.`,
+		Example: "  seatkeeper license request > request.txt",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			st, err := statusWithKey(cmd.Context(), a)
+			if err != nil {
+				return err
+			}
+			request := string(license.Request(st.ClusterKey, st.ClusterId))
+			return a.Print(map[string]string{"cluster_id": st.ClusterId, "cluster_key": st.ClusterKey, "request": request}, func(t *cli.Table) {
+				for line := range strings.Lines(request) {
+					t.Text("%s", strings.TrimSpace(line))
+				}
+			})
+		},
+	}
+}
+
+func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) {
+	c, err := a.Dial(0)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	for end := time.Now().Add(foundingPatience); time.Now().Before(end); time.Sleep(foundingPoll) {
+		st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
+		if err != nil || st.ClusterKey != "" {
+			return st, cli.APIError(err)
+		}
+	}
+	return nil, cli.Exitf(cli.ExitError1, "the cluster has no key yet: it makes one when all its nodes are up and upgraded (see seatkeeper status)")
+}
+
+// readRequest reads the file of --for and checks it, so that an error names this file.
+func readRequest(a *cli.App, name string) ([]byte, error) {
+	if name == "" {
+		return nil, cli.Usagef("--for names no file: give the customer's output of seatkeeper license request")
+	}
+	request, err := readInput(a, name, MaxLicenceInput)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := license.ParseRequest(request); err != nil {
+		return nil, cli.Exitf(cli.ExitError1, "%s: %w", name, err)
+	}
+	return request, nil
+}

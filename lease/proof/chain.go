@@ -1,0 +1,184 @@
+package proof
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+)
+
+// ClockLeeway is how long after the end of a licence, by the program's clock, the cluster's calendar is
+// still believed: a wrong time zone costs no seat, and a cluster whose clock stands gains a day.
+const ClockLeeway = 24 * time.Hour
+
+// Want is what the program asked for, and the lease that it was answered. Version, Session, User and Host
+// are not compared where they are empty.
+type Want struct {
+	Ref                 lease.Ref
+	Item                lease.Item
+	Session, User, Host string
+}
+
+// Seat is a lease that was found genuine. Its Origin is read from what the vendor signed.
+type Seat struct {
+	lease.Ref
+	lease.Origin
+	Vendor, Feature, Version string
+	Seats                    []int
+	// BoundTo is the cluster's key if a licence of the seat names it.
+	BoundTo string
+}
+
+// Check follows the chain for one lease of a statement that Open returned.
+func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
+	seat, _, err := v.check(s, w, lease.CalendarOf(now.Add(-ClockLeeway)))
+	return seat, err
+}
+
+// check takes lines as ended that were so at the date past.
+func (v *Verifier) check(s *Statement, w Want, past lease.Calendar) (Seat, lease.Terms, error) {
+	l, err := s.find(w.Ref)
+	if err == nil {
+		err = w.metBy(s, l)
+	}
+	if err != nil {
+		return Seat{}, lease.Terms{}, err
+	}
+	c := chain{v, s, l.Vendor, past}
+	pool := &l.Pools[0]
+	own, err := c.cover(pool, len(l.Seats))
+	if err != nil {
+		return Seat{}, lease.Terms{}, err
+	}
+	paid, err := c.payment(l, own.terms.Draw)
+	if err != nil {
+		return Seat{}, lease.Terms{}, err
+	}
+	return Seat{Ref: w.Ref, Origin: own.origin, Vendor: l.Vendor, Feature: pool.Feature, Version: pool.Version,
+		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo)}, own.terms, nil
+}
+
+func (w *Want) metBy(s *Statement, l *Lease) error {
+	differs := func(want, got string) bool { return want != "" && want != got }
+	switch p := &l.Pools[0]; {
+	case differs(w.Session, s.Session), differs(w.User, s.User), differs(w.Host, s.Host):
+		return notGenuine("the seat of %s is somebody else's", w.Item.Feature)
+	case p.Feature != w.Item.Feature, lease.CompareVersions(p.Version, w.Item.Version) < 0, len(l.Seats) < max(1, w.Item.Count):
+		return notGenuine("the licence server proves %d of %.40q version %.20q, which is not what was asked for", len(l.Seats), p.Feature, p.Version)
+	case slices.Min(l.Seats) < 1, slices.Max(l.Seats) != p.Highest:
+		return notGenuine("the seat of %s has a number that cannot be", w.Item.Feature)
+	}
+	return nil
+}
+
+// chain is what the lines of one lease are judged by.
+type chain struct {
+	verifier  *Verifier
+	statement *Statement
+	vendor    string
+	past      lease.Calendar
+}
+
+// licensed is what the genuine lines of a pool come to.
+type licensed struct {
+	seats   int
+	terms   lease.Terms
+	origin  lease.Origin
+	boundTo string
+}
+
+// payment checks the tokens, or the seat of a suite, that the vendor's line asks for.
+func (c *chain) payment(l *Lease, d lease.Draw) (licensed, error) {
+	if d.Of == "" {
+		return licensed{}, nil
+	}
+	if len(l.Pools) < 2 || l.Pools[1].Feature != d.Of {
+		return licensed{}, notGenuine("a seat of %s takes seats of %s, and none was taken", l.Pools[0].Feature, d.Of)
+	}
+	return c.cover(&l.Pools[1], (len(l.Seats)*d.Cost+d.Per-1)/d.Per)
+}
+
+// cover checks that the genuine lines of a pool count up to the n seats that are taken of it.
+func (c *chain) cover(p *Pool, n int) (licensed, error) {
+	sum, doubt := c.add(p)
+	need := p.Highest
+	if p.InUse > 0 { // a seat keeps its number when the pool shrinks
+		need = min(need, p.InUse)
+	}
+	switch need = max(need, n); {
+	case need <= sum.seats:
+		return sum, nil
+	case doubt != nil:
+		return sum, doubt
+	case p.InUse > 0:
+		return sum, noSeat("feature %s: seat %d is left over from a licence that has ended or changed (%d in use, %d licensed)", p.Feature, p.Highest, p.InUse, sum.seats)
+	}
+	return sum, notGenuine("this is seat %d of %s, and its vendor licensed %d", need, p.Feature, sum.seats)
+}
+
+// add sums the genuine lines. doubt says what is wrong with the first of the others.
+func (c *chain) add(p *Pool) (sum licensed, doubt error) {
+	counted := map[string]bool{}
+	for _, named := range p.Lines {
+		x := c.verifier.licence(named.Licence)
+		if err := c.judgeLicence(x, p); err != nil {
+			doubt = cmp.Or(doubt, err)
+			continue
+		}
+		if counted[named.Serial] {
+			continue
+		}
+		// A package may have a component twice: with its own version and with that of the package.
+		lines := x.bySerial[named.Serial]
+		for i := range lines {
+			line := &lines[i]
+			if line.Feature != p.Feature || line.Version != p.Version || sum.seats > 0 && line.Terms != sum.terms {
+				continue
+			}
+			if err := c.judgeDates(x, line); err != nil {
+				doubt = cmp.Or(doubt, err)
+				continue
+			}
+			counted[named.Serial] = true
+			sum.include(x, line, c.statement.Key)
+		}
+	}
+	return sum, doubt
+}
+
+func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key string) {
+	sum.seats, sum.terms = min(sum.seats+line.Count+line.Overdraft, lease.MaxSeatNumber), line.Terms
+	if line.Uncounted {
+		sum.seats = lease.MaxSeatNumber
+	}
+	if x.Cluster == key {
+		sum.boundTo = key
+	}
+	sum.origin.Include(&x.Licence, line)
+}
+
+func (c *chain) judgeLicence(x *signedLicence, p *Pool) error {
+	switch s := c.statement; {
+	case x == nil || x.Vendor != c.vendor:
+		return notGenuine("seat %d of %s comes from a licence that the vendor of this program did not sign", p.Highest, p.Feature)
+	case x.Tenant != s.Tenant:
+		return notGenuine("licence %s is for tenant %s", x.ID, x.Tenant)
+	case x.Cluster != "" && x.Cluster != license.ClusterName(x.Cluster, s.Cluster, s.Key):
+		return notGenuine("licence %s is for another cluster", x.ID)
+	case c.verifier.requireBound && x.Cluster != s.Key:
+		return notGenuine("this program needs a licence that is bound to the cluster's key (seatkeeper license request), and %s is not", x.ID)
+	}
+	return nil
+}
+
+func (c *chain) judgeDates(x *signedLicence, line *lease.Entitlement) error {
+	switch at := line.StandingAt(c.statement.Date); {
+	case at != lease.Valid && at != lease.InGrace:
+		return notGenuine("licence %s is not valid on the licence server's own date", x.ID)
+	case line.StandingAt(c.past) == lease.Expired:
+		return notGenuine("licence %s has ended by the clock of this machine, so either it or the licence server's is wrong", x.ID)
+	}
+	return nil
+}

@@ -1,0 +1,59 @@
+package proof
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func TestTheLastAnswerShowsAFork(t *testing.T) {
+	for name, answers := range map[string][]Position{
+		"gone back":                    {{"h", 5, 50, "a"}, {"h", 5, 49, "a"}},
+		"copies that started alike":    {{"h", 5, 10, "a"}, {"h", 5, 90, "b"}},
+		"a copy of a running cluster":  {{"h", 5, 50, "a"}, {"h", 40, 90, "b"}},
+		"back from a copy that is on":  {{"h", 5, 10, "a"}, {"h", 40, 50, "b"}, {"h", 5, 90, "a"}},
+		"back from a copy by a backup": {{"h", 5, 50, "a"}, {"i", 3, 9, "b"}, {}, {"h", 5, 90, "a"}},
+	} {
+		var m Mark
+		for i, p := range answers {
+			var err error
+			if m, err = m.Next(m, p); (reasonOf(err) == lease.Forked) != (i == len(answers)-1) {
+				t.Errorf("%s, answer %d: %v", name, i, err)
+			}
+		}
+	}
+}
+
+// Leaders change and backups are restored, while answers arrive in any order and more than once.
+func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
+	type answer struct {
+		asked Mark
+		at    Position
+	}
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var m Mark
+		var given []answer
+		at := Position{"first", 1, 1, "a"}
+		for step := range 500 {
+			switch n := random.IntN(20); {
+			case n == 0:
+				at = Position{fmt.Sprint(step), 3, 3, "a"}
+			case n < 3:
+				at.Index++
+				at.Epoch, at.Run = at.Index, fmt.Sprint(random.IntN(3))
+			case n < 10 || len(given) == 0:
+				at.Index += random.Uint64N(3)
+				given = append(given[max(0, len(given)-8):], answer{m, at})
+			default:
+				a := given[random.IntN(len(given))]
+				var err error
+				if m, err = m.Next(a.asked, a.at); err != nil || len(m.Former) > maxFormer {
+					t.Fatalf("seed %d, step %d: %+v at %+v: %v", seed, step, a, m, err)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package proof
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"encoding/json"
+	"slices"
+	"sync/atomic"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+)
+
+// Request is what a client sends to get a proof.
+type Request struct {
+	Nonce string
+	// Known are the hashes of licences that need not be sent.
+	Known []string
+
+	borrowed bool
+}
+
+// ForToken is the request for the proof of a token that the cluster has just made for a borrowed seat.
+func ForToken(token string) Request { return Request{Nonce: Hash(token), borrowed: true} }
+
+// Evidence is what a proof needs of the ledger. It stays good when the ledger goes on, so that nothing
+// is signed while the ledger is locked.
+type Evidence struct {
+	seed     lease.ClusterSeed
+	date     lease.Calendar
+	leases   []lease.Lease
+	backings [][]lease.Backing
+}
+
+// Gather collects the evidence for leases of one session.
+func Gather(b *lease.Book, leases []lease.Lease) Evidence {
+	e := Evidence{date: b.Calendar(), leases: leases, backings: make([][]lease.Backing, len(leases))}
+	e.seed, _ = b.ClusterSeed()
+	for i := range leases {
+		e.backings[i] = b.Backings(leases[i].Ref)
+	}
+	return e
+}
+
+// KeyOf names the public half of the cluster key; "" while there is none.
+func KeyOf(b *lease.Book) string {
+	if seed, ok := b.ClusterSeed(); ok {
+		return newKey(seed).name
+	}
+	return ""
+}
+
+type key struct {
+	seed    lease.ClusterSeed
+	private ed25519.PrivateKey
+	name    string
+}
+
+func newKey(seed lease.ClusterSeed) *key {
+	private := ed25519.NewKeyFromSeed(seed[:])
+	return &key{seed, private, license.KeyName(private.Public().(ed25519.PublicKey))}
+}
+
+func (k *key) sign(s *Statement) string {
+	payload, _ := json.Marshal(s) // strings and numbers only
+	text := encoding.AppendEncode([]byte(header), payload)
+	signature := ed25519.Sign(k.private, text)
+	return string(encoding.AppendEncode(append(text, '.'), signature))
+}
+
+// Signer makes the proofs of one process. It is safe for concurrent use.
+type Signer struct {
+	run string
+	// interim signs while the cluster has no key, as during an upgrade. No licence is bound to a key
+	// then, and the others are good with any.
+	interim lease.ClusterSeed
+	// last is kept because deriving a key costs as much as a signature.
+	last atomic.Pointer[key]
+}
+
+// NewSigner returns a Signer with a Position.Run of its own.
+func NewSigner() *Signer {
+	s := &Signer{run: rand.Text()[:12]}
+	_, _ = rand.Read(s.interim[:]) // does not fail
+	return s
+}
+
+func (s *Signer) key(seed lease.ClusterSeed) *key {
+	if seed == (lease.ClusterSeed{}) {
+		seed = s.interim
+	}
+	k := s.last.Load()
+	if k == nil || k.seed != seed {
+		k = newKey(seed)
+		s.last.Store(k)
+	}
+	return k
+}
+
+// Sign answers a request. It fills in the Run of the position, unless that is zero.
+func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proof {
+	if at != (Position{}) {
+		at.Run = s.run
+	}
+	k := s.key(e.seed)
+	st := Statement{Nonce: r.Nonce, Borrowed: r.borrowed, Key: k.name, Cluster: clusterID, Position: at, Date: e.date, Leases: make([]Lease, len(e.leases))}
+	named := namedLicences{known: r.Known, hashes: map[*lease.Licence]string{}}
+	for i := range e.leases {
+		l := &e.leases[i]
+		if i == 0 {
+			st.Tenant, st.Session, st.User, st.Host = l.Tenant, l.Session.String(), l.Principal.User, l.Principal.Host
+		}
+		st.Leases[i] = Lease{ID: l.ID, Token: l.Token, Vendor: l.Vendor, Seats: l.Seats, End: e.date + lease.Calendar((l.Remaining + l.Grace).Milliseconds())}
+		for _, b := range e.backings[i] {
+			st.Leases[i].Pools = append(st.Leases[i].Pools, named.pool(b))
+		}
+	}
+	return Proof{Statement: k.sign(&st), Licences: named.toSend}
+}
+
+// namedLicences are those of one statement, each hashed and sent once.
+type namedLicences struct {
+	known  []string
+	hashes map[*lease.Licence]string
+	toSend []string
+}
+
+// pool names all lines of a pool, because only the program knows which of them it believes.
+func (n *namedLicences) pool(b lease.Backing) Pool {
+	p := Pool{Feature: b.Feature, Version: b.Version, Highest: b.Highest, Lines: make([]Line, len(b.Sources))}
+	if b.LeftOver {
+		p.InUse = b.InUse
+	}
+	for i, source := range b.Sources {
+		hash, ok := n.hashes[source.Licence]
+		if !ok {
+			hash = Hash(source.Licence.Text)
+			n.hashes[source.Licence] = hash
+			if !slices.Contains(n.known, hash) {
+				n.toSend = append(n.toSend, string(source.Licence.Text))
+			}
+		}
+		p.Lines[i] = Line{hash, source.Serial}
+	}
+	return p
+}

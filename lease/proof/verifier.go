@@ -1,0 +1,148 @@
+package proof
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+)
+
+// Verifier checks proofs by the keys of a program's vendor. It is safe for concurrent use. The errors of
+// its methods are *lease.Refusal: NotGenuine, or NoSeats for a lease that has just ended or whose seat is
+// left over from a licence that is gone.
+type Verifier struct {
+	vendorKeys   []string
+	requireBound bool
+
+	// Only licences that the vendor signed are kept, so nobody else can make these grow.
+	mu       sync.Mutex
+	licences map[string]*signedLicence // by hash
+	hashes   []string                  // the newest last
+}
+
+type signedLicence struct {
+	lease.Licence
+	bySerial map[string][]lease.Entitlement
+}
+
+// NewVerifier takes verifier keys as license.GenerateKey makes them. With requireBound a licence counts
+// only if it names the cluster's key.
+func NewVerifier(vendorKeys []string, requireBound bool) (*Verifier, error) {
+	if len(vendorKeys) == 0 {
+		return nil, errors.New("no vendor key: give the line in VENDOR.verifier.key")
+	}
+	for i, key := range vendorKeys {
+		if _, err := license.VendorOf(key); err != nil {
+			return nil, fmt.Errorf("vendor key %d: %w", i+1, err)
+		}
+	}
+	return &Verifier{vendorKeys: slices.Clone(vendorKeys), requireBound: requireBound, licences: map[string]*signedLicence{}}, nil
+}
+
+// Known lists the hashes of licences that need not be sent again.
+func (v *Verifier) Known() []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clone(v.hashes[max(0, len(v.hashes)-MaxKnown):])
+}
+
+func (v *Verifier) licence(hash string) *signedLicence {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.licences[hash]
+}
+
+// learn keeps a licence if the vendor signed it. Any other is no error: it counts nothing.
+func (v *Verifier) learn(file string) {
+	if v.licence(Hash(file)) != nil {
+		return
+	}
+	l, err := license.Verify([]byte(file), v.vendorKeys)
+	if err != nil || string(l.Text) != file { // other line ends would give one licence many hashes
+		return
+	}
+	signed := &signedLicence{l, map[string][]lease.Entitlement{}}
+	for _, line := range l.Lines() {
+		signed.bySerial[line.Serial] = append(signed.bySerial[line.Serial], line)
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if hash := Hash(file); v.licences[hash] == nil {
+		v.licences[hash], v.hashes = signed, append(v.hashes, hash)
+	}
+}
+
+// Open checks that a proof answers the nonce and was signed by the key that it names. Anybody can make
+// such a proof: no seat is genuine before Check says so.
+func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
+	if p.Statement == "" {
+		return nil, notGenuine("the seat comes without a proof, so the licence server may need an upgrade")
+	}
+	s := readStatement(p.Statement)
+	if s == nil || len(p.Licences) > lease.MaxLicences {
+		return nil, notGenuine("the licence server's proof is damaged or was changed")
+	}
+	if len(nonce) < MinNonce || s.Nonce != nonce {
+		return nil, notGenuine("the licence server's proof was made for another request")
+	}
+	for _, file := range p.Licences {
+		v.learn(file)
+	}
+	return s, nil
+}
+
+// readStatement gives nil unless form and signature are right.
+func readStatement(text string) *Statement {
+	rest, ok := strings.CutPrefix(text, header)
+	if !ok || len(text) > MaxStatement {
+		return nil
+	}
+	body, tail, _ := strings.Cut(rest, ".")
+	signature, err := encoding.DecodeString(tail)
+	if err != nil || len(tail) != encoding.EncodedLen(ed25519.SignatureSize) { // the decoder skips line ends
+		return nil
+	}
+	var s Statement
+	if payload, err := encoding.DecodeString(body); err != nil || json.Unmarshal(payload, &s) != nil {
+		return nil
+	}
+	public, ok := license.ParseKeyName(s.Key)
+	if !ok || !ed25519.Verify(public, []byte(text[:len(header)+len(body)]), signature) {
+		return nil
+	}
+	return &s
+}
+
+// Borrowed reads the token of a borrowed seat by its proof. The proof covers every byte of the token, so
+// the token's own signature and the keys for it do not matter. Like offline.Read it looks at neither
+// clock nor holder: Claims.At and Claims.For do.
+func (v *Verifier) Borrowed(token string, p Proof) (offline.Claims, Seat, error) {
+	s, err := v.Open(p, Hash(token))
+	if err != nil {
+		return offline.Claims{}, Seat{}, err
+	}
+	c, ok := offline.Peek(token)
+	if !ok || !s.Borrowed {
+		return offline.Claims{}, Seat{}, notGenuine("the proof is not that of a borrowed seat")
+	}
+	want := Want{Ref: c.Ref(), Item: lease.Item{Feature: c.Feature, Version: c.Version, Count: c.Count}}
+	seat, terms, err := v.check(s, want, s.Date)
+	switch {
+	case err != nil:
+	case c.Until().Sub(time.Unix(c.NotBefore, 0)) > time.Duration(terms.BorrowHours)*time.Hour:
+		err = notGenuine("%s is borrowed for longer than the %d hours that licence %s allows", c.Feature, terms.BorrowHours, seat.Licence)
+	case seat.End != 0 && c.Until().After(seat.End.Time()):
+		err = notGenuine("%s is borrowed beyond the end of licence %s", c.Feature, seat.Licence)
+	default:
+		return c, seat, nil
+	}
+	return offline.Claims{}, Seat{}, err
+}

@@ -1,0 +1,56 @@
+package rpc
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// proofRequestOf reads what proof is asked for; nil: none.
+func proofRequestOf(nonce string, known []string) (*proof.Request, error) {
+	switch {
+	case nonce == "" && len(known) == 0:
+		return nil, nil
+	case len(nonce) < proof.MinNonce || len(nonce) > proof.MaxNonce:
+		return nil, apierror.Invalid(fmt.Sprintf("nonce has %d bytes: send %d to %d random characters", len(nonce), proof.MinNonce, proof.MaxNonce))
+	case len(known) > proof.MaxKnown:
+		return nil, apierror.Invalid(fmt.Sprintf("known_licenses has %d hashes: send at most %d", len(known), proof.MaxKnown))
+	case slices.ContainsFunc(known, func(hash string) bool { return len(hash) != proof.HashLen }):
+		return nil, apierror.Invalid("known_licenses has something that is no hash: copy them from an earlier statement")
+	}
+	return &proof.Request{Nonce: nonce, Known: slices.Clone(known)}, decode.CheckName("nonce", nonce)
+}
+
+// prove signs for the leases of an answer, if that was asked for. This node has applied the entry, so
+// its own ledger serves and no other node is asked.
+func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
+	if r == nil {
+		return nil
+	}
+	var evidence proof.Evidence
+	var generation uint64
+	leases := a.Reply.Leases
+	st := s.cfg.Node.ReadStale(func(b *lease.Book) { evidence, generation = proof.Gather(b, leases), b.Generation() })
+	var at proof.Position
+	if st.Epoch.Index <= a.Index { // else the ledger is in a later leadership than the answer
+		at = proof.Position{History: strconv.FormatUint(generation, 10) + "-" + st.Lineage, Epoch: st.Epoch.Index, Index: a.Index}
+	}
+	p := s.signer.Sign(*r, evidence, st.ClusterID, at)
+	return &pb.Proof{Statement: p.Statement, Licenses: p.Licences}
+}
+
+// proofWeight is for how many leases a proof counts in a message of answers, at about 100 bytes each.
+func proofWeight(p *pb.Proof) int {
+	size := len(p.GetStatement())
+	for _, file := range p.GetLicenses() {
+		size += len(file)
+	}
+	return size / 100
+}

@@ -1,0 +1,80 @@
+package rpc
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// The node has no cluster key, as during an upgrade.
+func TestEveryWayToASeatAnswersItsNonce(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	seats, stream := pb.NewSeatsClient(a.dial(t)), a.pipe(t)
+	_, key, _ := license.GenerateKey("acme")
+	verifier, err := proof.NewVerifier([]string{key}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := strings.Repeat("a", 32)
+	checkout := func(nonce string) *pb.CheckoutRequest { // all but the first are repeats
+		return &pb.CheckoutRequest{Feature: "cad", SessionId: id, SessionSecret: "s", Seq: 1, Nonce: nonce}
+	}
+	renew := func(nonce string) *pb.RenewRequest {
+		return &pb.RenewRequest{SessionId: id, SessionSecret: "s", Nonce: nonce}
+	}
+	type proved interface {
+		GetLeases() []*pb.Lease
+		GetProof() *pb.Proof
+	}
+	for i, way := range []func(nonce string) (proved, error){
+		func(nonce string) (proved, error) { return seats.Checkout(t.Context(), checkout(nonce)) },
+		func(nonce string) (proved, error) { return seats.Renew(t.Context(), renew(nonce)) },
+		func(nonce string) (proved, error) {
+			stream.send(asks(1, checkout(nonce)))
+			return stream.answer().GetCheckout(), nil
+		},
+		func(nonce string) (proved, error) {
+			stream.send(&pb.PipelineCall{Of: &pb.PipelineCall_Renew{Renew: renew(nonce)}})
+			return stream.answer().GetRenewed(), nil
+		},
+	} {
+		nonce := proof.NewNonce()
+		got, err := way(nonce)
+		if err != nil {
+			t.Fatal(i, err)
+		}
+		text := got.GetProof().GetStatement()
+		st, err := verifier.Open(proof.Proof{Statement: text}, nonce)
+		if err != nil || st.Session != id || uint64(st.Leases[0].ID) != got.GetLeases()[0].Id {
+			t.Fatalf("way %d: %+v, %v", i, st, err)
+		}
+		public, _ := license.ParseKeyName(st.Key)
+		jws, err := jose.ParseSignedCompact(text, []jose.SignatureAlgorithm{jose.EdDSA})
+		if err == nil {
+			_, err = jws.Verify(public)
+		}
+		if err != nil {
+			t.Errorf("way %d, read by a JOSE library: %v", i, err)
+		}
+		if got, err := way(""); len(got.GetLeases()) != 1 || got.GetProof() != nil {
+			t.Errorf("way %d without a nonce: %v, %v", i, got, err)
+		}
+	}
+	for _, bad := range []*pb.CheckoutRequest{
+		{Nonce: "short"},
+		{Nonce: strings.Repeat("n", proof.MaxNonce+1)},
+		{Nonce: id, KnownLicenses: []string{"lic-1"}},
+		{Nonce: id, KnownLicenses: slices.Repeat([]string{proof.Hash("")}, proof.MaxKnown+1)},
+	} {
+		bad.Feature = "cad"
+		stream.send(asks(1, bad))
+		wantProblem(t, stream.answer(), lease.Invalid)
+	}
+}
