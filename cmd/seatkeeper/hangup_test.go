@@ -18,24 +18,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
 // A server that is told to reload while it starts must not end by it. Its config is a pipe
 // here: who can write to it knows that the server has begun, and has read nothing yet.
 func TestAServerThatStartsOutlivesHangups(t *testing.T) {
 	t.Parallel()
-	for name, env := range map[string][]string{"starts again": nil, "does not start again": {server.StartedAgain + "=1"}} {
-		t.Run(name, func(t *testing.T) { outlivesHangups(t, env) })
-	}
-}
-
-func outlivesHangups(t *testing.T, env []string) {
 	config := filepath.Join(t.TempDir(), "pipe.yaml")
 	if err := syscall.Mkfifo(config, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := start(t, env, "server", "--config", config)
+	p := start(t, nil, "server", "--config", config)
 	var pipe *os.File
 	eventually(t, "the server to read its config", func() (err error) {
 		select {
@@ -57,7 +50,7 @@ func outlivesHangups(t *testing.T, env []string) {
 }
 
 // Who starts a server may have it ignore hangups (nohup): then none ends it, however early
-// it comes, and however often the server starts itself again.
+// it comes.
 func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
 	t.Parallel()
 	config := write(t, "wrong.yaml", "no_such_key: 1\n")

@@ -11,7 +11,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
 // version is set by the linker in released builds.
@@ -20,6 +19,6 @@ var version = ""
 func main() {
 	cli.BuiltAs = version
 	reloads := cli.ReloadsFromTheStart(os.Args[1:])
-	a := &cli.App{Reloads: reloads, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv, BeforeServing: server.CoarseTimers}
+	a := &cli.App{Reloads: reloads, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv}
 	os.Exit(a.RunLine(context.Background(), rootCommand(a), flexnet.LmArgs(os.Args)))
 }

@@ -4,37 +4,41 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
-// Every thread of a server has the slack, Go's monitor too: of one that starts again for it
-// under the same process id, and of one that has it from dev.
-func TestServersHaveCoarseTimers(t *testing.T) {
+// Benchmarks measure what the service runs with: every thread has its slack, Go's monitor too.
+func TestServersOfDevHaveTheTimerSlackOfTheService(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root may look at the timer slack of another process")
 	}
-	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 2, takePorts(t))
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Stop() })
-	alone, ofDev := d.Nodes[0], d.Nodes[1]
-	if err := ofDev.Start(); err != nil {
+	if err := d.Nodes[0].Start(); err != nil {
 		t.Fatal(err)
 	}
-	pids := map[string]int{"started by hand": start(t, nil, "server", "--config", alone.Config).cmd.Process.Pid, "started by dev": ofDev.Cmd.Process.Pid}
-	for how, pid := range pids {
-		eventually(t, "the timer slack of a server "+how, func() error { return slackOf(pid) })
+	unit, err := os.ReadFile("../../deploy/systemd/seatkeeper.service")
+	if err != nil {
+		t.Fatal(err)
 	}
+	want, err := time.ParseDuration(string(regexp.MustCompile(`TimerSlackNSec=(.*)`).FindSubmatch(unit)[1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the timer slack", func() error { return slackOf(d.Nodes[0].PID(), want) })
 }
 
 // slackOf says which thread of a process that runs has another slack.
-func slackOf(pid int) error {
+func slackOf(pid int, want time.Duration) error {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
 	if err != nil || len(threads) < 3 {
 		return fmt.Errorf("threads %v, %v", threads, err)
@@ -44,8 +48,8 @@ func slackOf(pid int) error {
 		if err != nil {
 			continue // it has ended
 		}
-		if got := strings.TrimSpace(string(slack)); got != fmt.Sprint(server.TimerSlack) {
-			return fmt.Errorf("thread %s has a slack of %s ns, want %d", filepath.Base(thread), got, server.TimerSlack)
+		if got := strings.TrimSpace(string(slack)); got != fmt.Sprint(want.Nanoseconds()) {
+			return fmt.Errorf("thread %s has a slack of %s ns, want %d", filepath.Base(thread), got, want.Nanoseconds())
 		}
 	}
 	return nil

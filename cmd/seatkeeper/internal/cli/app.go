@@ -33,9 +33,6 @@ type App struct {
 	Cfg *config.Loaded
 	// ClockApart is the time between two looks of doctor at a clock; 0 is the usual one.
 	ClockApart time.Duration
-	// BeforeServing is called before a server opens anything, if it is not nil. It may start
-	// the program again.
-	BeforeServing func()
 	// reloads is where signals to reload have come since the process began; nil if its command
 	// knows none.
 	Reloads chan os.Signal

@@ -25,8 +25,8 @@ func (a *App) CatchReloads() (caught chan os.Signal, stop func()) {
 	caught = a.Reloads
 	if caught == nil {
 		caught = make(chan os.Signal, 1)
+		notifyOf(caught, ReloadSignals)
 	}
-	notifyOf(caught, ReloadSignals) // once more: CoarseTimers may have ignored them
 	return caught, func() { signal.Stop(caught) }
 }
 

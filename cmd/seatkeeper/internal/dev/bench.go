@@ -18,7 +18,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench"
 	"github.com/seatkeeper/seatkeeper/bench/load"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
 // benchFlags are what all benchmarks have in common.
@@ -262,7 +261,6 @@ func (s surge) Run(ctx context.Context, t *bench.Target, r *load.Report) error {
 
 // bench runs one benchmark and prints its report.
 func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b bench.Benchmark) (err error) {
-	server.FreeMain()
 	ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 	defer stop()
 	t, end, err := benchTarget(ctx, a, f, needs)

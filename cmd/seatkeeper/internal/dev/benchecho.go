@@ -13,13 +13,11 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 )
 
 // benchEchoCommand answers as one node does another, for as long as its standard input is open.
 func benchEchoCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "raft-echo", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
-		server.FreeMain()
 		ctx, stop := context.WithCancel(cmd.Context())
 		go func() {
 			_, _ = io.Copy(io.Discard, os.Stdin)

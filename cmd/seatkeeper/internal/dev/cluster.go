@@ -24,7 +24,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -383,7 +382,7 @@ func (n *Node) Start() error {
 // startOn starts a server that may use only some CPUs. The calling goroutine is
 // locked to its thread, from which the process inherits them and the slack of its timers.
 func startOn(cpus []int, cmd *exec.Cmd) error {
-	defer server.LendTimerSlack()()
+	defer lendTimerSlack()()
 	if len(cpus) == 0 {
 		return cmd.Start()
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -49,9 +50,6 @@ waits for it.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if a.BeforeServing != nil {
-				a.BeforeServing()
-			}
 			l, err := LoadServerConfig(a, nil)
 			if err != nil {
 				return err
@@ -66,7 +64,7 @@ waits for it.`,
 
 // serve is the life of a node, from a checked config to its end.
 func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
-	defer collectLess()()
+	defer runtime.KeepAlive(ballast())
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, cli.StopSignals...)
 	defer signal.Stop(stopped)
@@ -337,4 +335,18 @@ func keep(l *config.Loaded, old *config.Loaded) (waiting []string) {
 		waiting = append(waiting, f.Key)
 	}
 	return waiting
+}
+
+// ballastBytes is memory that a server asks for and never touches, so it takes none of the
+// machine's. The garbage collector waits until the heap has doubled, which a small heap does
+// several times a second under load. A larger ballast would let a flood of requests take more
+// (TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
+const ballastBytes = 64 << 20
+
+// ballast is nil where the operator has tuned the collector.
+func ballast() []byte {
+	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+		return nil
+	}
+	return make([]byte, ballastBytes)
 }

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package dev
+
+func lendTimerSlack() (undo func()) { return func() {} }
