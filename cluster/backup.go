@@ -88,6 +88,7 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 		file.Close()
 		os.Remove(file.Name())
 	}()
+	n.raiseVersionNow(ctx, e) // the backup may need it
 	b, err := n.checkBackup(file, o)
 	if err != nil {
 		return Restored{}, err

@@ -169,6 +169,9 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.tasks.Go(func() { e.proposer.run(ctx) })
 	e.tasks.Go(func() { n.expire(ctx, e) })
 	e.tasks.Go(func() { n.manageMembers(ctx, e) })
+	if n.fsm.Status().ClusterID == n.newClusterID { // founded here: its first request meets today's rules
+		n.raiseVersionNow(ctx, e)
+	}
 	n.current.Store(e)
 	if ctx.Err() != nil { // revoked meanwhile: revoke may have looked too early
 		n.current.CompareAndSwap(e, nil)

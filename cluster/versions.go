@@ -203,3 +203,10 @@ func (n *Node) saveVersion(at uint32) {
 	}
 	n.storedVersion = at
 }
+
+// raiseVersionNow raises the log version, if the members allow it, without waiting for the next round.
+func (n *Node) raiseVersionNow(ctx context.Context, e *epoch) {
+	if at := n.fsm.LogVersion(); at < n.fsm.Understands() && n.asker != nil {
+		n.raiseVersion(ctx, e, at, n.askMembers(ctx, 0))
+	}
+}

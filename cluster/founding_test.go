@@ -1,0 +1,32 @@
+package cluster
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+)
+
+// A script founds a cluster in place of a lost one and restores the backup at once.
+func TestANewClusterServesAtItsLogVersionFromTheStart(t *testing.T) {
+	t.Parallel()
+	lost := start(t, testConfig(t, "lost", t.TempDir(), 1))
+	leaderOf(t, lost)
+	eventually(t, "the latest log version", atVersion(fsm.LatestVersion, lost))
+	backup, err := lost.Backup(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var file bytes.Buffer
+	if _, err := backup.WriteTo(&file); err != nil {
+		t.Fatal(err)
+	}
+
+	fresh := leaderOf(t, start(t, testConfig(t, "fresh", t.TempDir(), 1)))
+	if at := fresh.FSM().LogVersion(); at != fsm.LatestVersion {
+		t.Errorf("it serves by the rules of log version %d, want %d", at, fsm.LatestVersion)
+	}
+	if _, err := fresh.Restore(t.Context(), &file, RestoreOptions{TakeClusterID: true}); err != nil {
+		t.Error(err)
+	}
+}
