@@ -22,7 +22,7 @@ TEST_FLAGS := -timeout 20m -p 2
 TEST_FIRST := ./cmd/seatkeeper ./cluster ./bench ./jepsen/checker
 # Whose tests try a part of what they can in make test: make stories tries all of it, without
 # the race detector, which makes their loops eight times as long and has one goroutine to watch.
-SHORTENED := ./cluster ./cluster/sim ./fsm ./fsm/explore ./jepsen/checker ./lease ./rpc
+SHORTENED := ./cluster/sim ./fsm ./fsm/explore ./jepsen/checker ./lease ./rpc
 TOOLS := bin/tools
 # What so many calls carry that their encoding has generated code.
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto
@@ -99,7 +99,7 @@ NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 .PHONY: next
 next: ## vet the build that upgrades are tested with (tag nextversion), and run its tests of versions and formats
 	@go vet -tags nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper
-	@go test -tags nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./rpc
+	@go test -tags nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
 
 .PHONY: jepsen-build
 jepsen-build: build

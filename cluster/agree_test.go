@@ -34,58 +34,62 @@ func abreast(nodes []*Node) func() bool {
 }
 
 func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
-	ended := &gaveUp{}
-	nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
-	leader := leaderOf(t, nodes...)
-	propose(t, leader)
-	eventually(t, "all have applied it", abreast(nodes))
-	wrong := others(nodes, leader)[0]
-	corrupt(t, wrong)
-	if err := leader.TransferLeadership(t.Context(), wrong.ID()); err != nil {
-		t.Log("it is not made the leader:", err)
-	}
-	eventually(t, "it ends", func() bool {
-		if wrong.Leading() {
-			t.Fatal("it leads")
+	onWires(t, func(t *testing.T) {
+		ended := &gaveUp{}
+		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
+		leader := leaderOf(t, nodes...)
+		propose(t, leader)
+		eventually(t, "all have applied it", abreast(nodes))
+		wrong := others(nodes, leader)[0]
+		corrupt(t, wrong)
+		if err := leader.TransferLeadership(t.Context(), wrong.ID()); err != nil {
+			t.Log("it is not made the leader:", err)
 		}
-		return ended.saying("the ledger of this node is wrong")
+		eventually(t, "it ends", func() bool {
+			if wrong.Leading() {
+				t.Fatal("it leads")
+			}
+			return ended.saying("the ledger of this node is wrong")
+		})
+		for _, n := range others(nodes, wrong) {
+			if !anyContains(n.Alarms(), wrong.ID(), "differs") {
+				t.Errorf("alarms %q of %s do not name it", n.Alarms(), n.ID())
+			}
+		}
+		crash(t, wrong)
+		checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "start with an empty one")
+		propose(t, leaderOf(t, others(nodes, wrong)...))
 	})
-	for _, n := range others(nodes, wrong) {
-		if !anyContains(n.Alarms(), wrong.ID(), "differs") {
-			t.Errorf("alarms %q of %s do not name it", n.Alarms(), n.ID())
-		}
-	}
-	crash(t, wrong)
-	checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "start with an empty one")
-	propose(t, leaderOf(t, others(nodes, wrong)...))
 }
 
 // Two of three nodes that differ: a seat that one of them does not know of could be issued again. The
 // third one decides.
 func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
-	ended := &gaveUp{}
-	nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
-	leader := leaderOf(t, nodes...)
-	propose(t, leader)
-	eventually(t, "all have applied it", abreast(nodes))
-	wrong, away := others(nodes, leader)[0], others(nodes, leader)[1]
-	crash(t, away)
-	leader = leaderOf(t, leader, wrong)
-	corrupt(t, wrong)
-	eventually(t, "both say why they do not serve", func() bool {
-		return !leader.Leading() && !wrong.Leading() && anyContains(leader.Alarms(), "no majority agrees") && anyContains(wrong.Alarms(), "no majority agrees")
+	onWires(t, func(t *testing.T) {
+		ended := &gaveUp{}
+		nodes := startThreeWith(t, func(c *Config) { c.Fatal = ended.fatal })
+		leader := leaderOf(t, nodes...)
+		propose(t, leader)
+		eventually(t, "all have applied it", abreast(nodes))
+		wrong, away := others(nodes, leader)[0], others(nodes, leader)[1]
+		crash(t, away)
+		leader = leaderOf(t, leader, wrong)
+		corrupt(t, wrong)
+		eventually(t, "both say why they do not serve", func() bool {
+			return !leader.Leading() && !wrong.Leading() && anyContains(leader.Alarms(), "no majority agrees") && anyContains(wrong.Alarms(), "no majority agrees")
+		})
+		if ended.saying("") {
+			t.Error("a node ended although nobody knows who is right")
+		}
+		cfg := away.cfg
+		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), []string{gossipAddr(leader)}
+		back := start(t, cfg)
+		eventually(t, "the wrong one ends", func() bool { return ended.saying("the ledger of this node is wrong") })
+		crash(t, wrong)
+		next := leaderOf(t, leader, back)
+		propose(t, next)
+		eventually(t, "the alarm ends", func() bool { return !anyContains(next.Alarms(), "no majority agrees") })
 	})
-	if ended.saying("") {
-		t.Error("a node ended although nobody knows who is right")
-	}
-	cfg := away.cfg
-	cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), []string{gossipAddr(leader)}
-	back := start(t, cfg)
-	eventually(t, "the wrong one ends", func() bool { return ended.saying("the ledger of this node is wrong") })
-	crash(t, wrong)
-	next := leaderOf(t, leader, back)
-	propose(t, next)
-	eventually(t, "the alarm ends", func() bool { return !anyContains(next.Alarms(), "no majority agrees") })
 }
 
 func TestWhoseLedgerIsRight(t *testing.T) {

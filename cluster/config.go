@@ -127,6 +127,9 @@ type Config struct {
 	Understands uint32
 	// wall is the node's wall clock; nil: the system's. Tests set wrong ones.
 	wall func() time.Time
+	// listenRaft and startGossip open the ports; nil: real ones. Tests on virtual time set their own.
+	listenRaft  func(string, transport.RaftConfig) (*transport.Raft, error)
+	startGossip func(transport.GossipConfig, Member) (*transport.Gossip, error)
 	// Logger may be nil.
 	Logger hclog.Logger
 	// Tracer makes spans of what becomes of commands whose calls are traced; nil: none.
@@ -200,6 +203,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.SyncProbe == nil {
 		c.SyncProbe = storage.SyncProbe
+	}
+	if c.listenRaft == nil {
+		c.listenRaft, c.startGossip = transport.ListenRaft, transport.StartGossip
 	}
 	if c.Fatal == nil {
 		c.Fatal = func(reason string) { panic("seatkeeper: " + reason) }

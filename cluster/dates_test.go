@@ -46,47 +46,49 @@ const silent = time.Duration(1<<63 - 1)
 // A leader whose clock is ten years ahead ends no licence; after a weekend for which all nodes
 // were off they have the date at once.
 func TestLicenceDatesFollowAMajorityOfClocks(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	var off [3]atomic.Int64
-	var nodes []*Node
-	for i, name := range []string{"n1", "n2", "n3"} {
-		var join []string
-		if i > 0 {
-			join = []string{gossipAddr(nodes[0])}
-		}
-		cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
-		cfg.wall = func() time.Time { return time.Now().Add(time.Duration(off[i].Load())) }
-		nodes = append(nodes, start(t, cfg))
-	}
-	leader := leaderOf(t, nodes...)
-	date := func() (ahead time.Duration, held bool) {
-		leader = leaderOf(t, nodes...)
-		_, _ = leader.Propose(t.Context(), lease.Tick{})
-		leader.fsm.Read(func(b *lease.Book) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
-		return ahead, held
-	}
-	wrong := func(n *Node) *atomic.Int64 {
-		for i := range nodes {
-			if nodes[i] == n {
-				return &off[i]
+	onWires(t, func(t *testing.T) {
+		dir := t.TempDir()
+		var off [3]atomic.Int64
+		var nodes []*Node
+		for i, name := range []string{"n1", "n2", "n3"} {
+			var join []string
+			if i > 0 {
+				join = []string{gossipAddr(nodes[0])}
 			}
+			cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
+			cfg.wall = func() time.Time { return time.Now().Add(time.Duration(off[i].Load())) }
+			nodes = append(nodes, start(t, cfg))
 		}
-		return nil
-	}
+		leader := leaderOf(t, nodes...)
+		date := func() (ahead time.Duration, held bool) {
+			leader = leaderOf(t, nodes...)
+			<-time.After(DefaultTick / 10) // on virtual time; an entry for each poll would be thousands of syncs
+			_, _ = leader.Propose(t.Context(), lease.Tick{})
+			leader.fsm.Read(func(b *lease.Book) { ahead, held = time.Until(b.Calendar().Time()), b.HeldSince != 0 })
+			return ahead, held
+		}
+		wrong := func(n *Node) *atomic.Int64 {
+			for i := range nodes {
+				if nodes[i] == n {
+					return &off[i]
+				}
+			}
+			return nil
+		}
 
-	wrong(leader).Store(int64(10 * 365 * 24 * time.Hour))
-	eventually(t, "the leader's clock is put right by the others' and named", func() bool {
-		ahead, held := date()
-		return !held && ahead < time.Minute && anyContains(leader.Alarms(), leader.ID(), "its clock is off by")
-	})
+		wrong(leader).Store(int64(10 * 365 * 24 * time.Hour))
+		eventually(t, "the leader's clock is put right by the others' and named", func() bool {
+			ahead, held := date()
+			return !held && ahead < time.Minute && anyContains(leader.Alarms(), leader.ID(), "its clock is off by")
+		})
 
-	for i := range off {
-		off[i].Store(int64(4 * 24 * time.Hour))
-	}
-	eventually(t, "the date on which all agree is taken over", func() bool {
-		ahead, held := date()
-		return !held && ahead > 4*24*time.Hour-time.Minute
+		for i := range off {
+			off[i].Store(int64(4 * 24 * time.Hour))
+		}
+		eventually(t, "the date on which all agree is taken over", func() bool {
+			ahead, held := date()
+			return !held && ahead > 4*24*time.Hour-time.Minute
+		})
+		eventually(t, "no alarm to be left", func() bool { return !anyContains(leaderOf(t, nodes...).Alarms(), "clock") })
 	})
-	eventually(t, "no alarm to be left", func() bool { return !anyContains(leaderOf(t, nodes...).Alarms(), "clock") })
 }

@@ -42,76 +42,78 @@ func votes(n *Node, id string) bool {
 }
 
 func TestADeadNodeIsReplacedByANewOne(t *testing.T) {
-	t.Parallel()
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	rest := others(nodes, leader)
-	lost, alive := rest[0], rest[1]
-	crash(t, lost)
-	fresh := start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
-	living := others(nodes, lost)
-	refused := func(old, next, want string) {
-		t.Helper()
-		eventually(t, "the leader refuses", func() bool {
-			_, err := leaderOf(t, living...).ReplacePeer(t.Context(), old, next, false)
-			return err != nil && strings.Contains(err.Error(), want)
-		})
-	}
-	refused("nobody", "n4", "no member is called")
-	refused(alive.ID(), "n4", "only a dead member is replaced")
-	refused(leader.ID(), "n4", "only a dead member is replaced")
-	eventually(t, "gossip notices the loss", func() bool { return !leaderOf(t, living...).aliveInGossip(lost.ID()) })
-	refused(lost.ID(), "n5", "no live node is called")
-
-	steps := replaced(t, living, lost.Name(), "n4")
-	leader = leaderOf(t, living...)
-	if !votes(leader, fresh.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
-		t.Errorf("members afterwards: %+v", leader.Peers())
-	}
-	gets, goes := -1, -1
-	for i, s := range steps {
-		switch {
-		case strings.Contains(s, "has caught up and votes"):
-			gets = i
-		case strings.Contains(s, "is no member any more"):
-			goes = i
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		rest := others(nodes, leader)
+		lost, alive := rest[0], rest[1]
+		crash(t, lost)
+		fresh := start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
+		living := others(nodes, lost)
+		refused := func(old, next, want string) {
+			t.Helper()
+			eventually(t, "the leader refuses", func() bool {
+				_, err := leaderOf(t, living...).ReplacePeer(t.Context(), old, next, false)
+				return err != nil && strings.Contains(err.Error(), want)
+			})
 		}
-	}
-	if gets < 0 || goes < gets {
-		t.Errorf("the new one votes before the old one goes: %q", steps)
-	}
-	eventually(t, "once more is done at once, and it follows", func() bool {
-		leader := leaderOf(t, living...)
-		r, err := leader.ReplacePeer(t.Context(), lost.ID(), fresh.ID(), true)
-		return err == nil && r.Done && fresh.FSM().Status().AppliedIndex == leader.FSM().Status().AppliedIndex
+		refused("nobody", "n4", "no member is called")
+		refused(alive.ID(), "n4", "only a dead member is replaced")
+		refused(leader.ID(), "n4", "only a dead member is replaced")
+		eventually(t, "gossip notices the loss", func() bool { return !leaderOf(t, living...).aliveInGossip(lost.ID()) })
+		refused(lost.ID(), "n5", "no live node is called")
+
+		steps := replaced(t, living, lost.Name(), "n4")
+		leader = leaderOf(t, living...)
+		if !votes(leader, fresh.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
+			t.Errorf("members afterwards: %+v", leader.Peers())
+		}
+		gets, goes := -1, -1
+		for i, s := range steps {
+			switch {
+			case strings.Contains(s, "has caught up and votes"):
+				gets = i
+			case strings.Contains(s, "is no member any more"):
+				goes = i
+			}
+		}
+		if gets < 0 || goes < gets {
+			t.Errorf("the new one votes before the old one goes: %q", steps)
+		}
+		eventually(t, "once more is done at once, and it follows", func() bool {
+			leader := leaderOf(t, living...)
+			r, err := leader.ReplacePeer(t.Context(), lost.ID(), fresh.ID(), true)
+			return err == nil && r.Done && fresh.FSM().Status().AppliedIndex == leader.FSM().Status().AppliedIndex
+		})
 	})
 }
 
 func TestANodeRebuiltAtItsAddressReplacesItsOldSelf(t *testing.T) {
-	t.Parallel()
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	lost := others(nodes, leader)[0]
-	crash(t, lost)
-	if err := os.RemoveAll(lost.cfg.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	cfg := lost.cfg
-	cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
-	again := start(t, cfg)
-	eventually(t, "health says what it waits for", func() bool {
-		leader = leaderOf(t, others(nodes, lost)...)
-		h, err := leader.Autopilot()
-		return err == nil && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "replace-peer "+lost.ID()+" "+again.ID())
-	})
-	_, err := leader.AddPeer(t.Context(), again.ID(), "")
-	checkLine(t, err, "waits to join at the address of "+lost.ID())
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		lost := others(nodes, leader)[0]
+		crash(t, lost)
+		if err := os.RemoveAll(lost.cfg.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		cfg := lost.cfg
+		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
+		again := start(t, cfg)
+		eventually(t, "health says what it waits for", func() bool {
+			leader = leaderOf(t, others(nodes, lost)...)
+			h, err := leader.Autopilot()
+			return err == nil && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "replace-peer "+lost.ID()+" "+again.ID())
+		})
+		_, err := leader.AddPeer(t.Context(), again.ID(), "")
+		checkLine(t, err, "waits to join at the address of "+lost.ID())
 
-	replaced(t, others(nodes, lost), lost.Name(), lost.Name()) // one name for both
-	leader = leaderOf(t, others(nodes, lost)...)
-	if !votes(leader, again.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
-		t.Errorf("members afterwards: %+v", leader.Peers())
-	}
+		replaced(t, others(nodes, lost), lost.Name(), lost.Name()) // one name for both
+		leader = leaderOf(t, others(nodes, lost)...)
+		if !votes(leader, again.ID()) || voters(leader) != 3 || len(leader.Peers()) != 3 {
+			t.Errorf("members afterwards: %+v", leader.Peers())
+		}
+	})
 }
 
 func TestAServerThatGossipCannotSeeIsAddedByIDAndAddress(t *testing.T) {
@@ -138,50 +140,51 @@ func TestAServerThatGossipCannotSeeIsAddedByIDAndAddress(t *testing.T) {
 }
 
 func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
-	t.Parallel()
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	var before Autopilot
-	eventually(t, "all are healthy", func() bool {
-		var err error
-		before, err = leader.Autopilot()
-		return err == nil && before.Healthy
-	})
-	if before.FailureTolerance != 1 || before.Leader != leader.ID() || len(before.Voters) != 3 || len(before.Servers) != 3 {
-		t.Errorf("health %+v", before)
-	}
-	if _, err := others(nodes, leader)[0].Autopilot(); err == nil {
-		t.Error("a follower tells")
-	}
-	lost, gone, term := others(nodes, leader)[0], time.Now(), leader.raft.CurrentTerm()
-	crash(t, lost)
-	find := func(a Autopilot, id string) ServerHealth {
-		for _, s := range a.Servers {
-			if s.ID == id {
-				return s
-			}
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		var before Autopilot
+		eventually(t, "all are healthy", func() bool {
+			var err error
+			before, err = leader.Autopilot()
+			return err == nil && before.Healthy
+		})
+		if before.FailureTolerance != 1 || before.Leader != leader.ID() || len(before.Voters) != 3 || len(before.Servers) != 3 {
+			t.Errorf("health %+v", before)
 		}
-		t.Fatalf("%s is not among %+v", id, a.Servers)
-		return ServerHealth{}
-	}
-	var after Autopilot
-	eventually(t, "the loss shows", func() bool {
-		leader = leaderOf(t, others(nodes, lost)...) // a busy machine may elect another
-		after, _ = leader.Autopilot()
-		return len(after.Servers) == 3 && find(after, lost.ID()).Peer.Health == "failed" && !after.Healthy
+		if _, err := others(nodes, leader)[0].Autopilot(); err == nil {
+			t.Error("a follower tells")
+		}
+		lost, gone, term := others(nodes, leader)[0], time.Now(), leader.raft.CurrentTerm()
+		crash(t, lost)
+		find := func(a Autopilot, id string) ServerHealth {
+			for _, s := range a.Servers {
+				if s.ID == id {
+					return s
+				}
+			}
+			t.Fatalf("%s is not among %+v", id, a.Servers)
+			return ServerHealth{}
+		}
+		var after Autopilot
+		eventually(t, "the loss shows", func() bool {
+			leader = leaderOf(t, others(nodes, lost)...) // a busy machine may elect another
+			after, _ = leader.Autopilot()
+			return len(after.Servers) == 3 && find(after, lost.ID()).Peer.Health == "failed" && !after.Healthy
+		})
+		dead, well := find(after, lost.ID()), find(after, leader.ID())
+		if dead.Healthy || !dead.Voter || dead.Contact && dead.LastContact < contactLimit || dead.StableSince.Before(gone) || after.FailureTolerance != 0 {
+			t.Errorf("the dead one %+v, tolerance %d", dead, after.FailureTolerance)
+		}
+		if !well.Healthy || well.LastIndex == 0 || after.Leader == before.Leader && leader.raft.CurrentTerm() == term && !well.StableSince.Before(gone) {
+			t.Errorf("the leader %+v", well)
+		}
+		from := leader.FSM().Status().Now
+		eventually(t, "three looks at the members", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
+		if len(leader.Peers()) != 3 || voters(leader) != 3 {
+			t.Errorf("the dead one was removed: %+v", leader.Peers())
+		}
 	})
-	dead, well := find(after, lost.ID()), find(after, leader.ID())
-	if dead.Healthy || !dead.Voter || dead.Contact && dead.LastContact < contactLimit || dead.StableSince.Before(gone) || after.FailureTolerance != 0 {
-		t.Errorf("the dead one %+v, tolerance %d", dead, after.FailureTolerance)
-	}
-	if !well.Healthy || well.LastIndex == 0 || after.Leader == before.Leader && leader.raft.CurrentTerm() == term && !well.StableSince.Before(gone) {
-		t.Errorf("the leader %+v", well)
-	}
-	from := leader.FSM().Status().Now
-	eventually(t, "three looks at the members", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
-	if len(leader.Peers()) != 3 || voters(leader) != 3 {
-		t.Errorf("the dead one was removed: %+v", leader.Peers())
-	}
 }
 
 func TestAGoodbyeShowsAsLeft(t *testing.T) {

@@ -45,26 +45,28 @@ func TestFoundersAreChosenAlikeEverywhere(t *testing.T) {
 }
 
 func TestTwoNodesOfOneNameFoundNothingAndBothSaySo(t *testing.T) {
-	var logs [2]lockedBuffer
-	var nodes []*Node
-	var join []string
-	for i := range logs {
-		cfg := testConfig(t, "twin", filepath.Join(t.TempDir(), "data"), 2, join...)
-		cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &logs[i]})
-		nodes = append(nodes, start(t, cfg))
-		join = []string{gossipAddr(nodes[0])}
-	}
-	for i, n := range nodes {
-		eventually(t, "both nodes to say so", func() bool { return strings.Contains(logs[i].String(), "two nodes are called twin") })
-		if members := n.configuration().Servers; len(members) > 0 {
-			t.Errorf("founded with its namesake: %v", members)
+	onWires(t, func(t *testing.T) {
+		var logs [2]lockedBuffer
+		var nodes []*Node
+		var join []string
+		for i := range logs {
+			cfg := testConfig(t, "twin", filepath.Join(t.TempDir(), "data"), 2, join...)
+			cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &logs[i]})
+			nodes = append(nodes, start(t, cfg))
+			join = []string{gossipAddr(nodes[0])}
 		}
-	}
-	// Once one of them has another name they found it: nothing stands in the data directory yet.
-	stop(t, nodes[1])
-	cfg := nodes[1].cfg
-	cfg.Name = "other"
-	leaderOf(t, nodes[0], start(t, cfg))
+		for i, n := range nodes {
+			eventually(t, "both nodes to say so", func() bool { return strings.Contains(logs[i].String(), "two nodes are called twin") })
+			if members := n.configuration().Servers; len(members) > 0 {
+				t.Errorf("founded with its namesake: %v", members)
+			}
+		}
+		// Once one of them has another name they found it: nothing stands in the data directory yet.
+		stop(t, nodes[1])
+		cfg := nodes[1].cfg
+		cfg.Name = "other"
+		leaderOf(t, nodes[0], start(t, cfg))
+	})
 }
 
 func TestGossipMetadataAlwaysFits(t *testing.T) {

@@ -44,12 +44,16 @@ func testLogger(name string) hclog.Logger {
 }
 
 func testConfig(t testing.TB, name, dir string, expect int, join ...string) Config {
-	return Config{
+	cfg := Config{
 		Name: name, ClusterName: "test", DataDir: dir,
 		RaftAddr: "127.0.0.1:0", GossipAddr: "127.0.0.1:0", APIAddress: name + ":7800",
 		BootstrapExpect: expect, Join: join, Version: "test", Logger: testLogger(name),
 		Fatal: func(reason string) { t.Errorf("%s gave up: %s", name, reason) },
 	}
+	if w, ok := wiresOf.Load(t); ok {
+		w.(*wires).plugIn(&cfg)
+	}
+	return cfg
 }
 
 func start(t testing.TB, cfg Config) *Node {
@@ -192,175 +196,182 @@ func TestThreeNodesFormAClusterByGossip(t *testing.T) {
 }
 
 func TestFourthNodeStaysNonVoterWhileThreeVotersExist(t *testing.T) {
-	t.Parallel()
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	fourth := start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
-	eventually(t, "the fourth node is a member that follows", func() bool {
-		return len(leader.Peers()) == 4 && fourth.FSM().Status().AppliedIndex > 0
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		fourth := start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
+		eventually(t, "the fourth node is a member that follows", func() bool {
+			return len(leader.Peers()) == 4 && fourth.FSM().Status().AppliedIndex > 0
+		})
+		from := leader.FSM().Status().Now // several looks at the members later …
+		eventually(t, "three ticks pass", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
+		if v := voters(leader); v != 3 {
+			t.Fatalf("%d voters, want 3", v)
+		}
 	})
-	from := leader.FSM().Status().Now // several looks at the members later …
-	eventually(t, "three ticks pass", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
-	if v := voters(leader); v != 3 {
-		t.Fatalf("%d voters, want 3", v)
-	}
 }
 
 func TestNonVoterIsPromotedWhereAVoterIsMissing(t *testing.T) {
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	lost := others(nodes, leader)[0]
-	crash(t, lost)
-	// The operator takes the dead voter out; its place goes to a new node.
-	if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, patience).Error(); err != nil {
-		t.Fatal(err)
-	}
-	start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
-	eventually(t, "the new node votes", func() bool {
-		for _, p := range leader.Peers() {
-			if p.Name == "n4" && p.Voter {
-				return true
-			}
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		lost := others(nodes, leader)[0]
+		crash(t, lost)
+		// The operator takes the dead voter out; its place goes to a new node.
+		if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, patience).Error(); err != nil {
+			t.Fatal(err)
 		}
-		return false
+		start(t, testConfig(t, "n4", filepath.Join(t.TempDir(), "n4"), 3, gossipAddr(leader)))
+		eventually(t, "the new node votes", func() bool {
+			for _, p := range leader.Peers() {
+				if p.Name == "n4" && p.Voter {
+					return true
+				}
+			}
+			return false
+		})
 	})
 }
 
 // Raft's messages do not say whom they are for. A voter whose data directory was emptied, at its
 // old address, would acknowledge entries under the id that it lost.
 func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
-	t.Parallel()
-	// Patient nodes: on a busy machine an election would change who is asked.
-	nodes := startThreeWith(t, func(c *Config) { c.HeartbeatTimeout, c.Watchdog = 2*time.Second, time.Minute })
-	leader := leaderOf(t, nodes...)
-	lost := others(nodes, leader)[0]
-	old := lost.ID()
-	crash(t, lost)
-	if err := os.RemoveAll(lost.cfg.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	cfg := lost.cfg // the same name, addresses and bootstrap_expect
-	cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
-	again := start(t, cfg)
-	if again.ID() == old {
-		t.Fatalf("%s has its old id without what it promised under it", old)
-	}
-	from := leader.FSM().Status().Now // several looks at the members later …
-	eventually(t, "three ticks pass", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
-	if st := again.FSM().Status(); st.AppliedIndex > 0 || voters(leader) != 3 || len(leader.Peers()) != 3 {
-		t.Fatalf("it works in place of its old self: applied %d, members %+v", st.AppliedIndex, leader.Peers())
-	}
-	if last, err := again.raftLog.LastIndex(); last > 0 || err != nil {
-		t.Errorf("it took entries that were meant for its old self, up to %d, error %v", last, err)
-	}
-	if a := strings.Join(leader.Alarms(), "\n"); !strings.Contains(a, "remove-peer "+old) {
-		t.Errorf("alarms %q do not say what to do", a)
-	}
-	alive := others(others(nodes, lost), leader)[0]
-	for id, want := range map[string]string{again.ID(): "no member has", leader.ID(): "transfer leadership first", alive.ID(): "is alive: stop it first"} {
-		checkLine(t, leader.RemovePeer(t.Context(), id), want)
-	}
-	eventually(t, "gossip finds the old one dead, and it can be removed", func() bool { return leader.RemovePeer(t.Context(), old) == nil })
-	eventually(t, "it votes once the operator has removed its old self", func() bool {
-		for _, p := range leader.Peers() {
-			if p.ID == again.ID() {
-				return p.Voter
-			}
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		lost := others(nodes, leader)[0]
+		old := lost.ID()
+		crash(t, lost)
+		if err := os.RemoveAll(lost.cfg.DataDir); err != nil {
+			t.Fatal(err)
 		}
-		return false
+		cfg := lost.cfg // the same name, addresses and bootstrap_expect
+		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = lost.raftAddress, gossipAddr(lost), []string{gossipAddr(leader)}
+		again := start(t, cfg)
+		if again.ID() == old {
+			t.Fatalf("%s has its old id without what it promised under it", old)
+		}
+		from := leader.FSM().Status().Now // several looks at the members later …
+		eventually(t, "three ticks pass", func() bool { return leader.FSM().Status().Now > from.Add(3*time.Second) })
+		if st := again.FSM().Status(); st.AppliedIndex > 0 || voters(leader) != 3 || len(leader.Peers()) != 3 {
+			t.Fatalf("it works in place of its old self: applied %d, members %+v", st.AppliedIndex, leader.Peers())
+		}
+		if last, err := again.raftLog.LastIndex(); last > 0 || err != nil {
+			t.Errorf("it took entries that were meant for its old self, up to %d, error %v", last, err)
+		}
+		if a := strings.Join(leader.Alarms(), "\n"); !strings.Contains(a, "remove-peer "+old) {
+			t.Errorf("alarms %q do not say what to do", a)
+		}
+		alive := others(others(nodes, lost), leader)[0]
+		for id, want := range map[string]string{again.ID(): "no member has", leader.ID(): "transfer leadership first", alive.ID(): "is alive: stop it first"} {
+			checkLine(t, leader.RemovePeer(t.Context(), id), want)
+		}
+		eventually(t, "gossip finds the old one dead, and it can be removed", func() bool { return leader.RemovePeer(t.Context(), old) == nil })
+		eventually(t, "it votes once the operator has removed its old self", func() bool {
+			for _, p := range leader.Peers() {
+				if p.ID == again.ID() {
+					return p.Voter
+				}
+			}
+			return false
+		})
+		a := propose(t, leader)
+		eventually(t, "it follows", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
+		eventually(t, "no alarm is left", func() bool { return len(leader.Alarms()) == 0 })
 	})
-	a := propose(t, leader)
-	eventually(t, "it follows", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
-	eventually(t, "no alarm is left", func() bool { return len(leader.Alarms()) == 0 })
 }
 
 func TestLeaderCrashStartsANewEpochAndTimeGoesOn(t *testing.T) {
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	before := propose(t, leader)
-	e, _ := leader.Leader()
-	began := time.Now()
-	crash(t, leader)
-	rest := others(nodes, leader)
-	next := leaderOf(t, rest...)
-	after := propose(t, next)
-	e2, _ := next.Leader()
-	if e2.Index <= e.Index || e2.Term <= e.Term {
-		t.Errorf("epoch %+v does not follow %+v", e2, e)
-	}
-	if after.Now < before.Now || after.Index <= before.Index {
-		t.Errorf("after %+v, before %+v", after, before)
-	}
-	eventually(t, "cluster time moves on its own", func() bool { return next.FSM().Status().Now > after.Now.Add(time.Second) })
-	if passed := next.FSM().Status().Now.Sub(before.Now); passed > time.Since(began) {
-		t.Errorf("cluster time went %v ahead while %v passed", passed, time.Since(began))
-	}
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		before := propose(t, leader)
+		e, _ := leader.Leader()
+		began := time.Now()
+		crash(t, leader)
+		rest := others(nodes, leader)
+		next := leaderOf(t, rest...)
+		after := propose(t, next)
+		e2, _ := next.Leader()
+		if e2.Index <= e.Index || e2.Term <= e.Term {
+			t.Errorf("epoch %+v does not follow %+v", e2, e)
+		}
+		if after.Now < before.Now || after.Index <= before.Index {
+			t.Errorf("after %+v, before %+v", after, before)
+		}
+		eventually(t, "cluster time moves on its own", func() bool { return next.FSM().Status().Now > after.Now.Add(time.Second) })
+		if passed := next.FSM().Status().Now.Sub(before.Now); passed > time.Since(began) {
+			t.Errorf("cluster time went %v ahead while %v passed", passed, time.Since(began))
+		}
+	})
 }
 
 func TestTransferLeadershipToANamedVoter(t *testing.T) {
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	target := others(nodes, leader)[1]
-	if err := leader.TransferLeadership(t.Context(), "nobody"); err == nil {
-		t.Error("transferred to nobody")
-	}
-	if err := leader.TransferLeadership(t.Context(), target.Name()); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the target leads", target.Leading)
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		target := others(nodes, leader)[1]
+		if err := leader.TransferLeadership(t.Context(), "nobody"); err == nil {
+			t.Error("transferred to nobody")
+		}
+		if err := leader.TransferLeadership(t.Context(), target.Name()); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the target leads", target.Leading)
+	})
 }
 
 func TestRestartKeepsTheIDAndAnEmptiedDirectoryGetsANewOne(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "data")
-	cfg := testConfig(t, "solo", dir, 1)
-	reg := prometheus.NewRegistry()
-	cfg.Metrics = reg
-	n := start(t, cfg)
-	leaderOf(t, n)
-	if families, err := reg.Gather(); err != nil || len(families) == 0 {
-		t.Errorf("%d metrics, error %v", len(families), err)
-	}
-	a, id := propose(t, n), n.ID()
-	stop(t, n)
-	n = start(t, cfg)
-	if n.ID() != id {
-		t.Errorf("id %s after restart, was %s", n.ID(), id)
-	}
-	leaderOf(t, n)
-	if b := propose(t, n); b.Index <= a.Index || b.Now < a.Now {
-		t.Errorf("state was lost: %+v after %+v", b, a)
-	}
-	stop(t, n)
-	if err := os.RemoveAll(dir); err != nil {
-		t.Fatal(err)
-	}
-	if n = start(t, cfg); n.ID() == id || !strings.HasPrefix(n.ID(), "solo-") {
-		t.Errorf("id %s in an emptied directory, was %s", n.ID(), id)
-	}
+	onWires(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "data")
+		cfg := testConfig(t, "solo", dir, 1)
+		reg := prometheus.NewRegistry()
+		cfg.Metrics = reg
+		n := start(t, cfg)
+		leaderOf(t, n)
+		if families, err := reg.Gather(); err != nil || len(families) == 0 {
+			t.Errorf("%d metrics, error %v", len(families), err)
+		}
+		a, id := propose(t, n), n.ID()
+		stop(t, n)
+		n = start(t, cfg)
+		if n.ID() != id {
+			t.Errorf("id %s after restart, was %s", n.ID(), id)
+		}
+		leaderOf(t, n)
+		if b := propose(t, n); b.Index <= a.Index || b.Now < a.Now {
+			t.Errorf("state was lost: %+v after %+v", b, a)
+		}
+		stop(t, n)
+		if err := os.RemoveAll(dir); err != nil {
+			t.Fatal(err)
+		}
+		if n = start(t, cfg); n.ID() == id || !strings.HasPrefix(n.ID(), "solo-") {
+			t.Errorf("id %s in an emptied directory, was %s", n.ID(), id)
+		}
+	})
 }
 
 func TestNodeMovesToAnotherAddressAndIsFollowed(t *testing.T) {
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	moved := others(nodes, leader)[0]
-	old := moved.raftAddress
-	stop(t, moved)
-	cfg := moved.cfg
-	cfg.Join = []string{gossipAddr(leader)}
-	again := start(t, cfg)
-	if again.raftAddress == old {
-		t.Skip("the kernel gave the same port again")
-	}
-	eventually(t, "the leader knows the new address", func() bool {
-		for _, p := range leader.Peers() {
-			if p.ID == again.ID() {
-				return p.Address == again.raftAddress && p.Voter
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		moved := others(nodes, leader)[0]
+		stop(t, moved)
+		cfg := moved.cfg
+		cfg.Join = []string{gossipAddr(leader)}
+		again := start(t, cfg)
+		eventually(t, "the leader knows the new address", func() bool {
+			for _, p := range leader.Peers() {
+				if p.ID == again.ID() {
+					return p.Address == again.raftAddress && p.Voter
+				}
 			}
-		}
-		return false
+			return false
+		})
+		a := propose(t, leader)
+		eventually(t, "it follows", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
 	})
-	a := propose(t, leader)
-	eventually(t, "it follows", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
 }
 
 func BenchmarkProposeOnThreeNodes(b *testing.B) {

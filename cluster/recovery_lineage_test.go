@@ -115,26 +115,27 @@ func TestOldNodesLookForARecoveredClusterBeforeTheyVote(t *testing.T) {
 // takeovers. A member that was away meanwhile is of that cluster before each of them, and left
 // behind by none.
 func TestAMemberThatMissedATakeoverAndTheWayBackFollows(t *testing.T) {
-	t.Parallel()
-	cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
-	cfg.Understands = 1 // its backup can be restored while a member is away
-	other := start(t, cfg)
-	leaderOf(t, other)
-	nodes := startThreeWith(t, func(c *Config) { c.Understands = 1 })
-	leader := leaderOf(t, nodes...)
-	away := others(nodes, leader)[0]
-	crash(t, away)
-	for _, file := range [][]byte{backupFile(t, other), backupFile(t, leader)} {
-		if _, err := leader.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{TakeClusterID: true}); err != nil {
-			t.Fatal(err)
+	onWires(t, func(t *testing.T) {
+		cfg := testConfig(t, "other", filepath.Join(t.TempDir(), "other"), 1)
+		cfg.Understands = 1 // its backup can be restored while a member is away
+		other := start(t, cfg)
+		leaderOf(t, other)
+		nodes := startThreeWith(t, func(c *Config) { c.Understands = 1 })
+		leader := leaderOf(t, nodes...)
+		away := others(nodes, leader)[0]
+		crash(t, away)
+		for _, file := range [][]byte{backupFile(t, other), backupFile(t, leader)} {
+			if _, err := leader.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{TakeClusterID: true}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	a := propose(t, leader)
-	back := start(t, again(away, gossipAddr(leader)))
-	eventually(t, "it follows", func() bool { return back.FSM().Status().AppliedIndex >= a.Index })
-	if got := back.FSM().Status(); got.Recoveries != 2 {
-		t.Errorf("it stands at %+v", got)
-	}
+		a := propose(t, leader)
+		back := start(t, again(away, gossipAddr(leader)))
+		eventually(t, "it follows", func() bool { return back.FSM().Status().AppliedIndex >= a.Index })
+		if got := back.FSM().Status(); got.Recoveries != 2 {
+			t.Errorf("it stands at %+v", got)
+		}
+	})
 }
 
 func TestASpentDirectoryIsNeverServedAgain(t *testing.T) {

@@ -11,69 +11,70 @@ import (
 // was restarted, and so has loaded a snapshot, judges the next request as the others do; when it
 // leads, it gives nobody the seats that somebody has.
 func TestARestartedNodeGivesNoSeatAwayTwice(t *testing.T) {
-	t.Parallel()
-	nodes := startThree(t)
-	leaderOf(t, nodes...)
-	eventually(t, "the log version to rise", atVersion(fsm.LatestVersion, nodes...))
-	do := func(c lease.Command) (r lease.Reply) { // each may be asked again: a busy machine changes its leader
-		t.Helper()
-		eventually(t, "an answer", func() bool {
-			a, err := leaderOf(t, nodes...).Propose(t.Context(), c)
-			if err == nil {
-				r = *a.Reply
-			}
-			return err == nil
-		})
-		return r
-	}
-	licence := func(id string, e lease.Entitlement) lease.Command {
-		e.Serial, e.Version, e.Profile = id, "1", lease.DefaultProfile
-		return lease.InstallLicence{Replace: true, Licence: lease.Licence{ID: id, Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}}
-	}
-	ask := func(n byte, who string) lease.Reply {
-		return do(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}}, Principal: lease.Principal{User: who, Host: "h"}, Items: []lease.Item{{Feature: "studio", Count: 2}}})
-	}
-	for _, c := range []lease.Command{
-		licence("A", lease.Entitlement{Feature: "x", Count: 1}),
-		licence("B", lease.Entitlement{Feature: "studio", Count: 3, Package: lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}}}}),
-		lease.RemoveLicence{Tenant: lease.DefaultTenant, ID: "A"},
-		licence("C", lease.Entitlement{Feature: "studio", Count: 2}),
-		lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleReserve, Feature: "studio", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}}}},
-	} {
-		if r := do(c); r.Refusal != nil {
-			t.Fatal(r.Refusal)
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leaderOf(t, nodes...)
+		eventually(t, "the log version to rise", atVersion(fsm.LatestVersion, nodes...))
+		do := func(c lease.Command) (r lease.Reply) { // each may be asked again: a busy machine changes its leader
+			t.Helper()
+			eventually(t, "an answer", func() bool {
+				a, err := leaderOf(t, nodes...).Propose(t.Context(), c)
+				if err == nil {
+					r = *a.Reply
+				}
+				return err == nil
+			})
+			return r
 		}
-	}
-	level := func() bool {
-		for _, n := range nodes {
-			if n.FSM().Status().StateHash != nodes[0].FSM().Status().StateHash {
-				return false
+		licence := func(id string, e lease.Entitlement) lease.Command {
+			e.Serial, e.Version, e.Profile = id, "1", lease.DefaultProfile
+			return lease.InstallLicence{Replace: true, Licence: lease.Licence{ID: id, Vendor: "v", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{e}}}
+		}
+		ask := func(n byte, who string) lease.Reply {
+			return do(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}}, Principal: lease.Principal{User: who, Host: "h"}, Items: []lease.Item{{Feature: "studio", Count: 2}}})
+		}
+		for _, c := range []lease.Command{
+			licence("A", lease.Entitlement{Feature: "x", Count: 1}),
+			licence("B", lease.Entitlement{Feature: "studio", Count: 3, Package: lease.Package{Suite: true, Components: []lease.Component{{Feature: "cad", Count: 1}}}}),
+			lease.RemoveLicence{Tenant: lease.DefaultTenant, ID: "A"},
+			licence("C", lease.Entitlement{Feature: "studio", Count: 2}),
+			lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{{Kind: lease.RuleReserve, Feature: "studio", Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: 1}}}},
+		} {
+			if r := do(c); r.Refusal != nil {
+				t.Fatal(r.Refusal)
 			}
 		}
-		return true
-	}
-	eventually(t, "all have the same state", level)
-	leader := leaderOf(t, nodes...)
-	old := others(nodes, leader)[0]
-	if err := old.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	cfg := testConfig(t, old.Name(), old.cfg.DataDir, 3, gossipAddr(leader))
-	cfg.RaftAddr, cfg.GossipAddr = old.raftAddress, gossipAddr(old)
-	crash(t, old)
-	restarted := start(t, cfg)
-	nodes = append(others(nodes, old), restarted)
-
-	bob := ask(7, "bob")
-	eventually(t, "all have the same state after a checkout", level)
-	eventually(t, "the restarted node leads", func() bool {
-		if restarted.Leading() {
+		level := func() bool {
+			for _, n := range nodes {
+				if n.FSM().Status().StateHash != nodes[0].FSM().Status().StateHash {
+					return false
+				}
+			}
 			return true
 		}
-		_ = leaderOf(t, nodes...).TransferLeadership(t.Context(), restarted.ID()) // asked again if it was in vain
-		return false
+		eventually(t, "all have the same state", level)
+		leader := leaderOf(t, nodes...)
+		old := others(nodes, leader)[0]
+		if err := old.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		cfg := testConfig(t, old.Name(), old.cfg.DataDir, 3, gossipAddr(leader))
+		cfg.RaftAddr, cfg.GossipAddr = old.raftAddress, gossipAddr(old)
+		crash(t, old)
+		restarted := start(t, cfg)
+		nodes = append(others(nodes, old), restarted)
+
+		bob := ask(7, "bob")
+		eventually(t, "all have the same state after a checkout", level)
+		eventually(t, "the restarted node leads", func() bool {
+			if restarted.Leading() {
+				return true
+			}
+			_ = leaderOf(t, nodes...).TransferLeadership(t.Context(), restarted.ID()) // asked again if it was in vain
+			return false
+		})
+		if ann := ask(8, "ann"); (bob.Refusal == nil) == (ann.Refusal == nil) {
+			t.Errorf("there are 2 seats and one is reserved for ann; bob asked for 2: %v, ann, of the restarted node: %v", bob.Refusal, ann.Refusal)
+		}
 	})
-	if ann := ask(8, "ann"); (bob.Refusal == nil) == (ann.Refusal == nil) {
-		t.Errorf("there are 2 seats and one is reserved for ann; bob asked for 2: %v, ann, of the restarted node: %v", bob.Refusal, ann.Refusal)
-	}
 }

@@ -190,54 +190,51 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 
 // One nearly full disk is no reason to stop checkouts while another node with space could lead.
 func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
-	t.Parallel()
-	var disks map[string]*fakeDisk
-	each := fakeDisks(&disks)
-	nodes := startThreeWith(t, func(c *Config) {
-		each(c)
-		c.HeartbeatTimeout = time.Second // a busy machine is no reason to elect
-	})
-	served := func(cmd lease.Command) {
-		t.Helper()
-		eventually(t, "it is served", func() bool {
-			a, err := leaderOf(t, nodes...).Propose(t.Context(), cmd)
-			if errors.Is(err, ErrOverloaded) || err == nil && a.Reply.Refusal != nil {
-				t.Fatal(err, a.Reply)
-			}
-			return err == nil
+	onWires(t, func(t *testing.T) {
+		var disks map[string]*fakeDisk
+		nodes := startThreeWith(t, fakeDisks(&disks))
+		served := func(cmd lease.Command) {
+			t.Helper()
+			eventually(t, "it is served", func() bool {
+				a, err := leaderOf(t, nodes...).Propose(t.Context(), cmd)
+				if errors.Is(err, ErrOverloaded) || err == nil && a.Reply.Refusal != nil {
+					t.Fatal(err, a.Reply)
+				}
+				return err == nil
+			})
+		}
+		served(licenceOf(5))
+		first := leaderOf(t, nodes...)
+		disks[first.Name()].percent.Store(0)
+		eventually(t, "another leads", func() bool { return leaderOf(t, nodes...) != first })
+		served(checkoutOf(1))
+
+		second := leaderOf(t, nodes...)
+		disks[second.Name()].percent.Store(9)
+		eventually(t, "the last one with space leads", func() bool {
+			n := leaderOf(t, nodes...)
+			return n != first && n != second
 		})
-	}
-	served(licenceOf(5))
-	first := leaderOf(t, nodes...)
-	disks[first.Name()].percent.Store(0)
-	eventually(t, "another leads", func() bool { return leaderOf(t, nodes...) != first })
-	served(checkoutOf(1))
+		served(checkoutOf(2))
 
-	second := leaderOf(t, nodes...)
-	disks[second.Name()].percent.Store(9)
-	eventually(t, "the last one with space leads", func() bool {
-		n := leaderOf(t, nodes...)
-		return n != first && n != second
-	})
-	served(checkoutOf(2))
+		third := leaderOf(t, nodes...)
+		eventually(t, "it hears of the others' disks", func() bool {
+			known := third.disks()
+			return known[first.ID()] != hasSpace && known[second.ID()] != hasSpace
+		})
+		disks[third.Name()].percent.Store(9)
+		var refused error
+		eventually(t, "new checkouts are refused where nobody has space", func() bool {
+			_, refused = leaderOf(t, nodes...).Propose(t.Context(), checkoutOf(3))
+			return errors.Is(refused, ErrOverloaded)
+		})
+		checkLine(t, refused, "nearly full: no new checkouts")
+		served(lease.Renew{Session: checkoutOf(1).Session})
 
-	third := leaderOf(t, nodes...)
-	eventually(t, "it hears of the others' disks", func() bool {
-		known := third.disks()
-		return known[first.ID()] != hasSpace && known[second.ID()] != hasSpace
+		disks[first.Name()].percent.Store(50)
+		eventually(t, "who has space again leads", func() bool { return leaderOf(t, nodes...) == first })
+		served(checkoutOf(3))
 	})
-	disks[third.Name()].percent.Store(9)
-	var refused error
-	eventually(t, "new checkouts are refused where nobody has space", func() bool {
-		_, refused = leaderOf(t, nodes...).Propose(t.Context(), checkoutOf(3))
-		return errors.Is(refused, ErrOverloaded)
-	})
-	checkLine(t, refused, "nearly full: no new checkouts")
-	served(lease.Renew{Session: checkoutOf(1).Session})
-
-	disks[first.Name()].percent.Store(50)
-	eventually(t, "who has space again leads", func() bool { return leaderOf(t, nodes...) == first })
-	served(checkoutOf(3))
 }
 
 func TestLeadershipStaysWhereThereIsSpace(t *testing.T) {
@@ -303,22 +300,24 @@ func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
 }
 
 func TestHungDiskDoesNotHoldUpTheEndOfANode(t *testing.T) {
-	free := make(chan struct{})
-	defer close(free)
-	cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
-	var calls atomic.Int64
-	cfg.DiskSpace = func(string) (uint64, uint64, error) {
-		if calls.Add(1) > 1 {
-			<-free
+	onWires(t, func(t *testing.T) {
+		free := make(chan struct{})
+		defer close(free)
+		cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 1)
+		var calls atomic.Int64
+		cfg.DiskSpace = func(string) (uint64, uint64, error) {
+			if calls.Add(1) > 1 {
+				<-free
+			}
+			return 1 << 29, 1 << 30, nil
 		}
-		return 1 << 29, 1 << 30, nil
-	}
-	n := start(t, cfg)
-	leaderOf(t, n)
-	eventually(t, "the disk is asked", func() bool { return calls.Load() > 1 })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := n.Shutdown(ctx); err != nil {
-		t.Error(err)
-	}
+		n := start(t, cfg)
+		leaderOf(t, n)
+		eventually(t, "the disk is asked", func() bool { return calls.Load() > 1 })
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		if err := n.Shutdown(ctx); err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -85,7 +85,7 @@ func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) 
 		return nil, nil, err
 	}
 	opened.add(unregister)
-	port, err := transport.ListenRaft(cfg.RaftAddr, transport.RaftConfig{ID: self.ID, Advertise: cfg.RaftAdvertise,
+	port, err := cfg.listenRaft(cfg.RaftAddr, transport.RaftConfig{ID: self.ID, Advertise: cfg.RaftAdvertise,
 		Dialer: transport.Dialer{TLS: cfg.RaftTLS}, Logger: cfg.Logger, Metrics: m})
 	if err != nil {
 		return nil, nil, err
@@ -93,7 +93,7 @@ func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) 
 	opened.add(port.Close)
 	self.RaftAddress = string(port.LocalAddr())
 	port.SetResponder(startingResponder(cfg, self, members))
-	g, err := transport.StartGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
+	g, err := cfg.startGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
 		Join: cfg.Join, Keys: cfg.GossipKeys, Logger: cfg.Logger, Metrics: m}, self)
 	if err != nil {
 		return nil, nil, err

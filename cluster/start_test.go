@@ -20,32 +20,34 @@ import (
 // Under another name a node would be a new member without a vote. Two of three would stop the
 // cluster.
 func TestARenamedMemberIsToldItsOldName(t *testing.T) {
-	for _, compacted := range []bool{false, true} {
-		cfg := testConfig(t, "before", filepath.Join(t.TempDir(), "data"), 1)
-		n := start(t, cfg)
-		leaderOf(t, n)
-		if compacted {
-			if err := n.raft.Snapshot().Error(); err != nil {
-				t.Fatal(err)
+	onWires(t, func(t *testing.T) {
+		for _, compacted := range []bool{false, true} {
+			cfg := testConfig(t, "before", filepath.Join(t.TempDir(), "data"), 1)
+			n := start(t, cfg)
+			leaderOf(t, n)
+			if compacted {
+				if err := n.raft.Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
 			}
+			stop(t, n)
+			if compacted { // then the snapshot alone knows the members
+				s, err := storage.Open(cfg.DataDir, cfg.Name, testLogger("n"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := s.Log.DeleteRange(1, 1); err != nil { // the configuration
+					t.Fatal(err)
+				}
+				s.Close()
+			}
+			cfg.Name = "after"
+			_, err := Start(cfg)
+			checkLine(t, err, "set name: before again")
+			cfg.Name = "before"
+			leaderOf(t, start(t, cfg))
 		}
-		stop(t, n)
-		if compacted { // then the snapshot alone knows the members
-			s, err := storage.Open(cfg.DataDir, cfg.Name, testLogger("n"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := s.Log.DeleteRange(1, 1); err != nil { // the configuration
-				t.Fatal(err)
-			}
-			s.Close()
-		}
-		cfg.Name = "after"
-		_, err := Start(cfg)
-		checkLine(t, err, "set name: before again")
-		cfg.Name = "before"
-		leaderOf(t, start(t, cfg))
-	}
+	})
 }
 
 func TestPortInUseIsSaidInOneLine(t *testing.T) {
@@ -121,45 +123,47 @@ func breakLog(t *testing.T, n *Node) {
 func TestNodeThatCannotWriteItsLogStopsAndServiceGoesOn(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leader=%v", leads), func(t *testing.T) {
-			gaveUp := make(chan string, 9)
-			nodes := startThreeWith(t, func(c *Config) { c.Fatal = func(reason string) { gaveUp <- reason } })
-			leader := leaderOf(t, nodes...)
-			victim := leader
-			if !leads {
-				victim = others(nodes, leader)[0]
-			}
-			breakLog(t, victim)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			_, _ = leader.Propose(ctx, tick)
-			select {
-			case reason := <-gaveUp:
-				checkLine(t, errors.New(reason), "cannot be written") // and not that its watchdog ended it
-			case <-time.After(patience):
-				t.Fatal("nobody gave up")
-			}
-			next := leaderOf(t, others(nodes, victim)...)
-			propose(t, next)
-			// A task of its own may have asked raft something just then: it must stop all the same.
-			victim.tasks.Go(func() { victim.raft.BootstrapCluster(raft.Configuration{}) })
-			stopped := make(chan struct{})
-			go func() {
-				defer close(stopped)
-				crash(t, victim)
-			}()
-			select {
-			case <-stopped:
-			case <-time.After(patience):
-				t.Fatal("it does not stop")
-			}
-			cfg := victim.cfg
-			cfg.RaftAddr, cfg.GossipAddr, cfg.Join = victim.raftAddress, gossipAddr(victim), []string{gossipAddr(next)}
-			again := start(t, cfg)
-			a := propose(t, leaderOf(t, others(nodes, victim)...))
-			eventually(t, "it works again after a restart", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
-			if len(gaveUp) > 0 {
-				t.Errorf("also gave up: %s", <-gaveUp)
-			}
+			onWires(t, func(t *testing.T) {
+				gaveUp := make(chan string, 9)
+				nodes := startThreeWith(t, func(c *Config) { c.Fatal = func(reason string) { gaveUp <- reason } })
+				leader := leaderOf(t, nodes...)
+				victim := leader
+				if !leads {
+					victim = others(nodes, leader)[0]
+				}
+				breakLog(t, victim)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_, _ = leader.Propose(ctx, tick)
+				select {
+				case reason := <-gaveUp:
+					checkLine(t, errors.New(reason), "cannot be written") // and not that its watchdog ended it
+				case <-time.After(patience):
+					t.Fatal("nobody gave up")
+				}
+				next := leaderOf(t, others(nodes, victim)...)
+				propose(t, next)
+				// A task of its own may have asked raft something just then: it must stop all the same.
+				victim.tasks.Go(func() { victim.raft.BootstrapCluster(raft.Configuration{}) })
+				stopped := make(chan struct{})
+				go func() {
+					defer close(stopped)
+					crash(t, victim)
+				}()
+				select {
+				case <-stopped:
+				case <-time.After(patience):
+					t.Fatal("it does not stop")
+				}
+				cfg := victim.cfg
+				cfg.RaftAddr, cfg.GossipAddr, cfg.Join = victim.raftAddress, gossipAddr(victim), []string{gossipAddr(next)}
+				again := start(t, cfg)
+				a := propose(t, leaderOf(t, others(nodes, victim)...))
+				eventually(t, "it works again after a restart", func() bool { return again.FSM().Status().AppliedIndex >= a.Index })
+				if len(gaveUp) > 0 {
+					t.Errorf("also gave up: %s", <-gaveUp)
+				}
+			})
 		})
 	}
 }

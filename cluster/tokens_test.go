@@ -13,50 +13,51 @@ import (
 // After a power failure one node of three comes back. It has applied nothing yet, and must
 // neither be open to everybody nor refuse the operator.
 func TestTokensAreKnownAfterARestartWithoutAMajority(t *testing.T) {
-	t.Parallel()
-	nodes := startThree(t)
-	leader := leaderOf(t, nodes...)
-	text := access.Text([8]byte{1}, [32]byte{2})
-	id, digest, _ := access.Parse(text)
-	first := fsm.CreateToken{First: true, Token: access.Token{ID: id, Digest: digest, Role: access.Admin}}
-	if a, err := leader.Propose(t.Context(), first); err != nil || a.Reply.Refusal != nil {
-		t.Fatal(err, a.Reply.Refusal)
-	}
-	alone := others(nodes, leader)[0]
-	kept := filepath.Join(alone.cfg.DataDir, "tokens")
-	eventually(t, "the tokens are kept", func() bool { _, err := os.Stat(kept); return err == nil })
-	again := map[string]Config{}
-	for _, n := range nodes {
-		cfg := n.cfg
-		cfg.RaftAddr, cfg.GossipAddr = n.raftAddress, gossipAddr(n)
-		again[n.ID()] = cfg
-		crash(t, n)
-	}
-
-	alone = start(t, again[alone.ID()])
-	if at := alone.FSM().Status().AppliedIndex; at != 0 {
-		t.Fatalf("it has applied %d without a majority", at)
-	}
-	table, today := alone.Access()
-	if token, problem := table.Judge(text, today); token == nil {
-		t.Errorf("the admin's token: %s", problem)
-	}
-	if !table.Enforced() {
-		t.Error("it is open to everybody")
-	}
-	if now := time.Now().Add(-time.Minute).UnixMilli(); int64(today) < now {
-		t.Errorf("ends of tokens are judged by %d, it is %d", today, now)
-	}
-
-	for id, cfg := range again {
-		if id != alone.ID() {
-			start(t, cfg)
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		leader := leaderOf(t, nodes...)
+		text := access.Text([8]byte{1}, [32]byte{2})
+		id, digest, _ := access.Parse(text)
+		first := fsm.CreateToken{First: true, Token: access.Token{ID: id, Digest: digest, Role: access.Admin}}
+		if a, err := leader.Propose(t.Context(), first); err != nil || a.Reply.Refusal != nil {
+			t.Fatal(err, a.Reply.Refusal)
 		}
-	}
-	eventually(t, "the log counts again", func() bool {
-		now, _ := alone.Access()
-		own, _ := alone.FSM().Access()
-		return own.Enforced() && now == own
+		alone := others(nodes, leader)[0]
+		kept := filepath.Join(alone.cfg.DataDir, "tokens")
+		eventually(t, "the tokens are kept", func() bool { _, err := os.Stat(kept); return err == nil })
+		again := map[string]Config{}
+		for _, n := range nodes {
+			cfg := n.cfg
+			cfg.RaftAddr, cfg.GossipAddr = n.raftAddress, gossipAddr(n)
+			again[n.ID()] = cfg
+			crash(t, n)
+		}
+
+		alone = start(t, again[alone.ID()])
+		if at := alone.FSM().Status().AppliedIndex; at != 0 {
+			t.Fatalf("it has applied %d without a majority", at)
+		}
+		table, today := alone.Access()
+		if token, problem := table.Judge(text, today); token == nil {
+			t.Errorf("the admin's token: %s", problem)
+		}
+		if !table.Enforced() {
+			t.Error("it is open to everybody")
+		}
+		if now := time.Now().Add(-time.Minute).UnixMilli(); int64(today) < now {
+			t.Errorf("ends of tokens are judged by %d, it is %d", today, now)
+		}
+
+		for id, cfg := range again {
+			if id != alone.ID() {
+				start(t, cfg)
+			}
+		}
+		eventually(t, "the log counts again", func() bool {
+			now, _ := alone.Access()
+			own, _ := alone.FSM().Access()
+			return own.Enforced() && now == own
+		})
 	})
 }
 

@@ -52,64 +52,65 @@ func atVersion(v uint32, nodes ...*Node) func() bool {
 // before, whether that member is old, away or a learner; afterwards nobody who does not
 // understand it starts, stays or joins.
 func TestLogVersionRisesWithTheLastMember(t *testing.T) {
-	t.Parallel()
-	dir, ended := t.TempDir(), &gaveUp{}
-	at := map[string][2]string{} // raft and gossip addresses, kept over restarts
-	config := func(name string, understands uint32, join ...string) Config {
-		cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
-		cfg.Understands, cfg.Version, cfg.Fatal = understands, map[uint32]string{1: "old", 2: "next"}[understands], ended.fatal
-		if ports, ok := at[name]; ok {
-			cfg.RaftAddr, cfg.GossipAddr = ports[0], ports[1]
+	onWires(t, func(t *testing.T) {
+		dir, ended := t.TempDir(), &gaveUp{}
+		at := map[string][2]string{} // raft and gossip addresses, kept over restarts
+		config := func(name string, understands uint32, join ...string) Config {
+			cfg := testConfig(t, name, filepath.Join(dir, name), 3, join...)
+			cfg.Understands, cfg.Version, cfg.Fatal = understands, map[uint32]string{1: "old", 2: "next"}[understands], ended.fatal
+			if ports, ok := at[name]; ok {
+				cfg.RaftAddr, cfg.GossipAddr = ports[0], ports[1]
+			}
+			return cfg
 		}
-		return cfg
-	}
-	a := start(t, config("a", 2))
-	b := start(t, config("b", 2, gossipAddr(a)))
-	c := start(t, config("c", 1, gossipAddr(a)))
-	old := c.ID()
-	at["c"] = [2]string{c.raftAddress, gossipAddr(c)}
-	leaderOf(t, a, b, c)
-	for _, n := range []*Node{a, b} {
-		eventually(t, "the old member is named", func() bool {
-			return anyContains(n.Alarms(), old, "version old, understands log version 1", "stays at log version 1")
-		})
-	}
-	crash(t, c)
-	leaderOf(t, a, b)
-	eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "not reachable") })
-	for range 2 { // a round that would raise it has ended
+		a := start(t, config("a", 2))
+		b := start(t, config("b", 2, gossipAddr(a)))
+		c := start(t, config("c", 1, gossipAddr(a)))
+		old := c.ID()
+		at["c"] = [2]string{c.raftAddress, gossipAddr(c)}
+		leaderOf(t, a, b, c)
 		for _, n := range []*Node{a, b} {
-			last := n.buildReports.Load()
-			eventually(t, "another round of questions", func() bool { return n.buildReports.Load() != last })
+			eventually(t, "the old member is named", func() bool {
+				return anyContains(n.Alarms(), old, "version old, understands log version 1", "stays at log version 1")
+			})
 		}
-	}
-	if !atVersion(1, a, b)() {
-		t.Fatal("the version rose although a member does not understand it")
-	}
-	if _, err := os.Stat(filepath.Join(dir, "a", "log-version")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the first version is marked: %v", err)
-	}
+		crash(t, c)
+		leaderOf(t, a, b)
+		eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "not reachable") })
+		for range 2 { // a round that would raise it has ended
+			for _, n := range []*Node{a, b} {
+				last := n.buildReports.Load()
+				eventually(t, "another round of questions", func() bool { return n.buildReports.Load() != last })
+			}
+		}
+		if !atVersion(1, a, b)() {
+			t.Fatal("the version rose although a member does not understand it")
+		}
+		if _, err := os.Stat(filepath.Join(dir, "a", "log-version")); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("the first version is marked: %v", err)
+		}
 
-	c = start(t, config("c", 2, gossipAddr(a)))
-	eventually(t, "the version to rise on all", atVersion(2, a, b, c))
-	eventually(t, "no alarm to be left", func() bool { return len(a.versionAlarms())+len(b.versionAlarms()) == 0 })
-	mark := filepath.Join(dir, "c", "log-version")
-	eventually(t, "the mark", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
-	stop(t, c)
+		c = start(t, config("c", 2, gossipAddr(a)))
+		eventually(t, "the version to rise on all", atVersion(2, a, b, c))
+		eventually(t, "no alarm to be left", func() bool { return len(a.versionAlarms())+len(b.versionAlarms()) == 0 })
+		mark := filepath.Join(dir, "c", "log-version")
+		eventually(t, "the mark", func() bool { v, _ := os.ReadFile(mark); return string(v) == "2\n" })
+		stop(t, c)
 
-	_, err := Start(config("c", 1, gossipAddr(a)))
-	if err == nil || !strings.Contains(err.Error(), "is of log version 2 and this build understands 1") || strings.Contains(err.Error(), "\n") {
-		t.Fatalf("an old build on an upgraded data directory: %v", err)
-	}
-	leader := leaderOf(t, a, b)
-	d := start(t, config("d", 1, gossipAddr(leader)))
-	eventually(t, "the newcomer to be named", func() bool {
-		return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "may not join", "understands log version 1 and the cluster is at 2")
+		_, err := Start(config("c", 1, gossipAddr(a)))
+		if err == nil || !strings.Contains(err.Error(), "is of log version 2 and this build understands 1") || strings.Contains(err.Error(), "\n") {
+			t.Fatalf("an old build on an upgraded data directory: %v", err)
+		}
+		leader := leaderOf(t, a, b)
+		d := start(t, config("d", 1, gossipAddr(leader)))
+		eventually(t, "the newcomer to be named", func() bool {
+			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "may not join", "understands log version 1 and the cluster is at 2")
+		})
+		if leader.isMember(d.ID()) {
+			t.Error("it joined")
+		}
+		eventually(t, "the newcomer to give up", func() bool { return ended.saying("the cluster needs log version 2 and this build understands 1") })
 	})
-	if leader.isMember(d.ID()) {
-		t.Error("it joined")
-	}
-	eventually(t, "the newcomer to give up", func() bool { return ended.saying("the cluster needs log version 2 and this build understands 1") })
 }
 
 // A command that needs more than the log may hold is not queued, and its caller learns why.

@@ -1,20 +1,25 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// wires carry what real nodes say on their raft ports between the nodes of a bench, on virtual time.
+// wires carry what real nodes say to each other, in memory and on virtual time.
 type wires struct {
 	mu    sync.Mutex
 	ports map[string]*port
@@ -25,6 +30,7 @@ type port struct {
 	all      *wires
 	addr     string
 	accepted chan net.Conn
+	packets  chan *memberlist.Packet
 	closed   chan struct{}
 
 	mu    sync.Mutex
@@ -34,17 +40,26 @@ type port struct {
 	conns []net.Conn
 }
 
-var errDown = errors.New("nobody is there")
+var errDown = &net.OpError{Op: "dial", Err: errors.New("nobody is there")}
 
+// port connects a node; as with sockets, port 0 picks a free one.
 func (w *wires) port(addr string) *port {
-	p := &port{all: w, addr: addr, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ports == nil {
 		w.ports = map[string]*port{}
 	}
-	w.ports[addr] = p
-	return p
+	if host, free := strings.CutSuffix(addr, ":0"); free {
+		addr = fmt.Sprint(host, ":", 1+len(w.ports))
+	}
+	w.ports[addr] = &port{all: w, addr: addr, accepted: make(chan net.Conn), packets: make(chan *memberlist.Packet, 100), closed: make(chan struct{})}
+	return w.ports[addr]
+}
+
+func (w *wires) find(addr string) *port {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.ports[addr]
 }
 
 // set says what the line carries, 0 for all at once, or takes the node off it.
@@ -105,11 +120,9 @@ func (c *wired) Write(b []byte) (int, error) {
 
 // connect is how the node at this port reaches another.
 func (p *port) connect(_ context.Context, host string) (net.Conn, error) {
-	p.all.mu.Lock()
-	other := p.all.ports[host]
-	p.all.mu.Unlock()
+	other := p.all.find(host)
 	here, there := net.Pipe()
-	if p.take(here) && other.take(there) {
+	if other != nil && p.take(here) && other.take(there) {
 		select {
 		case other.accepted <- &wired{there, other, p}:
 			return &wired{here, p, other}, nil
@@ -157,4 +170,64 @@ func newWiredBench(t *testing.T, size int, set func(*Config)) (*bench, []*port) 
 		trans.SetResponder(b.nodes[len(b.nodes)-1].respond)
 	}
 	return b, ports
+}
+
+// gossipPort is a port as a memberlist.Transport.
+type gossipPort struct{ *port }
+
+func (p gossipPort) PacketCh() <-chan *memberlist.Packet { return p.packets }
+func (p gossipPort) StreamCh() <-chan net.Conn           { return p.accepted }
+func (p gossipPort) Shutdown() error                     { return p.Close() }
+
+func (p gossipPort) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	a, err := netip.ParseAddrPort(p.addr)
+	return a.Addr().AsSlice(), int(a.Port()), err
+}
+
+func (p gossipPort) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
+	return p.connect(context.Background(), addr)
+}
+
+func (p gossipPort) WriteTo(b []byte, addr string) (time.Time, error) {
+	select {
+	case <-p.closed:
+		return time.Time{}, net.ErrClosed
+	default:
+	}
+	select {
+	case p.all.find(addr).packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: p.Addr(), Timestamp: time.Now()}:
+	default: // lost, as by UDP
+	}
+	return time.Now(), nil
+}
+
+// wiresOf maps each test that runs in onWires to its *wires.
+var wiresOf sync.Map
+
+// onWires runs a test of whole nodes on virtual time: those made by testConfig have real data
+// directories, and their Raft and gossip ports on wires. Waiting for gossip to notice a death then
+// takes no time, and a busy machine causes no election. Recovery and Reach need real sockets.
+func onWires(t *testing.T, test func(t *testing.T)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		wiresOf.Store(t, &wires{})
+		t.Cleanup(func() {
+			wiresOf.Delete(t)
+			time.Sleep(time.Minute) // the libraries' last goroutines end by their time-outs
+		})
+		test(t)
+	})
+}
+
+// plugIn makes a node open its ports on the wires.
+func (w *wires) plugIn(cfg *Config) {
+	cfg.listenRaft = func(addr string, c transport.RaftConfig) (*transport.Raft, error) {
+		p := w.port(addr)
+		c.Dialer.Connect = p.connect
+		return transport.NewRaft(p, c), nil
+	}
+	cfg.startGossip = func(c transport.GossipConfig, self Member) (*transport.Gossip, error) {
+		c.Network = gossipPort{w.port(c.Address)}
+		return transport.StartGossip(c, self)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,16 +24,16 @@ import (
 type boltInMemory struct {
 	raft.LogStore
 	have map[uint64]*raft.Log
-	busy chan struct{} // one transaction at a time
+	busy sync.Mutex // one transaction at a time
 }
 
 func newBoltInMemory(have map[uint64]*raft.Log) *boltInMemory {
-	return &boltInMemory{have: have, busy: make(chan struct{}, 1)}
+	return &boltInMemory{have: have}
 }
 
 func (b *boltInMemory) locked(do func()) {
-	b.busy <- struct{}{}
-	defer func() { <-b.busy }()
+	b.busy.Lock()
+	defer b.busy.Unlock()
 	do()
 }
 
@@ -399,20 +400,28 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 	path := filepath.Join(dir, journalFile)
 	file, err := os.ReadFile(path)
 	must(t, err)
-	if reopen(t, dir, journalFile, file, want, "nothing flipped") {
+	if reopened(t, dir, want, "nothing flipped") {
 		t.Fatal("a whole journal was refused")
 	}
 	used := len(bytes.TrimRight(file, "\x00"))
+	onDisk, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	defer onDisk.Close()
+	flip := func(at, bit int) {
+		file[at] ^= 1 << bit
+		_, err := onDisk.WriteAt(file[at:at+1], int64(at))
+		must(t, err)
+	}
 	rnd := rand.New(rand.NewPCG(5, 6))
 	const flips = 150
 	found := 0
 	for range flips {
 		at, bit := rnd.IntN(used+100), rnd.IntN(8)
-		file[at] ^= 1 << bit
-		if reopen(t, dir, journalFile, file, want, fmt.Sprintf("bit %d of byte %d of %d", bit, at, used)) {
+		flip(at, bit)
+		if reopened(t, dir, want, fmt.Sprintf("bit %d of byte %d of %d", bit, at, used)) {
 			found++
 		}
-		file[at] ^= 1 << bit
+		flip(at, bit)
 	}
 	t.Logf("%d of %d flips in %d bytes found", found, flips, used)
 	if found < flips/4 { // half of the file are the ends of pages
@@ -425,11 +434,11 @@ func TestFlippedBitsInTheJournalAreNeverServed(t *testing.T) {
 		if len(bytes.TrimRight(file[at:at+8], "\x00")) == 0 {
 			continue // behind a record
 		}
-		file[at] ^= 1
-		if !reopen(t, dir, journalFile, file, want, fmt.Sprintf("byte %d of %d, without the mark", at, used)) {
+		flip(at, 0)
+		if !reopened(t, dir, want, fmt.Sprintf("byte %d of %d, without the mark", at, used)) {
 			t.Errorf("a bit of byte %d was not noticed", at)
 		}
-		file[at] ^= 1
+		flip(at, 0)
 	}
 }
 

@@ -75,6 +75,8 @@ type GossipConfig struct {
 	Keys               [][]byte
 	Logger             hclog.Logger
 	Metrics            *Metrics
+	// Network replaces the sockets in tests.
+	Network memberlist.Transport
 }
 
 // Gossip finds other nodes with memberlist. A member's name there is its full server id.
@@ -114,12 +116,16 @@ func StartGossip(cfg GossipConfig, self Member) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	port, err := listenGossip(mc, cfg.Metrics)
-	if err != nil {
-		return nil, fmt.Errorf("gossip address %s: %w", cfg.Address, err)
+	if mc.Transport = cfg.Network; mc.Transport == nil {
+		if err := portFree("gossip address", cfg.Address); err != nil {
+			return nil, err
+		}
+		if mc.Transport, err = listenGossip(mc, cfg.Metrics); err != nil {
+			return nil, fmt.Errorf("gossip address %s: %w", cfg.Address, err)
+		}
 	}
 	if g.list, err = memberlist.Create(mc); err != nil {
-		_ = port.Shutdown()
+		_ = mc.Transport.Shutdown()
 		return nil, fmt.Errorf("gossip address %s: %w", cfg.Address, err)
 	}
 	g.address = g.list.LocalNode().Address()
@@ -132,9 +138,6 @@ func StartGossip(cfg GossipConfig, self Member) (*Gossip, error) {
 func (g *Gossip) memberlistConfig(cfg GossipConfig, name string) (*memberlist.Config, error) {
 	host, port, err := splitAddr("gossip address", cfg.Address)
 	if err != nil {
-		return nil, err
-	}
-	if err := portFree("gossip address", cfg.Address); err != nil {
 		return nil, err
 	}
 	mc := memberlist.DefaultLANConfig()

@@ -25,7 +25,7 @@ type gossipPort struct {
 	once                    sync.Once
 }
 
-// listenGossip opens the ports that mc names and makes mc use them; port 0 picks a free one.
+// listenGossip opens the ports that mc names; port 0 picks a free one.
 func listenGossip(mc *memberlist.Config, m *Metrics) (*gossipPort, error) {
 	inner, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 		BindAddrs: []string{mc.BindAddr}, BindPort: mc.BindPort, Logger: mc.Logger})
@@ -47,7 +47,6 @@ func listenGossip(mc *memberlist.Config, m *Metrics) (*gossipPort, error) {
 	d := &gossipPort{NetTransport: inner, metrics: m,
 		connections: rateLimit{most: gossipPerSecond}, packetRate: rateLimit{most: packetsPerSecond},
 		streams: make(chan net.Conn), packets: make(chan *memberlist.Packet), stop: make(chan struct{})}
-	mc.Transport = d
 	go d.filterStreams()
 	go d.filterPackets()
 	return d, nil
