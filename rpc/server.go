@@ -197,7 +197,7 @@ func (s *Server) Serve(l net.Listener) error {
 	default:
 	}
 
-	err := capped.Serve(s.grpc.Serve, s.http.Serve)
+	err := capped.Serve(s.cfg.Logger, s.grpc.Serve, s.http.Serve)
 	select {
 	case <-s.stopping:
 		return nil

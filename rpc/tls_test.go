@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -291,7 +292,7 @@ func TestHalfCloseOverTLSEndsTheAnswerOnly(t *testing.T) {
 	defer l.CloseAll()
 	defer l.Close()
 	read := make(chan string, 1)
-	go l.Serve(func(net.Listener) error { return nil }, func(l net.Listener) error {
+	go l.Serve(hclog.NewNullLogger(), func(net.Listener) error { return nil }, func(l net.Listener) error {
 		c, err := l.Accept()
 		if err != nil {
 			return err

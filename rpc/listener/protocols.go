@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 const (
@@ -18,7 +20,7 @@ const (
 
 // Serve hands connections that speak HTTP/2 to serveGRPC and those that speak HTTP/1 to serveHTTP,
 // and closes all others. It returns when the listener is closed and both have returned.
-func (l *Listener) Serve(serveGRPC, serveHTTP func(net.Listener) error) error {
+func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listener) error) error {
 	closed := make(chan struct{})
 	grpc, http := &branch{l, make(chan net.Conn), closed}, &branch{l, make(chan net.Conn), closed}
 	var servers sync.WaitGroup
@@ -38,6 +40,7 @@ func (l *Listener) Serve(serveGRPC, serveHTTP func(net.Listener) error) error {
 			case err == nil && looksLikeHTTP(c.unread):
 				http.handOver(c)
 			default:
+				log.Debug("connection closed: neither gRPC nor HTTP", "from", c.RemoteAddr(), "error", err)
 				_ = c.Close()
 			}
 		}()
