@@ -313,14 +313,14 @@ func TestMetricsAreRead(t *testing.T) {
 // The page of the comparison is another module, which knows the reports by their names only.
 func TestThePageLooksForNamesThatReportsHave(t *testing.T) {
 	var text string
-	for _, file := range []string{"goals.go", "page.go"} {
+	for _, file := range []string{"figures.go", "page.go"} {
 		part, err := os.ReadFile("../jepsen/peers/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		text += string(part)
 	}
-	names := []string{RowBare, ValueAloneSum, RowFailover, LeaderCores(RowHeartbeat(FormUnary), 64), ValueAloneRatio, ValueAlive, ValueKills, ValueGrowth, ValueExpiry,
+	names := []string{ValueAloneSum, RowFailover, LeaderCores(RowHeartbeat(FormUnary), 64), ValueAloneRatio, ValueAlive, ValueKills, ValueGrowth, ValueExpiry,
 		ValueRestart, ValueHeap, ValueRSS, ValueSnapshot, ValueSixtyMean, ServedClients(StylePolite)}
 	for _, style := range Styles {
 		names = append(names, RowQuiet(style))

@@ -33,13 +33,9 @@ type results struct {
 const (
 	runCycle     = "cycle"
 	runSDK       = "cycle, Go SDK"
-	runPipelined = "cycle, pipelined"
-	runWal       = "cycle, log_store wal"
-	runSegments  = "cycle, pipelined, log_store wal"
 	runHeartbeat = "heartbeat"
 	runEtcd      = "etcd"
 	runRedis     = "redis"
-	runEcho      = "echo"
 )
 
 // plan says how long everything takes.
@@ -47,7 +43,7 @@ type plan struct {
 	rounds             int
 	clients, beatCount string
 	duration, warmup   string // of a step of cycles
-	beatTime, beatWarm string // of a step of heartbeats, and of the echo
+	beatTime, beatWarm string // of a step of heartbeats
 	probe              string
 	sessions           string
 	singleTime         string // of a step of the runs that are of Seatkeeper alone
@@ -58,12 +54,10 @@ type plan struct {
 	expiryLife                 string
 }
 
-// The full plan is to end within 35 minutes on two quiet cores: a round takes some six
-// minutes, the runs of Seatkeeper alone some sixteen in all, most of which go to 50 kills
-// and to three times a million leases.
+// The full plan ends within 25 minutes on two quiet cores.
 var (
-	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "6s", warmup: "1500ms", beatTime: "4s", beatWarm: "1s", probe: "1500ms",
-		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", steadySessions: "100000", steadyRate: "2500", singleTime: "10s", surgeTime: "20s", expiryLife: "30s"}
+	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "4s", warmup: "1s", beatTime: "3s", beatWarm: "1s", probe: "1500ms",
+		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", steadySessions: "100000", steadyRate: "2500", singleTime: "10s", surgeTime: "10s", expiryLife: "30s"}
 	quickPlan = plan{rounds: 2, clients: "1,64", beatCount: "64", duration: "1500ms", warmup: "500ms", beatTime: "1500ms", beatWarm: "500ms", probe: "500ms",
 		sessions: "2000", kills: "5", leases: "50000", fall: "10000", steadySessions: "5000", steadyRate: "125", singleTime: "2s", surgeTime: "1s", expiryLife: "10s"}
 )
@@ -125,7 +119,6 @@ func compare(ctx context.Context, args []string) error {
 	if err := os.WriteFile(*out, page(r, filepath.ToSlash(link)), 0o644); err != nil {
 		return err
 	}
-	printRatios(os.Stdout, r)
 	fmt.Printf("\nwritten: %s and %s/*.svg\n", *out, *plots)
 	return nil
 }
@@ -158,12 +151,8 @@ func (c *comparison) run(ctx context.Context, keep string) error {
 		{runCycle, cycle("--probe", p.probe)},
 		{runSDK, cycle("--via", "sdk", "--limits=false")},
 		{runEtcd, peer("etcd", p.duration, p.warmup)},
-		{runPipelined, cycle("--via", "pipeline", "--limits=false")},
-		{runWal, cycle("--log-store", "wal", "--probe", p.probe)},
-		{runSegments, cycle("--via", "pipeline", "--log-store", "wal", "--limits=false")},
 		{runHeartbeat, ours("heartbeat", "--clients", p.beatCount, "--duration", p.beatTime, "--warmup", p.beatWarm, "--sessions", p.sessions)},
 		{runRedis, peer("redis", p.duration, p.warmup)},
-		{runEcho, peer("echo", p.beatTime, p.beatWarm)},
 	}
 	for i := range p.rounds {
 		if i > 0 {

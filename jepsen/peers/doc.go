@@ -6,6 +6,7 @@
 // Servers are real processes on loopback with their data on the same disk, fsync on,
 // and every setting as it comes.
 //
-//	peers run -system etcd|redis|echo …   one peer, prints a report
+//	peers run -system etcd|redis …        one peer, prints a report
 //	peers compare …                       all in turn, writes BENCHMARKS.md and plots
+//	peers builds BEFORE AFTER cycle …     two builds of Seatkeeper in turn, prints their ratios
 package main

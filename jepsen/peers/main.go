@@ -32,7 +32,7 @@ var commands = map[string]func(context.Context, []string) error{
 	"run":         runPeer,
 	"compare":     compare,
 	"etcd-member": etcdMember,
-	"echo-server": echoServer,
+	"builds":      compareBuilds,
 }
 
 func run(ctx context.Context, args []string) error {
@@ -41,7 +41,7 @@ func run(ctx context.Context, args []string) error {
 			return command(ctx, args[1:])
 		}
 	}
-	return errors.New("use: peers run|compare (-h says more)")
+	return errors.New("use: peers run|compare|builds (-h says more)")
 }
 
 // options are those of one run of one peer.
@@ -72,13 +72,12 @@ type step struct {
 var systems = map[string]func(ctx context.Context, o options) (*peer, error){
 	"etcd":  startEtcd,
 	"redis": startRedis,
-	"echo":  startEcho,
 }
 
 func runPeer(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	var o options
-	system := flags.String("system", "etcd", "etcd, redis or echo")
+	system := flags.String("system", "etcd", "etcd or redis")
 	clients := flags.String("clients", "1,64,256", "clients at the same time, one step for each number")
 	heartbeats := flags.String("heartbeats", "1,64", "the same for heartbeats")
 	flags.DurationVar(&o.beatTime, "heartbeat-duration", 5*time.Second, "how long each step of heartbeats is measured")
@@ -90,7 +89,7 @@ func runPeer(ctx context.Context, args []string) error {
 	}
 	start := systems[*system]
 	if start == nil {
-		return fmt.Errorf("system %q: use etcd, redis or echo", *system)
+		return fmt.Errorf("system %q: use etcd or redis", *system)
 	}
 	var err error
 	if o.clients, err = numbers(*clients); err != nil {

@@ -23,7 +23,6 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 	for _, n := range []int{1, 64} {
 		put(runCycle, "cycle", n, ours)
 		put(runCycle, "grpc echo", n, 10*ours)
-		put(runPipelined, "cycle", n, 2*ours)
 		put(runSDK, "cycle", n, 3*ours)
 		put(runEtcd, "cycle, lease per checkout", n, etcdEach)
 		put(runEtcd, "cycle, lease per session", n, etcdOnce)
@@ -32,7 +31,6 @@ func round(ours, etcdEach, etcdOnce float64) map[string]*load.Report {
 		put(runEtcd, "heartbeat unary, all members", n, 50)
 		put(runHeartbeat, "heartbeat unary", n, 200)
 		put(runRedis, "cycle", n, 1000)
-		put(runEcho, "plain grpc echo", n, 5000)
 	}
 	return got
 }
@@ -41,32 +39,32 @@ func TestRatiosAreTakenWithinTheirRound(t *testing.T) {
 	// The machine is twice as fast in the second round, and the better variant of etcd
 	// is another one: the ratio is 5 and 4.
 	r := &results{Rounds: []map[string]*load.Report{round(1000, 100, 200), round(2000, 500, 400)}}
-	for _, each := range r.ratios() {
-		want := ""
-		switch each.what {
-		case "cycles/s, Seatkeeper unary / etcd's better variant, 64 clients":
-			want = "4.50 (4.00..5.00)"
-		case "cycles/s, Seatkeeper pipelined / etcd's better variant, 64 clients":
-			want = "9.00 (8.00..10.0)"
-		case "cycles/s, Seatkeeper Go SDK / etcd's better variant, 64 clients":
-			want = "13.5 (12.0..15.0)"
-		case "share of the gRPC echo limit (two calls a cycle), 1 client":
-			want = "0.20 (0.20..0.20)"
-		case "cycles/s, Seatkeeper unary / etcd, all members, 64 clients":
-			want = "10.0 (10.0..10.0)"
-		case "heartbeats/s, replicated unary / etcd's unreplicated unary, 64 clients":
-			want = "2.00 (2.00..2.00)"
-		case "heartbeats/s, replicated unary / etcd's unreplicated unary, all members, 64 clients":
-			want = "4.00 (4.00..4.00)"
-		default:
-			continue
-		}
-		if each.value.String() != want {
-			t.Errorf("%s: %s, want %s", each.what, each.value, want)
+	text := string(page(r, "bench"))
+	for _, want := range []string{
+		"| Seatkeeper, unary, 64 clients | 1500 | 4.50 (4.00..5.00) |",
+		"| Seatkeeper, Go SDK, 64 clients | 4500 | 13.5 (12.0..15.0) |",
+		"| Seatkeeper, unary | 200 | 2.00 (2.00..2.00) |",
+	} {
+		if strings.Count(text, want) != 1 {
+			t.Errorf("want %q once in\n%s", want, text)
 		}
 	}
-	if n := len(r.ratios()); n != 28 {
-		t.Errorf("%d ratios, want 28: fourteen for each number of clients", n)
+	var changes strings.Builder
+	if err := printChanges(&changes, r, runCycle, runSDK); err != nil || !strings.Contains(changes.String(), "3.00 (3.00..3.00)") {
+		t.Errorf("one run is three times as fast as the other: %s, %v", &changes, err)
+	}
+}
+
+func TestThePageSaysWhatIsSlower(t *testing.T) {
+	text := string(page(&results{Rounds: []map[string]*load.Report{round(100, 100, 200)}}, "bench"))
+	for line, want := range map[string]bool{
+		"unary, 64 clients: slower than etcd":                       true,
+		"Go SDK, 64 clients: slower than etcd":                      false,
+		"Go SDK, 64 clients: 0.30 times the rate of one Redis node": true,
+	} {
+		if strings.Contains(text, line) != want {
+			t.Errorf("%q: want it on the page: %v", line, want)
+		}
 	}
 }
 
@@ -75,9 +73,7 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 		"surge": {surged(1, 0), surged(9, 2), surged(2, 0)},
 	}}
 	text := string(page(r, "docs/bench"))
-	for _, want := range []string{"quiet tenant beside rude ones: p99 / alone | 3 times (aim 1.5) | 2.00 (1.00..9.00) times | reached |",
-		"quiet tenant beside rude ones: refused or failed | none | 2.00 | **not reached** |", "The first of 3 runs", "Written by make bench", "## Ratios", "| 5.00 (5.00..5.00) | 3 or more, aim 5 |", "](docs/bench/surge.svg)", "## What was to be reached",
-		"## What is not comparable", "seatkeeper bench cycle", "a note"} {
+	for _, want := range []string{"retry at once | 2.00 (1.00..9.00) |", "refused or failed, worst run | 2.00 |", "](docs/bench/surge.svg)", "seatkeeper bench cycle"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in the page", want)
 		}

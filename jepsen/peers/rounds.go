@@ -3,10 +3,8 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
@@ -37,6 +35,9 @@ func (s spread) String() string {
 	if len(s) == 0 {
 		return "–"
 	}
+	if len(s) == 1 {
+		return short(s[0])
+	}
 	return fmt.Sprintf("%s (%s..%s)", short(s.median()), short(slices.Min(s)), short(slices.Max(s)))
 }
 
@@ -45,7 +46,7 @@ func short(f float64) string {
 	switch {
 	case f >= 10_000:
 		return fmt.Sprintf("%.1fk", f/1000)
-	case f >= 100:
+	case f >= 100 || f == 0:
 		return fmt.Sprintf("%.0f", f)
 	case f >= 10:
 		return fmt.Sprintf("%.1f", f)
@@ -121,9 +122,6 @@ func (r *results) elections() (n, minutes float64) {
 	for _, round := range r.Rounds {
 		count(round[runCycle])
 		count(round[runSDK])
-		count(round[runPipelined])
-		count(round[runWal])
-		count(round[runSegments])
 		count(round[runHeartbeat])
 	}
 	for _, report := range slices.Concat(r.Single["steady"], r.Single["surge"]) {
@@ -164,29 +162,15 @@ func lower(a, b spread) spread {
 var (
 	sdk        = series{"Seatkeeper, Go SDK", runSDK, "cycle"}
 	ours       = series{"Seatkeeper, unary", runCycle, "cycle"}
-	pipelined  = series{"Seatkeeper, pipelined", runPipelined, "cycle"}
-	wal        = series{"Seatkeeper, unary, log_store: wal", runWal, "cycle"}
-	segments   = series{"Seatkeeper, pipelined, log_store: wal", runSegments, "cycle"}
 	etcdEach   = series{"etcd, lease per checkout", runEtcd, "cycle, lease per checkout"}
 	etcdOnce   = series{"etcd, lease per session", runEtcd, "cycle, lease per session"}
 	etcdAll    = series{"etcd, lease per session, all members", runEtcd, "cycle, lease per session, all members"}
 	redisOne   = series{"Redis, appendfsync always", runRedis, "cycle"}
-	plainEcho  = series{"plain gRPC echo (two are one cycle)", runEcho, "plain grpc echo"}
-	ourEcho    = series{"health check of the leader", runCycle, "grpc echo"}
-	cycles     = []series{sdk, ours, pipelined, wal, segments, etcdEach, etcdOnce, etcdAll, redisOne}
+	cycles     = []series{sdk, ours, etcdEach, etcdOnce, etcdAll, redisOne}
 	beatsOurs  = []series{{"Seatkeeper, unary", runHeartbeat, "heartbeat unary"}, {"Seatkeeper, streams", runHeartbeat, "heartbeat stream"}, {"Seatkeeper, 100 sessions a message", runHeartbeat, "heartbeat batch"}, {"Seatkeeper, streams of 100 sessions a message", runHeartbeat, "heartbeat stream-batch"}}
 	beatsEtcd  = []series{{"etcd KeepAlive, unary, NOT replicated", runEtcd, "heartbeat unary"}, {"etcd KeepAlive, unary, all members, NOT replicated", runEtcd, "heartbeat unary, all members"}, {"etcd KeepAlive, streams, NOT replicated", runEtcd, "heartbeat stream"}}
 	heartbeats = slices.Concat(beatsOurs, beatsEtcd)
 )
-
-// form is a way to Seatkeeper that is compared with etcd.
-type form struct {
-	series
-	name string
-}
-
-// forms begin with the one that programs are meant to take.
-var forms = []form{{sdk, "Go SDK"}, {pipelined, "pipelined"}, {ours, "unary"}, {segments, "pipelined, log_store wal (opt-in)"}, {wal, "unary, log_store wal (opt-in)"}}
 
 // clients are the numbers of clients of a series, in order.
 func (r *results) clients(list ...series) []int {
@@ -204,77 +188,4 @@ func (r *results) clients(list ...series) []int {
 	}
 	slices.SortFunc(out, cmp.Compare[int])
 	return out
-}
-
-// ratio is one line of the table that the whole comparison is for.
-type ratio struct {
-	what, goal string
-	value      spread
-}
-
-func (r *results) ratios() []ratio {
-	var list []ratio
-	add := func(what, goal string, v spread) {
-		if len(v) > 0 {
-			list = append(list, ratio{what, goal, v})
-		}
-	}
-	for _, n := range r.clients(ours) {
-		rate := func(s series) spread { return r.of(s, n, perSecond) }
-		goal := ""
-		if n > 1 {
-			goal = "3 or more, aim 5"
-		}
-		etcd := better(rate(etcdEach), rate(etcdOnce))
-		for _, f := range forms {
-			add(fmt.Sprintf("cycles/s, Seatkeeper %s / etcd's better variant, %s", f.name, count(n)), goal, over(rate(f.series), etcd))
-		}
-		add(fmt.Sprintf("cycles/s, Seatkeeper unary / etcd, all members, %s", count(n)), goal, over(rate(ours), rate(etcdAll)))
-		add(fmt.Sprintf("cycles/s, Seatkeeper pipelined / unary, %s", count(n)), "", over(rate(pipelined), rate(ours)))
-		add(fmt.Sprintf("cycles/s, Seatkeeper / etcd with a lease per checkout, %s", count(n)), "", over(rate(ours), rate(etcdEach)))
-		add(fmt.Sprintf("cycles/s, Seatkeeper / Redis (one node), %s", count(n)), "", over(rate(ours), rate(redisOne)))
-	}
-	for _, n := range r.clients(ours) {
-		lat := func(s series) spread { return r.of(s, n, p99) }
-		goal := ""
-		if n == 64 {
-			goal = "below 0.33"
-		}
-		etcd := lower(lat(etcdEach), lat(etcdOnce))
-		for _, f := range forms {
-			add(fmt.Sprintf("p99 of a cycle, Seatkeeper %s / etcd's better variant, %s", f.name, count(n)), goal, over(lat(f.series), etcd))
-		}
-		add(fmt.Sprintf("p99 of a cycle, Seatkeeper unary / etcd, all members, %s", count(n)), goal, over(lat(ours), lat(etcdAll)))
-	}
-	for _, n := range r.clients(ours) {
-		twice := over(r.of(ours, n, perSecond), r.of(ourEcho, n, perSecond))
-		for i := range twice {
-			twice[i] *= 2
-		}
-		add(fmt.Sprintf("share of the gRPC echo limit (two calls a cycle), %s", count(n)), "", twice)
-	}
-	add("one checkout alone / its bare steps, medians", "2 or less", r.value(runCycle, valueAloneRatio))
-	add("one checkout alone / its bare steps, medians, log_store wal", "2 or less", r.value(runWal, valueAloneRatio))
-	for _, n := range r.clients(beatsOurs...) {
-		goal := ""
-		if n == 64 {
-			goal = "1.5 or more"
-		}
-		add(fmt.Sprintf("heartbeats/s, replicated unary / etcd's unreplicated unary, all members, %s", count(n)), goal,
-			over(r.of(beatsOurs[0], n, perSecond), r.of(beatsEtcd[1], n, perSecond)))
-		add(fmt.Sprintf("heartbeats/s, replicated unary / etcd's unreplicated unary, %s", count(n)), goal,
-			over(r.of(beatsOurs[0], n, perSecond), r.of(beatsEtcd[0], n, perSecond)))
-		add(fmt.Sprintf("heartbeats/s, replicated on streams / etcd's unreplicated unary, %s", count(n)), "",
-			over(r.of(beatsOurs[1], n, perSecond), r.of(beatsEtcd[0], n, perSecond)))
-	}
-	return list
-}
-
-func printRatios(w io.Writer, r *results) {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(t, "RATIO, median (min..max) of %d rounds\tVALUE\tGOAL\n", len(r.Rounds))
-	for _, each := range r.ratios() {
-		fmt.Fprintf(t, "%s\t%s\t%s\n", each.what, each.value, each.goal)
-	}
-	t.Flush()
 }
