@@ -7,11 +7,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// makeClusterKey gives the cluster its key, if this node leads and the log version allows it. That does
+// makeClusterKey gives the cluster its key, as soon as the log version allows it. That does
 // not wait until somebody asks for the key: backups made before would lack it.
-func (n *Node) makeClusterKey(ctx context.Context) {
-	e := n.current.Load()
-	if e == nil || n.asker == nil || !n.fsm.NeedsClusterKey() { // a simulation has no asker, and must not depend on chance
+func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
+	if n.asker == nil || !n.fsm.NeedsClusterKey() { // a simulation has no asker, and must not depend on chance
 		return
 	}
 	var cmd lease.SetClusterKey

@@ -171,6 +171,7 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.tasks.Go(func() { n.manageMembers(ctx, e) })
 	if n.fsm.Status().ClusterID == n.newClusterID { // founded here: its first request meets today's rules
 		n.raiseVersionNow(ctx, e)
+		n.makeClusterKey(ctx, e)
 	}
 	n.current.Store(e)
 	if ctx.Err() != nil { // revoked meanwhile: revoke may have looked too early

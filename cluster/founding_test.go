@@ -26,6 +26,9 @@ func TestANewClusterServesAtItsLogVersionFromTheStart(t *testing.T) {
 	if at := fresh.FSM().LogVersion(); at != fsm.LatestVersion {
 		t.Errorf("it serves by the rules of log version %d, want %d", at, fsm.LatestVersion)
 	}
+	if fresh.FSM().NeedsClusterKey() {
+		t.Error("it serves without a cluster key")
+	}
 	if _, err := fresh.Restore(t.Context(), &file, RestoreOptions{TakeClusterID: true}); err != nil {
 		t.Error(err)
 	}

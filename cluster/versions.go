@@ -58,7 +58,9 @@ func (n *Node) watchVersions(ctx context.Context) {
 				n.raiseVersion(ctx, e, at, reports)
 			}
 		}
-		n.makeClusterKey(ctx)
+		if e := n.current.Load(); e != nil {
+			n.makeClusterKey(ctx, e)
+		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():

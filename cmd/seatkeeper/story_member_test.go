@@ -144,11 +144,6 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 	close(ended)
 	workers.Wait()
 	program.provesAgain(t)
-	last := s.Nodes[0] // of those that founded the cluster
-	id = idOf(s.autopilot(t), last.Name)
-	last.Kill()
-	s.replace(t, last, id, "node-6")
-	program.provesAgain(t)
 	if !held.Valid() {
 		t.Errorf("the holder lost its seat: %s", held.Reason())
 	}
@@ -156,6 +151,13 @@ func TestLostNodeIsReplacedUnderClients(t *testing.T) {
 		t.Errorf("%d seats of %d were in use", got, total)
 	}
 	s.allAgree(t)
+
+	last := s.Nodes[0] // of those that founded the cluster
+	id = idOf(s.autopilot(t), last.Name)
+	last.Signal(syscall.SIGTERM)
+	<-last.Exited
+	s.replace(t, last, id, "node-6")
+	program.provesAgain(t)
 }
 
 // replace puts a new node in the place of one that has stopped, and waits until all are

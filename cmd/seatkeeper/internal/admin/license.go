@@ -13,7 +13,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
-	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -255,12 +254,8 @@ func applyLicence(ctx context.Context, a *cli.App, file []byte, replace bool) (*
 		return nil, err
 	}
 	defer c.Close()
-	for end := time.Now().Add(foundingPatience); ; time.Sleep(foundingPoll) {
-		answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
-		if client.ReasonOf(err) != client.NotUpgraded || time.Now().After(end) {
-			return answer, cli.APIError(err)
-		}
-	}
+	answer, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: replace})
+	return answer, cli.APIError(err)
 }
 
 func licenseListCommand(a *cli.App) *cobra.Command {

@@ -12,11 +12,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A new cluster raises its log version and makes its key about a second after it has a leader. A script
-// may ask sooner.
+// An upgraded cluster makes its key about a second after its last node is back. A script may ask sooner.
 const (
-	foundingPatience = 10 * time.Second
-	foundingPoll     = 100 * time.Millisecond
+	keyPatience = 10 * time.Second
+	keyPoll     = 100 * time.Millisecond
 )
 
 func licenseRequestCommand(a *cli.App) *cobra.Command {
@@ -48,7 +47,7 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 		return nil, err
 	}
 	defer c.Close()
-	for end := time.Now().Add(foundingPatience); time.Now().Before(end); time.Sleep(foundingPoll) {
+	for end := time.Now().Add(keyPatience); time.Now().Before(end); time.Sleep(keyPoll) {
 		st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
 		if err != nil || st.ClusterKey != "" {
 			return st, cli.APIError(err)

@@ -56,7 +56,7 @@ func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 		id = strings.Join(etherIDs(), " ")
 	}
 	fmt.Fprintf(u.stdout, "lmhostid - Seatkeeper lmstat-format view\nThe FlexNet host ID of this machine is %q\n", id)
-	fmt.Fprintln(u.stdout, "Seatkeeper's licences are not bound to a machine; a licence may name a cluster (seatkeeper status shows its id).")
+	fmt.Fprintln(u.stdout, "Seatkeeper's licences are not bound to a machine; a licence may name a cluster (seatkeeper license request).")
 	return nil
 }
 
