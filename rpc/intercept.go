@@ -56,6 +56,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 			return next(ctx, req)
 		}
 	}
+	s.nameCluster(ctx)
 	resp, err = serve(ctx, req, info.FullMethod, next)
 	if err == nil {
 		compress(ctx, info.FullMethod, resp)

@@ -75,10 +75,11 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	}
 	s.metrics.Streams.Inc()
 	defer s.metrics.Streams.Dec()
+	named := s.nameCluster(stream.Context())
 	if err := stream.SendHeader(nil); err != nil { // the client may begin
 		return err
 	}
-	p := &pipeline{s: s, conn: conn, ctx: stream.Context(), stream: stream, ended: make(chan error, 2),
+	p := &pipeline{s: s, cluster: named, conn: conn, ctx: stream.Context(), stream: stream, ended: make(chan error, 2),
 		woke: make(chan struct{}, 1), lined: make(map[*piped]struct{})}
 	p.space.L, p.work.L = &p.mu, &p.mu
 	defer p.close()
@@ -97,12 +98,13 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 
 // pipeline is one stream of calls.
 type pipeline struct {
-	s      *Server
-	conn   *listener.Peer // nil in tests
-	ctx    context.Context
-	stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]
-	ended  chan error    // why a goroutine has ended; nil: all is answered
-	woke   chan struct{} // holds one token when awake has something
+	s       *Server
+	conn    *listener.Peer // nil in tests
+	cluster string         // as the header named it
+	ctx     context.Context
+	stream  grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]
+	ended   chan error    // why a goroutine has ended; nil: all is answered
+	woke    chan struct{} // holds one token when awake has something
 
 	touched atomic.Int64 // when the last request came
 	sending atomic.Int64 // since when an answer is being sent; 0: none is
@@ -167,6 +169,8 @@ func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 		p.s.metrics.SlowStreams.Inc()
 		return true, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the answers of this stream are not read"}
 	case now.Sub(time.Unix(0, p.touched.Load())) > p.s.pipes.idle:
+		p.drain(nil)
+	case p.cluster != p.s.clusterIDFor(p.ctx): // a restore has changed it: the next stream says so
 		p.drain(nil)
 	case !p.s.cfg.Node.Leading():
 		if p.drain(&cluster.NotLeaderError{}) {

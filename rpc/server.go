@@ -39,6 +39,7 @@ type Server struct {
 	waiters   *waitRoom
 	watch     *watch
 	pipelines atomic.Int64
+	clusterID atomic.Pointer[clusterIDCopy]
 	streamed  *semaphore.Weighted // renewals and check-ins of pipelines
 	pipes     pipeTimes
 	grpc      *grpc.Server

@@ -61,11 +61,13 @@ func (s *story) startAgent(t *testing.T, extra ...string) *agentProcess {
 	return a
 }
 
+func (a *agentProcess) borrowFolder() string { return filepath.Join(a.dir, "borrowed") }
+
 // again starts the agent, also after it was killed.
 func (a *agentProcess) again(t *testing.T) {
 	t.Helper()
 	args := append([]string{"agent", "--socket", a.socket, "--socket-mode", "0666", "--state-dir", filepath.Join(a.dir, "state"), "--host", "ws1"}, a.extra...)
-	a.process = start(t, []string{"SEATKEEPER_ADDR=" + a.s.Address()}, args...)
+	a.process = start(t, []string{"SEATKEEPER_ADDR=" + a.s.Address(), "SEATKEEPER_BORROW_FOLDER=" + a.borrowFolder()}, args...)
 	eventually(t, "the agent to answer", func() error {
 		resp, err := a.http.Get("http://agent/livez")
 		if err != nil {

@@ -167,7 +167,7 @@ func TestJourneyWithABorrowedSeat(t *testing.T) {
 	v := newTraveller(t, "van", 1)
 	var got seats.Shown
 	v.does(t, &got, "borrow", "van", "--for", "1h")
-	if code, _, stderr := v.cli(t, "run", "van", "--", "true"); code != 0 || !strings.Contains(stderr, "no free seat: running on what was borrowed") {
+	if code, _, stderr := v.cli(t, "run", "van", "--", "true"); code != 0 || !strings.Contains(stderr, "running on what was borrowed") {
 		t.Errorf("online, with all seats borrowed by ourselves: %d %s", code, stderr)
 	}
 
@@ -179,7 +179,7 @@ func TestJourneyWithABorrowedSeat(t *testing.T) {
 
 	v.powerOff()
 	code, stdout, stderr := v.cli(t, "run", "van", "--wait", "1h", "--", "sh", "-c", "echo $SEATKEEPER_LEASE_ID $SEATKEEPER_FENCING_TOKEN $SEATKEEPER_BORROWED_UNTIL")
-	if code != 0 || strings.TrimSpace(stdout) != got.Lease+" "+got.Token+" "+got.Until || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "out of reach") {
+	if code != 0 || strings.TrimSpace(stdout) != got.Lease+" "+got.Token+" "+got.Until || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "running on what was borrowed") {
 		t.Errorf("offline: exit code %d, %q, %q", code, stdout, stderr)
 	}
 	v.does(t, nil, "borrow", "verify", "van", "--offline")

@@ -154,10 +154,7 @@ func (a *Agent) resume(h *holder) {
 		close(h.ready)
 		return
 	}
-	var leases []held
-	for _, l := range session.Leases() {
-		leases = append(leases, heldOf(l))
-	}
+	leases := h.resumedLeases(h.ctx, session)
 	h.mu.Lock()
 	h.session = session
 	h.leases = leases
@@ -255,7 +252,7 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 		}
 		return have, false, nil
 	}
-	if err := a.room(c); err != nil {
+	if err := a.checkSessionLimits(c); err != nil {
 		return nil, false, err
 	}
 	if id == "" {
@@ -272,8 +269,8 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 	return h, true, nil
 }
 
-// room says whether one more session fits. The caller holds mu.
-func (a *Agent) room(c caller) error {
+// checkSessionLimits says whether one more session fits. The caller holds mu.
+func (a *Agent) checkSessionLimits(c caller) error {
 	if len(a.holders)+len(a.leaving) >= a.set.Sessions {
 		a.metrics.refused.WithLabelValues("sessions").Inc()
 		return &refusal{reason: lease.Overloaded, message: "the agent keeps all the sessions that it may (agent.sessions)", retryMS: 1000}

@@ -42,8 +42,8 @@ func callerOf(ctx context.Context) caller {
 	return c
 }
 
-// judge fills in what the peer's user id means here.
-func (a *Agent) judge(c caller) caller {
+// identifyUser fills in what the peer's user id means here.
+func (a *Agent) identifyUser(c caller) caller {
 	if c.uid == noUID {
 		c.user, c.steward = a.cfg.User, true
 	} else {

@@ -95,6 +95,8 @@ type Config struct {
 	Client *client.Client
 	// StateDir holds the sessions, with their secrets. It is made with mode 0700.
 	StateDir string
+	// BorrowFolder has borrowed seats, which callers that they are bound to get first; empty: none.
+	BorrowFolder string
 	// Host is the host name of all principals; empty means this machine's.
 	Host string
 	// User is the agent's own user, whom callers with the token of a TCP port are taken for.

@@ -41,13 +41,13 @@ func (l *counted) Accept() (net.Conn, error) {
 func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
-		return a.judge(caller{uid: noUID}), nil
+		return a.identifyUser(caller{uid: noUID}), nil
 	}
 	c, err := peerOf(u)
 	if err != nil {
 		return caller{}, err
 	}
-	return a.judge(c), nil
+	return a.identifyUser(c), nil
 }
 
 // noRoom is what a connection too many is told.

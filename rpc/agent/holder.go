@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -25,11 +27,16 @@ func (k kind) known() bool { return k == byProcess || k == byConnection || k == 
 // held is one lease of a holder, and what does not change of it.
 type held struct {
 	*client.Lease
-	view lostView
+	view     lostView
+	borrowed *item // nil if the cluster granted it
 }
 
 func heldOf(l *client.Lease) held {
-	return held{l, lostView{ID: uint64(l.ID()), FencingToken: uint64(l.Token()), Feature: l.Feature(), Count: l.Count()}}
+	h := held{Lease: l, view: lostView{ID: uint64(l.ID()), FencingToken: uint64(l.Token()), Feature: l.Feature(), Count: l.Count()}}
+	if l.Borrowed() != nil {
+		h.borrowed = &item{l.Feature(), l.Version(), l.Count()}
+	}
+	return h
 }
 
 // holder is one caller's claim, with a session of its own.
@@ -100,7 +107,7 @@ func (h *holder) save() error {
 // open opens the session, or resumes it.
 func (h *holder) open(ctx context.Context, resumed client.SavedSession) (*client.Session, error) {
 	return h.a.cfg.Client.OpenSession(ctx, client.SessionConfig{
-		Principal: h.rec.Principal, InstanceID: h.rec.Instance, Booking: h.rec.Booking,
+		Principal: h.rec.Principal, InstanceID: h.rec.Instance, Booking: h.rec.Booking, BorrowFolder: h.a.cfg.BorrowFolder,
 		Remember: h.remember, Resumed: resumed, OnStateChange: h.leaseChanged,
 	})
 }
@@ -109,8 +116,29 @@ func (h *holder) open(ctx context.Context, resumed client.SavedSession) (*client
 func (h *holder) reopen(ctx context.Context) (*client.Session, error) {
 	h.mu.Lock()
 	saved, _ := h.rec.Session.sdk() // it was read
+	rec := h.rec
 	h.mu.Unlock()
+	if len(rec.Borrowed) > 0 && len(rec.Borrowed) == len(rec.Leases) {
+		saved = client.SavedSession{} // nothing is held at the cluster, which may be out of reach
+	}
 	return h.open(ctx, saved)
+}
+
+// resumedLeases are those that the cluster kept for the session, and its borrowed seats that are
+// still good.
+func (h *holder) resumedLeases(ctx context.Context, session *client.Session) (leases []held) {
+	all := session.Leases()
+	who := offline.Holder{User: h.rec.Principal.User, Host: h.rec.Principal.Host, InstanceID: h.rec.Instance}
+	for _, it := range h.rec.Borrowed {
+		if _, err := client.LookForBorrowed(h.a.cfg.BorrowFolder, client.Item(it), who); err == nil {
+			again, _ := session.Checkout(ctx, client.Item(it)) // else it shows as lost
+			all = append(all, again...)
+		}
+	}
+	for _, l := range all {
+		leases = append(leases, heldOf(l))
+	}
+	return leases
 }
 
 // leaseChanged hears of a lease from the SDK.
@@ -157,9 +185,7 @@ func (h *holder) view() answer {
 			a.Lost = append(a.Lost, lost)
 			continue
 		}
-		a.Leases = append(a.Leases, leaseView{ID: uint64(l.ID()), Handle: uint32(l.Handle()), Feature: l.Feature(), Version: l.Version(),
-			Count: l.Count(), Seats: l.Seats(), FencingToken: uint64(l.Token()), State: state.String(), Valid: true,
-			RemainingMS: l.Remaining().Milliseconds()})
+		a.Leases = append(a.Leases, leaseViewOf(l.Lease, state))
 	}
 	a.Valid = len(a.Leases) > 0 && len(a.Lost) == 0
 	return a
@@ -173,6 +199,31 @@ func (h *holder) shown() (answer, error) {
 	defer h.mu.Unlock()
 	if h.session == nil { // looked at afterwards: the view may have met it while it was left
 		return answer{}, errStopping
+	}
+	return a, nil
+}
+
+// proved is shown with the cluster's answer to the caller's nonce, if there is one, and with the
+// chains of borrowed seats. The agent judges neither: only the program has its vendor's key.
+func (h *holder) proved(ctx context.Context, nonce string) (answer, error) {
+	h.mu.Lock()
+	session := h.session
+	h.mu.Unlock()
+	if nonce == "" || session == nil {
+		return h.shown()
+	}
+	p, unproved := session.Prove(ctx, nonce)
+	a, err := h.shown()
+	if err = cmp.Or(err, unproved); err != nil {
+		return answer{}, err
+	}
+	if p.Statement != "" {
+		a.Proof = &p
+	}
+	for i := range a.Leases {
+		if l := &a.Leases[i]; l.borrowed != nil {
+			l.Token, l.Proof = l.borrowed.Proof()
+		}
 	}
 	return a, nil
 }
@@ -227,9 +278,12 @@ func (h *holder) checkout(ctx context.Context, wait time.Duration, items []clien
 
 // noteLeases puts what is held into the record. The caller holds mu.
 func (h *holder) noteLeases() {
-	h.rec.Leases = slices.Clone(h.gone)
+	h.rec.Leases, h.rec.Borrowed = slices.Clone(h.gone), nil
 	for _, l := range h.leases {
 		h.rec.Leases = append(h.rec.Leases, l.view)
+		if l.borrowed != nil {
+			h.rec.Borrowed = append(h.rec.Borrowed, *l.borrowed)
+		}
 	}
 }
 

@@ -183,7 +183,7 @@ func (a *Agent) checkoutCall(w http.ResponseWriter, r *http.Request, c caller) (
 		return nil, err
 	}
 	defer done()
-	return h.shown()
+	return h.proved(r.Context(), req.Nonce)
 }
 
 // take finds or makes the holder of a request and checks out for it. The holder stays at
@@ -195,6 +195,9 @@ func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h
 	}
 	wait, err := req.wait()
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := checkNonce(req.Nonce); err != nil {
 		return nil, nil, err
 	}
 	h, made, err := a.claim(c, k, req)
@@ -270,6 +273,9 @@ func (a *Agent) named(w http.ResponseWriter, r *http.Request, c caller) (*holder
 	if err := decode(w, r, &req); err != nil {
 		return nil, nil, err
 	}
+	if err := checkNonce(req.Nonce); err != nil {
+		return nil, nil, err
+	}
 	h, err := a.find(c, req.SessionID, req.PID)
 	if err != nil {
 		return nil, nil, err
@@ -278,7 +284,7 @@ func (a *Agent) named(w http.ResponseWriter, r *http.Request, c caller) (*holder
 }
 
 func (a *Agent) renewCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
-	h, _, err := a.named(w, r, c)
+	h, req, err := a.named(w, r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -287,7 +293,7 @@ func (a *Agent) renewCall(w http.ResponseWriter, r *http.Request, c caller) (any
 	if err := h.waitReady(r.Context()); err != nil {
 		return nil, err
 	}
-	return h.shown()
+	return h.proved(r.Context(), req.Nonce)
 }
 
 func (a *Agent) checkinCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
@@ -354,11 +360,14 @@ func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any,
 	_ = control.SetWriteDeadline(time.Time{}) // it may be read at leisure: what counts is that it is open
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines := json.NewEncoder(w)
-	for {
+	for nonce := req.Nonce; ; nonce = "" { // the first line has the proof
 		h.mu.Lock()
 		changed := h.changed
 		h.mu.Unlock()
-		shown, err := h.shown()
+		shown, err := h.proved(r.Context(), nonce)
+		if err != nil && nonce != "" {
+			return nil, err
+		}
 		if err != nil || lines.Encode(shown) != nil || control.Flush() != nil {
 			return nil, nil
 		}

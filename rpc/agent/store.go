@@ -33,6 +33,8 @@ type record struct {
 	TTLMillis int64           `json:"ttl_ms,omitempty"`
 	Session   savedSession    `json:"session"`
 	Leases    []lostView      `json:"leases,omitempty"`
+	// Borrowed are those of the leases that stand for borrowed seats: the cluster does not name them.
+	Borrowed []item `json:"borrowed,omitempty"`
 }
 
 type savedSession struct {

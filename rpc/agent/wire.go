@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
@@ -37,6 +38,8 @@ type checkoutRequest struct {
 	// renewal; both may be given, and the first that is over counts.
 	PID   int   `json:"pid"`
 	TTLMS int64 `json:"ttl_ms"`
+	// Nonce asks for a proof.
+	Nonce string `json:"nonce"`
 }
 
 type item struct {
@@ -51,6 +54,7 @@ type sessionRequest struct {
 	SessionID string   `json:"session_id"`
 	PID       int      `json:"pid"`
 	LeaseIDs  []string `json:"lease_ids"`
+	Nonce     string   `json:"nonce"`
 }
 
 // answer shows one session.
@@ -60,6 +64,8 @@ type answer struct {
 	Valid  bool        `json:"valid"`
 	Leases []leaseView `json:"leases"`
 	Lost   []lostView  `json:"lost"`
+	// Proof answers a nonce, for the leases that the cluster granted.
+	Proof *proof.Proof `json:"proof,omitempty"`
 }
 
 // The states of a session. Only status shows one that is resuming: a call for the session
@@ -97,6 +103,32 @@ type leaseView struct {
 	Valid        bool   `json:"valid"`
 	// RemainingMS is how long the seat may be used without another heartbeat.
 	RemainingMS int64 `json:"remaining_ms"`
+	// Whose seat it is. LicenseEnd is empty if the licence never ends.
+	LicenseID  string `json:"license_id"`
+	Customer   string `json:"customer"`
+	Vendor     string `json:"vendor"`
+	Variant    string `json:"variant"`
+	LicenseEnd string `json:"license_end"`
+	// Of a borrowed seat only; Token and Proof in the answer to a nonce.
+	Until    string      `json:"until,omitempty"`
+	Token    string      `json:"token,omitempty"`
+	Proof    proof.Proof `json:"proof,omitzero"`
+	borrowed *client.BorrowedSeat
+}
+
+func leaseViewOf(l *client.Lease, state client.State) leaseView {
+	of := l.Licence()
+	v := leaseView{ID: uint64(l.ID()), Handle: uint32(l.Handle()), Feature: l.Feature(), Version: l.Version(),
+		Count: l.Count(), Seats: l.Seats(), FencingToken: uint64(l.Token()), State: state.String(), Valid: true,
+		RemainingMS: l.Remaining().Milliseconds(),
+		LicenseID:   of.ID, Customer: of.Customer, Vendor: of.Vendor, Variant: of.Variant, borrowed: l.Borrowed()}
+	if !of.Expires.IsZero() {
+		v.LicenseEnd = of.Expires.Format(time.RFC3339)
+	}
+	if v.borrowed != nil {
+		v.Seats, v.Until = []int{}, v.borrowed.Until().UTC().Format(time.RFC3339)
+	}
+	return v
 }
 
 // lostView is a lease that was lost, or in a record one that was held.
@@ -202,6 +234,13 @@ func (r *checkoutRequest) items() ([]client.Item, error) {
 		items = append(items, client.Item{Feature: it.Feature, Version: it.Version, Count: max(it.Count, 1)})
 	}
 	return items, nil
+}
+
+func checkNonce(nonce string) error {
+	if nonce != "" && (len(nonce) < proof.MinNonce || len(nonce) > proof.MaxNonce) {
+		return refuse(lease.Invalid, "nonce has %d bytes: send %d to %d random characters", len(nonce), proof.MinNonce, proof.MaxNonce)
+	}
+	return nil
 }
 
 // wait and ttl are the times of a request, judged.

@@ -1,6 +1,9 @@
 package client
 
-import "github.com/seatkeeper/seatkeeper/lease"
+import (
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/clock"
+)
 
 // The client's half of the lease protocol is a rule, so it stands with the rules; the
 // SDK gives it the names its users see.
@@ -26,3 +29,7 @@ const (
 // Margin is the drift between the client's and the cluster's clock that a Belief allows
 // for, as a fraction.
 const Margin = 1.0 / lease.MarginParts
+
+// SystemClock reads the machine's clock that counts the time in which it stood still: asleep,
+// or paused by its hypervisor. It is safe for concurrent use.
+func SystemClock() Instant { return clock.Now() }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -41,7 +43,7 @@ type HeldSession struct {
 // Borrow makes of a held seat one that may be used offline for the term, without a moment
 // in which it is free. From then on this lease is over here (its reason is "borrowed"), and
 // the seat is what the answer says: the session neither keeps nor returns it. After an error
-// the lease is as it was; if the outcome is unknown, ask again. An empty folder means
+// the lease is as it was, unless the proof failed; if the outcome is unknown, ask again. An empty folder means
 // BorrowFolder.
 func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (*BorrowedSeat, error) {
 	s := l.s
@@ -50,11 +52,21 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 		s.mu.Unlock()
 		return nil, &Error{Reason: lease.Fenced, Message: "the lease is over; there is nothing to borrow", Final: true}
 	}
+	if h := l.h; h.borrowed != nil {
+		s.mu.Unlock()
+		return s.borrowLonger(ctx, h, term)
+	}
 	cfg := BorrowConfig{For: term, Folder: folder, Principal: s.cfg.Principal, InstanceID: s.cfg.InstanceID,
 		Item: Item{Feature: l.h.feature, Version: l.h.version, Count: l.h.count},
 		Held: &HeldSession{ID: s.id.String(), Secret: s.secret, Incarnation: s.incarnation}}
 	s.mu.Unlock()
+	ref := l.Ref()
 	seat, err := s.c.Borrow(ctx, cfg)
+	if reason := ReasonOf(err); reason == NotGenuine || reason == Forked || reason == lease.NoSeats { // it was lent, and given back
+		s.mu.Lock()
+		s.drop(ref, reason)
+		s.mu.Unlock()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +105,7 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 		}
 	}
 	cfg.Item.Count = max(1, cfg.Item.Count)
-	s, err := cfg.begin(ctx, c)
+	s, err := cfg.recordRequest(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -110,9 +122,9 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 	return s, nil
 }
 
-// begin finds the request of the same seat that was never answered, or makes one and puts
+// recordRequest finds the request of the same seat that was never answered, or makes one and puts
 // it on the disk. Its seats are in use from then on, so that nobody else finishes it.
-func (cfg *BorrowConfig) begin(ctx context.Context, c *Client) (*BorrowedSeat, error) {
+func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*BorrowedSeat, error) {
 	p := cfg.Principal
 	want := asked{Feature: cfg.Item.Feature, Version: cfg.Item.Version, Count: cfg.Item.Count, Term: cfg.For, Instance: cfg.InstanceID,
 		Holder: offline.Holder{User: p.User, Host: p.Host}, Tenant: c.cfg.Tenant, Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project}
@@ -142,7 +154,7 @@ func (cfg *BorrowConfig) begin(ctx context.Context, c *Client) (*BorrowedSeat, e
 		}
 	}
 	var id lease.SessionID
-	var secret [secretLen]byte
+	var secret [statefile.SecretLen]byte
 	_, _ = rand.Read(id[:]) // crypto/rand does not fail
 	_, _ = rand.Read(secret[:])
 	s := newSeat(filepath.Join(cfg.Folder, id.String()+seatSuffix), offline.Keys{})
@@ -187,7 +199,7 @@ func (s *BorrowedSeat) takeOver() error {
 		return err
 	}
 	var now savedSeat
-	if data, err := readSmall(s.path); err != nil || json.Unmarshal(data, &now) != nil || now.Token != "" {
+	if data, err := disk.Read(s.path, maxSeatFile); err != nil || json.Unmarshal(data, &now) != nil || now.Token != "" {
 		s.Release()
 		return &offline.Error{Code: offline.InUse, Message: "the answer for the seat of " + s.Claims.Feature + " has come just now: try again"}
 	}
@@ -198,30 +210,39 @@ func (s *BorrowedSeat) takeOver() error {
 // takes the seat once. no says that the cluster lends none, and the request is forgotten.
 func (c *Client) ask(ctx context.Context, s *BorrowedSeat) (no bool, err error) {
 	s.mu.Lock()
+	s.clock, s.examiner = c.now, c.examiner
 	saved := s.saved
 	s.mu.Unlock()
 	q, seq := saved.Asked, uint64(1)
 	if saved.Held {
 		seq = 0
 	}
-	sent := s.wall()
+	sent, challenge := s.wall(), c.examiner.Challenge()
 	r, err := c.Borrowing().Borrow(ctx, &pb.BorrowRequest{
 		Feature: q.Feature, Version: q.Version, Count: int32(min(q.Count, math.MaxInt32)), TermMs: millisOf(q.Term),
 		User: q.Holder.User, Host: q.Holder.Host, Display: q.Display, VendorDefined: q.VendorDefined, Project: q.Project, InstanceId: q.Instance,
-		SessionId: saved.SessionID, SessionSecret: saved.Secret, Seq: seq, Incarnation: saved.Incarnation, Tenant: q.Tenant,
+		SessionId: saved.SessionID, SessionSecret: saved.Secret, Seq: seq, Incarnation: saved.Incarnation, Tenant: q.Tenant, Prove: true,
 	})
 	if err != nil {
-		if reason := ReasonOf(err); !settles(reason) || reason == UnknownOutcome || reason == Closed {
+		if reason := ReasonOf(err); !endsDoubt(reason) || reason == UnknownOutcome || reason == Closed {
 			return false, err
 		}
 		_ = s.forget()
 		return true, err
 	}
-	return false, s.take(r.GetToken(), r.GetJwks(), sent, r.GetLease())
+	if err := c.examineLoan(challenge, r, Item{Feature: q.Feature, Version: q.Version, Count: q.Count}); err != nil {
+		if _, e := c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: r.GetToken()}); e != nil {
+			return false, err // it stays as unanswered, so that it can be returned later
+		}
+		_ = s.forget()
+		return true, err
+	}
+	return false, s.keepToken(r, sent)
 }
 
-// take keeps what an answer brought: the keys first, so that a token is never without.
-func (s *BorrowedSeat) take(token, jwks string, sent time.Time, l *pb.Lease) error {
+// keepToken keeps what an answer brought: keys and proof first, so that a token is never without.
+func (s *BorrowedSeat) keepToken(r loan, sent time.Time) error {
+	token, jwks, l := r.GetToken(), r.GetJwks(), r.GetLease()
 	keys, err := offline.ParseKeys([]byte(jwks))
 	var c offline.Claims
 	if err == nil {
@@ -230,11 +251,15 @@ func (s *BorrowedSeat) take(token, jwks string, sent time.Time, l *pb.Lease) err
 	if err != nil {
 		return fmt.Errorf("the cluster answered with a token that cannot be verified: %w", err)
 	}
-	if err := keepFile(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
+	if err := disk.Keep(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
 		return fmt.Errorf("keys of borrowed seats: %w", err)
+	}
+	if err := s.keepProof(token, proofOf(r.GetProof())); err != nil {
+		return fmt.Errorf("proof of the borrowed seat: %w", err)
 	}
 	err = s.save(func() {
 		s.renewed(c)
+		s.saved.Licence = licenceOfLease(l).endingAt(l.GetLicenseEnd())
 		s.keys, s.saved.Token, s.saved.Revoked = keys, token, false
 		s.saved.NotAfter = sent.Add(time.Duration(l.GetRemainingMs()) * time.Millisecond)
 		if l.GetRemainingMs() == math.MaxUint32 { // more than the answer can say
@@ -263,12 +288,15 @@ func millisOf(d time.Duration) uint64 { return uint64(max(0, d).Milliseconds()) 
 // RenewBorrowed moves the end of a borrowed seat to now + term, if that is later; a term
 // of 0 is the one it was borrowed for.
 func (c *Client) RenewBorrowed(ctx context.Context, s *BorrowedSeat, term time.Duration) error {
-	sent := s.wall()
-	r, err := c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: s.token(), TermMs: millisOf(term)})
+	sent, challenge := s.wall(), c.examiner.Challenge()
+	r, err := c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: s.token(), TermMs: millisOf(term), Prove: true})
 	if err != nil {
 		return err
 	}
-	return s.take(r.GetToken(), r.GetJwks(), sent, r.GetLease())
+	if err := c.examineLoan(challenge, r, Item{Feature: s.Feature(), Count: s.Count()}); err != nil {
+		return err // the old token is good to its end
+	}
+	return s.keepToken(r, sent)
 }
 
 func (s *BorrowedSeat) token() string {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
 )
 
 // What a borrowed seat is verified by offline is kept in a folder: a file for each seat,
@@ -31,9 +33,13 @@ const (
 	seenStep = time.Second
 )
 
-// BorrowFolder is where borrowed seats are kept if nobody says where: in the user's
-// configuration folder (os.UserConfigDir), under seatkeeper/borrowed.
+// BorrowFolder is where borrowed seats are kept if the program does not say where: in
+// SEATKEEPER_BORROW_FOLDER, else in the user's configuration folder (os.UserConfigDir), under
+// seatkeeper/borrowed.
 func BorrowFolder() (string, error) {
+	if dir := os.Getenv(EnvBorrowFolder); dir != "" {
+		return dir, nil
+	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
 		return "", fmt.Errorf("no folder for borrowed seats: %w", err)
@@ -54,11 +60,15 @@ type savedSeat struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Token is empty until the answer is here.
 	Token string `json:"token,omitempty"`
+	// Licence is as the cluster named it.
+	Licence Licence `json:"license,omitzero"`
 	// NotAfter bounds the use by this machine's own clock: its time when the request was
 	// sent, and what the answer said remains.
 	NotAfter time.Time `json:"not_after,omitzero"`
 	// Seen is the latest time that this machine's clock ever showed.
 	Seen time.Time `json:"seen,omitzero"`
+	// Checked is when a checkout last tried to ask the cluster whether it was revoked.
+	Checked time.Time `json:"checked,omitzero"`
 	// Returning: it is being given back, and may not be used any more.
 	Returning bool `json:"returning,omitempty"`
 	// Revoked: the cluster said that it must not be used any more.
@@ -89,11 +99,14 @@ type BorrowedSeat struct {
 	path   string
 	wall   func() time.Time
 	clock  func() Instant
+	// examiner is that of the client which borrowed or found it; nil without Config.VendorKeys.
+	examiner *genuine.Examiner
 
-	mu    sync.Mutex // not held while a file is written: Valid answers at once
-	using []*os.File // the locks by which this program has it to itself
-	saved savedSeat
-	keys  offline.Keys
+	mu     sync.Mutex // not held while a file is written: Valid answers at once
+	using  []*os.File // the locks by which this program has it to itself
+	saved  savedSeat
+	keys   offline.Keys
+	signed Licence // as its proof has it
 	// until is when a verified seat ends, by the clock that counts suspend.
 	until Instant
 }
@@ -135,7 +148,8 @@ func (s *BorrowedSeat) renewed(c offline.Claims) {
 }
 
 // Verify says whether h may use the seat now, asking nobody: signature, times and
-// holder. The error is an *offline.Error. It remembers the latest time that the clock
+// holder. The error is an *offline.Error, or an *Error of the reason NotGenuine.
+// It remembers the latest time that the clock
 // showed, so that a clock that is wound back ends the use (until it is right again).
 func (s *BorrowedSeat) Verify(h offline.Holder) error {
 	now := s.wall()
@@ -155,18 +169,15 @@ func (s *BorrowedSeat) countFrom(now time.Time) { s.until = s.clock().Add(s.end(
 func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	s.mu.Lock()
 	saved := s.saved
+	s.mu.Unlock()
 	if saved.Token == "" {
-		s.mu.Unlock()
 		return &offline.Error{Code: offline.Unanswered, Message: "whether the seat of " + saved.Asked.Feature + " was borrowed is not known: borrow it again, or return it"}
 	}
-	c, err := offline.Read(saved.Token, s.keys)
+	c, err := s.readToken()
 	if err != nil {
-		s.mu.Unlock()
 		return err
 	}
-	s.renewed(c)
-	end := s.end()
-	s.mu.Unlock()
+	end := s.Until()
 	switch {
 	case saved.Returning:
 		return &offline.Error{Code: offline.Expired, Message: "the seat of " + c.Feature + " is being returned; borrow it again"}
@@ -185,7 +196,7 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 		return err
 	}
 	if now.After(saved.Seen.Add(seenStep)) {
-		if err := s.see(now); err != nil {
+		if err := s.amend(func(f *savedSeat) { f.Seen = later(f.Seen, now) }); err != nil {
 			return &offline.Error{Code: offline.Unreadable, Message: "the time cannot be remembered, which a borrowed seat needs: " + err.Error()}
 		}
 	}
@@ -203,21 +214,25 @@ func (s *BorrowedSeat) Valid() bool {
 
 // Covers says whether the seat is for the item: its feature, at its version or later, with
 // enough seats.
-func (s *BorrowedSeat) Covers(it Item) bool {
-	return s.Claims.Feature == it.Feature && lease.CompareVersions(s.Claims.Version, it.Version) >= 0 && s.Claims.Count >= max(1, it.Count)
+func (s *BorrowedSeat) Covers(it Item) bool { return covers(s.claims(), it) }
+
+func covers(c offline.Claims, it Item) bool {
+	return c.Feature == it.Feature && lease.CompareVersions(c.Version, it.Version) >= 0 && c.Count >= max(1, it.Count)
 }
 
 // UnansweredBorrows reads what was asked for and never answered: the cluster may count a seat for
 // it. Client.FinishBorrow asks again.
 func UnansweredBorrows(dir string) ([]*BorrowedSeat, error) {
-	all, err := readSeats(dir)
+	all, err := readSeats(dir, nil)
 	return slices.DeleteFunc(all, func(s *BorrowedSeat) bool { return s.saved.Token != "" }), err
 }
 
 // BorrowedSeats reads the seats of a folder, those that end first first. One whose file is
 // damaged, or whose answer never came, is not among them.
-func BorrowedSeats(dir string) ([]*BorrowedSeat, error) {
-	all, err := readSeats(dir)
+func BorrowedSeats(dir string) ([]*BorrowedSeat, error) { return answeredSeats(dir, nil) }
+
+func answeredSeats(dir string, examiner *genuine.Examiner) ([]*BorrowedSeat, error) {
+	all, err := readSeats(dir, examiner)
 	if err != nil {
 		return nil, err
 	}
@@ -231,28 +246,33 @@ func BorrowedSeats(dir string) ([]*BorrowedSeat, error) {
 // FindBorrowed gives the seat of a folder that h may use for the item, the one that lasts
 // longest, and has this program use it: no other one on this machine can until Release, or until
 // this one drops the seat or ends. The error is that of the best one that h may not use; if there
-// is none at all, it wraps fs.ErrNotExist.
+// is none at all, it wraps fs.ErrNotExist. It trusts the keys in the folder: a program with
+// Config.VendorKeys finds its borrowed seats by a checkout.
 func FindBorrowed(dir string, it Item, h offline.Holder) (*BorrowedSeat, error) {
-	return findBorrowed(dir, it, h, func(s *BorrowedSeat) error { return s.use(it.Count) })
+	return findBorrowed(dir, nil, it, func(s *BorrowedSeat) error { return s.verifyAndUse(h, it.Count) })
+}
+
+func (s *BorrowedSeat) verifyAndUse(h offline.Holder, count int) error {
+	if err := s.Verify(h); err != nil {
+		return err
+	}
+	return s.use(count)
 }
 
 // LookForBorrowed is FindBorrowed for who does not use the seat: other programs may.
 func LookForBorrowed(dir string, it Item, h offline.Holder) (*BorrowedSeat, error) {
-	return findBorrowed(dir, it, h, func(*BorrowedSeat) error { return nil })
+	return findBorrowed(dir, nil, it, func(s *BorrowedSeat) error { return s.Verify(h) })
 }
 
-func findBorrowed(dir string, it Item, h offline.Holder, take func(*BorrowedSeat) error) (*BorrowedSeat, error) {
-	seats, err := BorrowedSeats(dir)
+func findBorrowed(dir string, examiner *genuine.Examiner, it Item, take func(*BorrowedSeat) error) (*BorrowedSeat, error) {
+	seats, err := answeredSeats(dir, examiner)
 	if err != nil {
 		return nil, err
 	}
 	err = fmt.Errorf("no seat of %s is borrowed on this machine: %w", it.Feature, fs.ErrNotExist)
 	for _, s := range slices.Backward(seats) {
 		if s.Covers(it) {
-			e := s.Verify(h)
-			if e == nil {
-				e = take(s)
-			}
+			e := take(s)
 			if e == nil {
 				return s, nil
 			}
@@ -300,15 +320,16 @@ func (s *BorrowedSeat) release() {
 	s.using = nil
 }
 
-func readSeats(dir string) ([]*BorrowedSeat, error) {
+// readSeats reads a folder. With an examiner the keys in it do not matter.
+func readSeats(dir string, examiner *genuine.Examiner) ([]*BorrowedSeat, error) {
 	names, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"+seatSuffix))
 	if err != nil {
 		return nil, err
 	}
 	var keys offline.Keys
-	data, err := readSmall(filepath.Join(dir, keysFile))
+	data, err := disk.Read(filepath.Join(dir, keysFile), maxSeatFile)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
+	case examiner != nil, errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return nil, err
 	default:
@@ -319,7 +340,8 @@ func readSeats(dir string) ([]*BorrowedSeat, error) {
 	var seats []*BorrowedSeat
 	for _, name := range names {
 		s := newSeat(name, keys)
-		if data, err := readSmall(name); err != nil || json.Unmarshal(data, &s.saved) != nil || s.saved.Version != borrowVersion {
+		s.examiner = examiner
+		if data, err := disk.Read(name, maxSeatFile); err != nil || json.Unmarshal(data, &s.saved) != nil || s.saved.Version != borrowVersion {
 			continue
 		}
 		if s.saved.Token == "" {
@@ -331,6 +353,27 @@ func readSeats(dir string) ([]*BorrowedSeat, error) {
 		seats = append(seats, s)
 	}
 	return seats, nil
+}
+
+// reload takes in what other programs have done with the seat, and verifies it anew.
+func (s *BorrowedSeat) reload(h offline.Holder) error {
+	seatFiles.Lock()
+	all, err := readSeats(filepath.Dir(s.path), s.examiner)
+	i := slices.IndexFunc(all, func(x *BorrowedSeat) bool { return x.path == s.path })
+	same := i >= 0 && all[i].ref() == s.ref()
+	if same {
+		s.mu.Lock()
+		s.saved, s.keys = all[i].saved, all[i].keys
+		s.mu.Unlock()
+	}
+	seatFiles.Unlock()
+	switch {
+	case err != nil:
+		return &offline.Error{Code: offline.Unreadable, Message: err.Error()}
+	case !same:
+		return &offline.Error{Code: offline.Expired, Message: "the seat of " + s.Feature() + " was returned"}
+	}
+	return s.Verify(h)
 }
 
 func newSeat(path string, keys offline.Keys) *BorrowedSeat {
@@ -345,31 +388,20 @@ func escapeGlob(dir string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(dir)
 }
 
-func readSmall(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() || info.Size() > maxSeatFile {
-		return nil, fmt.Errorf("%s: not a file of a borrowed seat", path)
-	}
-	return os.ReadFile(path)
-}
-
 // seatFiles lets one goroutine at a time change a file: to note the time must not undo a
 // renewal. Another process may still come between; its renewal is then made again.
 var seatFiles sync.Mutex
 
-// see remembers the latest time that the clock showed.
-func (s *BorrowedSeat) see(now time.Time) error {
+// amend notes a time, and leaves in the file what other programs have written there.
+func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	seatFiles.Lock()
 	defer seatFiles.Unlock()
 	s.mu.Lock()
-	s.saved.Seen = now
+	note(&s.saved)
 	fresh := s.saved
 	s.mu.Unlock()
-	if data, err := readSmall(s.path); err == nil && json.Unmarshal(data, &fresh) == nil {
-		fresh.Seen = later(fresh.Seen, now)
+	if data, err := disk.Read(s.path, maxSeatFile); err == nil && json.Unmarshal(data, &fresh) == nil {
+		note(&fresh)
 	}
 	return fresh.save(s.path)
 }
@@ -392,22 +424,14 @@ func (s savedSeat) save(path string) error {
 	if err != nil {
 		return err
 	}
-	return keepFile(path, data)
-}
-
-// keepFile replaces a file, for this user alone.
-func keepFile(path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return (&stateFile{path: path}).replace(append(data, '\n'))
+	return disk.Keep(path, data)
 }
 
 // forget removes the files of the seat.
 func (s *BorrowedSeat) forget() error {
 	s.Release()
 	locks, _ := filepath.Glob(escapeGlob(s.path) + ".*.lock")
-	for _, l := range locks {
+	for _, l := range append(locks, s.path+proofSuffix) {
 		_ = os.Remove(l) // nobody can use the seat any more
 	}
 	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -13,6 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -24,15 +25,23 @@ type plan struct {
 	attempt time.Duration
 	// pauseLimit caps the pause between laps; 0 means Config.RetryInterval.
 	pauseLimit time.Duration
-	// tellBusy returns an overloaded node's answer instead of asking again: the ledger
+	// returnBusy returns an overloaded node's answer instead of asking again: the ledger
 	// may have kept it as the answer to this seq.
-	tellBusy bool
+	returnBusy bool
 	// laps bounds the rounds over all nodes; 0 means until the context ends.
 	laps int
 	// patient goes on where certificates do not fit: a lease in use outlives their change.
 	patient bool
 	// bounded says that the context has a deadline and ends with the client.
 	bounded bool
+	// cluster is the one whose answer counts; empty means any.
+	cluster string
+	// inTurn goes on to other clusters when one knows nothing of the matter, unless cluster is
+	// set. passed are those that are not to be asked.
+	inTurn bool
+	passed []string
+	// starting gives up after startPatience where every address turns the connection away.
+	starting bool
 }
 
 // try sends one request over one connection, which bounds its time. The options must be passed on.
@@ -48,6 +57,10 @@ type answer struct {
 	// placed is true when a node said that the request has a place in the queue, whatever
 	// became of its last try.
 	placed bool
+	// unknownToOne is true when a cluster was passed over because it does not know the session.
+	unknownToOne bool
+	// cluster is the one that answered.
+	cluster string
 }
 
 // do sends a request until it is answered with yes or no, its context ends, or the
@@ -64,99 +77,36 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	if p.attempt == 0 {
 		p.attempt = c.cfg.AttemptTimeout
 	}
-	s := &search{c: c, plan: p}
-	for pauses := 0; ; {
+	s := &search{c: c, plan: p, lap: route.Lap{Cluster: p.cluster, Passed: slices.Clip(p.passed)}}
+	for {
 		addr, ok := c.reach(ctx, &s.lap, min(p.attempt, c.cfg.AttemptTimeout))
 		if !ok {
-			pauses++
-			if p.laps > 0 && pauses >= p.laps || !p.patient && s.tries > 0 && s.certificates == s.tries {
-				return s.giveUp(nil) // asking again makes no certificate better
+			if again, cause := s.nextLap(ctx); !again {
+				return s.giveUp(cause)
 			}
-			if err := c.pause(ctx, s.hint, pauses-1, p.pauseLimit); err != nil {
-				return s.giveUp(err)
-			}
-			s.lap, s.hint = lap{}, 0
-			s.tries, s.certificates = 0, 0
 			continue
 		}
 		sent, v := c.attempt(ctx, addr, p.attempt, send)
-		s.answer.sent = sent
+		if c.routes.Foreign(v.cluster, p.cluster) || s.passOver(v) {
+			continue
+		}
+		s.answer.sent, s.answer.cluster = sent, v.cluster
 		s.answer.placed = s.answer.placed || v.err != nil && v.err.ticket != 0
-		switch v.kind {
-		case done:
-			c.routes.answered(addr)
+		switch {
+		case v.kind == done:
+			c.routes.Answered(addr)
 			return s.answer, nil
-		case refused:
+		case v.kind == refused, v.kind == busy && p.returnBusy:
 			return s.answer, v.err
-		case busy:
-			if p.tellBusy {
-				return s.answer, v.err
-			}
 		}
 		s.note(addr, v)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || v.kind == doubtful && p.once {
 			return s.giveUp(ctx.Err())
 		}
-		if v.kind == doubtful && p.once {
-			return s.giveUp(nil)
-		}
 		if v.kind == notHere {
-			s.lap.target = c.follow(ctx, v.leader, &s.asked)
+			s.lap.Target = c.follow(ctx, v.cluster, v.leader, &s.asked)
 		}
 	}
-}
-
-// search is the state of one call on its way to an answer.
-type search struct {
-	c      *Client
-	plan   plan
-	lap    lap
-	answer answer
-	last   *Error
-	led    bool // last names a leader
-	hint   time.Duration
-	asked  bool // the member list was asked for during this call
-	// tries of this lap, and those of them that failed for a certificate
-	tries, certificates int
-	tried               []string // addresses, in all laps
-}
-
-// note takes in a try that brought no answer.
-func (s *search) note(addr string, v verdict) {
-	// That nobody leads is the trouble; which nodes are down besides says less.
-	leaderless := s.last != nil && s.last.Reason == NotLeader && !s.led && v.err.Reason == Unreachable
-	if s.last == nil || v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled) && !leaderless {
-		s.last, s.led = v.err, v.leader != ""
-	}
-	if !slices.Contains(s.tried, addr) {
-		s.tried = append(s.tried, addr)
-	}
-	s.hint = max(s.hint, v.err.RetryAfter)
-	s.tries++
-	if v.kind == notHere && certificateTrouble.MatchString(v.err.Message) {
-		s.certificates++
-	}
-	switch v.kind {
-	case notHere:
-		s.c.routes.failed(addr, v.silent, s.c.now())
-	case busy:
-		// The others would only send us back: wait, then ask this node again.
-		s.lap = s.c.routes.fullLap()
-	case doubtful:
-		s.answer.doubted = true
-		s.c.routes.failed(addr, v.silent, s.c.now())
-	}
-}
-
-func (s *search) giveUp(cause error) (answer, error) {
-	e := giveUp(s.last, s.answer.doubted, cause)
-	if len(s.tried) > 0 && timeIsOver.MatchString(e.Message) {
-		e.Message = "no answer from " + strings.Join(s.tried, ", ")
-	}
-	if s.c.ctx.Err() != nil {
-		e.Reason, e.Message, e.Final = Closed, "client is closed", true
-	}
-	return s.answer, e
 }
 
 // endingWith makes a context that ends with another one too, and after limit where it has no
@@ -175,9 +125,9 @@ func endingWith(ctx, other context.Context, limit time.Duration) (context.Contex
 // pause waits between two laps. It fails at once if the node asked for more patience
 // than the caller has.
 func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit time.Duration) error {
-	d := fullJitter(n, limit, c.jitter())
+	d := retry.FullJitter(n, limit, c.jitter())
 	if hint > 0 {
-		d = retryAfter(hint, n, limit, c.jitter())
+		d = retry.After(hint, n, limit, c.jitter())
 		if end, ok := ctx.Deadline(); ok && time.Until(end) < hint {
 			return context.DeadlineExceeded
 		}
@@ -204,12 +154,14 @@ func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration
 	if c.cfg.Forward {
 		ctx = metadata.AppendToOutgoingContext(ctx, forwardKey, "1")
 	}
-	one := &oneTry{link: k, limit: timeout, until: time.Now().Add(timeout)}
+	one := &oneTry{link: k, limit: timeout, until: time.Now().Add(timeout), identify: c.mayMeetSeveral()}
 	defer one.end()
 	var via peer.Peer // filled when the request was given to a connection
 	sent := c.now()
 	err = send(ctx, one, grpc.Peer(&via))
 	v := judge(err, via.Addr != nil)
+	v.cluster = one.cluster
+	c.routes.Identify(addr, v.cluster)
 	if v.kind == refused && v.err.Reason == NotUpgraded && len(status.Convert(err).Details()) == 0 {
 		v.err.Message = olderNode(ctx, addr, one, v.err.Message)
 	}
@@ -230,13 +182,22 @@ type oneTry struct {
 	limit time.Duration
 	until time.Time // limit after the beginning
 	ends  []context.CancelFunc
+	// identify asks the node for its cluster.
+	identify bool
+	cluster  string
 }
 
 // Invoke sends a unary request.
 func (t *oneTry) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	ctx, cancel := context.WithDeadline(ctx, t.until)
 	defer cancel()
-	return t.link.Invoke(ctx, method, args, reply, opts...)
+	if !t.identify {
+		return t.link.Invoke(ctx, method, args, reply, opts...)
+	}
+	var header metadata.MD
+	err := t.link.Invoke(askForCluster(ctx), method, args, reply, append(slices.Clip(opts), grpc.Header(&header))...)
+	t.cluster = clusterIn(header)
+	return err
 }
 
 // NewStream opens a stream that ends with the try.
@@ -268,84 +229,16 @@ func olderNode(ctx context.Context, addr string, cc grpc.ClientConnInterface, wh
 	return addr + " runs " + version + ", which does not know this request (" + what + "): upgrade it, or use a program of its version"
 }
 
-// follow says where to go next when a node named leader: there, if it is a known
-// member, perhaps after asking for the member list once; else nowhere in particular.
-func (c *Client) follow(ctx context.Context, leader string, asked *bool) string {
-	if leader == "" || c.cfg.Forward { // who is forwarded could not go there
-		return ""
-	}
-	e, err := parseAddress(leader)
-	if err != nil {
-		return ""
-	}
-	if !c.routes.knows(e.hostPort) && !*asked {
-		*asked = true
-		c.refreshMembers(ctx)
-	}
-	if !c.routes.knows(e.hostPort) {
-		return ""
-	}
-	return e.hostPort
-}
-
-// refreshMembers asks the configured addresses who the members are, in turn, those first that
-// are connected.
-func (c *Client) refreshMembers(ctx context.Context) {
-	c.planMembers(membersRetry)
-	var near, slow []string
-	for _, addr := range c.routes.configured {
-		if c.links.settled(addr) {
-			near = append(near, addr)
-		} else {
-			slow = append(slow, addr)
-		}
-	}
-	for _, addr := range append(near, slow...) {
-		var answer *pb.StatusPeersResponse
-		_, v := c.attempt(ctx, addr, 0, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
-			answer, err = pb.NewClusterClient(cc).StatusPeers(ctx, &pb.StatusPeersRequest{}, opts...)
-			return err
-		})
-		if ctx.Err() != nil {
-			return
-		}
-		if v.kind != done {
-			continue
-		}
-		var members []string
-		for _, p := range answer.Peers {
-			if e, err := parseAddress(p.ApiAddress); err == nil && len(members) < maxAddresses {
-				members = append(members, e.hostPort)
-			}
-		}
-		c.routes.learn(members)
-		c.links.keepOnly(c.routes.knows)
-		c.planMembers(membersEvery)
-		return
-	}
-}
-
-// membersDue says whether the member list is due again. It is asked for beside a
-// heartbeat, so that a client given one address survives the loss of that node.
-func (c *Client) membersDue() bool {
-	if c.cfg.Forward {
-		return false // their addresses are not for us
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.membersAsked || c.now() >= c.membersNext
-}
-
-func (c *Client) planMembers(in time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.membersAsked, c.membersNext = true, c.now().Add(in)
-}
+// oneLap is the key of a context whose calls ask each node once only.
+type oneLap struct{}
 
 // Invoke makes Client a connection for the generated clients: any call is retried and
 // redirected like the SDK's own. It implements grpc.ClientConnInterface.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	p := plan{once: !repeatable(method, args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount}
+	p := plan{once: !repeatable(method, args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, inTurn: aboutSeats(method)}
+	if ctx.Value(oneLap{}) != nil {
+		p.laps = 1
+	}
 	switch r := args.(type) {
 	case *pb.CheckoutRequest:
 		p.attempt += time.Duration(r.WaitMs) * time.Millisecond
@@ -382,3 +275,15 @@ func repeatable(method string, args any) bool {
 
 // reasonIs says whether err is a refusal for this reason.
 func reasonIs(err error, reason lease.Reason) bool { return err != nil && ReasonOf(err) == reason }
+
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-t.C:
+		return nil
+	}
+}

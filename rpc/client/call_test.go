@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -245,14 +247,14 @@ func TestANodeThatIsBusyDoesNotSayThatTheLastTryTookNothing(t *testing.T) {
 
 func TestBackOffIsFullJitterWithinGrowingBounds(t *testing.T) {
 	for n, bound := range map[int]time.Duration{0: 100 * time.Millisecond, 1: 200 * time.Millisecond, 5: 3200 * time.Millisecond, 6: 5 * time.Second, 1000: 5 * time.Second} {
-		if got := fullJitter(n, 5*time.Second, 0); got != 0 {
+		if got := retry.FullJitter(n, 5*time.Second, 0); got != 0 {
 			t.Errorf("try %d, random 0: %v", n, got)
 		}
-		if got := fullJitter(n, 5*time.Second, 0.5); got != bound/2 {
+		if got := retry.FullJitter(n, 5*time.Second, 0.5); got != bound/2 {
 			t.Errorf("try %d, random 0.5: %v, want %v", n, got, bound/2)
 		}
 	}
-	if got := retryAfter(time.Hour, 0, time.Second, 0); got != maxRetryAfter {
+	if got := retry.After(time.Hour, 0, time.Second, 0); got != time.Minute {
 		t.Errorf("an hour's hint: %v", got)
 	}
 }
@@ -466,7 +468,7 @@ func TestSilentLeaderThatOthersNameIsAskedAgainSoon(t *testing.T) {
 		start := time.Now()
 		time.AfterFunc(DefaultAttemptTimeout, func() { f.set(func() { f.nodes["a:1"].blackhole = false }) })
 		take(t, s, "cad")
-		if d := time.Since(start); d > DefaultAttemptTimeout+namedRest+time.Second/2 {
+		if d := time.Since(start); d > DefaultAttemptTimeout+route.NamedRest+time.Second/2 {
 			t.Errorf("took %v", d)
 		}
 	})

@@ -48,7 +48,7 @@ func TestCertificateTroubleIsToldAtOnce(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			_, err = c.Cluster().Status(ctx, &pb.StatusRequest{})
-			if err == nil || atOnce && !strings.Contains(err.Error(), said) {
+			if err == nil || atOnce && !strings.Contains(err.Error(), PlainMessage(said)) {
 				t.Fatalf("answered %v", err)
 			}
 			if gaveUp := ctx.Err() == nil; gaveUp != atOnce {

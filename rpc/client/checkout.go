@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -53,10 +54,8 @@ func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease,
 	return s.checkout(ctx, 0, true, items)
 }
 
-func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
-	if len(items) == 0 || len(items) > lease.MaxItems {
-		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout names 1 to 64 features", Final: true}
-	}
+// fromCluster asks until there are seats, a refusal that stands, or no time left.
+func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
 	ctx, cancel := s.within(ctx, wait)
 	defer cancel()
 	w := &wish{items: items, partial: partial}
@@ -76,16 +75,21 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 		leases, refused, err := s.checkoutOnce(ctx, left, w)
 		e, _ := err.(*Error)
 		s.noteQueued(w, e)
-		doubt = e != nil && !settles(e.Reason) && (doubt || e.doubted)
+		doubt = e != nil && !endsDoubt(e.Reason) && (doubt || e.doubted)
 		switch {
 		case e == nil:
 			return leases, refused, err
+		case w.again:
+			w.again = false
+			continue
+		case len(w.passed) > 0 && (e.Reason == Unreachable || slices.Contains(maybeElsewhere, e.Reason)):
+			return nil, nil, w.rejected // no other cluster has it
 		case e.Reason == lease.SessionUnknown && s.awaitOpening(ctx):
 			continue
 		case e.Reason == lease.SessionUnknown && !restarted:
 			restarted = true // a new session was minted: ask with that
 			continue
-		case e.Reason == lease.Invalid && s.settle(ctx, items):
+		case e.Reason == lease.Invalid && s.returnStrays(ctx, items):
 			continue // what was in the way has been given back
 		case e.Reason == lease.Overloaded:
 			restarted = false
@@ -94,7 +98,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 			}
 			continue
 		case !waitable(e) || left == 0:
-			s.quitQueue(w.ticket)
+			s.leaveQueue(w.ticket)
 			return nil, nil, e.unsure(doubt)
 		}
 		restarted = false
@@ -106,7 +110,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 			}
 		}
 		left = max(until.Sub(s.c.now()), 0)
-		if sleep(ctx, min(retryAfter(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
+		if sleep(ctx, min(retry.After(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
 			return nil, nil, s.cutShort(ctx, w, e)
 		}
 	}
@@ -115,7 +119,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 // cutShort ends a checkout that still wanted to ask. If its context has ended, that is the
 // cause of e, its last refusal.
 func (s *Session) cutShort(ctx context.Context, w *wish, e *Error) error {
-	s.quitQueue(w.ticket)
+	s.leaveQueue(w.ticket)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.over != nil {
@@ -140,7 +144,7 @@ func (s *Session) stand(ctx context.Context, until Instant, w *wish) bool {
 		s.mu.Lock()
 		n := s.identity(min(left, maxPoll))
 		s.mu.Unlock()
-		n.plan.laps, n.plan.tellBusy = 1, true
+		n.plan.laps, n.plan.returnBusy = 1, true
 		req := s.request(n, w, left)
 		req.WaitMs = uint32(min(left, maxPoll).Milliseconds())
 		_, err := s.c.do(ctx, n.plan, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
@@ -153,7 +157,7 @@ func (s *Session) stand(ctx context.Context, until Instant, w *wish) bool {
 		case e == nil:
 			return true
 		case e.Reason != lease.InQueue:
-			return settles(e.Reason) && e.Reason != UnknownOutcome
+			return endsDoubt(e.Reason) && e.Reason != UnknownOutcome
 		case s.c.now().Sub(began) < min(left, maxPoll)/2:
 			return false
 		}
@@ -171,11 +175,11 @@ func (s *Session) awaitOpening(ctx context.Context) bool {
 	return doubt && sleep(ctx, stragglePause) == nil
 }
 
-// settle gives back what the cluster counts as the session's and nobody here holds: the seats
+// returnStrays gives back what the cluster counts as the session's and nobody here holds: the seats
 // of a checkout that was given up, of a check-in that did not get through, or of the run before.
 // Whoever asks for another number of them is refused, and has nothing to check in. The caller
 // counts in waiting. It is false when nothing was given back.
-func (s *Session) settle(ctx context.Context, items []Item) bool {
+func (s *Session) returnStrays(ctx context.Context, items []Item) bool {
 	s.mu.Lock()
 	s.letGoUnasked(func(h *holding) bool {
 		return slices.ContainsFunc(items, func(it Item) bool { return it.Feature == h.feature && max(1, it.Count) != h.count })
@@ -202,9 +206,9 @@ func (s *Session) settle(ctx context.Context, items []Item) bool {
 	return len(back) > 0 && s.giveAllBack(ctx, back) == nil
 }
 
-// settles says whether an answer for this reason also tells what became of the session's
+// endsDoubt says whether an answer for this reason also tells what became of the session's
 // earlier requests. Who was turned away before the rules were asked knows nothing of them.
-func settles(r lease.Reason) bool {
+func endsDoubt(r lease.Reason) bool {
 	switch r {
 	case lease.Overloaded, Unreachable, NotLeader:
 		return false
@@ -228,104 +232,11 @@ type wish struct {
 	partial bool
 	asked   bool
 	ticket  uint64 // of its place in the queue
-}
-
-// numbering is the identity of one request; seq is 0 if it is not numbered.
-type numbering struct {
-	gen, incarnation, seq uint64
-	id, secret            string
-	plan                  plan
-}
-
-// identity is what a request says of the session; a node may keep it for wait. The caller
-// holds mu.
-func (s *Session) identity(wait time.Duration) numbering {
-	p := s.plan(wait)
-	p.laps, p.bounded = s.c.cfg.RetryCount, true
-	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p}
-}
-
-// enter waits for the session's turn and numbers a request. ctx is one of within. Every enter
-// without error is followed by one exit.
-func (s *Session) enter(ctx context.Context) (numbering, error) {
-	select {
-	case s.calls <- struct{}{}:
-	case <-ctx.Done():
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.over != nil {
-			return numbering{}, s.over
-		}
-		return numbering{}, &Error{Reason: Unreachable, Message: "another call of the session did not end", Cause: ctx.Err()}
-	}
-	err := s.store()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.over != nil {
-		err = s.over
-	}
-	if err != nil {
-		<-s.calls
-		return numbering{}, err
-	}
-	s.numbered++
-	n := s.identity(0)
-	n.seq = s.seq + 1
-	return n, nil
-}
-
-// exit ends a numbered request. Its number is used up, for the cluster may remember a
-// refusal too, unless the request certainly never got there. err is the request's
-// outcome, rewritten if the session ended meanwhile. The caller holds mu.
-func (s *Session) exit(n numbering, a answer, err error) error {
-	s.numbered++
-	<-s.calls
-	reason := ReasonOf(err)
-	if n.gen == s.gen {
-		if err == nil || a.doubted || a.placed || reason != Unreachable {
-			s.seq = n.seq
-		}
-		if err == nil || a.doubted || a.placed || reason == lease.InQueue { // a place in the queue is the session's
-			s.opened = true
-		}
-	}
-	if n.gen == s.gen {
-		switch {
-		case err == nil || reason == lease.InQueue:
-			s.doubtUntil = 0
-		case a.doubted && n.seq == 1:
-			s.doubtUntil = s.c.now().Add(straggle)
-		}
-	}
-	switch {
-	case s.over != nil:
-		return s.over
-	case n.gen != s.gen:
-		return &Error{Reason: lease.SessionUnknown, Message: "the session was reclaimed meanwhile"}
-	case reason == lease.SessionUnknown && !s.opened && n.seq > 1:
-		s.seq = 0 // refusals alone did not open it: the numbers begin anew
-	case reason == lease.SessionUnknown && s.c.now() < s.doubtUntil:
-	case reason == lease.SessionUnknown:
-		s.restart(n.gen)
-	}
-	if e, ok := err.(*Error); ok && a.doubted {
-		e.doubted = true
-		s.beatNow()
-	}
-	return err
-}
-
-// showDoubt has a heartbeat show what came of a request in doubt, and return what nobody wants.
-func (s *Session) showDoubt() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.beatNow()
-}
-
-// beatNow has the next heartbeat, a whole one, go at once. The caller holds mu.
-func (s *Session) beatNow() {
-	s.nextBeat, s.whole = s.c.now(), true
-	s.nudge()
+	// rejected is why seats that it got were given back, again says that another try may do better,
+	// and passed are the clusters that it leaves out then.
+	rejected *Error
+	again    bool
+	passed   []string
 }
 
 // request asks for the wish; with time left it has a place in the queue, kept a little longer.
@@ -352,12 +263,22 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *wish)
 		s.wait()
 	}
 	req := s.request(n, w, left)
-	n.plan.tellBusy = true
+	n.plan.returnBusy = true
+	n.plan.starting = n.plan.starting && left == 0
+	n.plan.passed = w.passed
+	challenge := s.c.examiner.Challenge()
+	req.Nonce, req.KnownLicenses = challenge.Nonce, challenge.Known
 	var resp *pb.CheckoutResponse
 	a, err := s.c.do(ctx, n.plan, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
 		resp, err = s.c.seatsOver(cc).Checkout(ctx, req, opts...)
 		return err
 	})
+	var ev evidence
+	if err == nil {
+		if ev = s.c.examine(challenge, resp.Proof); ev.statement != nil {
+			ev.seats, ev.err = s.c.examiner.Granted(ev.statement, n.id, w.items, resp.Leases)
+		}
+	}
 	s.mu.Lock()
 	if err = s.exit(n, a, err); err != nil {
 		if e, ok := err.(*Error); ok && e.Reason == lease.Fenced {
@@ -366,10 +287,14 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *wish)
 		s.mu.Unlock()
 		return nil, nil, err
 	}
-	leases, late := s.grant(a.sent, resp)
+	if ev.err != nil {
+		s.mu.Unlock()
+		return nil, nil, s.reject(ctx, n.gen, w, resp, ev.err)
+	}
+	leases, late := s.grant(a.sent, w.items, resp, ev)
 	s.nudgeFor(leases)
 	s.mu.Unlock()
-	if len(leases)+len(resp.Refused) < len(w.items) {
+	if missing := len(w.items) - len(leases); missing > 0 && (!w.partial || len(leases) == 0 || len(resp.Refused) < missing) {
 		for _, l := range leases {
 			_ = l.CheckIn(ctx)
 		}
@@ -384,17 +309,25 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *wish)
 
 // grant takes in the answer to a checkout. late is true when a lease is not active by
 // the time the answer is here. The caller holds mu.
-func (s *Session) grant(sent Instant, resp *pb.CheckoutResponse) (leases []*Lease, late bool) {
+func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, ev evidence) (leases []*Lease, late bool) {
 	now := s.c.now()
 	s.setHeartbeat(resp.Session, resp.Leases, sent, false)
-	for _, l := range resp.Leases {
-		ref := lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
+	for i, l := range resp.Leases {
+		ref := refOf(l)
 		h := s.held[ref.ID]
 		if h == nil || h.ref != ref {
 			h = s.hold(ref)
 		}
 		delete(s.returning, ref.ID) // it was asked for again
+		if ev.asked {
+			h.prove(sent, ev.statement, ev.seats[i])
+		}
 		h.confirm(sent, l)
+		for _, it := range items {
+			if it.Feature == h.feature && it.Version != "" {
+				h.asked = it.Version
+			}
+		}
 		h.claims++
 		h.unasked = 0
 		s.show(h, now)

@@ -6,12 +6,13 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -19,23 +20,18 @@ import (
 // later.
 type Item = lease.Item
 
-// membersEvery is how often the member list is learnt again: nodes are replaced by
-// people, in minutes at the fastest.
-const membersEvery = 5 * time.Minute
-
-// membersRetry is the same after nobody could say.
-const membersRetry = 30 * time.Second
-
-// Client is the way to one cluster. It is safe for concurrent use, keeps one
+// Client is the way to a cluster, or to several. It is safe for concurrent use, keeps one
 // connection per node, and may carry any number of sessions.
 type Client struct {
 	cfg    Config
 	now    func() Instant
 	jitter func() float64
 	links  *links
-	routes *routes
+	routes *route.Table
 	// together is nil when each session sends its own heartbeats.
 	together *together
+	// examiner is nil without Config.VendorKeys.
+	examiner *genuine.Examiner
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -43,36 +39,40 @@ type Client struct {
 	mu       sync.Mutex
 	sessions map[*Session]bool
 	closing  bool
-	// membersAsked and membersNext say when the member list is asked for again.
-	membersAsked bool
-	membersNext  Instant
+	// membersNext says when the member list of a cluster is asked for again.
+	membersNext map[string]Instant
 }
 
-// New makes a client. It connects to nobody yet. The error is of Config.Validate, or
-// names a certificate file that cannot be read.
+// New makes a client. It connects to nobody yet. The error has the reason lease.Invalid: it is
+// that of Config.Validate, or names a certificate file that cannot be read.
 func New(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
-		return nil, err
+		return nil, badConfig(err)
 	}
 	cfg = cfg.withDefaults()
 	endpoints, err := cfg.endpoints()
 	if err != nil {
-		return nil, err
+		return nil, badConfig(err)
 	}
 	creds := insecure.NewCredentials()
-	if endpoints[0].secure {
+	if endpoints[0].Secure {
 		if creds, err = cfg.credentials(); err != nil {
-			return nil, err
+			return nil, badConfig(err)
 		}
 	}
 	c := &Client{cfg: cfg, now: cfg.Clock, jitter: cfg.Jitter, links: newLinks(creds, cfg.Dial),
-		routes: &routes{}, sessions: map[*Session]bool{}}
+		membersNext: map[string]Instant{}, sessions: map[*Session]bool{}}
+	if c.examiner, err = cfg.examiner(); err != nil {
+		return nil, badConfig(err)
+	}
 	if cfg.Tracer != nil {
 		c.links.options = append(c.links.options, grpc.WithChainUnaryInterceptor(traced(cfg.Tracer)))
 	}
+	var addresses []string
 	for _, e := range endpoints {
-		c.routes.configured = append(c.routes.configured, e.hostPort)
+		addresses = append(addresses, e.HostPort)
 	}
+	c.routes = route.New(addresses)
 	if c.now == nil {
 		c.now = SystemClock
 	}
@@ -104,6 +104,9 @@ func (c *Client) Close(ctx context.Context) error {
 	wg.Wait()
 	c.cancel()
 	c.links.close()
+	if c.examiner != nil {
+		c.examiner.Marks.Save()
+	}
 	return errors.Join(errs...)
 }
 

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -11,26 +10,36 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/tlsfiles"
 )
 
 // Environment variables that FromEnv and Config.WithEnv read.
 const (
-	EnvAddr       = "SEATKEEPER_ADDR"
-	EnvToken      = "SEATKEEPER_TOKEN"
-	EnvTenant     = "SEATKEEPER_TENANT"
-	EnvCACert     = "SEATKEEPER_CACERT"
-	EnvClientCert = "SEATKEEPER_CLIENT_CERT"
-	EnvClientKey  = "SEATKEEPER_CLIENT_KEY"
-	EnvForward    = "SEATKEEPER_FORWARD" // 1 or true
+	EnvAddr         = "SEATKEEPER_ADDR"
+	EnvToken        = "SEATKEEPER_TOKEN"
+	EnvTenant       = "SEATKEEPER_TENANT"
+	EnvCACert       = "SEATKEEPER_CACERT"
+	EnvClientCert   = "SEATKEEPER_CLIENT_CERT"
+	EnvClientKey    = "SEATKEEPER_CLIENT_KEY"
+	EnvForward      = "SEATKEEPER_FORWARD"       // 1 or true
+	EnvBorrowFolder = "SEATKEEPER_BORROW_FOLDER" // read by BorrowFolder
 	// FlexNet's names, in seconds (the count in tries).
 	EnvCheckInterval = "LM_A_CHECK_INTERVAL"
 	EnvRetryCount    = "LM_A_RETRY_COUNT"
 	EnvRetryInterval = "LM_A_RETRY_INTERVAL"
 )
+
+// DefaultPort is the API port of a node.
+const DefaultPort = route.DefaultPort
+
+// DefaultAddress is used where no address is given.
+const DefaultAddress = "127.0.0.1:7800"
 
 // Defaults and floors, each with its reason.
 const (
@@ -64,8 +73,12 @@ const (
 type Config struct {
 	// Addresses of the nodes: https://host:port, http://host:port, host:port, host or
 	// port@host. One is enough, more survive the loss of that one. Default
-	// DefaultAddress. Without https the token travels in plain text.
+	// DefaultAddress. Without https the token travels in plain text. They may be those of
+	// several clusters: a session stays with the first that has a licence for what it asks.
 	Addresses []string
+	// EnvPrefix gives the program variables of its own, which WithEnv reads first. With "ACME"
+	// they are ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN, ACME_LICENSE_CACERT and so on.
+	EnvPrefix string
 	// Token is sent as "authorization: Bearer".
 	Token string
 	// Tenant whose licences are used; empty means the cluster's default.
@@ -76,6 +89,21 @@ type Config struct {
 	CACert, ClientCert, ClientKey string
 	// TLS is used instead of the three files if it is not nil.
 	TLS *tls.Config
+
+	// VendorKeys are the vendor's verifier keys (the line in VENDOR.verifier.key), built into the
+	// program. With them a seat counts only if it is proved to come from a licence that one of them
+	// signed; any other is given back, and the reason is NotGenuine. The calls of Seats and
+	// OpenPipeline are the bare API and check nothing. The next four fields need VendorKeys.
+	VendorKeys []string
+	// RequireBound refuses licences that do not name the cluster's key.
+	RequireBound bool
+	// RefuseForked refuses the seats of a cluster that went back or was copied. Without it they
+	// count, and OnForked is called once; it must not call the client. Nil logs a warning by slog.
+	RefuseForked bool
+	OnForked     func(error)
+	// MarkFile remembers how far each cluster has come. Default: seatkeeper/clusters.json in the
+	// user's configuration folder.
+	MarkFile string
 
 	// Forward is for clients that reach the cluster by an address that is no node's own: a
 	// load balancer, a forwarded port. The node that answers asks the leader in their place,
@@ -125,6 +153,9 @@ func FromEnv() (*Client, error) {
 func (c Config) WithEnv() (Config, error) { return c.withEnv(os.LookupEnv) }
 
 func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
+	if c.EnvPrefix != "" {
+		lookup = vendorFirst(c.EnvPrefix, lookup)
+	}
 	var errs []error
 	text := func(field *string, name string) {
 		if v, _ := lookup(name); *field == "" {
@@ -133,12 +164,9 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	}
 	number := func(name string) int {
 		v, _ := lookup(name)
-		if v = strings.TrimSpace(v); v == "" {
-			return 0
-		}
-		n, err := strconv.ParseInt(v, 10, 32)
+		n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 32)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s=%.40q: want a whole number", name, v))
+			return 0 // not set, or set for somebody else's software
 		}
 		// Zero and less are FlexNet's "do not": the floor makes something sane of it.
 		return max(int(n), 1)
@@ -173,7 +201,24 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	if n := number(EnvRetryCount); c.RetryCount == 0 {
 		c.RetryCount = n
 	}
-	return c, errors.Join(errs...)
+	return c, badConfig(errors.Join(errs...))
+}
+
+// vendorFirst puts a vendor's variables in front of Seatkeeper's. Where the vendor's name the
+// servers, ours are not read: that token and those certificates are another cluster's.
+func vendorFirst(prefix string, lookup func(string) (string, bool)) func(string) (string, bool) {
+	prefix += "_LICENSE_"
+	servers, _ := lookup(prefix + "SERVERS")
+	return func(name string) (string, bool) {
+		rest, ours := strings.CutPrefix(name, "SEATKEEPER_")
+		if name == EnvAddr {
+			rest = "SERVERS"
+		}
+		if v, ok := lookup(prefix + rest); ours && strings.TrimSpace(v+servers) != "" {
+			return v, ok
+		}
+		return lookup(name)
+	}
 }
 
 // Validate says what is wrong with c, one line for each mistake.
@@ -201,26 +246,30 @@ func (c Config) Validate() error {
 	if c.TLS != nil && (c.CACert != "" || c.ClientCert != "") {
 		errs = append(errs, errors.New("TLS is given twice: as a tls.Config and as files"))
 	}
+	if len(c.VendorKeys) > 0 || c.RequireBound || c.RefuseForked {
+		_, err := proof.NewVerifier(c.VendorKeys, c.RequireBound)
+		errs = append(errs, err)
+	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	return errors.Join(errs...)
 }
 
 // endpoints parses the addresses: all https or none, so that a token meant for an
 // encrypted connection never travels in the clear.
-func (c Config) endpoints() ([]endpoint, error) {
+func (c Config) endpoints() ([]route.Endpoint, error) {
 	addresses := c.Addresses
 	if len(addresses) == 0 {
 		addresses = []string{DefaultAddress}
 	}
-	var list []endpoint
+	var list []route.Endpoint
 	var errs []error
 	for _, a := range addresses {
-		e, err := parseAddress(a)
+		e, err := route.ParseAddress(a)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		if len(list) > 0 && list[0].secure != e.secure {
+		if len(list) > 0 && list[0].Secure != e.Secure {
 			errs = append(errs, fmt.Errorf("address %q: https and plain text are mixed; write https:// before all or none", a))
 			continue
 		}
@@ -228,8 +277,8 @@ func (c Config) endpoints() ([]endpoint, error) {
 			list = append(list, e)
 		}
 	}
-	if len(list) > 0 && !list[0].secure && (c.CACert != "" || c.ClientCert != "" || c.TLS != nil) {
-		errs = append(errs, fmt.Errorf("certificates are given but %s is a plain-text address: write https://", list[0].hostPort))
+	if len(list) > 0 && !list[0].Secure && (c.CACert != "" || c.ClientCert != "" || c.TLS != nil) {
+		errs = append(errs, fmt.Errorf("certificates are given but %s is a plain-text address: write https://", list[0].HostPort))
 	}
 	return list, errors.Join(errs...)
 }
@@ -259,71 +308,11 @@ func (c Config) credentials() (credentials.TransportCredentials, error) {
 	if c.TLS != nil {
 		return credentials.NewTLS(c.TLS), nil
 	}
-	t := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.ClientCert != "" {
-		pair, err := tls.LoadX509KeyPair(c.ClientCert, c.ClientKey)
-		if err != nil {
-			return nil, fmt.Errorf("client certificate: %w", err)
-		}
-		t.GetClientCertificate = renewedPair(c.ClientCert, c.ClientKey, pair)
-	}
-	if c.CACert == "" {
-		return credentials.NewTLS(t), nil
-	}
-	roots, err := readRoots(c.CACert)
-	if err != nil {
-		return nil, err
-	}
-	return &renewedRoots{TransportCredentials: credentials.NewTLS(t), settings: t, file: c.CACert, last: roots}, nil
+	return tlsfiles.Credentials(c.CACert, c.ClientCert, c.ClientKey)
 }
 
-func readRoots(file string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("CA certificate: %w", err)
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("CA certificate %s: no PEM certificate in it", file)
-	}
-	return roots, nil
-}
-
-// renewedRoots are TLS credentials that read the CA's certificates as renewedPair does the
-// client's; crypto/tls has no hook for them.
-type renewedRoots struct {
-	credentials.TransportCredentials
-	settings *tls.Config
-	file     string
-	mu       sync.Mutex
-	last     *x509.CertPool
-}
-
-func (r *renewedRoots) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	t := r.settings.Clone()
-	r.mu.Lock()
-	if roots, err := readRoots(r.file); err == nil {
-		r.last = roots
-	}
-	t.RootCAs = r.last
-	r.mu.Unlock()
-	return credentials.NewTLS(t).ClientHandshake(ctx, authority, conn)
-}
-
-func (r *renewedRoots) Clone() credentials.TransportCredentials { return r }
-
-// renewedPair reads the client's certificate again for every connection, which are few:
-// a program that runs for months outlives it. While the files make no sense (one of them
-// was replaced before the other) the last that did serves.
-func renewedPair(certFile, keyFile string, last tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	var mu sync.Mutex
-	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if pair, err := tls.LoadX509KeyPair(certFile, keyFile); err == nil {
-			last = pair
-		}
-		pair := last
-		return &pair, nil
-	}
+// HostPort reads an address as Config.Addresses takes it, and says whether TLS is meant.
+func HostPort(address string) (hostPort string, secure bool, err error) {
+	e, err := route.ParseAddress(address)
+	return e.HostPort, e.Secure, err
 }

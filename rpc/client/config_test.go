@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
 func TestAddresses(t *testing.T) {
@@ -35,15 +37,15 @@ func TestAddresses(t *testing.T) {
 		"https://n1:443?x=1":  "error",
 		"https://user@n1:443": "error",
 	} {
-		e, err := parseAddress(in)
-		got := e.hostPort
+		e, err := route.ParseAddress(in)
+		got := e.HostPort
 		switch {
 		case err != nil:
 			got = "error"
 			if strings.Contains(err.Error(), "\n") {
 				t.Errorf("%q: more than one line: %v", in, err)
 			}
-		case e.secure:
+		case e.Secure:
 			got = "https " + got
 		}
 		if got != want {
@@ -80,9 +82,24 @@ func TestSecondsAreHeldAboveTheirFloors(t *testing.T) {
 	if c = c.withDefaults(); c.CheckInterval != MinCheckInterval || c.RetryCount != MinRetryCount || c.RetryInterval != MinRetryInterval {
 		t.Errorf("got %+v", c)
 	}
-	_, err = Config{}.withEnv(lookupIn(map[string]string{EnvCheckInterval: "soon", EnvRetryCount: "1e9"}))
-	if err == nil || strings.Count(err.Error(), "\n") != 1 || !strings.Contains(err.Error(), EnvCheckInterval) {
-		t.Errorf("want a line for each of two mistakes, got %v", err)
+	c, err = Config{}.withEnv(lookupIn(map[string]string{EnvCheckInterval: "soon", EnvRetryCount: "1e9"}))
+	if err != nil || c.CheckInterval != 0 || c.RetryCount != 0 {
+		t.Errorf("what was set for other software must be left alone: %+v, %v", c, err)
+	}
+}
+
+func TestAVendorsVariablesComeFirst(t *testing.T) {
+	for _, c := range []struct{ servers, token, want string }{
+		{"", "", "shared shared-token"},
+		{"", "own-token", "shared own-token"},
+		{"own", "own-token", "own own-token"},
+		{"own", "", "own "},
+	} {
+		got, err := Config{EnvPrefix: "ACME"}.withEnv(lookupIn(map[string]string{EnvAddr: "shared", EnvToken: "shared-token",
+			"ACME_LICENSE_SERVERS": c.servers, "ACME_LICENSE_TOKEN": c.token}))
+		if err != nil || got.Addresses[0]+" "+got.Token != c.want {
+			t.Errorf("%+v: got %v with %q, %v", c, got.Addresses, got.Token, err)
+		}
 	}
 }
 

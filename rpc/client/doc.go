@@ -29,6 +29,10 @@
 // wall clock alone, once it is set right. A wall clock that is set forward by mistake costs a
 // heartbeat: the lease turns active again with its answer.
 //
+// With Config.VendorKeys a lease exists here only after its proof was checked (package
+// lease/proof), at its checkout or when it is taken over from a run that crashed; heartbeats
+// prove it again once an hour. Package clienttest has a cluster for a vendor's own tests.
+//
 // Requests that change something carry a sequence number. A lost answer is asked for
 // again with the same number, on any node, so that a retry never takes a second
 // seat. A node that does not lead names the leader; the client follows only to an

@@ -3,14 +3,15 @@ package client
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/trouble"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
 // Reasons that do not come from the rules.
@@ -28,12 +29,54 @@ const (
 	Unauthenticated lease.Reason = "unauthenticated"
 	// Closed: the session or the client was closed here.
 	Closed lease.Reason = "closed"
+	// NotGenuine: the seat is not shown to come from a licence that one of Config.VendorKeys signed.
+	NotGenuine = lease.NotGenuine
+	// Forked: the cluster has gone back to an earlier state, or a copy of it has answered.
+	Forked = lease.Forked
 )
 
-// Error is the error of every call. Compare Reason, never the text:
+// The reasons as targets of errors.Is. Each matches an *Error with the reason that it is made of.
+var (
+	ErrNoSeats           error = reasonError(lease.NoSeats)
+	ErrNoFeature         error = reasonError(lease.NoFeature)
+	ErrBadVersion        error = reasonError(lease.BadVersion)
+	ErrLicenseExpired    error = reasonError(lease.LicenseExpired)
+	ErrNotStarted        error = reasonError(lease.NotStarted)
+	ErrTooManyRequested  error = reasonError(lease.TooManyRequested)
+	ErrSessionsExceeded  error = reasonError(lease.SessionsExceeded)
+	ErrExcluded          error = reasonError(lease.Excluded)
+	ErrNotIncluded       error = reasonError(lease.NotIncluded)
+	ErrMaxReached        error = reasonError(lease.MaxReached)
+	ErrReservedForOthers error = reasonError(lease.ReservedForOthers)
+	ErrInQueue           error = reasonError(lease.InQueue)
+	ErrBookingUnknown    error = reasonError(lease.BookingUnknown)
+	ErrBorrowOff         error = reasonError(lease.BorrowOff)
+	ErrBorrowNoneLeft    error = reasonError(lease.BorrowNoneLeft)
+	ErrBorrowTooLong     error = reasonError(lease.BorrowTooLong)
+	ErrTooSoon           error = reasonError(lease.TooSoon)
+	ErrFenced            error = reasonError(lease.Fenced)
+	ErrStaleRequest      error = reasonError(lease.StaleRequest)
+	ErrSessionUnknown    error = reasonError(lease.SessionUnknown)
+	ErrForbidden         error = reasonError(lease.Forbidden)
+	ErrInvalid           error = reasonError(lease.Invalid)
+	ErrOverloaded        error = reasonError(lease.Overloaded)
+	ErrUnreachable       error = reasonError(Unreachable)
+	ErrUnknownOutcome    error = reasonError(UnknownOutcome)
+	ErrNotLeader         error = reasonError(NotLeader)
+	ErrNotUpgraded       error = reasonError(NotUpgraded)
+	ErrUnauthenticated   error = reasonError(Unauthenticated)
+	ErrClosed            error = reasonError(Closed)
+	ErrNotGenuine        error = reasonError(NotGenuine)
+	ErrForked            error = reasonError(Forked)
+)
+
+type reasonError lease.Reason
+
+func (r reasonError) Error() string { return string(r) }
+
+// Error is the error of every call. Compare its reason, never the text:
 //
-//	var e *client.Error
-//	if errors.As(err, &e) && e.Reason == lease.NoSeats { … }
+//	if errors.Is(err, client.ErrNoSeats) { … }
 type Error struct {
 	Reason lease.Reason
 	// Message is for people.
@@ -56,7 +99,7 @@ func (e *Error) Error() string {
 	if e.Message != "" {
 		text += ": " + e.Message
 	}
-	if e.Cause != nil {
+	if e.Cause != nil && e.Cause.Error() != e.Message {
 		text += fmt.Sprintf(" (%v)", e.Cause)
 	}
 	return text
@@ -72,6 +115,9 @@ func (e *Error) unsure(doubt bool) *Error {
 	u.Reason, u.Final = UnknownOutcome, false
 	return &u
 }
+
+// Is matches ErrNoSeats and the other reasons.
+func (e *Error) Is(target error) bool { return target == reasonError(e.Reason) }
 
 // Unwrap returns Cause.
 func (e *Error) Unwrap() error { return e.Cause }
@@ -97,6 +143,8 @@ type verdict struct {
 	leader string
 	// silent: the try took all its time without an answer (cut off, hung, too slow).
 	silent bool
+	// cluster is the one that the node named as its own.
+	cluster string
 }
 
 type verdictKind uint8
@@ -165,6 +213,11 @@ func judgeCode(code codes.Code, e *Error, onWire bool) verdict {
 		e.Reason, e.Final = reason, true
 		return verdict{kind: refused, err: e}
 	}
+	if code == codes.ResourceExhausted && trouble.TooLarge(e.Message) {
+		e.Reason, e.Final = lease.Invalid, true
+		e.Message = fmt.Sprintf("the answer is too large (at most %d MiB arrive): ask for less, such as one tenant or one licence", wire.MaxAnswer>>20)
+		return verdict{kind: refused, err: e}
+	}
 	if code == codes.ResourceExhausted {
 		e.Reason = lease.Overloaded
 		return verdict{kind: busy, err: e}
@@ -177,12 +230,17 @@ func judgeCode(code codes.Code, e *Error, onWire bool) verdict {
 	return verdict{kind: doubtful, err: e}
 }
 
-// certificateTrouble finds what crypto/tls says when the two ends do not accept each
-// other: no other try changes it until somebody changes a file or a clock.
-var certificateTrouble = regexp.MustCompile(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake`)
+// badConfig gives a mistake in the settings the form of all errors.
+func badConfig(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &Error{Reason: lease.Invalid, Message: err.Error(), Final: true, Cause: err}
+}
 
-// timeIsOver finds what gRPC says when nobody said anything.
-var timeIsOver = regexp.MustCompile(`context (deadline exceeded|canceled)`)
+// PlainMessage words for people what gRPC or crypto/tls says of a connection that failed. The
+// messages of an Error are worded so already.
+func PlainMessage(message string) string { return trouble.Plain(message) }
 
 // closedError is what calls on a closed session or client get.
 func closedError(what string) *Error {

@@ -3,21 +3,25 @@ package client_test
 import (
 	"context"
 	"log"
+	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // The whole licence check. The cluster is named by SEATKEEPER_ADDR.
 func Example() {
-	lic, err := client.Checkout(context.Background(), "cad")
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	lic, err := client.Checkout(ctx, "cad")
 	if err != nil {
 		log.Fatal("no licence: ", err)
 	}
 	defer lic.Close()
-	for lic.Valid() {
-		work()
+	for ctx.Err() == nil && lic.Valid() {
+		work(ctx)
 	}
-	log.Print("licence lost: ", lic.Reason())
 }
 
-func work() {}
+func work(context.Context) {}

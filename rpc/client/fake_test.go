@@ -29,6 +29,7 @@ import (
 // connections: nodes of which one leads, sessions, seats, seqs, deadlines.
 type fakeCluster struct {
 	mu       sync.Mutex
+	id       string // that its nodes name; empty: they are too old for that
 	total    int
 	lifespan time.Duration
 	grace    time.Duration
@@ -84,7 +85,7 @@ func newFake(t *testing.T, addrs ...string) *fakeCluster {
 }
 
 func (f *fakeCluster) addNode(t *testing.T, addr string) *fakeNode {
-	n := &fakeNode{f: f, addr: addr, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(grpc.WaitForHandlers(true),
+	n := &fakeNode{f: f, addr: addr, lis: bufconn.Listen(1 << 16), srv: grpc.NewServer(grpc.WaitForHandlers(true), grpc.UnaryInterceptor(f.nameCluster),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))} // as the node's own
 	pb.RegisterSeatsServer(n.srv, n)
 	pb.RegisterClusterServer(n.srv, n)
@@ -93,6 +94,15 @@ func (f *fakeCluster) addNode(t *testing.T, addr string) *fakeNode {
 	t.Cleanup(n.srv.Stop)
 	f.nodes[addr] = n
 	return n
+}
+
+func (f *fakeCluster) nameCluster(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	f.set(func() {
+		if f.id != "" && len(metadata.ValueFromIncomingContext(ctx, clusterKey)) > 0 {
+			_ = grpc.SetHeader(ctx, metadata.Pairs(clusterKey, f.id))
+		}
+	})
+	return next(ctx, req)
 }
 
 func (f *fakeCluster) dial(ctx context.Context, addr string) (net.Conn, error) {

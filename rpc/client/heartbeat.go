@@ -1,12 +1,15 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -44,7 +47,7 @@ func (s *Session) nudgeFor(leases []*Lease) {
 			due = min(due, at)
 		}
 	}
-	if due < s.looksAt || s.c.membersDue() {
+	if due < s.wakesAt || s.c.membersDue(s.cluster) {
 		s.nudge()
 	}
 }
@@ -59,12 +62,12 @@ func (s *Session) run() {
 	defer timer.Stop()
 	for {
 		if beating == nil && s.ctx.Err() == nil && s.beatDue() {
-			beating = begin(s.upkeep)
+			beating = inBackground(s.upkeep)
 		}
 		if tidying == nil && beating == nil && s.ctx.Err() == nil && s.tidyDue() {
-			tidying = begin(s.tidy)
+			tidying = inBackground(s.tidy)
 		}
-		timer.Reset(s.look(beating != nil))
+		timer.Reset(s.announce(beating != nil))
 		select {
 		case <-beating:
 			beating = nil
@@ -83,8 +86,8 @@ func (s *Session) run() {
 	}
 }
 
-// begin runs do beside; the channel is closed when it has ended.
-func begin(do func()) chan struct{} {
+// inBackground runs do beside; the channel is closed when it has ended.
+func inBackground(do func()) chan struct{} {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -93,8 +96,8 @@ func begin(do func()) chan struct{} {
 	return ended
 }
 
-// look announces what has changed by now and says how long nothing will.
-func (s *Session) look(beating bool) time.Duration {
+// announce reports what has changed by now and says how long nothing will.
+func (s *Session) announce(beating bool) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.c.now()
@@ -109,7 +112,7 @@ func (s *Session) look(beating bool) time.Duration {
 		nap = min(nap, s.nextBeat.Sub(now))
 	}
 	nap = max(nap, minNap)
-	s.looksAt = now.Add(nap)
+	s.wakesAt = now.Add(nap)
 	return nap
 }
 
@@ -143,7 +146,7 @@ func (s *Session) budget() (context.Context, context.CancelFunc) {
 func (s *Session) tidyDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.opened && (s.untidy || s.c.membersDue())
+	return s.opened && (s.untidy || s.c.membersDue(s.cluster))
 }
 
 // tidy does what goes with heartbeats: leases are given back that nobody holds any more,
@@ -154,16 +157,22 @@ func (s *Session) tidy() {
 	defer cancel()
 	s.mu.Lock()
 	s.untidy = false
-	back := s.toReturn()
+	back, cluster := s.toReturn(), s.cluster
 	s.mu.Unlock()
 	_ = s.giveAllBack(ctx, back) // what stays shows in the next heartbeat
-	if s.c.membersDue() {
-		s.c.refreshMembers(ctx)
+	if s.c.membersDue(cluster) {
+		s.c.refreshMembers(ctx, cluster)
 	}
 }
 
 // beat sends one heartbeat and takes in its answer.
 func (s *Session) beat(ctx context.Context) error {
+	_, err := s.beatFor(ctx, "")
+	return err
+}
+
+// beatFor is beat with somebody else's nonce, if there is one.
+func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse, error) {
 	idle := s.idle()
 	s.mu.Lock()
 	gen, numbered := s.gen, s.numbered
@@ -171,30 +180,41 @@ func (s *Session) beat(ctx context.Context) error {
 	for ref := range s.heldRefs() {
 		req.Held = append(req.Held, &pb.LeaseRef{Id: uint64(ref.ID), FencingToken: uint64(ref.Token)})
 	}
+	var challenge genuine.Challenge
+	if nonce == "" && s.proofDue() {
+		challenge = s.c.examiner.Challenge()
+	}
+	req.Nonce, req.KnownLicenses = cmp.Or(nonce, challenge.Nonce), challenge.Known
 	adopting := s.resuming
 	p := s.plan(0)
 	p.patient = true
+	p.starting = adopting && s.cfg.Remember == nil // an agent resumes for programs that run
 	s.mu.Unlock()
 	var resp *pb.RenewResponse
 	a, err := s.c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
 		resp, err = s.c.seatsOver(cc).Renew(ctx, req, opts...)
 		return err
 	})
+	var ev evidence
+	if err == nil {
+		ev = s.c.examine(challenge, resp.Proof)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if gen != s.gen || s.over != nil {
-		return err // about an id that is no longer ours
+		return nil, err // about an id that is no longer ours
 	}
 	if err != nil {
 		s.whole = true // it may have been told of losses in an answer that did not arrive
-		return s.beatFailed(gen, err)
+		return nil, s.beatFailed(gen, err)
 	}
+	s.knownTo(a.cluster)
 	s.failures, s.resuming, s.whole, s.doubtUntil = 0, false, false, 0
 	s.setHeartbeat(resp.Session, resp.Leases, a.sent, true)
 	// With a numbered request beside it the answer may be older than what we know.
 	quiet := numbered == s.numbered && numbered%2 == 0 && s.waiting == 0
-	s.takeIn(a.sent, req.Held, resp, adopting, quiet)
-	return nil
+	s.takeIn(a.sent, req.Held, resp, ev, adopting, quiet)
+	return resp, nil
 }
 
 // idle asks the application how long nobody has worked with it; nil: it does not say.
@@ -223,7 +243,7 @@ func (s *Session) beatFailed(gen uint64, err error) error {
 		return s.fence(e)
 	default:
 		limit := s.plan(0).pauseLimit
-		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minNap))
+		s.nextBeat = s.c.now().Add(max(retry.FullJitter(s.failures, limit, s.c.jitter()), minNap))
 		s.failures++
 	}
 	return err
@@ -243,11 +263,11 @@ func (s *Session) heldRefs() func(yield func(lease.Ref) bool) {
 // takeIn makes the answer to a heartbeat our view. adopting: unknown leases are those
 // of the run before. quiet: no numbered request ran beside it, so an unknown lease is
 // one that a call gave up on. The caller holds mu.
-func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewResponse, adopting, quiet bool) {
+func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewResponse, ev evidence, adopting, quiet bool) {
 	now := s.c.now()
 	alive := map[lease.ID]bool{}
 	for _, l := range resp.Leases {
-		ref := lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
+		ref := refOf(l)
 		alive[ref.ID] = true
 		h := s.held[ref.ID]
 		switch {
@@ -263,8 +283,10 @@ func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewRespo
 		default:
 			continue
 		}
-		h.confirm(sent, l)
-		s.show(h, now)
+		if s.passesProof(h, l, sent, ev) {
+			h.confirm(sent, l)
+			s.show(h, now)
+		}
 	}
 	for _, l := range resp.Lost {
 		alive[lease.ID(l.Id)] = true // dealt with

@@ -18,6 +18,16 @@ type holding struct {
 	count            int
 	seats            []int
 	belief           Belief
+	// asked is the least version that its checkout named.
+	asked      string
+	licence    Licence
+	licenceEnd string // as the cluster wrote it; few ask, so it is read late
+	// proven is nil without Config.VendorKeys. With it the fields above are the proof's.
+	proven *proven
+	// borrowed is the seat that the lease stands for, if it is not the session's at the cluster.
+	// Of belief only the end counts then.
+	borrowed    *BorrowedSeat
+	stopKeeping context.CancelFunc
 	// fresh is a record that was never confirmed yet.
 	fresh bool
 	// shown is the state last told to the outside, lost its channel.
@@ -35,8 +45,8 @@ type holding struct {
 // Lease is one checkout's hold on granted seats. It is safe for concurrent use.
 type Lease struct {
 	s *Session
-	h *holding
-	// claimed and closed are guarded by s.mu.
+	// h, claimed and closed are guarded by s.mu.
+	h               *holding
 	claimed, closed bool
 	// owned is set when the lease brought its own client (package-level Checkout).
 	owned bool
@@ -45,14 +55,39 @@ type Lease struct {
 // confirm takes in a lease as an answer shows it; the request was sent at sent.
 func (h *holding) confirm(sent Instant, l *pb.Lease) {
 	h.handle = lease.Handle(l.Handle)
-	h.feature, h.version, h.count = l.Feature, l.Version, int(l.Count)
-	h.seats = h.seats[:0:0]
-	for _, n := range l.Seats {
-		h.seats = append(h.seats, int(n))
+	if h.proven == nil {
+		h.licence, h.licenceEnd = licenceOfLease(l), l.LicenseEnd
+		h.feature, h.version, h.count = l.Feature, l.Version, int(l.Count)
+		h.seats = h.seats[:0:0]
+		for _, n := range l.Seats {
+			h.seats = append(h.seats, int(n))
+		}
 	}
 	if l.State == lease.Active.String() || l.State == lease.Borrowed.String() || l.State == "" {
-		h.belief.Confirm(sent, time.Duration(l.RemainingMs)*time.Millisecond, time.Duration(l.GraceMs)*time.Millisecond)
+		h.extend(sent, time.Duration(l.RemainingMs)*time.Millisecond, time.Duration(l.GraceMs)*time.Millisecond)
 	}
+}
+
+// extend takes in the time that an answer gives, as far as the last proof allows.
+func (h *holding) extend(sent Instant, remaining, grace time.Duration) {
+	if h.proven != nil {
+		most := h.proven.until.Sub(sent)
+		remaining = min(remaining, most)
+		grace = min(grace, most-remaining)
+	}
+	h.belief.Confirm(sent, remaining, grace)
+}
+
+func refOf(l *pb.Lease) lease.Ref {
+	return lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
+}
+
+// state is what may be believed at now.
+func (h *holding) state(now Instant) State {
+	if h.borrowed != nil && !h.belief.Ended() && h.borrowed.Valid() {
+		return Active
+	}
+	return h.belief.State(now)
 }
 
 // end makes the lease lost for good by our own doing: no change is announced.
@@ -67,14 +102,20 @@ func (h *holding) end(reason string) {
 
 // show brings the outside up to date with the state at now. The caller holds mu.
 func (s *Session) show(h *holding, now Instant) {
-	from, to := h.shown, h.belief.State(now)
+	from, to := h.shown, h.state(now)
 	if from == to {
 		return
 	}
 	h.shown = to
 	switch {
 	case to == Lost:
-		if !h.belief.Ended() {
+		switch {
+		case h.belief.Ended():
+		case h.borrowed != nil:
+			h.reason = h.borrowed.whyOver()
+		case h.proven != nil && h.proven.missing:
+			h.reason = NotGenuine
+		default:
 			h.reason = lease.Reason(lease.ReleasedMissedHeartbeat.String())
 		}
 		close(h.lost)
@@ -179,17 +220,20 @@ func (l *Lease) Remaining() time.Duration {
 	if l.closed {
 		return 0
 	}
+	if l.h.borrowed != nil && !l.h.belief.Ended() {
+		return l.h.borrowed.Remaining()
+	}
 	return l.h.belief.Remaining(l.s.c.now())
 }
 
 // Ref is the lease's id and fencing token: what a guarded resource checks.
-func (l *Lease) Ref() lease.Ref { return l.h.ref }
+func (l *Lease) Ref() lease.Ref { return get(l, func(h *holding) lease.Ref { return h.ref }) }
 
 // ID names the lease for ever.
-func (l *Lease) ID() lease.ID { return l.h.ref.ID }
+func (l *Lease) ID() lease.ID { return l.Ref().ID }
 
 // Token is the fencing token: it grows with each grant of a seat.
-func (l *Lease) Token() lease.Token { return l.h.ref.Token }
+func (l *Lease) Token() lease.Token { return l.Ref().Token }
 
 // Session is the session that holds the lease.
 func (l *Lease) Session() *Session { return l.s }
@@ -213,16 +257,22 @@ func (l *Lease) Seats() []int {
 	return get(l, func(h *holding) []int { return slices.Clone(h.seats) })
 }
 
+// Licence says whose seat it is.
+func (l *Lease) Licence() Licence {
+	return get(l, func(h *holding) Licence { return h.licence.endingAt(h.licenceEnd) })
+}
+
 func get[T any](l *Lease, read func(*holding) T) T {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
 	return read(l.h)
 }
 
-// closeTimeout bounds Lease.Close: an application that ends does not wait longer.
-const closeTimeout = 10 * time.Second
+// closeTimeout bounds Lease.Close: an application that ends does not wait longer. It outlasts an
+// election, and a seat that was not returned comes back by expiry.
+const closeTimeout = 2 * time.Second
 
-// Close gives the seat back within 10 s; see CheckIn. It suits defer.
+// Close gives the seat back within 2 s; see CheckIn. It suits defer.
 func (l *Lease) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -258,12 +308,56 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 	}
 	s.letGo(l.h)
 	s.mu.Unlock()
+	if l.h.borrowed != nil {
+		return nil
+	}
 	return s.giveBack(ctx, l.h.ref.ID)
+}
+
+// Retake takes the seat again after it was lost, as happens to a laptop that sleeps for longer than
+// lifespan and grace. The lease then has another id and fencing token. It does not wait for a free
+// seat, and does not undo what an operator or the idle timeout has done:
+//
+//	for lic.Valid() || lic.Retake(ctx) == nil { … }
+func (l *Lease) Retake(ctx context.Context) error {
+	s := l.s
+	s.mu.Lock()
+	old, state, closed := l.h, l.state(s.c.now()), l.closed
+	item, reason := Item{Feature: old.feature, Version: old.asked, Count: old.count}, old.reason
+	s.mu.Unlock()
+	switch {
+	case closed:
+		return closedError("lease")
+	case state != Lost:
+		return nil
+	case string(reason) == lease.ReleasedByAdmin.String(), string(reason) == lease.ReleasedTimeout.String():
+		return &Error{Reason: reason, Message: "the seat of " + item.Feature + " was taken back on purpose: check out anew", Final: true}
+	}
+	leases, err := s.Checkout(ctx, item)
+	if err != nil {
+		return err
+	}
+	spare := leases[0]
+	s.mu.Lock()
+	if !l.closed && l.h == old {
+		l.h, spare.h = spare.h, l.h
+		l.claimed, spare.claimed = true, l.claimed
+	}
+	s.mu.Unlock()
+	_ = spare.Close() // the session goes on trying
+	if !l.Valid() {
+		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the seat of " + item.Feature + " was lost again at once"}
+	}
+	return nil
 }
 
 // letGo ends a lease here; it is still to be given back. The caller holds mu.
 func (s *Session) letGo(h *holding) {
 	h.end(lease.ReleasedNormal.String())
+	if h.borrowed != nil {
+		s.leaveBorrowed(h)
+		return
+	}
 	delete(s.held, h.ref.ID)
 	s.returning[h.ref.ID] = h.ref
 }

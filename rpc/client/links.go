@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -86,7 +87,7 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 		grpc.WithUnaryInterceptor(refuseOversized),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil)), grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: connectTimeout,
-			Backoff: backoff.Config{BaseDelay: firstPause, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
+			Backoff: backoff.Config{BaseDelay: retry.FirstPause, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
 	}}
 }

@@ -54,6 +54,9 @@ type Pipeline struct {
 	spare   []*pipelined          // for the next calls
 	err     error                 // why it has ended
 	taken   bool                  // the node took the stream
+
+	// cluster is the one that the node named; it is set before the first answer.
+	cluster string
 }
 
 // maxSpare calls are kept for the next ones: as many as a node has open on one stream.
@@ -107,7 +110,7 @@ func (p *Pipeline) run(cc grpc.ClientConnInterface) {
 		return
 	}
 	p.mu.Lock()
-	p.taken = true
+	p.taken, p.cluster = true, clusterIn(header)
 	p.mu.Unlock()
 	go p.write()
 	for {

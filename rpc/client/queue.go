@@ -38,10 +38,10 @@ func (s *Session) noteQueued(w *wish, e *Error) {
 	}
 }
 
-// quitQueue gives up a place that nobody waits at any more, beside whatever comes next.
+// leaveQueue gives up a place that nobody waits at any more, beside whatever comes next.
 // If that does not get through, the place ends at its deadline, or with the session; what
 // it is granted before, the heartbeat gives back.
-func (s *Session) quitQueue(ticket uint64) {
+func (s *Session) leaveQueue(ticket uint64) {
 	s.mu.Lock()
 	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}
 	over := s.over != nil

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
 // connectApart is how long one node may take to connect before the next is tried beside it,
@@ -16,39 +18,39 @@ const connectApart = 250 * time.Millisecond
 // whichever connects first of it and those after it, so that nodes that hang are not waited
 // for in turn. Nothing was sent yet: any request may go another way. When none is left to try,
 // those that are slow have whole together.
-func (c *Client) reach(ctx context.Context, l *lap, whole time.Duration) (addr string, ok bool) {
+func (c *Client) reach(ctx context.Context, l *route.Lap, whole time.Duration) (addr string, ok bool) {
 	for {
-		addr, ok = c.routes.next(l, c.now())
+		addr, ok = c.routes.Next(l, c.now())
 		patience := connectApart
 		switch {
-		case ok && c.links.settled(addr):
+		case ok && c.links.dialEnded(addr):
 			return addr, true
 		case ok:
-			l.slow = append(l.slow, addr)
+			l.Slow = append(l.Slow, addr)
 			c.links.connect(addr)
-		case len(l.slow) == 0:
+		case len(l.Slow) == 0:
 			return "", false
-		case len(l.slow) == 1:
+		case len(l.Slow) == 1:
 			patience = 0 // the request itself waits for it
 		default:
 			patience = whole
 		}
-		i := c.links.await(ctx, l.slow, patience)
+		i := c.links.await(ctx, l.Slow, patience)
 		switch {
 		case i >= 0:
 		case ok && ctx.Err() == nil:
 			continue
 		default: // one is asked all the same: its error says what is wrong
-			i, l.slow = 0, l.slow[:1]
+			i, l.Slow = 0, l.Slow[:1]
 		}
-		addr = l.slow[i]
-		l.slow = slices.Delete(l.slow, i, i+1)
+		addr = l.Slow[i]
+		l.Slow = slices.Delete(l.Slow, i, i+1)
 		return addr, true
 	}
 }
 
-// settled says whether a request to addr would be sent, or fail, at once.
-func (l *links) settled(addr string) bool {
+// dialEnded says whether a request to addr would be sent, or fail, at once.
+func (l *links) dialEnded(addr string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.byAddr[addr]
@@ -88,7 +90,7 @@ func (l *links) watch(k *link) {
 	l.news = make(chan struct{})
 }
 
-// await waits up to d until one of addrs is settled, and returns its index, or -1.
+// await waits up to d until one of addrs has connected or failed, and returns its index, or -1.
 func (l *links) await(ctx context.Context, addrs []string, d time.Duration) int {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -96,7 +98,7 @@ func (l *links) await(ctx context.Context, addrs []string, d time.Duration) int 
 		l.mu.Lock()
 		news := l.news // before the look: nothing is missed in between
 		l.mu.Unlock()
-		if i := slices.IndexFunc(addrs, l.settled); i >= 0 {
+		if i := slices.IndexFunc(addrs, l.dialEnded); i >= 0 {
 			return i
 		}
 		select {

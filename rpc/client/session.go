@@ -1,22 +1,20 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
-	"encoding/hex"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-// secretLen is the length of a session's secret, in bytes.
-const secretLen = 32
 
 // SessionConfig says on whose behalf a session runs and whether it is remembered.
 type SessionConfig struct {
@@ -39,6 +37,10 @@ type SessionConfig struct {
 	// state file, or it cannot be written, instead of failing. When another run took over the
 	// session, by a copy of that file, this one loses its leases and goes on with a new one.
 	FreshIfInUse bool
+
+	// BorrowFolder, if set, is where checkouts look for a borrowed seat before they ask the cluster,
+	// unless there is a Booking. The package-level Checkout sets it to BorrowFolder().
+	BorrowFolder string
 
 	// Booking names the booking whose seats the session's checkouts use.
 	Booking string
@@ -78,13 +80,17 @@ type Session struct {
 	left   chan struct{} // closed when Close or Suspend has ended
 	// calls holds one token: at most one numbered request is outstanding.
 	calls chan struct{}
+	// borrowing lets one checkout at a time search the borrowed seats, so that two get the same one.
+	borrowing sync.Mutex
 
 	mu    sync.Mutex
-	state *stateFile
+	state *statefile.File
 	id    lease.SessionID
 	// gen grows when a new id is minted, so that answers to the old one are dropped.
 	gen              uint64
 	secret           string
+	cluster          string // that knows the id; empty: not known
+	answered         bool   // some cluster has known the session: it is past its start
 	incarnation, seq uint64
 	stored           bool    // the id and the incarnation are remembered: they may be used
 	opened           bool    // the cluster may know the session: heartbeats go out
@@ -93,9 +99,10 @@ type Session struct {
 	whole            bool    // the next heartbeat must name its leases (see needsWhole)
 	heartbeat        time.Duration
 	nextBeat         Instant
-	looksAt          Instant // when the heartbeat looks at its state again by itself
+	wakesAt          Instant // when the heartbeat looks at its state again by itself
 	failures         int     // heartbeats that failed in a row
 	held             map[lease.ID]*holding
+	borrowed         []*holding             // leases that stand for borrowed seats: no heartbeat names them
 	returning        map[lease.ID]lease.Ref // to be given back, nobody's any more
 	untidy           bool                   // some of them were there at the last heartbeat
 	changes          []Change
@@ -117,7 +124,7 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 	s := &Session{c: c, cfg: cfg, wake: make(chan struct{}, 1), exited: make(chan struct{}), left: make(chan struct{}), calls: make(chan struct{}, 1),
 		held: map[lease.ID]*holding{}, returning: map[lease.ID]lease.Ref{}}
 	s.ctx, s.cancel = context.WithCancel(c.ctx)
-	err := s.begin(ctx)
+	err := s.mintOrResume(ctx)
 	if err == nil {
 		err = s.store()
 	}
@@ -126,7 +133,7 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 	}
 	if err != nil {
 		s.cancel()
-		s.state.release()
+		s.state.Release()
 		return nil, err
 	}
 	go s.run()
@@ -142,114 +149,6 @@ func (c *Client) enlist(s *Session) error {
 	}
 	c.sessions[s] = true
 	return nil
-}
-
-// begin mints the session, or resumes the remembered one.
-func (s *Session) begin(ctx context.Context) error {
-	if s.cfg.Remember != nil {
-		if s.cfg.Resumed == (SavedSession{}) {
-			s.mint()
-			return nil
-		}
-		return s.resume(ctx, s.cfg.Resumed)
-	}
-	saved, err := s.openState()
-	switch {
-	case err != nil && (!s.cfg.FreshIfInUse || reasonIs(err, lease.Invalid)):
-		return err
-	case saved.SessionID == "":
-		s.mint()
-		return nil
-	}
-	id, _ := lease.ParseSessionID(saved.SessionID)
-	return s.resume(ctx, SavedSession{ID: id, Secret: saved.Secret, Incarnation: saved.Incarnation})
-}
-
-// openState opens the state file, if there is to be one.
-func (s *Session) openState() (saved savedState, err error) {
-	path := s.cfg.StateFile
-	if path == "" {
-		if s.cfg.Application == "" {
-			return saved, nil
-		}
-		if path, err = StatePath(s.cfg.Application); err != nil {
-			return saved, err
-		}
-	}
-	s.state, saved, err = openState(path)
-	return saved, err
-}
-
-// resume takes over the session of an earlier run.
-func (s *Session) resume(ctx context.Context, saved SavedSession) error {
-	s.id, s.secret, s.incarnation = saved.ID, saved.Secret, nextRun(saved.Incarnation)
-	if err := s.store(); err != nil {
-		return err
-	}
-	s.opened, s.resuming = true, true
-	err := s.beat(ctx)
-	switch ReasonOf(err) {
-	case lease.SessionUnknown:
-		return nil // a new one was minted
-	case lease.Forbidden:
-		s.mint() // the cluster is another one: leave that session alone
-		return nil
-	}
-	return err
-}
-
-// nextRun numbers a run: above all before it, and apart from others that begin with a copy of
-// the same state (a machine's image, a synced folder), so that one of them fences the rest.
-func nextRun(last uint64) uint64 {
-	var apart [4]byte
-	_, _ = rand.Read(apart[:]) // crypto/rand does not fail
-	return (last>>32+1)<<32 | uint64(binary.BigEndian.Uint32(apart[:]))
-}
-
-// mint makes a new identity; store is to be called before it is used. The caller holds mu,
-// or is alone.
-func (s *Session) mint() {
-	var secret [secretLen]byte
-	// crypto/rand does not fail; the program ends if the system has no randomness.
-	_, _ = rand.Read(s.id[:])
-	_, _ = rand.Read(secret[:])
-	s.secret = hex.EncodeToString(secret[:])
-	s.gen++
-	s.incarnation, s.seq, s.stored, s.opened, s.resuming = 1, 0, false, false, false
-	s.nextBeat, s.failures, s.doubtUntil = 0, 0, 0
-	clear(s.returning) // they belonged to the old id
-}
-
-// store remembers a new identity. A disk may take its time, and Valid must not: the caller has
-// the session's turn, or is alone, and does not hold mu.
-func (s *Session) store() error {
-	s.mu.Lock()
-	now := SavedSession{ID: s.id, Secret: s.secret, Incarnation: s.incarnation}
-	done := s.stored || s.over != nil
-	s.mu.Unlock()
-	if done {
-		return nil
-	}
-	save := s.cfg.Remember
-	if save == nil {
-		save = s.state.remember
-	}
-	// Better a seat that the next run does not find than none.
-	if err := save(now); err != nil && (s.cfg.Remember != nil || !s.cfg.FreshIfInUse) {
-		return err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stored = true // nobody mints another while this one is not used
-	return nil
-}
-
-// SavedSession is what the next run needs to take over a session. Who has the secret can
-// take its seats: keep it as one.
-type SavedSession struct {
-	ID          lease.SessionID
-	Secret      string
-	Incarnation uint64
 }
 
 // ID is the session's present id. It changes when the cluster no longer knows the old
@@ -278,6 +177,9 @@ func (s *Session) Leases() []*Lease {
 		h.unasked = 0
 		list = append(list, &Lease{s: s, h: h})
 	}
+	for _, h := range s.borrowed {
+		list = append(list, &Lease{s: s, h: h})
+	}
 	sortLeases(list)
 	return list
 }
@@ -304,7 +206,7 @@ func (s *Session) Renew(ctx context.Context) error {
 func (s *Session) Suspend() {
 	if s.stop() {
 		s.calls <- struct{}{} // for good: nothing is remembered after this
-		s.state.release()
+		s.state.Release()
 		s.gone()
 	}
 }
@@ -328,7 +230,11 @@ func (s *Session) stop() bool {
 	s.fenced = s.over != nil
 	s.over = closedError("session")
 	for _, h := range s.held {
-		h.end(string(lease.ReleasedClientExit))
+		h.end(lease.ReleasedClientExit.String())
+	}
+	for _, h := range slices.Clone(s.borrowed) {
+		h.end(lease.ReleasedClientExit.String())
+		s.leaveBorrowed(h)
 	}
 	clear(s.held)
 	s.mu.Unlock()
@@ -352,19 +258,19 @@ func (s *Session) Close(ctx context.Context) error {
 	defer s.gone()
 	var err error
 	if !s.fenced {
-		err = s.leave(ctx)
+		err = s.closeAtCluster(ctx)
 	}
 	if err == nil {
-		if err = s.state.forget(); s.cfg.FreshIfInUse {
+		if err = s.state.Forget(); s.cfg.FreshIfInUse {
 			err = nil // the next run finds a session that is over
 		}
 	}
-	s.state.release()
+	s.state.Release()
 	return err
 }
 
-// leave tells the cluster that the session is over.
-func (s *Session) leave(ctx context.Context) error {
+// closeAtCluster tells the cluster that the session is over.
+func (s *Session) closeAtCluster(ctx context.Context) error {
 	ctx, cancel := endingWith(ctx, s.c.ctx, s.c.cfg.CallTimeout)
 	defer cancel()
 	select {
@@ -409,14 +315,17 @@ func (s *Session) within(ctx context.Context, wait time.Duration) (context.Conte
 // plan is how requests of the session are tried: no node may eat more than a third of
 // a heartbeat. The caller holds mu.
 func (s *Session) plan(wait time.Duration) plan {
-	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval}
+	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, inTurn: true}
 	if s.heartbeat > 0 {
 		p.attempt = max(min(p.attempt, s.heartbeat/3), minAttemptTimeout)
-		p.pauseLimit = max(min(p.pauseLimit, s.heartbeat/3), firstPause)
+		p.pauseLimit = max(min(p.pauseLimit, s.heartbeat/3), retry.FirstPause)
 	}
 	p.attempt += wait
 	return p
 }
+
+// knownTo ties the session to the cluster that has answered it. The caller holds mu.
+func (s *Session) knownTo(cluster string) { s.cluster, s.answered = cmp.Or(cluster, s.cluster), true }
 
 // lose ends every lease of the present id. The caller holds mu.
 func (s *Session) lose(reason lease.Reason) {
@@ -447,6 +356,10 @@ func (s *Session) fence(e *Error) *Error {
 	if s.resuming || s.cfg.FreshIfInUse {
 		s.mint()
 		return &Error{Reason: lease.SessionUnknown, Message: e.Message}
+	}
+	for _, h := range slices.Clone(s.borrowed) {
+		s.end(h, e.Reason)
+		s.leaveBorrowed(h)
 	}
 	s.over = e
 	s.cancel()

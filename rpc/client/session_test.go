@@ -17,10 +17,11 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func readState(t *testing.T, path string) (s savedState) {
+func readState(t *testing.T, path string) (s statefile.State) {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {

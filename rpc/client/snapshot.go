@@ -90,7 +90,7 @@ func (c *Client) transfer(ctx context.Context, send try) error {
 	ctx, cancel := context.WithTimeout(ctx, transferLimit)
 	defer cancel()
 	var local *localError
-	_, err := c.do(ctx, plan{once: true, attempt: transferLimit, laps: c.cfg.RetryCount, tellBusy: true},
+	_, err := c.do(ctx, plan{once: true, attempt: transferLimit, laps: c.cfg.RetryCount, returnBusy: true},
 		func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 			err := send(ctx, cc, opts...)
 			if errors.As(err, &local) {

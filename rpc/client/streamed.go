@@ -80,6 +80,9 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 		return nil, nil, false
 	}
 	a, sent, err := p.do(ctx, call, s.one.limit)
+	if a != nil {
+		s.one.cluster = p.cluster
+	}
 	if sent {
 		for _, o := range opts {
 			if to, ok := o.(grpc.PeerCallOption); ok {
@@ -88,7 +91,9 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 		}
 		return a, err, true
 	}
-	if ctx.Err() == nil && s.c.links.mayBeUnary(s.one.link, err, s.c.now()) {
+	// A node that refuses a stream does not name its cluster; it does when it refuses a call.
+	unnamed := s.one.identify && len(status.Convert(err).Details()) > 0
+	if ctx.Err() == nil && (s.c.links.mayBeUnary(s.one.link, err, s.c.now()) || unnamed) {
 		return nil, nil, false
 	}
 	return nil, err, true
@@ -120,6 +125,9 @@ func (l *links) pipeline(k *link, c *Client) *Pipeline {
 	ctx := c.ctx
 	if c.cfg.Token != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+c.cfg.Token)
+	}
+	if c.mayMeetSeveral() {
+		ctx = askForCluster(ctx)
 	}
 	k.pipeline = OpenPipeline(ctx, k.cc)
 	return k.pipeline

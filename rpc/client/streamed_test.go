@@ -149,13 +149,13 @@ func streaming(t *testing.T, sessions int, addrs ...string) (*fakeCluster, *Clie
 			t.Fatal(err)
 		}
 	}
-	if n := f.look(func(s streams) int { return s.open }); n != 1 {
+	if n := f.announce(func(s streams) int { return s.open }); n != 1 {
 		t.Fatalf("%d streams are open, want one", n)
 	}
 	return f, c, list
 }
 
-func (f *fakeCluster) look(at func(streams) int) int {
+func (f *fakeCluster) announce(at func(streams) int) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return at(f.streams)
@@ -164,7 +164,7 @@ func (f *fakeCluster) look(at func(streams) int) int {
 func TestManySessionsShareOneStream(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f, _, list := streaming(t, 50, "a:1", "b:1")
-		before := f.look(func(s streams) int { return s.carried })
+		before := f.announce(func(s streams) int { return s.carried })
 		leases := make([]*Lease, len(list))
 		var all sync.WaitGroup
 		for i, s := range list {
@@ -188,8 +188,8 @@ func TestManySessionsShareOneStream(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		carried := f.look(func(s streams) int { return s.carried }) - before
-		if tried := f.look(func(s streams) int { return s.tried }); carried != 3*len(list) || tried != 1 {
+		carried := f.announce(func(s streams) int { return s.carried }) - before
+		if tried := f.announce(func(s streams) int { return s.tried }); carried != 3*len(list) || tried != 1 {
 			t.Errorf("%d calls over %d streams, want %d over one", carried, tried, 3*len(list))
 		}
 		if n := f.seatsInUse(); n != 0 {
@@ -260,7 +260,7 @@ func TestLeaderChangeInTheMiddleOfAStreamedCheckoutKeepsItsSeq(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if open, tried := f.look(func(s streams) int { return s.open }), f.look(func(s streams) int { return s.tried }); open != 1 || tried < 2 {
+		if open, tried := f.announce(func(s streams) int { return s.open }), f.announce(func(s streams) int { return s.tried }); open != 1 || tried < 2 {
 			t.Errorf("%d streams open of %d, want one at the new leader", open, tried)
 		}
 	})
@@ -313,7 +313,7 @@ func TestCallThatIsGivenUpLeavesTheStreamUsable(t *testing.T) {
 		close(held)
 		take(t, list[1], "cad")
 		synctest.Wait()
-		if tried := f.look(func(s streams) int { return s.tried }); tried != 1 {
+		if tried := f.announce(func(s streams) int { return s.tried }); tried != 1 {
 			t.Errorf("%d streams, want the same one", tried)
 		}
 		time.Sleep(time.Minute) // the heartbeat finds what nobody wants, and returns it
@@ -364,7 +364,7 @@ func TestCallsAreUnaryWhereThereAreNoStreams(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if n := f.look(func(s streams) int { return s.tried }); n != 1 || f.count("checkout") != 10 {
+				if n := f.announce(func(s streams) int { return s.tried }); n != 1 || f.count("checkout") != 10 {
 					t.Errorf("a stream was tried %d times in %d checkouts, want once in 10", n, f.count("checkout"))
 				}
 				f.set(func() { f.streams = streams{offered: true, tried: 1} })
@@ -372,7 +372,7 @@ func TestCallsAreUnaryWhereThereAreNoStreams(t *testing.T) {
 				for range 2 {
 					take(t, s, "cad")
 				}
-				if n := f.look(func(s streams) int { return s.open }); n != 1 {
+				if n := f.announce(func(s streams) int { return s.open }); n != 1 {
 					t.Errorf("%d streams after a while, want one", n)
 				}
 			})
@@ -387,7 +387,7 @@ func TestQuietClientKeepsNoStream(t *testing.T) {
 		take(t, list[0], "cad")
 		time.Sleep(5 * time.Minute)
 		synctest.Wait()
-		if n := f.look(func(s streams) int { return s.open }); n != 0 {
+		if n := f.announce(func(s streams) int { return s.open }); n != 0 {
 			t.Errorf("%d streams are open after minutes of heartbeats alone", n)
 		}
 		if f.count("renew") < 5 || f.seatsInUse() != 1 {
@@ -421,7 +421,7 @@ func TestPipelineSendsTogetherWhatComesTogether(t *testing.T) {
 		}
 		p.mu.Unlock()
 		all.Wait()
-		if n, carried := f.look(func(s streams) int { return s.messages }), f.look(func(s streams) int { return s.carried }); carried != calls || n > calls/2 {
+		if n, carried := f.announce(func(s streams) int { return s.messages }), f.announce(func(s streams) int { return s.carried }); carried != calls || n > calls/2 {
 			t.Errorf("%d calls in %d messages", carried, n)
 		}
 		if _, err := p.Renew(t.Context(), &pb.RenewRequest{SessionSecret: strings.Repeat("x", maxRequest)}); status.Code(err) != codes.InvalidArgument {

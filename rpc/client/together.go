@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -65,13 +66,13 @@ func (s *Session) beatTogether(ctx context.Context, t *together) (done bool, err
 	if s.c.now() < t.apartUntil {
 		return false, nil
 	}
-	members, req := s.c.gather(s)
-	if len(members) < 2 || members[0].s != s {
-		return false, nil
-	}
 	s.mu.Lock()
 	p := s.plan(0)
 	s.mu.Unlock()
+	members, req := s.c.gather(s, p.cluster)
+	if len(members) < 2 || members[0].s != s {
+		return false, nil
+	}
 	var resp *pb.RenewBatchResponse
 	a, err := s.c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
 		resp, err = pb.NewSeatsClient(cc).RenewBatch(ctx, req, opts...)
@@ -99,8 +100,8 @@ func (s *Session) beatTogether(ctx context.Context, t *together) (done bool, err
 	return err != nil || !s.whole, err
 }
 
-// gather makes the message of first, if it may go along with others, and all of those.
-func (c *Client) gather(first *Session) ([]member, *pb.RenewBatchRequest) {
+// gather makes the message of first, if it may go along with others, and all of those in its cluster.
+func (c *Client) gather(first *Session, cluster string) ([]member, *pb.RenewBatchRequest) {
 	c.mu.Lock()
 	all := make([]*Session, 1, len(c.sessions)+1)
 	all[0] = first
@@ -116,7 +117,7 @@ func (c *Client) gather(first *Session) ([]member, *pb.RenewBatchRequest) {
 	for _, s := range all {
 		s.mu.Lock()
 		soon := s.nextBeat <= now.Add(time.Duration(togetherShare*float64(s.heartbeat)))
-		if s.opened && s.over == nil && soon && !s.needsWhole() && len(members) < lease.MaxRenewMany {
+		if s.opened && s.over == nil && s.cluster == cluster && soon && !s.needsWhole() && len(members) < lease.MaxRenewMany {
 			members = append(members, member{s, s.gen})
 			req.SessionIds = append(req.SessionIds, s.id[:]...)
 			req.SessionSecrets = append(req.SessionSecrets, s.secret...)
@@ -131,7 +132,7 @@ func (c *Client) gather(first *Session) ([]member, *pb.RenewBatchRequest) {
 // how long nobody has worked: then
 // a place in a message for many is not enough. The caller holds mu.
 func (s *Session) needsWhole() bool {
-	return s.whole || s.resuming || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(secretLen)
+	return s.whole || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
 }
 
 // takeShort takes in what a message came to for its i-th session. The short answer is
@@ -148,7 +149,7 @@ func (s *Session) takeShort(sent Instant, r *pb.RenewBatchResponse, i int, early
 	}
 	now := s.c.now()
 	for _, h := range s.held {
-		h.belief.Confirm(sent, remaining, grace)
+		h.extend(sent, remaining, grace)
 		s.show(h, now)
 	}
 	every := remaining / lease.HeartbeatFraction

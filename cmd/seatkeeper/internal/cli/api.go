@@ -1,9 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"regexp"
 	"strings"
 	"time"
 
@@ -54,7 +54,7 @@ func NewClient(c config.Client, timeout time.Duration) (*client.Client, error) {
 	// FlexNet's LM_A_* settings are in the environment only.
 	cfg, err := cfg.WithEnv()
 	if err != nil {
-		return nil, Usagef("%w", err)
+		return nil, BadSettings(err)
 	}
 	return NewClientOf(cfg)
 }
@@ -62,10 +62,13 @@ func NewClient(c config.Client, timeout time.Duration) (*client.Client, error) {
 func NewClientOf(cfg client.Config) (*client.Client, error) {
 	cl, err := client.New(cfg)
 	if err != nil {
-		return nil, Usagef("%w", err)
+		return nil, BadSettings(err)
 	}
 	return cl, nil
 }
+
+// BadSettings makes wrong usage of the SDK's complaint about its settings.
+func BadSettings(err error) error { return Usagef("%w", cmp.Or(errors.Unwrap(err), err)) }
 
 // Close ends the connections; sessions of single calls stay open on the cluster.
 func (c *Conn) Close() { _ = c.Client.Close(context.Background()) }
@@ -142,47 +145,8 @@ func APIError(err error) error {
 	if !errors.As(err, &e) {
 		return err
 	}
-	message := e.Message
-	if inner := dialTrouble.FindStringSubmatch(message); inner != nil {
-		message = inner[1]
-	}
-	if message == "" {
-		message = "no answer"
-	}
-	return Refusal(e.Reason, PlainTLS(message), e.Final)
+	return Refusal(e.Reason, cmp.Or(e.Message, "no answer"), e.Final)
 }
-
-// PlainTLS says in our words what usually is behind trouble with TLS.
-func PlainTLS(message string) string {
-	switch {
-	case strings.Contains(message, "error reading server preface: EOF"), strings.Contains(message, "error reading server preface: read tcp"):
-		return "the server hung up: if it speaks TLS, write https:// before its address"
-	case strings.Contains(message, "first record does not look like a TLS handshake"):
-		return "the server speaks plain text: write its address without https://"
-	case strings.Contains(message, "certificate required"):
-		return "the server asks for a client certificate (tls: certificate required): set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY"
-	case strings.Contains(message, "remote error: tls: expired certificate"):
-		return "the server says that your certificate (SEATKEEPER_CLIENT_CERT) has expired: make a new one with seatkeeper tls cert renew NAME"
-	case strings.Contains(message, "remote error: tls: bad certificate"), strings.Contains(message, "remote error: tls: unknown certificate"):
-		return "the server does not accept your certificate (SEATKEEPER_CLIENT_CERT): use one that the CA of the cluster has signed"
-	case strings.Contains(message, "certificate has expired or is not yet valid"):
-		return "the server's certificate has expired or begins later: replace it with seatkeeper tls cert renew, and look at the clock of this machine (" + detail(message) + ")"
-	case strings.Contains(message, "x509: certificate is valid for"), strings.Contains(message, "x509: cannot validate certificate for"):
-		return "the server's certificate does not name the address you use: use one that it names, or make it anew with --host (" + detail(message) + ")"
-	case strings.Contains(message, "signed by unknown authority"):
-		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the CA of the cluster"
-	}
-	return message
-}
-
-// detail is what crypto/x509 says.
-func detail(message string) string {
-	_, said, _ := strings.Cut(message, "x509: ")
-	return strings.TrimRight(said, `"`)
-}
-
-// dialTrouble finds what the system said in what grpc makes of it.
-var dialTrouble = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"$`)
 
 // IsUnreachable says that nobody who leads could be asked.
 func IsUnreachable(err error) bool {

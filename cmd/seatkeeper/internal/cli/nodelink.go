@@ -142,7 +142,7 @@ func LinkError(err error) error {
 	}
 	st := StatusOf(err)
 	if st.Reason == "" {
-		return Refusal(client.Unreachable, PlainTLS(st.Message), false)
+		return Refusal(client.Unreachable, st.Message, false)
 	}
 	return Refusal(lease.Reason(st.Reason), st.Message, st.final)
 }
@@ -160,10 +160,7 @@ func StatusOf(err error) nodeAnswer {
 			return nodeAnswer{p.Reason, p.Message, p.Final}
 		}
 	}
-	message := st.Message()
-	if inner := dialTrouble.FindStringSubmatch(message); inner != nil {
-		message = inner[1]
-	}
+	message := client.PlainMessage(st.Message())
 	if st.Code() == codes.Unimplemented {
 		return nodeAnswer{string(lease.Invalid), "this node is too old to be asked that: upgrade it", true}
 	}

@@ -37,9 +37,9 @@ func notifyOf(c chan<- os.Signal, signals []os.Signal) {
 	}
 }
 
-// TellReady tells who started this process that it serves and takes signals, by systemd's
+// NotifyReady reports to the supervisor that it serves and takes signals, by systemd's
 // protocol (Type=notify); where nobody wants to know it does nothing.
-func (a *App) TellReady() error {
+func (a *App) NotifyReady() error {
 	socket, _ := a.LookupEnv("NOTIFY_SOCKET")
 	if socket == "" {
 		return nil

@@ -178,7 +178,7 @@ func (d *Doctor) judgeAnswer(v *Visit, chain bool) {
 	case strings.Contains(a.Message, "certificate required"), v.healthErr != nil && strings.Contains(v.healthErr.Error(), "certificate required"):
 		d.Fail("tls/client", v.address, v.address+" asks for a client certificate", "set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY (seatkeeper tls cert create NAME --client)")
 	default:
-		d.Fail("api", v.address, fmt.Sprintf("%s takes connections and does not answer: %s", whom, cli.PlainTLS(a.Message)), "is the process stopped or its disk hung? systemctl restart seatkeeper, and look at its log")
+		d.Fail("api", v.address, fmt.Sprintf("%s takes connections and does not answer: %s", whom, a.Message), "is the process stopped or its disk hung? systemctl restart seatkeeper, and look at its log")
 	}
 }
 

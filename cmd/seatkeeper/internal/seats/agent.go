@@ -94,7 +94,7 @@ func runAgent(ctx context.Context, a *cli.App) error {
 		return err
 	}
 	defer served.close()
-	if err := a.TellReady(); err != nil {
+	if err := a.NotifyReady(); err != nil {
 		log.Warn("who started this agent was not told that it is ready", "error", err)
 	}
 	for {
@@ -133,11 +133,11 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 		CACert: a.Cfg.Client.CACert, ClientCert: a.Cfg.Client.ClientCert, ClientKey: a.Cfg.Client.ClientKey,
 		BatchHeartbeats: true}.WithEnv()
 	if err != nil {
-		return nil, cli.Usagef("%w", err)
+		return nil, cli.BadSettings(err)
 	}
 	cl, err := client.New(sdk)
 	if err != nil {
-		return nil, cli.Usagef("%w", err)
+		return nil, cli.BadSettings(err)
 	}
 	host := c.Host
 	if host == "" {
@@ -145,7 +145,8 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	}
 	ttl, _ := time.ParseDuration(c.DefaultTTL) // checked
 	rejoin, _ := time.ParseDuration(c.Rejoin)
-	keeper, err := agent.New(agent.Config{Settings: c.Settings(), Client: cl, StateDir: c.States(), Host: host, User: config.OSUser(),
+	borrowed, _ := BorrowFolder(a, "") // without one nothing was borrowed
+	keeper, err := agent.New(agent.Config{Settings: c.Settings(), Client: cl, StateDir: c.States(), BorrowFolder: borrowed, Host: host, User: config.OSUser(),
 		DefaultTTL: ttl, Rejoin: rejoin, Face: apierror.Face, Version: cli.BuildVersion(), Logger: log, Registerer: registry, Gatherer: registry})
 	if err != nil {
 		return nil, cli.Exitf(cli.ExitError1, "%w", err)

@@ -23,7 +23,7 @@ const waitPoll = 10 * time.Second
 // keeps its place in the queue on whatever node answers.
 func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.CheckoutRequest, wait time.Duration, kept bool) (*pb.CheckoutResponse, error) {
 	until := time.Now().Add(wait)
-	told := queueTeller(a)
+	told := queuePrinter(a)
 	for poll := time.Duration(0); ; poll = waitPoll { // at first only to say where it stands
 		left := max(0, time.Until(until))
 		keep := left
@@ -45,8 +45,8 @@ func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.Check
 	}
 }
 
-// queueTeller says on stderr where a request stands, whenever that changes.
-func queueTeller(a *cli.App) func(position int) {
+// queuePrinter says on stderr where a request stands, whenever that changes.
+func queuePrinter(a *cli.App) func(position int) {
 	last := 0
 	return func(position int) {
 		if position != last && position > 0 {

@@ -13,12 +13,16 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
 // returnTimeout bounds giving seats back when CMD has ended: somebody waits for the
 // prompt. Seats that could not be returned come back by expiry.
 const returnTimeout = 5 * time.Second
+
+// replaceTimeout bounds the search for another seat when a borrowed one ends: it outlasts an election.
+const replaceTimeout = 3 * time.Second
 
 // runOptions are the flags of run.
 type runOptions struct {
@@ -28,7 +32,6 @@ type runOptions struct {
 	state  string
 	folder string // of borrowed seats
 	idle   string // file whose time of change tells when somebody worked last
-	end    func() // ends CMD
 }
 
 func RunCommand(a *cli.App) *cobra.Command {
@@ -49,9 +52,9 @@ operator took them back) one line on stderr says so, and CMD goes on; with
 With --idle-file FILE the age of that file is told as the time that nobody has worked with
 CMD; where a policy has an idle timeout, the seats are then taken back, as said above.
 
-If the cluster cannot be reached, or has no free seat, and seats of all the features were
-borrowed on this machine (seatkeeper borrow), CMD runs on those; one line on stderr says
-so, and SEATKEEPER_BORROWED_UNTIL tells CMD. They are renewed if the cluster comes back.`,
+Seats that were borrowed on this machine (seatkeeper borrow) are used first; one line on stderr
+says so, and CMD sees SEATKEEPER_BORROWED_UNTIL. They are renewed while CMD runs and the
+cluster can be reached.`,
 		Example: `  seatkeeper run cad -- /opt/cad/bin/cad model.prt
   seatkeeper run solver:2026.0,mesh -n 2 --wait 10m -- solve input.dat`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -111,69 +114,57 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	ctx, signals := RelaySignals(ctx)
 	defer signals.Stop()
-	o.end = func() { signals.send(cli.TerminateSignal) }
 	if o.onLost == "term" { // also when we are killed, and nobody keeps the seats
 		signals.attr = cli.EndWithParent()
 	}
-	borrowed, unusable := borrowedFor(a, o, items)
-	ask := ctx
-	if borrowed != nil {
-		var cancel context.CancelFunc
-		ask, cancel = context.WithTimeout(ctx, o.wait+offlinePatience)
-		defer cancel()
-	}
-	instead := func(err error) error {
-		if signals.orElse(nil) != nil || !servesInstead(err) {
-			return signals.orElse(cli.APIError(err))
-		}
-		if borrowed != nil {
-			if answered(err) {
-				unusable = borrowed.takeChecked(ctx, cl)
-			} else {
-				unusable = borrowed.take()
-			}
-			if unusable == nil {
-				defer borrowed.release()
-				return runBorrowed(ctx, a, cl, borrowed, o, err, func(env []string) error { return runCommandUnder(a, signals, path, command, env) })
-			}
-		}
-		if unusable != nil {
-			fmt.Fprintf(a.Stderr, "seatkeeper: %s\n", cli.OneLine(unusable.Error()))
-		}
-		return cli.APIError(err)
-	}
-	if borrowed != nil && o.wait > 0 { // for seats, not for a cluster that is out of reach
-		here, cancel := context.WithTimeout(ctx, offlinePatience)
-		_, err := cl.Status(here, false)
-		cancel()
-		if err != nil && !answered(err) {
-			return instead(err)
-		}
-	}
-	session, err := cl.OpenSession(ask, client.SessionConfig{
+	folder, _ := BorrowFolder(a, o.folder) // without one nothing was borrowed
+	session, err := cl.OpenSession(ctx, client.SessionConfig{
 		InstanceID: o.seats.instanceID,
 		Principal: lease.Principal{User: o.seats.user, Host: o.seats.host, Display: o.seats.display,
 			VendorDefined: o.seats.vendorDefined, Project: o.seats.project},
 		StateFile:     o.state,
+		BorrowFolder:  folder,
 		Booking:       o.seats.booking,
-		OnQueued:      queueTeller(a),
+		OnQueued:      queuePrinter(a),
 		Idle:          idleSince(o.idle),
 		OnStateChange: func(c client.Change) { leaseChanged(a, c, o.onLost, signals) },
 	})
 	if err != nil {
-		return instead(err)
+		return signals.orElse(cli.APIError(err))
 	}
 	defer giveBack(ctx, a, cl)
-	leases, err := session.CheckoutWait(ask, o.wait, items...)
+	leases, err := session.CheckoutWait(ctx, o.wait, items...)
 	if err != nil {
-		return instead(err)
+		return signals.orElse(cli.APIError(err))
 	}
 	for _, l := range session.Leases() {
 		if !slices.ContainsFunc(leases, func(asked *client.Lease) bool { return asked.ID() == l.ID() }) {
 			_ = l.CheckIn(ctx) // of a run that crashed, and had other features
 		}
 	}
-	return runCommandUnder(a, signals, path, command, leaseEnv(session, leases))
+	env := leaseEnv(session, leases)
+	if until := borrowedUntil(leases); !until.IsZero() {
+		fmt.Fprintf(a.Stderr, "seatkeeper: running on what was borrowed until %s\n", until.Local().Format(time.DateTime))
+		env = append(env, "SEATKEEPER_BORROWED_UNTIL="+until.UTC().Format(time.RFC3339))
+	}
+	return runCommandUnder(a, signals, path, command, env)
+}
+
+// borrowedUntil is when the first of the borrowed seats among leases ends; zero if there is none.
+func borrowedUntil(leases []*client.Lease) (first time.Time) {
+	for _, l := range leases {
+		if seat := l.Borrowed(); seat != nil && (first.IsZero() || seat.Until().Before(first)) {
+			first = seat.Until()
+		}
+	}
+	return first
+}
+
+// replaced takes another seat for a borrowed one that has ended, if one can be had soon.
+func replaced(l *client.Lease) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), replaceTimeout)
+	defer cancel()
+	return l.Retake(ctx) == nil
 }
 
 // idleSince tells how long ago a file was changed; nil without a name. One that is not
@@ -222,6 +213,7 @@ func leaseEnv(s *client.Session, leases []*client.Lease) []string {
 func leaseChanged(a *cli.App, c client.Change, onLost string, signals *signalRelay) {
 	l := c.Lease
 	switch {
+	case c.To == client.Lost && l.Borrowed() != nil && replaced(l):
 	case c.To == client.Lost:
 		fmt.Fprintf(a.Stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), l.ID(), lostText(c.Reason, onLost))
 		if onLost == "term" {
@@ -237,6 +229,8 @@ func lostText(reason lease.Reason, onLost string) string {
 	switch why {
 	case "":
 		why = "the cluster was out of reach for too long"
+	case string(offline.Expired):
+		why = "it was borrowed, and its time is over or it was returned"
 	case lease.ReleasedTimeout.String():
 		why += ", it was idle for longer than the policy lets a seat be"
 	}

@@ -135,7 +135,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	ended := make(chan error, 1)
 	go func() { ended <- api.Serve(listener) }()
 	log.Info("ready", "node", node.ID(), "api", config.Advertised(l.API.Bind, l.API.Advertise), "version", cli.BuildVersion())
-	if err := a.TellReady(); err != nil {
+	if err := a.NotifyReady(); err != nil {
 		log.Warn("who started this node was not told that it is ready", "error", err)
 	}
 

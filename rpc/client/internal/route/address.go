@@ -1,4 +1,4 @@
-package client
+package route
 
 import (
 	"fmt"
@@ -11,29 +11,26 @@ import (
 // DefaultPort is the API port of a node.
 const DefaultPort = 7800
 
-// DefaultAddress is used where no address is given.
-const DefaultAddress = "127.0.0.1:7800"
-
-// endpoint is one node's API address: host:port in lower case, and whether it was
+// Endpoint is one node's API address: host:port in lower case, and whether it was
 // written with https.
-type endpoint struct {
-	hostPort string
-	secure   bool
+type Endpoint struct {
+	HostPort string
+	Secure   bool
 }
 
-// parseAddress reads https://host:port, http://host:port, host:port, host and
+// ParseAddress reads https://host:port, http://host:port, host:port, host and
 // FlexNet's port@host. Without a scheme it means plain text, without a port 7800.
-func parseAddress(s string) (endpoint, error) {
+func ParseAddress(s string) (Endpoint, error) {
 	s = strings.TrimSpace(s)
-	fail := func(why string) (endpoint, error) {
-		return endpoint{}, fmt.Errorf("address %.100q: %s; write https://host:port, host:port or port@host", s, why)
+	fail := func(why string) (Endpoint, error) {
+		return Endpoint{}, fmt.Errorf("address %.100q: %s; write https://host:port, host:port or port@host", s, why)
 	}
-	var e endpoint
+	var e Endpoint
 	rest, hasScheme := s, false
 	if scheme, after, ok := strings.Cut(s, "://"); ok {
 		switch strings.ToLower(scheme) {
 		case "https":
-			e.secure = true
+			e.Secure = true
 		case "http":
 		default:
 			return fail("scheme is neither http nor https")
@@ -74,12 +71,6 @@ func parseAddress(s string) (endpoint, error) {
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return fail("port is not a number from 1 to 65535")
 	}
-	e.hostPort = strings.ToLower(net.JoinHostPort(host, port))
+	e.HostPort = strings.ToLower(net.JoinHostPort(host, port))
 	return e, nil
-}
-
-// HostPort reads an address as Config.Addresses takes it, and says whether TLS is meant.
-func HostPort(address string) (hostPort string, secure bool, err error) {
-	e, err := parseAddress(address)
-	return e.hostPort, e.secure, err
 }

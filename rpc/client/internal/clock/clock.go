@@ -1,14 +1,16 @@
-package client
+package clock
 
 import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// SystemClock reads the machine's clock that counts the time in which it stood still: asleep,
+// Now reads the machine's clock that counts the time in which it stood still: asleep,
 // or paused by its hypervisor. It is safe for concurrent use.
-func SystemClock() Instant { return theClock().Now() }
+func Now() lease.Instant { return theClock().Now() }
 
 // theClock is made once, so that one process never mixes two clocks.
 var theClock = sync.OnceValue(func() *stepClock { return &stepClock{read: twoClocks(), boot: bootTime()} })
@@ -41,12 +43,12 @@ type stepClock struct {
 // of it.
 type clockReading struct{ mono, wall, boot, ahead time.Duration }
 
-func (c *stepClock) Now() Instant {
+func (c *stepClock) Now() lease.Instant {
 	for {
 		mono, wall := c.read()
 		last := c.last.Load()
 		if last != nil && mono < last.mono+bootEvery && near(wall-mono, last.wall) {
-			return Instant(mono + last.ahead)
+			return lease.Instant(mono + last.ahead)
 		}
 		next := &clockReading{mono: mono, wall: wall - mono}
 		if c.boot != nil {
@@ -60,7 +62,7 @@ func (c *stepClock) Now() Instant {
 			next.ahead = last.ahead + max(step(last.wall, &next.wall), step(last.boot, &next.boot))
 		}
 		if c.last.CompareAndSwap(last, next) {
-			return Instant(mono + next.ahead)
+			return lease.Instant(mono + next.ahead)
 		}
 	}
 }

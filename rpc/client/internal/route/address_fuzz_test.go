@@ -1,4 +1,4 @@
-package client
+package route
 
 import (
 	"net"
@@ -13,20 +13,20 @@ func FuzzParseAddress(f *testing.F) {
 		f.Add(a)
 	}
 	f.Fuzz(func(t *testing.T, address string) {
-		e, err := parseAddress(address)
+		e, err := ParseAddress(address)
 		if err != nil {
 			if strings.ContainsAny(err.Error(), "\r\n\x00") {
 				t.Errorf("%q: %q is not one line", address, err)
 			}
 			return
 		}
-		host, port, err := net.SplitHostPort(e.hostPort)
+		host, port, err := net.SplitHostPort(e.HostPort)
 		if err != nil || host == "" || port == "" {
-			t.Fatalf("%q became %q", address, e.hostPort)
+			t.Fatalf("%q became %q", address, e.HostPort)
 		}
-		for _, again := range []string{e.hostPort, port + "@" + host} {
-			if x, err := parseAddress(again); err != nil || x.hostPort != e.hostPort {
-				t.Errorf("%q became %q, which written as %q is %+v (%v)", address, e.hostPort, again, x, err)
+		for _, again := range []string{e.HostPort, port + "@" + host} {
+			if x, err := ParseAddress(again); err != nil || x.HostPort != e.HostPort {
+				t.Errorf("%q became %q, which written as %q is %+v (%v)", address, e.HostPort, again, x, err)
 			}
 		}
 	})

@@ -1,8 +1,10 @@
-package client
+package clock
 
 import (
 	"testing"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // machine is a machine whose clocks a test moves.
@@ -96,7 +98,7 @@ func TestTheClockReadsAgainWhenTheProcessWasStoppedBetweenTheReadings(t *testing
 			}
 			for range 10 {
 				pause = bootEvery / 2
-				if now := c.Now(); now != Instant(awake) {
+				if now := c.Now(); now != lease.Instant(awake) {
 					t.Errorf("the clock shows %v after %v", time.Duration(now), awake)
 				}
 				awake += bootEvery
@@ -106,9 +108,9 @@ func TestTheClockReadsAgainWhenTheProcessWasStoppedBetweenTheReadings(t *testing
 }
 
 func TestSystemClockMovesForward(t *testing.T) {
-	last := SystemClock()
+	last := Now()
 	for range 1000 {
-		now := SystemClock()
+		now := Now()
 		if now < last {
 			t.Fatal("went back")
 		}
@@ -119,6 +121,6 @@ func TestSystemClockMovesForward(t *testing.T) {
 func BenchmarkSystemClock(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
-		SystemClock()
+		Now()
 	}
 }

@@ -3,13 +3,15 @@ package client
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Option changes how the package-level Checkout works.
+// Option changes how the package-level Checkout works. Options add up; where two set the same
+// field, the later one counts.
 type Option func(*checkoutOptions)
 
 type checkoutOptions struct {
@@ -26,23 +28,52 @@ func WithApplication(name string) Option {
 	return func(o *checkoutOptions) { o.session.Application, o.session.FreshIfInUse = name, true }
 }
 
+// WithVendorKeys sets Config.VendorKeys: the seat must come from a licence that one of them signed.
+func WithVendorKeys(key string, more ...string) Option {
+	return WithConfig(Config{VendorKeys: append([]string{key}, more...)})
+}
+
 // WithWait waits that long for a seat.
 func WithWait(d time.Duration) Option { return func(o *checkoutOptions) { o.wait = d } }
 
 // WithSession sets all that a session can be told.
-func WithSession(cfg SessionConfig) Option { return func(o *checkoutOptions) { o.session = cfg } }
+func WithSession(cfg SessionConfig) Option {
+	return func(o *checkoutOptions) { overlay(&o.session, cfg) }
+}
 
 // WithConfig sets how the cluster is reached; what is empty comes from the environment.
-func WithConfig(cfg Config) Option { return func(o *checkoutOptions) { o.config = cfg } }
+func WithConfig(cfg Config) Option {
+	return func(o *checkoutOptions) { overlay(&o.config, cfg) }
+}
+
+// Options makes one option of several.
+func Options(options ...Option) Option {
+	return func(o *checkoutOptions) {
+		for _, set := range options {
+			set(o)
+		}
+	}
+}
+
+// overlay copies the fields of a struct that are set.
+func overlay[T any](onto *T, from T) {
+	to, set := reflect.ValueOf(onto).Elem(), reflect.ValueOf(from)
+	for i := range set.NumField() {
+		if !set.Field(i).IsZero() {
+			to.Field(i).Set(set.Field(i))
+		}
+	}
+}
 
 // Checkout is the whole licence check: it takes one seat of a feature ("cad" or, with
-// the least version, "cad:2026.1") from the cluster that the environment names and
-// keeps it until Close, which also ends the session and the client behind it.
+// the least version, "cad:2026.1") and keeps it until Close. A valid seat that is borrowed on
+// this machine comes first, then the clusters that the environment names.
+//
+// Close also ends the session and the client behind the lease, with all their leases: to have a
+// lost seat again, call Retake.
 func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, error) {
 	var o checkoutOptions
-	for _, set := range options {
-		set(&o)
-	}
+	Options(options...)(&o)
 	item, err := ParseItem(feature)
 	if err != nil {
 		return nil, err
@@ -51,6 +82,9 @@ func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, e
 	if err != nil {
 		return nil, err
 	}
+	if o.session.BorrowFolder == "" {
+		o.session.BorrowFolder, _ = BorrowFolder() // without one nothing was borrowed
+	}
 	c, err := New(cfg)
 	if err != nil {
 		return nil, err
@@ -58,7 +92,7 @@ func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, e
 	l, err := checkoutAlone(ctx, c, o, item)
 	if err != nil {
 		// ctx may have ended; what a request in doubt took is returned all the same.
-		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout/5)
+		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
 		_ = c.Close(end)
 		return nil, err

@@ -1,0 +1,98 @@
+package verify
+
+import (
+	"cmp"
+	"encoding/json"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+)
+
+// answer is what matters of the agent's.
+type answer struct {
+	Leases []shownLease `json:"leases"`
+	Proof  proof.Proof  `json:"proof"`
+}
+
+type shownLease struct {
+	ID      lease.ID    `json:"id,string"`
+	Fencing lease.Token `json:"fencing_token,string"`
+	Feature string      `json:"feature"`
+	// Of a borrowed seat.
+	Token string      `json:"token"`
+	Proof proof.Proof `json:"proof"`
+}
+
+// Program is what a program knows without the agent.
+type Program struct {
+	// Verifier has its vendor's keys.
+	Verifier *proof.Verifier
+	// Holder is its user and host as the agent names them, so that it takes nobody else's seat for its own.
+	Holder offline.Holder
+	// Item is what it asks for.
+	Item lease.Item
+}
+
+// Checkout finds the genuine seat in the body of the answer to a checkout with this nonce.
+func (p Program) Checkout(body []byte, nonce string, now time.Time) (proof.Seat, error) {
+	a, l, err := p.find(body)
+	if err != nil {
+		return proof.Seat{}, err
+	}
+	if l.Token != "" {
+		return p.borrowed(l, now)
+	}
+	s, err := p.Verifier.Open(a.Proof, nonce)
+	if err != nil {
+		return proof.Seat{}, err
+	}
+	return p.Verifier.Check(s, proof.Want{Ref: lease.Ref{ID: l.ID, Token: l.Fencing}, Item: p.Item, User: p.Holder.User, Host: p.Holder.Host}, now)
+}
+
+// Renewal checks by the answer to a renewal with this nonce that the seat is still held.
+func (p Program) Renewal(seat proof.Seat, body []byte, nonce string, now time.Time) error {
+	a, l, err := p.find(body)
+	if err != nil {
+		return err
+	}
+	if l.Token != "" {
+		_, err := p.borrowed(l, now)
+		return err
+	}
+	s, err := p.Verifier.Open(a.Proof, nonce)
+	if err != nil {
+		return err
+	}
+	return s.Holds(seat)
+}
+
+func (p Program) find(body []byte) (a answer, l shownLease, err error) {
+	if json.Unmarshal(body, &a) == nil {
+		for _, l := range a.Leases {
+			if l.Feature == p.Item.Feature {
+				return a, l, nil
+			}
+		}
+	}
+	return a, l, notGenuine("the agent's answer has no seat of " + p.Item.Feature)
+}
+
+func (p Program) borrowed(l shownLease, now time.Time) (proof.Seat, error) {
+	c, seat, err := p.Verifier.Borrowed(l.Token, l.Proof)
+	if err != nil {
+		return proof.Seat{}, err
+	}
+	if c.Feature != p.Item.Feature || lease.CompareVersions(c.Version, p.Item.Version) < 0 || c.Count < p.Item.Count {
+		return proof.Seat{}, notGenuine("the borrowed seat is not the one of " + p.Item.Feature + " that was asked for")
+	}
+	if err := cmp.Or(c.At(now), c.For(p.Holder)); err != nil {
+		return proof.Seat{}, notGenuine(err.Error())
+	}
+	return seat, nil
+}
+
+func notGenuine(message string) error {
+	return &lease.Refusal{Reason: lease.NotGenuine, Message: message, Final: true}
+}

@@ -1,0 +1,187 @@
+package clienttest
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"encoding/base64"
+	"sync"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const (
+	clusterID = "clienttest"
+	borrowKid = "clienttest"
+	// dueAtOnce is how many expirations are fetched at a time.
+	dueAtOnce = 256
+)
+
+// node answers the SDK from a ledger. It has no streams and lets no request wait, so the SDK sends
+// single calls and asks again.
+type node struct {
+	pb.UnimplementedSeatsServer
+	pb.UnimplementedQueueServer
+	pb.UnimplementedBorrowingServer
+	founded   time.Time
+	key       string
+	signer    *proof.Signer
+	borrowKey ed25519.PrivateKey
+
+	mu               sync.Mutex
+	book             *lease.Book
+	index            uint64
+	refusal          lease.Reason
+	longestHeartbeat time.Duration
+}
+
+func newNode() *node {
+	var seed [32]byte
+	_, _ = rand.Read(seed[:]) // does not fail
+	n := &node{founded: time.Now(), signer: proof.NewSigner(), book: lease.NewBook(), borrowKey: ed25519.NewKeyFromSeed(seed[:])}
+	defer n.lock()()
+	// A new ledger refuses none of these.
+	_, _ = n.apply(lease.SetClusterKey{Seed: seed})
+	_, _ = n.apply(lease.RotateBorrowKey{Kid: borrowKid, Seed: seed, Public: n.publicBorrowKey()})
+	n.key = proof.KeyOf(n.book)
+	return n
+}
+
+func (n *node) publicBorrowKey() [32]byte { return [32]byte(n.borrowKey.Public().(ed25519.PublicKey)) }
+
+// lock takes the ledger and brings it up to the test's time.
+func (n *node) lock() (unlock func()) {
+	n.mu.Lock()
+	n.book.Advance(lease.Time(time.Since(n.founded)), lease.CalendarOf(time.Now()))
+	_, _ = n.apply(lease.Tick{})
+	for due := n.book.Due(dueAtOnce); len(due) > 0; due = n.book.Due(dueAtOnce) {
+		for _, cmd := range due {
+			_, _ = n.apply(cmd)
+		}
+	}
+	return n.mu.Unlock
+}
+
+// apply carries out a command; the error is its refusal as a node sends it. The caller has the lock.
+func (n *node) apply(cmd lease.Command) (lease.Reply, error) {
+	n.index++
+	reply := n.book.Apply(n.index, cmd)
+	n.book.TakeEvents()
+	n.longestHeartbeat = max(n.longestHeartbeat, reply.Session.Heartbeat)
+	if reply.Refusal == nil {
+		return reply, nil
+	}
+	p := &pb.Problem{Reason: string(reply.Refusal.Reason), Message: reply.Refusal.Message, Final: reply.Refusal.Final}
+	if reply.Place != nil {
+		p.Position, p.Ticket = uint32(reply.Place.Position), reply.Place.Ticket
+	}
+	return reply, refusal(p)
+}
+
+func (n *node) prove(r proof.Request, leases []lease.Lease) *pb.Proof {
+	if r.Nonce == "" {
+		return nil
+	}
+	p := n.signer.Sign(r, proof.Gather(n.book, leases), clusterID, proof.Position{Epoch: 1, Index: n.index})
+	return &pb.Proof{Statement: p.Statement, Licenses: p.Licences}
+}
+
+func (n *node) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
+	defer n.lock()()
+	if n.refusal != "" {
+		return nil, refusal(&pb.Problem{Reason: string(n.refusal), Message: "the test refuses it"})
+	}
+	cmd := lease.Checkout{Tenant: lease.DefaultTenant, Session: sessionOf(r, r.Seq), Principal: principalOf(r), InstanceID: r.InstanceId,
+		Wait: time.Duration(r.QueueMs) * time.Millisecond, Booking: r.Booking, Partial: r.Partial}
+	for _, it := range r.Items {
+		cmd.Items = append(cmd.Items, itemOf(it))
+	}
+	reply, err := n.apply(cmd)
+	if err != nil {
+		return nil, err
+	}
+	answer := &pb.CheckoutResponse{Session: sessionPB(reply.Session), Leases: leasesPB(reply.Leases),
+		Proof: n.prove(proof.Request{Nonce: r.Nonce, Known: r.KnownLicenses}, reply.Leases)}
+	for _, x := range reply.Refused {
+		answer.Refused = append(answer.Refused, &pb.RefusedItem{Feature: x.Item.Feature, Version: x.Item.Version, Count: int32(x.Item.Count),
+			Reason: string(x.Refusal.Reason), Message: x.Refusal.Message, Final: x.Refusal.Final})
+	}
+	return answer, nil
+}
+
+func (n *node) Renew(_ context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
+	defer n.lock()()
+	reply, err := n.apply(lease.Renew{Session: sessionOf(r, 0), Held: refsOf(r.Held)})
+	if err != nil {
+		return nil, err
+	}
+	answer := &pb.RenewResponse{Session: sessionPB(reply.Session), Leases: leasesPB(reply.Leases),
+		Proof: n.prove(proof.Request{Nonce: r.Nonce, Known: r.KnownLicenses}, reply.Leases)}
+	for _, l := range reply.Lost {
+		answer.Lost = append(answer.Lost, &pb.LostLease{Id: uint64(l.ID), FencingToken: uint64(l.Token), Reason: l.Reason.String()})
+	}
+	return answer, nil
+}
+
+func (n *node) Checkin(_ context.Context, r *pb.CheckinRequest) (*pb.CheckinResponse, error) {
+	defer n.lock()()
+	_, err := n.apply(lease.CheckIn{Session: sessionOf(r, r.Seq), Refs: refsOf(r.Refs), Close: r.Close})
+	return &pb.CheckinResponse{}, err
+}
+
+func (n *node) QueueLeave(_ context.Context, r *pb.QueueLeaveRequest) (*pb.QueueLeaveResponse, error) {
+	defer n.lock()()
+	_, err := n.apply(lease.Leave{Session: sessionOf(r, 0), Ticket: r.Ticket})
+	return &pb.QueueLeaveResponse{}, err
+}
+
+func (n *node) Verify(_ context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {
+	defer n.lock()()
+	_, valid := n.book.Verify(lease.Ref{ID: lease.ID(r.LeaseId), Token: lease.Token(r.FencingToken)})
+	return &pb.VerifyResponse{Valid: valid}, nil
+}
+
+func (n *node) Borrow(_ context.Context, r *pb.BorrowRequest) (*pb.BorrowResponse, error) {
+	return n.lend(lease.Borrow{Tenant: lease.DefaultTenant, Session: sessionOf(r, r.Seq), Principal: principalOf(r), InstanceID: r.InstanceId,
+		Item: itemOf(r), For: time.Duration(r.TermMs) * time.Millisecond})
+}
+
+func (n *node) RenewBorrow(_ context.Context, r *pb.RenewBorrowRequest) (*pb.RenewBorrowResponse, error) {
+	c, _ := offline.Peek(r.Token)
+	a, err := n.lend(lease.RenewBorrow{Ref: c.Ref(), For: cmp.Or(time.Duration(r.TermMs)*time.Millisecond, c.Term())})
+	return &pb.RenewBorrowResponse{Lease: a.GetLease(), Token: a.GetToken(), Jwks: a.GetJwks(), Proof: a.GetProof()}, err
+}
+
+func (n *node) ReturnBorrow(_ context.Context, r *pb.ReturnBorrowRequest) (*pb.ReturnBorrowResponse, error) {
+	defer n.lock()()
+	c, _ := offline.Peek(r.Token)
+	_, err := n.apply(lease.ReturnEarly{Ref: c.Ref()})
+	return &pb.ReturnBorrowResponse{}, err
+}
+
+// lend carries out a borrowing or its renewal, and signs the token.
+func (n *node) lend(cmd lease.Command) (*pb.BorrowResponse, error) {
+	defer n.lock()()
+	reply, err := n.apply(cmd)
+	if err != nil {
+		return nil, err
+	}
+	if len(reply.Leases) != 1 || reply.Lent == nil {
+		return nil, refusal(&pb.Problem{Reason: string(lease.Fenced), Message: "the borrowed seat has ended", Final: true})
+	}
+	l, issued := reply.Leases[0], reply.Lent.Issued.Time().Unix()
+	encode := base64.RawURLEncoding.EncodeToString
+	token := encode(jsonOf(map[string]string{"alg": offline.Algorithm, "typ": offline.Type, "kid": borrowKid})) + "." +
+		encode(jsonOf(offline.Claims{Issuer: offline.Issuer, Cluster: clusterID, Tenant: l.Tenant, Vendor: l.Vendor, Licence: reply.Lent.Licence,
+			Feature: l.Feature, Version: l.Version, Count: l.Count, InstanceID: l.InstanceID, User: l.Principal.User, Host: l.Principal.Host,
+			LeaseID: l.ID, FencingToken: l.Token, IssuedAt: issued, NotBefore: issued, Expires: l.Until.Time().Unix()}))
+	token += "." + encode(ed25519.Sign(n.borrowKey, []byte(token)))
+	keys := offline.Keys{Keys: []offline.Key{offline.NewKey(borrowKid, n.publicBorrowKey())}}
+	return &pb.BorrowResponse{Lease: leasesPB(reply.Leases)[0], Token: token, Jwks: string(jsonOf(keys)),
+		Proof: n.prove(proof.ForToken(token), reply.Leases)}, nil
+}

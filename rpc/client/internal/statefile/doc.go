@@ -1,0 +1,3 @@
+// Package statefile remembers a session for the next run of its program, in a file that one
+// process at a time may use.
+package statefile

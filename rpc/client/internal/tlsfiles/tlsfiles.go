@@ -1,0 +1,85 @@
+package tlsfiles
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+
+	"google.golang.org/grpc/credentials"
+)
+
+// Credentials reads the files now, and again for each connection. Without caFile the system's
+// roots count; without certFile the client shows no certificate.
+func Credentials(caFile, certFile, keyFile string) (credentials.TransportCredentials, error) {
+	t := &tls.Config{MinVersion: tls.VersionTLS12}
+	if certFile != "" {
+		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+		if err != nil {
+			return nil, fmt.Errorf("client certificate: %w", err)
+		}
+		t.GetClientCertificate = renewedPair(certFile, keyFile, pair)
+	}
+	if caFile == "" {
+		return credentials.NewTLS(t), nil
+	}
+	roots, err := readRoots(caFile)
+	if err != nil {
+		return nil, err
+	}
+	return &renewedRoots{TransportCredentials: credentials.NewTLS(t), settings: t, file: caFile, last: roots}, nil
+}
+
+func readRoots(file string) (*x509.CertPool, error) {
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("CA certificate: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("CA certificate %s: no PEM certificate in it", file)
+	}
+	return roots, nil
+}
+
+// renewedRoots are TLS credentials that read the CA's certificates as renewedPair does the
+// client's; crypto/tls has no hook for them.
+type renewedRoots struct {
+	credentials.TransportCredentials
+	settings *tls.Config
+	file     string
+	mu       sync.Mutex
+	last     *x509.CertPool
+}
+
+func (r *renewedRoots) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	t := r.settings.Clone()
+	r.mu.Lock()
+	if roots, err := readRoots(r.file); err == nil {
+		r.last = roots
+	}
+	t.RootCAs = r.last
+	r.mu.Unlock()
+	return credentials.NewTLS(t).ClientHandshake(ctx, authority, conn)
+}
+
+func (r *renewedRoots) Clone() credentials.TransportCredentials { return r }
+
+// renewedPair reads the client's certificate again for every connection, which are few:
+// a program that runs for months outlives it. While the files make no sense (one of them
+// was replaced before the other) the last that did serves.
+func renewedPair(certFile, keyFile string, last tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	var mu sync.Mutex
+	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if pair, err := tls.LoadX509KeyPair(certFile, keyFile); err == nil {
+			last = pair
+		}
+		pair := last
+		return &pair, nil
+	}
+}

@@ -1,0 +1,227 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
+)
+
+// granted takes a seat of cad until the test ends.
+func granted(t *testing.T, options ...client.Option) *client.Lease {
+	t.Helper()
+	lic, err := client.Checkout(t.Context(), "cad", options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = lic.Close() })
+	return lic
+}
+
+// refused wants a checkout of cad to fail, and returns the message.
+func refused(t *testing.T, want error, options ...client.Option) string {
+	t.Helper()
+	lic, err := client.Checkout(t.Context(), "cad", options...)
+	if err == nil {
+		_ = lic.Close()
+	}
+	if !errors.Is(err, want) {
+		t.Fatalf("got %v, want %v", err, want)
+	}
+	return err.(*client.Error).Message
+}
+
+func wantInUse(t *testing.T, c *clienttest.Cluster, want int) {
+	t.Helper()
+	if got := c.InUse("cad"); got != want {
+		t.Errorf("%d seats are in use, want %d", got, want)
+	}
+}
+
+func wantLost(t *testing.T, l *client.Lease, why lease.Reason) {
+	t.Helper()
+	if l.Valid() || l.Reason() != why {
+		t.Errorf("the lease is %v (%s), want it lost by %s", l.State(), l.Reason(), why)
+	}
+}
+
+// withoutKeys is the way of a program that takes the cluster's word.
+func withoutKeys(c *clienttest.Cluster) client.Option {
+	cfg := c.Config()
+	cfg.VendorKeys = nil
+	return client.Options(client.WithConfig(cfg), client.WithSession(c.SessionConfig()))
+}
+
+func TestReasonsAreErrors(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		refused(t, client.ErrNoFeature, c.Option())
+		c.License("cad", 1)
+		c.Refuse(lease.Excluded)
+		refused(t, client.ErrExcluded, c.Option())
+		c.Refuse("")
+		granted(t, c.Option())
+		refused(t, client.ErrNoSeats, c.Option())
+		refused(t, client.ErrInvalid, c.Option(), client.WithConfig(client.Config{Addresses: []string{"a:x"}}))
+		refused(t, client.ErrInvalid, c.Option(), client.WithVendorKeys(""))
+		refused(t, client.ErrInvalid, withoutKeys(c), client.WithConfig(client.Config{RequireBound: true}))
+	})
+}
+
+func TestStartAndCloseAreQuickWithoutAServer(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		lic := granted(t, c.Option())
+		c.Disconnect()
+		began := time.Now()
+		message := refused(t, client.ErrUnreachable, c.Option())
+		if took := time.Since(began); took > 2*time.Second || message != "no licence server answers at clienttest.invalid:7800 (connection refused)" {
+			t.Errorf("after %v: %s", took, message)
+		}
+		began = time.Now()
+		if err := lic.Close(); !errors.Is(err, client.ErrUnreachable) || time.Since(began) > 2*time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+func TestARestartIsWaitedForByWhatRunsOrWaits(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		c.License("mesh", 1)
+		restart := func() {
+			c.Disconnect()
+			time.AfterFunc(15*time.Second, c.Reconnect)
+		}
+		restart()
+		lic := granted(t, c.Option(), client.WithWait(time.Minute))
+		restart()
+		if _, err := lic.Session().Checkout(t.Context(), client.Item{Feature: "mesh"}); err != nil || !lic.Valid() {
+			t.Error(err, lic.Reason())
+		}
+	})
+}
+
+func TestASeatIsTakenAgainAfterALongAbsence(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		lic := granted(t, c.Option())
+		before := lic.Token()
+		c.Disconnect()
+		c.Advance(10 * time.Minute)
+		wantLost(t, lic, "missed_heartbeat")
+		wantInUse(t, c, 0)
+		c.Reconnect()
+		if err := lic.Retake(t.Context()); err != nil || !lic.Valid() || lic.Token() <= before {
+			t.Errorf("%v, token %d after %d", err, lic.Token(), before)
+		}
+		wantInUse(t, c, 1)
+		c.TakeBack("cad")
+		if err := lic.Retake(t.Context()); client.ReasonOf(err) != "removed_by_admin" {
+			t.Errorf("after the operator's word: %v", err)
+		}
+	})
+}
+
+func TestASeatSaysWhoseItIs(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 4, "variant: pro", "expiry: 2099-12-31")
+		c.Borrow("cad", time.Hour)
+		c.Borrow("cad", time.Hour)
+		want := client.Licence{ID: "test-cad", Customer: clienttest.Customer, Vendor: clienttest.Vendor, Variant: "pro", Expires: time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)}
+		for i, way := range []client.Option{c.Option(), withoutKeys(c), c.Option(), withoutKeys(c)} {
+			if lic := granted(t, way); lic.Licence() != want || (lic.Borrowed() != nil) != (i < 2) {
+				t.Errorf("seat %d: %+v, borrowed: %v", i, lic.Licence(), lic.Borrowed() != nil)
+			}
+		}
+	})
+}
+
+func TestABorrowedSeatComesFirstAndSparesRequests(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 2)
+		c.Borrow("cad", time.Hour)
+		_ = granted(t, c.Option()).Close()
+		wantInUse(t, c, 1)
+		granted(t, c.Option(), client.WithConfig(client.Config{Dial: func(context.Context, string) (net.Conn, error) {
+			t.Error("the cluster is asked")
+			return nil, net.ErrClosed
+		}}))
+	})
+}
+
+func TestALeaseEndsWithItsBorrowedSeat(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		c.Borrow("cad", 20*time.Minute)
+		lic := granted(t, c.Option())
+		c.Advance(time.Hour) // renewed meanwhile
+		c.Disconnect()
+		began, left := time.Now(), lic.Remaining()
+		<-lic.Lost()
+		if left < 5*time.Minute || time.Since(began) != left {
+			t.Errorf("lost after %v with %v left", time.Since(began), left)
+		}
+		wantLost(t, lic, "expired")
+		if message := refused(t, client.ErrUnreachable, c.Option()); !strings.Contains(message, "was borrowed until") {
+			t.Error(message)
+		}
+		c.Reconnect()
+		c.Advance(time.Hour)
+		c.Borrow("cad", time.Hour)
+		if err := lic.Retake(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.TakeBack("cad")
+		c.Advance(7 * time.Minute)
+		wantLost(t, lic, "revoked")
+	})
+}
+
+func TestABorrowedSeatIsFoundOfflineAfterACrash(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		c.Borrow("cad", time.Hour)
+		c.Disconnect()
+		granted(t, c.Option()).Session().Suspend()
+		granted(t, c.Option())
+	})
+}
+
+func TestBorrowedAndGrantedSeatsAreTakenTogetherOrNotAtAll(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		c.License("mesh", 1)
+		c.Borrow("mesh", time.Hour)
+		s := granted(t, c.Option()).Session()
+		if _, err := s.Checkout(t.Context(), client.Item{Feature: "mesh"}, client.Item{Feature: "none"}); !errors.Is(err, client.ErrNoFeature) || len(s.Leases()) != 1 {
+			t.Errorf("%v, with %d leases", err, len(s.Leases()))
+		}
+		for range 2 {
+			got, err := s.Checkout(t.Context(), client.Item{Feature: "cad"}, client.Item{Feature: "mesh"})
+			if err != nil || got[0].Borrowed() != nil || got[1].Borrowed() == nil {
+				t.Fatal(got, err)
+			}
+		}
+	})
+}
+
+func TestBorrowingABorrowedSeatMakesItLonger(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		for _, term := range []time.Duration{time.Hour, 5 * time.Hour} {
+			lic := granted(t, c.Option())
+			seat, err := lic.Borrow(t.Context(), term, c.SessionConfig().BorrowFolder)
+			_ = lic.Close()
+			if err != nil || seat.Remaining() < term-time.Minute {
+				t.Fatal(seat, err)
+			}
+			_ = seat.Close()
+		}
+	})
+}

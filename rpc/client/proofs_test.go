@@ -1,0 +1,234 @@
+package client_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/client/clienttest"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// relay stands between a program and its cluster, and changes what passes.
+type relay struct {
+	pb.UnimplementedSeatsServer
+	to pb.SeatsClient
+
+	mu     sync.Mutex
+	nonces int
+	first  *pb.Proof
+	// request and answer may be nil; answer returns the proof that is passed on.
+	request func(*pb.CheckoutRequest)
+	answer  func([]*pb.Lease, *pb.Proof) *pb.Proof
+}
+
+func startRelay(t *testing.T, c *clienttest.Cluster) (*relay, client.Option) {
+	behind, err := client.New(c.Config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, server, listener := &relay{to: behind.Seats()}, grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true})), bufconn.Listen(1<<16)
+	pb.RegisterSeatsServer(server, r)
+	go server.Serve(listener)
+	t.Cleanup(func() { server.Stop(); _ = behind.Close(context.Background()) })
+	return r, client.WithConfig(client.Config{Dial: func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }})
+}
+
+func (r *relay) change(answer func([]*pb.Lease, *pb.Proof) *pb.Proof) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.answer = answer
+}
+
+func (r *relay) pass(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p != nil {
+		r.nonces++
+	}
+	if r.first = cmp.Or(r.first, p); r.answer == nil {
+		return p
+	}
+	return r.answer(leases, p)
+}
+
+func (r *relay) Checkout(ctx context.Context, req *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
+	if r.request != nil {
+		r.request(req)
+	}
+	a, err := r.to.Checkout(ctx, req)
+	if err == nil {
+		a.Proof = r.pass(a.Leases, a.Proof)
+	}
+	return a, err
+}
+
+func (r *relay) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewResponse, error) {
+	a, err := r.to.Renew(ctx, req)
+	if err == nil {
+		a.Proof = r.pass(a.Leases, a.Proof)
+	}
+	return a, err
+}
+
+func (r *relay) Checkin(ctx context.Context, req *pb.CheckinRequest) (*pb.CheckinResponse, error) {
+	return r.to.Checkin(ctx, req)
+}
+
+func TestAProofThatIsReplayedOrMissingIsNoPermission(t *testing.T) {
+	for name, instead := range map[string]func(*relay) *pb.Proof{
+		"replayed": func(r *relay) *pb.Proof { return r.first },
+		"missing":  func(*relay) *pb.Proof { return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+				c.License("cad", 2)
+				r, relayed := startRelay(t, c)
+				running := granted(t, c.Option(), relayed)
+				r.change(func([]*pb.Lease, *pb.Proof) *pb.Proof { return instead(r) })
+				refused(t, client.ErrNotGenuine, c.Option(), relayed)
+				wantInUse(t, c, 1)
+				c.Advance(66 * time.Minute)
+				wantLost(t, running, client.NotGenuine)
+				wantInUse(t, c, 0)
+			})
+		})
+	}
+}
+
+func TestProofsAreAskedForHourlyAndOnlyWithKeys(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 2)
+		plain, relayed := startRelay(t, c)
+		granted(t, withoutKeys(c), relayed)
+		keyed, relayed := startRelay(t, c)
+		lic := granted(t, c.Option(), relayed)
+		c.License("cad", 1) // takes no seat from a running program
+		c.Advance(150 * time.Minute)
+		if plain.nonces != 0 || keyed.nonces != 3 || !lic.Valid() {
+			t.Errorf("%d proofs without keys, %d with; %s", plain.nonces, keyed.nonces, lic.Reason())
+		}
+	})
+}
+
+func TestWhatIsNotSignedIsNotBelieved(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		c.License("viewer", 1)
+		r, relayed := startRelay(t, c)
+		r.change(func(leases []*pb.Lease, p *pb.Proof) *pb.Proof {
+			for _, l := range leases {
+				l.Feature, l.Count, l.Variant, l.RemainingMs = "cad", 9, "pro", math.MaxUint32
+			}
+			return p
+		})
+		lic := granted(t, c.Option(), relayed)
+		c.Advance(time.Minute)
+		if lic.Count() != 1 || lic.Licence().Variant != "" || lic.Remaining() > 75*time.Minute {
+			t.Error(lic.Count(), lic.Licence(), lic.Remaining())
+		}
+		r.request = func(req *pb.CheckoutRequest) { req.Items[0].Feature = "viewer" }
+		refused(t, client.ErrNotGenuine, c.Option(), relayed)
+	})
+}
+
+func TestASeatFromTheQueueIsProved(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		wait := client.WithWait(time.Minute)
+		holdBriefly := func() {
+			other := granted(t, withoutKeys(c))
+			time.AfterFunc(10*time.Second, func() { _ = other.Close() })
+		}
+		c.Forge("cad", 1)
+		holdBriefly()
+		refused(t, client.ErrNotGenuine, c.Option(), wait)
+		c.License("cad", 1)
+		holdBriefly()
+		granted(t, c.Option(), wait)
+	})
+}
+
+func TestOnlyGenuineSeatsOfACrashedRunAreAdopted(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.Forge("cad", 1)
+		c.License("mesh", 1)
+		crashed := granted(t, withoutKeys(c)).Session()
+		mesh, err := crashed.Checkout(t.Context(), client.Item{Feature: "mesh"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		crashed.Suspend()
+		sdk, err := client.New(c.Config())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sdk.Close(t.Context())
+		s, err := sdk.OpenSession(t.Context(), c.SessionConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Leases(); len(got) != 1 || got[0].Ref() != mesh[0].Ref() || !got[0].Valid() {
+			t.Errorf("adopted %v, want mesh", got)
+		}
+		c.Advance(time.Second)
+		wantInUse(t, c, 0)
+		_, err = sdk.Borrow(t.Context(), client.BorrowConfig{Item: client.Item{Feature: "cad"}, For: time.Hour, Folder: t.TempDir()})
+		if !errors.Is(err, client.ErrNotGenuine) {
+			t.Errorf("borrowing it: %v", err)
+		}
+		wantInUse(t, c, 0)
+	})
+}
+
+func TestAProgramMayInsistOnABoundLicence(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		insist := client.WithConfig(client.Config{RequireBound: true})
+		c.License("cad", 2, "cluster: any")
+		granted(t, c.Option())
+		refused(t, client.ErrNotGenuine, c.Option(), insist)
+		c.License("cad", 2)
+		granted(t, c.Option(), insist)
+	})
+}
+
+func TestABorrowedSeatCountsByItsProofAlone(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		folder := c.SessionConfig().BorrowFolder
+		proofs := func() []string {
+			names, _ := filepath.Glob(filepath.Join(folder, "*.proof"))
+			return names
+		}
+		c.License("cad", 1)
+		c.License("viewer", 1)
+		c.Borrow("cad", time.Hour)
+		ofCad := proofs()[0]
+		c.Borrow("viewer", time.Hour)
+		ofViewer := slices.DeleteFunc(proofs(), func(name string) bool { return name == ofCad })[0]
+		c.Disconnect()
+		if err := os.WriteFile(filepath.Join(folder, "jwks.json"), []byte("damaged"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_ = granted(t, c.Option()).Close()
+		if err := os.Remove(ofCad); err != nil {
+			t.Fatal(err)
+		}
+		refused(t, client.ErrNotGenuine, c.Option())
+		if err := os.Rename(ofViewer, ofCad); err != nil {
+			t.Fatal(err)
+		}
+		refused(t, client.ErrNotGenuine, c.Option())
+	})
+}
