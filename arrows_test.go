@@ -89,7 +89,10 @@ var arrows = []struct {
 	may  []string
 	why  string
 }{
-	{"lease", nil, "the rules depend on nothing, so that they can be read, tested and simulated by themselves"},
+	{"lease", []string{"lease/internal/table", "lease/flexnet"}, "the rules depend only on their own tables, so that they can be read, tested and simulated alone"},
+	{"lease/internal/table", nil, "data structures know nothing about seats"},
+	{"lease/flexnet", nil, "a table of another product's numbers and words"},
+	{"lease/usage", []string{"lease"}, "reports add up the ledger's events and decide nothing"},
 	{"lease/license", []string{"lease"}, "licence files become the words of the rules and know nothing else"},
 	{"lease/offline", []string{"lease"}, "a token is verified where there is neither network nor server"},
 	{"lease/proof", []string{"lease", "lease/license", "lease/offline"}, "a proof is verified inside other people's programs, also without a network"},
@@ -252,13 +255,15 @@ var impure = map[string]string{
 	"unsafe":       "the rules have no business with memory",
 }
 
+var pureRooms = []string{"lease", "lease/access", "lease/flexnet", "lease/internal/table", "lease/usage"}
+
 func TestRulesImportPureStandardLibraryOnly(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || s.room != "lease" && s.room != "lease/access" {
+		if s.test || !slices.Contains(pureRooms, s.room) {
 			continue
 		}
 		for _, imp := range s.imports() {
-			if !isStandard(imp) && imp != module+"/lease" {
+			if !isStandard(imp) && !slices.Contains(pureRooms, strings.TrimPrefix(imp, module+"/")) {
 				t.Errorf("%s imports %s: the rules import the standard library only", s.path, imp)
 			}
 			if why, bad := impure[imp]; bad {
@@ -274,7 +279,7 @@ var clockCalls = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc"
 func TestNoProcessClockInPureRooms(t *testing.T) {
 	for _, s := range sources(t) {
 		sown := strings.HasSuffix(s.path, "_broken.go") // in builds with the tag "mutants" only
-		if s.test || sown || s.room != "lease" && s.room != "lease/license" && s.room != "lease/access" && s.room != "fsm" {
+		if s.test || sown || !slices.Contains(pureRooms, s.room) && s.room != "lease/license" && s.room != "fsm" {
 			continue
 		}
 		s.eachCall("time", clockCalls, func(pos token.Pos, name string) {

@@ -87,7 +87,7 @@ type Node struct {
 	buildReports   atomic.Pointer[[]report]  // what the members understand; nil: no upgrade is under way
 	tooOld         atomic.Pointer[[]string]  // alarms of those that may not join
 	dispute        atomic.Pointer[dispute]   // nil: the ledgers were not compared yet
-	savedTokens    atomic.Pointer[fsm.Guard] // tokens known before the start; nil: they are applied again
+	savedTokens    atomic.Pointer[fsm.KnownTokens] // tokens known before the start; nil: they are applied again
 	storedVersion  uint32                    // the log version that the data directory is marked with; owned by watchVersions
 	founders       string                    // owned by publishSelf, as is the next
 	foundersWarned string                    // the last warning about founding

@@ -49,7 +49,7 @@ func (n *Node) keepTokensSaved(ctx context.Context) {
 	kept, _ := n.Access()
 	for over := false; ; {
 		if now, _ := n.Access(); now != kept {
-			if err := storage.WriteTokens(n.cfg.DataDir, n.fsm.Guard()); err != nil {
+			if err := storage.WriteTokens(n.cfg.DataDir, n.fsm.KnownTokens()); err != nil {
 				n.log.Warn("access tokens not kept in the data directory", "error", err)
 			} else {
 				kept = now

@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -10,8 +11,8 @@ import (
 )
 
 // CreateToken adds an access token; First asks for the one that begins it all, Reset for an
-// admin's in the place of lost ones. Only the digest of the token is in the command. To the
-// rules of seats it is a Tick.
+// admin's in the place of lost ones. Only the digest of the token is in the command. It is
+// not for the ledger.
 type CreateToken struct {
 	lease.Foreign
 	Token        access.Token
@@ -19,7 +20,7 @@ type CreateToken struct {
 	By           string // who asked, for the audit trail
 }
 
-// RevokeToken takes an access token away. To the rules of seats it is a Tick.
+// RevokeToken takes an access token away. It is not for the ledger.
 type RevokeToken struct {
 	lease.Foreign
 	ID string
@@ -32,26 +33,19 @@ func (f *FSM) Access() (*access.Table, lease.Calendar) {
 	return f.tokens.Load(), lease.Calendar(f.today.Load())
 }
 
-// carryOutAccess applies a command about tokens; false: it is about something else.
-func (f *FSM) carryOutAccess(cmd lease.Command) (lease.Reply, bool) {
-	var table *access.Table
-	var refusal *lease.Refusal
-	switch c := cmd.(type) {
-	case CreateToken:
-		if c.Reset {
-			table, refusal = f.tokens.Load().Reset(c.Token, f.book.Calendar())
-			break
-		}
-		table, refusal = f.tokens.Load().Create(c.Token, c.First, f.book.Calendar())
-	case RevokeToken:
-		table, refusal = f.tokens.Load().Revoke(c.ID, f.book.Calendar())
-	default:
-		return lease.Reply{}, false
+func (f *FSM) createToken(c CreateToken) lease.Reply {
+	if c.Reset {
+		return f.storeTokens(f.tokens.Load().Reset(c.Token, f.book.Calendar()))
 	}
+	return f.storeTokens(f.tokens.Load().Create(c.Token, c.First, f.book.Calendar()))
+}
+
+// storeTokens puts a changed table in place, unless the change was refused.
+func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Reply {
 	if refusal == nil {
 		f.tokens.Store(table)
 	}
-	return lease.Reply{Refusal: refusal}, true
+	return lease.Reply{Refusal: refusal}
 }
 
 // toAccess encodes a command about tokens, nil for any other.
@@ -125,4 +119,38 @@ func auditAccess(cmd lease.Command) (AuditCommand, bool) {
 		return AuditCommand{Kind: "revoke_token", By: c.By, Access: c.ID}, true
 	}
 	return AuditCommand{}, false
+}
+
+// KnownTokens are the access tokens as they were at one place of the log.
+type KnownTokens struct {
+	Index  uint64 // applied by then
+	Tokens *access.Table
+	Today  lease.Calendar
+}
+
+// KnownTokens returns the access tokens with their place in the log.
+func (f *FSM) KnownTokens() KnownTokens {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return KnownTokens{f.status.AppliedIndex, f.tokens.Load(), f.book.Calendar()}
+}
+
+// Write writes the tokens in the form of a snapshot that holds nothing else.
+func (k KnownTokens) Write(out io.Writer) error {
+	w := newRecordWriter(out)
+	w.write([]byte(snapshotMagic))
+	w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Header{Header: &logv1.SnapshotHeader{
+		Version: FirstVersion, AppliedIndex: k.Index, Calendar: int64(k.Today),
+	}}})
+	putTokens(w, k.Tokens)
+	return w.end()
+}
+
+// ReadKnownTokens reads what Write has written.
+func ReadKnownTokens(in io.Reader) (KnownTokens, error) {
+	st, book, _, tokens, err := readSnapshot(in, LatestVersion)
+	if err != nil {
+		return KnownTokens{}, err
+	}
+	return KnownTokens{st.AppliedIndex, tokens, book.Calendar()}, nil
 }

@@ -17,7 +17,7 @@ var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events"}
 
 // ownOrder are types that keep the same in an order of their own: by a seed, or by what was last
 // asked. Their owners check them.
-var ownOrder = []string{"slotIndex", "dueIndex", "duePools", "crowds", "matcher"}
+var ownOrder = []string{"Index", "Due", "DueByPool", "crowds", "matcher"}
 
 // differentlyDerived gives the first field in which two ledgers differ, and both.
 func differentlyDerived(a, b *lease.Book) (field, x, y string) {
@@ -41,7 +41,7 @@ func differentlyDerived(a, b *lease.Book) (field, x, y string) {
 
 // derivedText shows a value so that equal texts mean equal use: nothing, empty and zero are one.
 func derivedText(v reflect.Value) string {
-	if slices.Contains(ownOrder, v.Type().Name()) {
+	if name, _, _ := strings.Cut(v.Type().Name(), "["); slices.Contains(ownOrder, name) {
 		return ""
 	}
 	switch v.Kind() {
@@ -51,7 +51,7 @@ func derivedText(v reflect.Value) string {
 		}
 		return derivedText(v.Elem())
 	case reflect.Struct:
-		if v.Type().Name() == "numbers" {
+		if v.Type().Name() == "Numbers" {
 			return freeNumbers(v)
 		}
 		var parts []string

@@ -1,13 +1,20 @@
 package fsm
 
-import "sort"
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"sort"
 
-// maxDigests is how many entries back a state machine can say what it made of the log. Nodes compare
-// where they stood half a second ago: a thousand entries at full load, and a follower that keeps up is
-// as many behind at most.
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// maxDigests is how many past state hashes are kept. Nodes compare the hashes of half a second ago,
+// which is a thousand entries at full load, and a healthy follower is at most as many behind.
 const maxDigests = 4096
 
-// Digest is what a state machine has made of the log up to an entry.
+// Digest is the state hash after one entry.
 type Digest struct {
 	Index uint64
 	Hash  [32]byte // Status.StateHash after that entry
@@ -35,11 +42,73 @@ func (d *digests) upTo(index uint64) Digest {
 	return at(max(0, after-1))
 }
 
-// Digest says what this state machine made of the log up to an index. Its own index is lower if there
-// is no such entry yet, and higher if that is too long ago. Two that have one index and not one hash
-// are of ledgers that differ, and so are all that follow them.
+// Digest returns the state hash at an index. The result has a lower index if that entry is not
+// applied yet, and a higher one if its hash is no longer kept. Different hashes at one index mean
+// that the ledgers differ from there on.
 func (f *FSM) Digest(upTo uint64) Digest {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.digests.upTo(upTo)
+}
+
+// keptChain is the largest buffer that is kept for hashing replies: more than twice what an entry
+// full of renewals needs.
+const keptChain = 256 << 10
+
+// extendHash extends the state hash by the entry and by what came of it, so that replicas
+// that read the same log and judged it differently are found out too.
+func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply) {
+	h := sha256.New()
+	h.Write(f.status.StateHash[:])
+	buf := f.chained[:0]
+	buf = binary.BigEndian.AppendUint64(buf, l.Index)
+	buf = binary.BigEndian.AppendUint64(buf, l.Term)
+	buf = binary.BigEndian.AppendUint64(buf, uint64(f.book.Now()))
+	for i := range replies {
+		buf = appendReply(buf, &replies[i])
+	}
+	h.Write(l.Data)
+	h.Write(buf)
+	h.Sum(f.status.StateHash[:0])
+	if f.chained = buf; cap(buf) > keptChain {
+		f.chained = nil
+	}
+}
+
+// appendReply encodes what a reply says that another replica must say too, whatever its build: a node
+// whose hash differs ends.
+func appendReply(buf []byte, r *lease.Reply) []byte {
+	if r.Refusal != nil {
+		buf = append(buf, r.Refusal.Reason...)
+	}
+	buf = append(buf, byte(len(r.Leases)), byte(len(r.Lost)), byte(len(r.Released)))
+	for i := range r.Leases {
+		x := &r.Leases[i]
+		buf = binary.BigEndian.AppendUint64(buf, uint64(x.ID))
+		buf = binary.BigEndian.AppendUint64(buf, uint64(x.Token))
+		buf = binary.BigEndian.AppendUint64(buf, uint64(x.Deadline))
+		for _, n := range x.Seats {
+			buf = binary.AppendUvarint(buf, uint64(n))
+		}
+	}
+	for _, x := range r.Lost {
+		buf = binary.BigEndian.AppendUint64(buf, uint64(x.ID))
+	}
+	for _, x := range r.Released {
+		buf = binary.BigEndian.AppendUint64(buf, uint64(x.ID))
+	}
+	if p := r.Place; p != nil {
+		buf = binary.AppendUvarint(buf, p.Ticket)
+		buf = binary.AppendUvarint(buf, uint64(p.Position))
+	}
+	for i := range r.Refused {
+		buf = append(append(buf, r.Refused[i].Refusal.Reason...), 0)
+	}
+	for i := range r.Renewed {
+		x := &r.Renewed[i]
+		buf = append(append(buf, x.Reason...), 0)
+		buf = binary.AppendUvarint(buf, uint64(x.Leases))
+		buf = binary.AppendUvarint(buf, uint64(x.Remaining))
+	}
+	return appendLent(buf, r.Lent)
 }

@@ -1,4 +1,4 @@
-// Package fsm turns the ledger into a replicated state machine. It is the only room that
+// Package fsm turns the ledger into a replicated state machine. It is the only package that
 // knows both raft and lease: it encodes commands into log entries, checks on apply that an
 // entry belongs to the current epoch, lets the Book judge the commands, and writes and
 // reads snapshots.

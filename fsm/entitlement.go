@@ -8,8 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The two directions of what a licence grants. What is not there costs no byte, so files
-// and snapshots from before it was known read as they did.
+// Encoding and decoding of entitlements. Zero fields take no bytes, so older entries and snapshots
+// read as before.
 
 // toInstall picks the oldest kind of command of which no build would skip a part in silence.
 func toInstall(c lease.InstallLicence) *logv1.Command {

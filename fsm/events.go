@@ -6,11 +6,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// keepEvents is how many places in the queue that ended a node remembers, for requests
-// that wait: a reader is behind by one entry, or it looks for itself.
+// keepEvents is how many Dequeued events a node keeps for waiting requests. A reader that falls
+// further behind asks the ledger.
 const keepEvents = 8 << 10
 
-// ring tells what the last entry brought, and remembers whose wait has ended.
+// ring holds the events of the last entry, and the latest Dequeued events.
 type ring struct {
 	last  []lease.Event
 	kept  []lease.Event // Dequeued

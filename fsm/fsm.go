@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -98,17 +96,13 @@ type FSM struct {
 	tokens   atomic.Pointer[access.Table]
 	today    atomic.Int64  // the book's calendar, for tokens
 	replaced []lease.Event // taken earlier in this entry, also of a ledger that a restore replaced
-	told     int           // of replaced: how many Step was told of
+	reported int           // of replaced: how many Step has seen
 	unsaved  atomic.Int64
 
 	// Memory that the next entry uses again.
 	many    roomForMany // at most lease.MaxRenewMany
 	chained []byte      // at most keptChain
 }
-
-// keptChain is how much memory is kept for what is hashed of an entry's replies: more than
-// twice what the 13,000 of an entry full of renewals have.
-const keptChain = 256 << 10
 
 // New returns an empty state machine.
 func New(opts Options) *FSM {
@@ -136,7 +130,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	named := f.named(e)
-	o := f.apply(l, e, named)
+	o := f.applyEntry(l, e, named)
 	f.digests.add(Digest{l.Index, o.StateHash})
 	if f.opts.Observe != nil {
 		e.Commands = named
@@ -145,13 +139,13 @@ func (f *FSM) Apply(l *raft.Log) any {
 	return o
 }
 
-// apply carries out an entry. named are its commands as Step is to see them.
-func (f *FSM) apply(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome {
+// applyEntry carries out an entry. named are its commands as Step is to see them.
+func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome {
 	o := Outcome{Index: l.Index, Term: l.Term}
 	f.events.last = nil
 	switch {
 	case e.Lead != nil:
-		f.lead(l, e)
+		f.beginEpoch(l, e)
 	case e.Epoch != f.status.Epoch.Index && !lease.Broken(lease.GuardEpoch),
 		l.Term != f.status.Epoch.Term && !lease.Broken(lease.GuardTerm):
 		o.Stale, o.Now, o.Epoch, o.StateHash = true, f.book.Now(), f.status.Epoch, f.status.StateHash
@@ -165,12 +159,12 @@ func (f *FSM) apply(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome
 				f.opts.Fatal(fmt.Errorf("log index %d: a command this build does not know; run the version that wrote it, or a later one", l.Index))
 				continue
 			}
-			o.Replies[i] = f.carryOut(l, cmd)
+			o.Replies[i] = f.applyCommand(l, cmd)
 			if f.opts.Observe != nil {
 				o.Steps = append(o.Steps, len(f.replaced)+f.book.Happened())
 			}
 			if f.opts.Step != nil {
-				f.step(l, named[i], o.Replies[i])
+				f.reportStep(l, named[i], o.Replies[i])
 			}
 		}
 		events := f.book.TakeEvents()
@@ -178,14 +172,35 @@ func (f *FSM) apply(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome
 			events = append(f.replaced, events...)
 		}
 		f.events.add(events)
-		f.replaced, f.told = nil, 0
+		f.replaced, f.reported = nil, 0
 	}
 	f.status.AppliedIndex, f.status.AppliedTerm = l.Index, l.Term
 	o.Now, o.Epoch = f.book.Now(), f.status.Epoch
-	f.chain(l, o.Replies)
+	f.extendHash(l, o.Replies)
 	o.StateHash = f.status.StateHash
 	f.today.Store(int64(f.book.Calendar()))
 	return o
+}
+
+// applyCommand carries out the state machine's own commands and gives all others to the ledger.
+func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
+	switch c := cmd.(type) {
+	case RestorePart:
+		return lease.Reply{Refusal: f.stage.add(c)}
+	case Restore:
+		return lease.Reply{Refusal: f.restore(l, c)}
+	case RaiseVersion:
+		f.raise(l, c)
+		return lease.Reply{}
+	case CreateToken:
+		return f.createToken(c)
+	case RevokeToken:
+		return f.storeTokens(f.tokens.Load().Revoke(c.ID, f.book.Calendar()))
+	}
+	if isNext(cmd) {
+		return lease.Reply{}
+	}
+	return f.book.Apply(l.Index, cmd)
 }
 
 // named are the commands of an entry as Options.Named wants them told, before the entry ends one
@@ -218,80 +233,22 @@ func (f *FSM) Located(cmd lease.Command) lease.Command {
 	return cmd
 }
 
-// step tells of one command.
-func (f *FSM) step(l *raft.Log, pb *logv1.Command, r lease.Reply) {
+// reportStep calls Options.Step for one command.
+func (f *FSM) reportStep(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	f.replaced = append(f.replaced, f.book.TakeEvents()...)
-	f.opts.Step(l, pb, r, f.book, f.replaced[f.told:])
-	f.told = len(f.replaced)
+	f.opts.Step(l, pb, r, f.book, f.replaced[f.reported:])
+	f.reported = len(f.replaced)
 }
 
-// lead starts the epoch of a new leader. Time does not move: the new leader counts on
+// beginEpoch starts the epoch of a new leader. Time does not move: the new leader counts on
 // from the last committed time.
-func (f *FSM) lead(l *raft.Log, e *logv1.Entry) {
+func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 	f.status.Epoch = Epoch{Index: l.Index, Term: l.Term, Node: e.Lead.Node, APIAddress: e.Lead.ApiAddress}
 	if f.status.ClusterID == "" {
 		f.status.ClusterID = e.Lead.ClusterId
 	}
 	f.stage = stage{} // what another leader had begun to restore
 	f.book.Advance(f.book.Now(), lease.Calendar(e.Calendar))
-}
-
-// chain extends the state hash by the entry and by what came of it, so that replicas
-// that read the same log and judged it differently are found out too.
-func (f *FSM) chain(l *raft.Log, replies []lease.Reply) {
-	h := sha256.New()
-	h.Write(f.status.StateHash[:])
-	buf := f.chained[:0]
-	buf = binary.BigEndian.AppendUint64(buf, l.Index)
-	buf = binary.BigEndian.AppendUint64(buf, l.Term)
-	buf = binary.BigEndian.AppendUint64(buf, uint64(f.book.Now()))
-	for i := range replies {
-		buf = appendReply(buf, &replies[i])
-	}
-	h.Write(l.Data)
-	h.Write(buf)
-	h.Sum(f.status.StateHash[:0])
-	if f.chained = buf; cap(buf) > keptChain {
-		f.chained = nil
-	}
-}
-
-// appendReply encodes what a reply says that another replica must say too, whatever its build: a node
-// whose hash differs ends.
-func appendReply(buf []byte, r *lease.Reply) []byte {
-	if r.Refusal != nil {
-		buf = append(buf, r.Refusal.Reason...)
-	}
-	buf = append(buf, byte(len(r.Leases)), byte(len(r.Lost)), byte(len(r.Released)))
-	for i := range r.Leases {
-		x := &r.Leases[i]
-		buf = binary.BigEndian.AppendUint64(buf, uint64(x.ID))
-		buf = binary.BigEndian.AppendUint64(buf, uint64(x.Token))
-		buf = binary.BigEndian.AppendUint64(buf, uint64(x.Deadline))
-		for _, n := range x.Seats {
-			buf = binary.AppendUvarint(buf, uint64(n))
-		}
-	}
-	for _, x := range r.Lost {
-		buf = binary.BigEndian.AppendUint64(buf, uint64(x.ID))
-	}
-	for _, x := range r.Released {
-		buf = binary.BigEndian.AppendUint64(buf, uint64(x.ID))
-	}
-	if p := r.Place; p != nil {
-		buf = binary.AppendUvarint(buf, p.Ticket)
-		buf = binary.AppendUvarint(buf, uint64(p.Position))
-	}
-	for i := range r.Refused {
-		buf = append(append(buf, r.Refused[i].Refusal.Reason...), 0)
-	}
-	for i := range r.Renewed {
-		x := &r.Renewed[i]
-		buf = append(append(buf, x.Reason...), 0)
-		buf = binary.AppendUvarint(buf, uint64(x.Leases))
-		buf = binary.AppendUvarint(buf, uint64(x.Remaining))
-	}
-	return appendLent(buf, r.Lent)
 }
 
 // Read calls fn with the ledger as it is; fn must not change or keep it.

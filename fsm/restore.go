@@ -31,8 +31,7 @@ const (
 )
 
 // RestorePart stages a piece of the backup with the checksum Sum. Pieces come in order;
-// one at offset 0 begins anew, and an empty one drops what was staged. To the rules it is
-// a Tick.
+// one at offset 0 begins anew, and an empty one drops what was staged. It is not for the ledger.
 type RestorePart struct {
 	lease.Foreign
 	Sum    [32]byte
@@ -42,7 +41,7 @@ type RestorePart struct {
 
 // Restore makes the staged backup the state: sessions, leases and licences are those of
 // the backup, continued by lease.Book.Resume. It begins an epoch, so that every entry
-// proposed before it and not yet applied has no effect. To the rules it is a Tick.
+// proposed before it and not yet applied has no effect. It is not for the ledger.
 type Restore struct {
 	lease.Foreign
 	Sum  [32]byte
@@ -101,26 +100,6 @@ func notStaged(format string, args ...any) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Invalid, Message: "not restored: " + fmt.Sprintf(format, args...), Final: true}
 }
 
-// carryOut applies one command. All but restores are for the rules.
-func (f *FSM) carryOut(l *raft.Log, cmd lease.Command) lease.Reply {
-	switch c := cmd.(type) {
-	case RestorePart:
-		return lease.Reply{Refusal: f.stage.add(c)}
-	case Restore:
-		return lease.Reply{Refusal: f.restore(l, c)}
-	case RaiseVersion:
-		f.raise(l, c)
-		return lease.Reply{}
-	}
-	if isNext(cmd) {
-		return lease.Reply{}
-	}
-	if reply, ok := f.carryOutAccess(cmd); ok {
-		return reply
-	}
-	return f.book.Apply(l.Index, cmd)
-}
-
 // restore replaces the ledger. A backup that is not staged whole is refused on every
 // node; one that cannot be read although it is whole was written by a later version than
 // this one, and this node must not go on without it.
@@ -152,9 +131,9 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	return nil
 }
 
-// takenOver names the lineage of a cluster that goes on in the place of the one that the
-// backup is of. Nodes of that one, should they come back, have its cluster id and another
-// lineage. The id of the cluster that takes over is random, so no two ever agree.
+// takenOver names the lineage of a cluster that replaces the one that a backup is of. Should nodes
+// of the old one come back, they have the same cluster id and another lineage. The new cluster's own
+// id is random, so no two lineages are equal.
 func takenOver(l *raft.Log, c Restore, own string) string {
 	h := sha256.New()
 	h.Write([]byte("taken over by " + own))

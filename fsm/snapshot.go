@@ -295,8 +295,8 @@ func (r *recordReader) checksum() error {
 	return nil
 }
 
-// SnapshotWhole reads a snapshot of so many bytes and says whether its checksum matches. What is
-// in it comes to light when it is restored.
+// SnapshotWhole reports whether the checksum of a snapshot of size bytes matches. It does not check
+// the content.
 func SnapshotWhole(in io.Reader, size int64) bool {
 	sum, want := crc32.New(CRCTable), make([]byte, crc32.Size)
 	if _, err := io.CopyN(sum, in, size-crc32.Size); err != nil {

@@ -88,7 +88,7 @@ func (e *NewerError) Error() string {
 }
 
 // RaiseVersion makes Version what the log may hold from here on, once every member has
-// said that it understands it. It never falls. To the rules it is a Tick.
+// said that it understands it. It never falls. It is not for the ledger.
 type RaiseVersion struct {
 	lease.Foreign
 	Version uint32

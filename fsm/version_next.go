@@ -20,7 +20,7 @@ const noteKind = 139
 
 func init() { since[noteKind] = LatestVersion }
 
-// Note puts a text into the log and changes nothing. To the rules it is a Tick.
+// Note puts a text into the log and changes nothing. It is not for the ledger.
 type Note struct {
 	lease.Foreign
 	Text string

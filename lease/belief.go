@@ -46,7 +46,7 @@ func (b *Belief) Confirm(sent Instant, remaining, grace time.Duration) {
 	b.active, b.grace = max(b.active, active), max(b.grace, end)
 }
 
-// End makes the belief Gone for good: the cluster said so, or the seat was returned.
+// End makes the belief Gone permanently: the cluster said so, or the seat was returned.
 func (b *Belief) End() { b.over = true }
 
 // Ended says whether End was called.

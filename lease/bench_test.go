@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 func manySession(n int) lease.SessionRef {
@@ -304,12 +305,12 @@ func BenchmarkApplyPolicy(b *testing.B) {
 
 // Denials that nobody is served for, of few askers: each also pushes an old one out.
 func BenchmarkUnserved(b *testing.B) {
-	var u lease.Unserved
+	var u usage.Unserved
 	e := lease.Event{Tenant: "t", Feature: "cad", Principal: lease.Principal{User: "ann", Host: "ws1"}}
 	index := uint64(0)
 	for b.Loop() {
 		index++
-		u.Denied(&e, lease.DenialID{Index: index})
+		u.Denied(&e, usage.DenialID{Index: index})
 	}
 }
 
@@ -424,5 +425,24 @@ func BenchmarkCheckoutAmongPatterns(b *testing.B) {
 		apply(b, book, asks[i%2])
 		apply(b, book, lease.CheckIn{Session: asks[i%2].Session})
 		book.TakeEvents()
+	}
+}
+
+// What a live lease may cost, with a session of its own, a numbered request, names and a
+// share rule; the benchmark says what it does at a million.
+func TestALeaseTakesLessThan300BytesOfHeap(t *testing.T) {
+	const most = 300
+	live := inFull[uint64](200_000, 50_000)
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	book := fullOf(t, int(live), shared("cad", lease.MaxCount, 4), numberedCheckout)
+	runtime.GC()
+	runtime.ReadMemStats(&after)
+	runtime.KeepAlive(book)
+	if got := (after.HeapAlloc - before.HeapAlloc) / live; got > most {
+		t.Errorf("%d bytes, want at most %d", got, most)
+	} else {
+		t.Logf("%d bytes", got)
 	}
 }

@@ -1,9 +1,10 @@
 package lease
 
 import (
-	"fmt"
 	"slices"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // A booking keeps seats for a job from now until a fixed time: a scheduler makes it when
@@ -75,7 +76,7 @@ type BookedLine struct {
 	Item Item
 	Pool uint32
 	Used int
-	// Payer is the pool whose seats are kept beside them because the item costs tokens; 0:
+	// Payer is the pool whose seats are kept too, because the item costs tokens; 0:
 	// it costs none.
 	Payer uint32
 }
@@ -107,9 +108,9 @@ type BookedItem struct {
 
 // bookingState is what is derived of the bookings.
 type bookingState struct {
-	slots numbers
+	slots table.Numbers
 	byID  map[featureKey]uint32 // tenant and id
-	due   dueIndex
+	due   table.Due[Time]
 	kept  map[uint32]int // by pool: seats booked and not leased
 }
 
@@ -118,7 +119,7 @@ func newBookingState() bookingState {
 }
 
 func (t *tables) bookingAt(slot uint32) *BookingRecord {
-	if x := t.bookings.at(slot); x != nil && *x != nil {
+	if x := t.bookings.At(slot); x != nil && *x != nil {
 		return *x
 	}
 	return nil
@@ -134,7 +135,7 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 		return Reply{Refusal: r}
 	}
 	slot := b.booking.byID[featureKey{c.Tenant, c.ID}]
-	if slot != 0 && b.bookingAt(slot).Until <= b.Now() { // it keeps nothing from its own successor
+	if slot != 0 && b.bookingAt(slot).Until <= b.Now() { // it is over, and must not block its successor
 		b.endBooking(slot)
 		slot = 0
 	}
@@ -149,11 +150,11 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 		return Reply{Refusal: refuse(Overloaded, "the cluster holds %d bookings, the most it takes; cancel some", MaxBookings)}
 	}
 	// It finds its seats as a checkout by somebody new would.
-	ask := Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}
-	lines, refusal := b.planBooking(&ask)
+	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}, 0)
+	lines, refusal := b.planBooking(&req)
 	short := func() bool { return refusal != nil && reclaimHelps(refusal) }
-	if short() && !b.regain(&ask, func() bool {
-		lines, refusal = b.planBooking(&ask)
+	if short() && !b.reclaimFor(&req, func() bool {
+		lines, refusal = b.planBooking(&req)
 		return !short()
 	}) {
 		return Reply{Refusal: stillDue()}
@@ -161,9 +162,9 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	slot = b.booking.slots.take()
+	slot = b.booking.slots.Take()
 	b.Bookings++
-	*b.bookings.mut(b.gen, slot) = &BookingRecord{
+	*b.bookings.Edit(b.gen, slot) = &BookingRecord{
 		Number: b.Bookings, Tenant: c.Tenant, ID: c.ID, Only: c.Only, By: c.By,
 		Made: b.Now(), MadeDate: b.Calendar(), Until: b.Now().Add(c.For), Lines: lines,
 	}
@@ -200,109 +201,23 @@ func checkBooking(c *MakeBooking) *Refusal {
 	return nil
 }
 
-// planBooking finds the seats of each item in one pool.
-func (b *Book) planBooking(ask *Checkout) (lines []BookedLine, refusal *Refusal) {
-	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
-		r := refuse(Overloaded, "the cluster was restored from a backup; bookings resume in %v", left.Round(time.Second))
-		r.RetryAfter = left
-		return nil, r
-	}
-	for _, it := range ask.Items {
-		pools, r := b.bookable(ask.Tenant, it)
-		if r != nil {
-			return nil, r
-		}
-		line, ok := BookedLine{Item: it}, false
-		var denied *Refusal
-		for _, i := range pools {
-			if line.Pool, line.Payer, ok = b.bookFrom(ask, i, it.Count, lines); !ok {
-				continue
-			}
-			r := b.jobForbidden(ask.Principal, append(slices.Clip(lines), line))
-			if ok = r == nil; ok {
-				break
-			}
-			denied = nearer(denied, r)
-		}
-		if !ok && denied != nil {
-			return nil, denied
-		}
-		if !ok {
-			return nil, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usage(pools))
-		}
-		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
-			return nil, refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
-		}
-		lines = append(lines, line)
-	}
-	return lines, nil
-}
-
-// bookable lists the pools that could ever keep the item for a job, lowest version first: those
-// that fit but for what comes with a suite, which is paid by a seat of its holder.
-func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
-	pools, r := b.fitting(tenant, it)
-	if r != nil {
-		return nil, r
-	}
-	suite, largest := b.pools.at(pools[0]).Draw.Of, 0
-	pools = slices.DeleteFunc(pools, func(i uint32) bool { return b.pools.at(i).Draw.Suite })
-	if len(pools) == 0 {
-		return nil, refuse(Invalid, "feature %s comes with the suite %s, of which a seat is its holder's, whoever that will be; it cannot be booked: let the job wait for it (wait_ms, --wait)", it.Feature, suite)
-	}
-	for _, i := range pools {
-		largest = max(largest, b.largest(i))
-	}
-	if it.Count > largest {
-		return nil, refuse(TooManyRequested, "feature %s: %d seats asked, the licence counts %d outside of suites; only these can be booked", it.Feature, it.Count, largest)
-	}
-	return pools, nil
-}
-
-// bookFrom says whether n seats of a pool can be kept beside the lines planned before, and
-// which pool would pay for them.
-func (b *Book) bookFrom(ask *Checkout, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
-	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
-		return pool, 0, n <= b.room(pool, ask.Principal, ask) // named twice, which is said
-	}
-	fits := func(i uint32, n int) bool {
-		for k := range before {
-			n += b.lineTakes(&before[k], i)
-		}
-		return n <= b.room(i, ask.Principal, ask)
-	}
-	if !fits(pool, n) {
-		return 0, 0, false
-	}
-	p := b.pools.at(pool)
-	if p.Draw.Of == "" {
-		return pool, 0, true
-	}
-	for _, i := range b.payers(p) {
-		if fits(i, p.Draw.cost(n)) {
-			return pool, i, true
-		}
-	}
-	return 0, 0, false
-}
-
-// lineTakes is how many seats of a pool a line keeps.
-func (b *Book) lineTakes(l *BookedLine, pool uint32) (n int) {
+// seatsKeptBy is how many seats of a pool an item of a booking keeps.
+func (b *Book) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	left := l.Item.Count - l.Used
 	if l.Pool == pool {
 		n += left
 	}
 	if l.Payer == pool && left > 0 {
-		n += b.pools.at(l.Pool).Draw.cost(left)
+		n += b.pools.At(l.Pool).Draw.cost(left)
 	}
 	return n
 }
 
-// keepLine counts what a line keeps, in (sign 1) or out (-1).
-func (b *Book) keepLine(l *BookedLine, sign int) {
-	b.keep(l.Pool, sign*b.lineTakes(l, l.Pool))
+// countBookedItem adds the seats that an item of a booking keeps (sign 1) or subtracts them (-1).
+func (b *Book) countBookedItem(l *BookedLine, sign int) {
+	b.addBooked(l.Pool, sign*b.seatsKeptBy(l, l.Pool))
 	if l.Payer != 0 {
-		b.keep(l.Payer, sign*b.lineTakes(l, l.Payer))
+		b.addBooked(l.Payer, sign*b.seatsKeptBy(l, l.Payer))
 	}
 }
 
@@ -318,7 +233,7 @@ func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	}
 	after := *l
 	after.Used += int(x.Seats)
-	return l.Payer, b.lineTakes(l, l.Payer) - b.lineTakes(&after, l.Payer)
+	return l.Payer, b.seatsKeptBy(l, l.Payer) - b.seatsKeptBy(&after, l.Payer)
 }
 
 func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
@@ -330,13 +245,13 @@ func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
 func (b *Book) indexBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	b.booking.byID[featureKey{x.Tenant, x.ID}] = slot
-	b.booking.due.push(slot, x.Until)
+	b.booking.due.Push(slot, x.Until)
 	for k := range x.Lines {
-		b.keepLine(&x.Lines[k], 1)
+		b.countBookedItem(&x.Lines[k], 1)
 	}
 }
 
-func (b *Book) keep(pool uint32, n int) {
+func (b *Book) addBooked(pool uint32, n int) {
 	if b.booking.kept[pool] += n; b.booking.kept[pool] == 0 {
 		delete(b.booking.kept, pool)
 	}
@@ -371,22 +286,22 @@ func (b *Book) expireBooking(c ExpireBooking) Reply {
 func (b *Book) endBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	delete(b.booking.byID, featureKey{x.Tenant, x.ID})
-	b.booking.due.remove(slot)
+	b.booking.due.Remove(slot)
 	for k := range x.Lines {
 		l := &x.Lines[k]
-		b.keepLine(l, -1)
-		b.stir(l.Pool)
-		b.stir(l.Payer)
-		b.stirKept(l.Pool)
-		b.stirKept(l.Payer)
+		b.countBookedItem(l, -1)
+		b.markForService(l.Pool)
+		b.markForService(l.Payer)
+		b.markOtherVersions(l.Pool)
+		b.markOtherVersions(l.Payer)
 	}
-	*b.bookings.mut(b.gen, slot) = nil
-	b.booking.slots.put(slot)
+	*b.bookings.Edit(b.gen, slot) = nil
+	b.booking.slots.Put(slot)
 }
 
 // endNextBooking ends the booking that is over longest, if any.
 func (b *Book) endNextBooking() (pools []uint32) {
-	slot, ok := b.booking.due.top(b.Now(), b.bookingDue)
+	slot, ok := b.booking.due.Top(b.Now(), b.bookingDue)
 	if !ok {
 		return nil
 	}
@@ -409,28 +324,28 @@ func (b *Book) booked(pool uint32) int {
 }
 
 // bookingOf finds the booking that a checkout names, if its principal may use it.
-func (b *Book) bookingOf(c *Checkout, who Principal) (slot uint32, refusal *Refusal) {
-	if c.Booking == "" {
+func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
+	if req.Booking == "" {
 		return 0, nil
 	}
-	slot = b.booking.byID[featureKey{c.Tenant, c.Booking}]
+	slot = b.booking.byID[featureKey{req.Tenant, req.Booking}]
 	if slot == 0 || b.bookingAt(slot).Until <= b.Now() {
-		return 0, refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", c.Booking)
+		return 0, refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", req.Booking)
 	}
 	only := b.bookingAt(slot).Only
 	for _, f := range [...]struct{ what, want, have string }{
-		{"user", only.User, who.User}, {"host", only.Host, who.Host}, {"project", only.Project, who.Project},
+		{"user", only.User, req.who.User}, {"host", only.Host, req.who.Host}, {"project", only.Project, req.who.Project},
 	} {
 		if f.want != "" && f.want != f.have {
-			return 0, refuse(Forbidden, "booking %s is for %s %s, not for %q", c.Booking, f.what, f.want, f.have)
+			return 0, refuse(Forbidden, "booking %s is for %s %s, not for %q", req.Booking, f.what, f.want, f.have)
 		}
 	}
 	return slot, nil
 }
 
 // ownBooked is what the booking that a checkout names keeps in a pool for it.
-func (b *Book) ownBooked(pool uint32, who Principal, c *Checkout) (x BookedLease) {
-	slot, _ := b.bookingOf(c, who)
+func (b *Book) ownBooked(pool uint32, req *request) (x BookedLease) {
+	slot, _ := b.bookingOf(req)
 	if slot == 0 {
 		return x
 	}
@@ -444,33 +359,27 @@ func (b *Book) ownBooked(pool uint32, who Principal, c *Checkout) (x BookedLease
 }
 
 // bookedFirst puts the pools in which the checkout's booking keeps seats before others.
-func (b *Book) bookedFirst(pools []uint32, who Principal, c *Checkout) []uint32 {
-	if c.Booking == "" {
-		return pools
-	}
+func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
 	slices.SortStableFunc(pools, func(x, y uint32) int {
-		return int(min(1, b.ownBooked(y, who, c).Seats)) - int(min(1, b.ownBooked(x, who, c).Seats))
+		return int(min(1, b.ownBooked(y, req).Seats)) - int(min(1, b.ownBooked(x, req).Seats))
 	})
 	return pools
 }
 
-// useBooked notes that a new lease has seats of a booking.
+// useBooked records that a new lease has seats of a booking.
 func (b *Book) useBooked(lease uint32, x BookedLease) {
-	if x.Seats == 0 {
-		return
-	}
-	*b.bookedLeases.mut(b.gen, lease) = x
+	*b.bookedLeases.Edit(b.gen, lease) = x
 	b.moveBooked(x, int(x.Seats))
 }
 
 // returnBooked gives the booking back what a lease had of it, if it is not over.
 func (b *Book) returnBooked(lease uint32) {
-	p := b.bookedLeases.at(lease)
+	p := b.bookedLeases.At(lease)
 	if p == nil || p.Number == 0 {
 		return
 	}
 	x := *p
-	*b.bookedLeases.mut(b.gen, lease) = BookedLease{}
+	*b.bookedLeases.Edit(b.gen, lease) = BookedLease{}
 	b.moveBooked(x, -int(x.Seats))
 }
 
@@ -482,10 +391,10 @@ func (b *Book) moveBooked(x BookedLease, n int) {
 	own := *r
 	own.Lines = slices.Clone(r.Lines) // replaced, never written into
 	l := &own.Lines[x.Line]
-	b.keepLine(l, -1)
+	b.countBookedItem(l, -1)
 	l.Used += n
-	b.keepLine(l, 1)
-	*b.bookings.mut(b.gen, x.Booking) = &own
+	b.countBookedItem(l, 1)
+	*b.bookings.Edit(b.gen, x.Booking) = &own
 }
 
 func (b *Book) showBooking(slot uint32) Booking {
@@ -493,7 +402,7 @@ func (b *Book) showBooking(slot uint32) Booking {
 	x := Booking{Tenant: r.Tenant, ID: r.ID, Only: r.Only, By: r.By, Since: r.MadeDate, Remaining: max(0, r.Until.Sub(b.Now()))}
 	for _, l := range r.Lines {
 		it := l.Item
-		it.Version = b.pools.at(l.Pool).Version
+		it.Version = b.pools.At(l.Pool).Version
 		x.Lines = append(x.Lines, BookedItem{it, l.Used})
 	}
 	return x
@@ -510,7 +419,7 @@ func (b *Book) ListBookings(tenant string, limit int) []Booking {
 // number listed, 0 if there are no others.
 func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []uint32
-	b.bookings.all(func(i uint32, r **BookingRecord) bool {
+	b.bookings.All(func(i uint32, r **BookingRecord) bool {
 		if *r != nil && (*r).Number > number && (tenant == "" || (*r).Tenant == tenant) {
 			slots = append(slots, i)
 		}
@@ -529,51 +438,3 @@ func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Boo
 
 // BookingCounts says how many bookings there are.
 func (b *Book) BookingCounts() int { return len(b.booking.byID) }
-
-func (b *Book) checkBookings() (err error) {
-	used := map[uint64]map[uint32]int{}
-	b.bookedLeases.all(func(i uint32, x *BookedLease) bool {
-		if x.Number == 0 {
-			return true
-		}
-		if l := b.leases.at(i); l == nil || l.free() || x.Seats < 1 || x.Seats > l.Count {
-			err = fmt.Errorf("slot %d has booked seats and no lease", i)
-			return false
-		}
-		if used[x.Number] == nil {
-			used[x.Number] = map[uint32]int{}
-		}
-		used[x.Number][x.Line] += int(x.Seats)
-		return true
-	})
-	kept, n := map[uint32]int{}, 0
-	b.bookings.all(func(i uint32, r **BookingRecord) bool {
-		if *r == nil || err != nil {
-			return err == nil
-		}
-		n++
-		x := *r
-		if b.booking.byID[featureKey{x.Tenant, x.ID}] != i || x.Number > b.Bookings || b.booking.due.place(i) < 0 {
-			err = fmt.Errorf("booking %s cannot be found", x.ID)
-		}
-		for k, l := range x.Lines {
-			kept[l.Pool] += l.Item.Count - l.Used
-			if l.Payer != 0 {
-				kept[l.Payer] += b.pools.at(l.Pool).Draw.cost(l.Item.Count - l.Used)
-			}
-			if l.Used < 0 || l.Used > l.Item.Count || l.Used != used[x.Number][uint32(k)] {
-				err = fmt.Errorf("booking %s: %d of %d seats used, leases have %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
-			}
-		}
-		return err == nil
-	})
-	for pool, seats := range b.booking.kept {
-		if err == nil && seats != kept[pool] {
-			err = fmt.Errorf("pool %d: %d seats kept by bookings, %d counted", pool, kept[pool], seats)
-		}
-	}
-	if err == nil && n != len(b.booking.byID) {
-		err = fmt.Errorf("%d bookings, %d found by name", n, len(b.booking.byID))
-	}
-	return err
-}

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Borrowing turns a seat into a lease that its holder may use offline until a date. The
-// ledger keeps the seat charged for as long as the holder may believe in it: it is given
-// back early only by the holder, or by an operator who takes the overdraft on himself.
+// Borrowing turns a seat into a lease that its holder may use offline until a date. The seat stays
+// charged for as long as the holder may use it. Only the holder returns it early, or an operator who
+// accepts an overdraft.
 
 // Limits of a borrowed lease.
 const (
@@ -42,7 +42,7 @@ type RenewBorrow struct {
 	For time.Duration
 }
 
-// ReturnEarly gives a borrowed lease back. Whoever proposes it has seen the holder's token.
+// ReturnEarly gives a borrowed lease back. The proposer has verified the holder's token.
 type ReturnEarly struct{ Ref }
 
 // RevokeBorrow forbids the use of a borrowed lease. Its holder may be offline and not
@@ -96,7 +96,7 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	if r.Refusal != nil || len(r.Leases) == 0 {
 		return r
 	}
-	slot := b.lookup(r.Leases[0].ID)
+	slot := b.findLease(r.Leases[0].ID)
 	if p := b.pinAt(slot); p == nil || p.Kind != PinBorrowed {
 		return Reply{Refusal: refuse(StaleRequest, "request %d was of another kind; number each new request higher", c.Session.Seq)}
 	}
@@ -104,8 +104,8 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	return r
 }
 
-// lend fixes the end of a lease that was granted to be borrowed. A holder who believed in
-// it already goes on believing that.
+// lend fixes the end of a borrowed lease. It is never earlier than the end that its holder was given
+// before.
 func (b *Book) lend(slot uint32, held bool, term time.Duration) {
 	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Calendar(term.Milliseconds())}
 	switch was := b.pinAt(slot); {
@@ -120,20 +120,20 @@ func (b *Book) lend(slot uint32, held bool, term time.Duration) {
 // lent says what goes into a token for the lease, and remembers how long its key must be
 // known.
 func (b *Book) lent(slot uint32) *Lent {
-	g := b.groups.at(b.leases.at(slot).Group)
-	key := b.signs(b.pinAt(slot).Until)
-	return &Lent{Kid: key.Kid, Vendor: b.pools.at(g.Pool).Vendor, Licence: b.licenceOf(g.Pool), Issued: b.Calendar()}
+	g := b.groups.At(b.leases.At(slot).Group)
+	key := b.signingKeyUntil(b.pinAt(slot).Until)
+	return &Lent{Kid: key.Kid, Vendor: b.pools.At(g.Pool).Vendor, Licence: b.licenceOf(g.Pool), Issued: b.Calendar()}
 }
 
 // licenceOf names the licence that gives the pool its seats, by a package too; of several, the
 // first by id.
 func (b *Book) licenceOf(pool uint32) (id string) {
-	p := b.pools.at(pool)
+	p := b.pools.At(pool)
 	for _, x := range b.licences {
 		if x.Tenant != p.Tenant || x.Vendor != p.Vendor {
 			continue
 		}
-		x.lines(func(e *Entitlement, _ string) {
+		x.eachLine(func(e *Entitlement, _ string) {
 			if id == "" && e.Feature == p.Feature && b.findPool(x.poolKey(e)) == pool {
 				id = x.ID
 			}
@@ -147,18 +147,15 @@ func (b *Book) licenceOf(pool uint32) (id string) {
 
 // borrowRefusal says why a request may not borrow n more seats of the pool; nil if it may,
 // or does not want to borrow.
-func (b *Book) borrowRefusal(pool uint32, who Principal, c *Checkout, n int) *Refusal {
-	if c.borrow == 0 {
-		return nil
-	}
-	p, st := b.pools.at(pool), &b.state[pool]
-	hours, home, refusal := b.borrowAllowed(pool, who)
+func (b *Book) borrowRefusal(pool uint32, req *request, n int) *Refusal {
+	p, st := b.pools.At(pool), &b.state[pool]
+	hours, home, refusal := b.borrowAllowed(pool, req.who)
 	most := time.Duration(p.Terms.BorrowHours) * time.Hour
 	if hours > 0 {
 		most = min(most, time.Duration(hours)*time.Hour)
 	}
 	switch {
-	case who.Host == "" && c.InstanceID == "":
+	case req.who.Host == "" && req.InstanceID == "":
 		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
 	case most == 0:
 		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
@@ -166,12 +163,12 @@ func (b *Book) borrowRefusal(pool uint32, who Principal, c *Checkout, n int) *Re
 		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
-	case c.borrow > most:
+	case req.borrow > most:
 		return refuse(BorrowTooLong, "feature %s: may be borrowed for at most %d hours", p.Feature, most/time.Hour)
-	case st.expiry != 0 && b.Calendar()+Calendar(c.borrow.Milliseconds()) > st.expiry:
+	case st.expiry != 0 && b.Calendar()+Calendar(req.borrow.Milliseconds()) > st.expiry:
 		return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", p.Feature, st.expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:
-		seats, lent := b.lendable(pool, who, home)
+		seats, lent := b.lendable(pool, req.who, home)
 		if lent+n <= seats && b.lentSeats[pool]+n <= st.total {
 			return nil
 		}
@@ -180,8 +177,9 @@ func (b *Book) borrowRefusal(pool uint32, who Principal, c *Checkout, n int) *Re
 	return nil
 }
 
-// better is the refusal that leaves more hope: wait, ask for less time, go without.
-func better(r, s *Refusal) *Refusal {
+// milderBorrowRefusal returns the refusal that is easier to overcome: by waiting, else by asking for
+// less time.
+func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	order := []Reason{Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft}
 	if r == nil || slices.Index(order, s.Reason) > slices.Index(order, r.Reason) {
 		return s
@@ -189,11 +187,11 @@ func better(r, s *Refusal) *Refusal {
 	return r
 }
 
-// lentOf is how many seats of a charge are borrowed: those who share a seat take it along once.
+// lentOf is how many seats of a charge are borrowed. A shared seat counts once.
 func (b *Book) lentOf(charge uint32) (n int) {
 	for _, slot := range b.members(charge) {
 		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
-			n = max(n, int(b.leases.at(slot).Count))
+			n = max(n, int(b.leases.At(slot).Count))
 		}
 	}
 	return n
@@ -210,8 +208,8 @@ func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 
 // borrowedSlot is the slot of a borrowed lease; 0: it is none. Every check-in asks.
 func (b *Book) borrowedSlot(r Ref) uint32 {
-	slot := b.lookup(r.ID)
-	if slot == 0 || b.leases.at(slot).Token != r.Token || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed {
+	slot := b.findLease(r.ID)
+	if slot == 0 || b.leases.At(slot).Token != r.Token || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed {
 		return 0
 	}
 	return slot
@@ -222,9 +220,8 @@ func (b *Book) renewBorrow(c RenewBorrow) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	l := b.leases.at(slot)
-	session, pool := l.Session, b.groups.at(l.Group).Pool
-	ask := Checkout{InstanceID: b.owner(session).instance(), borrow: c.For}
+	l := b.leases.At(slot)
+	session, pool := l.Session, b.groups.At(l.Group).Pool
 	switch {
 	case c.For < MinBorrow:
 		refusal = refuse(Invalid, "a seat is borrowed for at least %v, not %v", MinBorrow, c.For)
@@ -233,16 +230,17 @@ func (b *Book) renewBorrow(c RenewBorrow) Reply {
 	case b.signingKey() == nil:
 		refusal = refuse(Invalid, "the cluster has no key to sign tokens with")
 	default:
-		who := b.principalOf(session)
-		if refusal = b.forbids(pool, who, 0, int(l.Count)); refusal == nil {
-			refusal = b.borrowRefusal(pool, who, &ask, 0)
+		own := b.owner(session)
+		req := b.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
+		if refusal = b.forbids(pool, req.who, 0, int(l.Count)); refusal == nil {
+			refusal = b.borrowRefusal(pool, &req, 0)
 		}
 	}
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
 	b.lend(slot, true, c.For)
-	return Reply{Leases: []Lease{b.show(slot)}, Lent: b.lent(slot)}
+	return Reply{Leases: []Lease{b.showLease(slot)}, Lent: b.lent(slot)}
 }
 
 func (b *Book) returnEarly(c ReturnEarly) Reply {
@@ -254,15 +252,15 @@ func (b *Book) returnEarly(c ReturnEarly) Reply {
 }
 
 func (b *Book) revokeBorrow(c RevokeBorrow) Reply {
-	slot := b.lookup(c.ID)
-	if slot == 0 || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != b.show(slot).Tenant {
+	slot := b.findLease(c.ID)
+	if slot == 0 || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != b.showLease(slot).Tenant {
 		return Reply{Refusal: refuse(Invalid, "lease %d is not borrowed; seatkeeper leases --state borrowed lists those that are", c.ID)}
 	}
 	if c.AtOnce {
 		return b.overdraw(slot, c.By)
 	}
 	b.quarantine(slot)
-	return Reply{Leases: []Lease{b.show(slot)}}
+	return Reply{Leases: []Lease{b.showLease(slot)}}
 }
 
 // quarantine forbids the use of a borrowed lease; its seats stay charged until its end.
@@ -275,10 +273,10 @@ func (b *Book) quarantine(slot uint32) {
 		b.release(slot, ReleasedByAdmin)
 		return
 	}
-	l := b.leases.at(slot)
-	if !b.sessions.at(l.Session).closed() {
-		feature := b.pools.at(b.groups.at(l.Group).Pool).Feature
-		b.remember(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: feature, Reason: ReleasedByAdmin})
+	l := b.leases.At(slot)
+	if !b.sessions.At(l.Session).closed() {
+		feature := b.pools.At(b.groups.At(l.Group).Pool).Feature
+		b.rememberLost(l.Session, Lost{Ref: Ref{l.id(slot), l.Token}, Feature: feature, Reason: ReleasedByAdmin})
 	}
 	p.Revoked = true
 	b.pin(slot, p)
@@ -290,7 +288,7 @@ func (b *Book) overdraw(slot uint32, by string) Reply {
 	if len(left) >= MaxOverdrawn {
 		return Reply{Refusal: refuse(Overloaded, "%d borrowed leases were taken back at once and are not over, the most that is possible", MaxOverdrawn)}
 	}
-	x, p := b.show(slot), b.pinAt(slot)
+	x, p := b.showLease(slot), b.pinAt(slot)
 	b.overdrawn = append(left, Overdrawn{
 		Ref: x.Ref, Tenant: x.Tenant, Feature: x.Feature, Version: x.Version, Count: x.Count,
 		End: p.End, Until: p.Until, Principal: x.Principal, By: by,
@@ -312,13 +310,13 @@ func (b *Book) Overdrawn(tenant string) (out []Overdrawn) {
 // countLent derives how many seats of each pool are borrowed.
 func (b *Book) countLent() map[uint32]int {
 	count, seen := map[uint32]int{}, map[uint32]bool{}
-	b.pins.all(func(i uint32, p **Pin) bool {
+	b.pins.All(func(i uint32, p **Pin) bool {
 		if *p == nil || (*p).Kind != PinBorrowed {
 			return true
 		}
-		if charge := b.leases.at(i).Group; !seen[charge] {
+		if charge := b.leases.At(i).Group; !seen[charge] {
 			seen[charge] = true
-			count[b.groups.at(charge).Pool] += b.lentOf(charge)
+			count[b.groups.At(charge).Pool] += b.lentOf(charge)
 		}
 		return true
 	})

@@ -1,5 +1,7 @@
 package lease
 
+import "slices"
+
 // A rule that was wrong in a release is corrected by log version: nodes are upgraded one after
 // another, and until all of them know the new rule they have to give the same wrong answer. The
 // version rises by an entry of the log, so all go over at one place.
@@ -16,8 +18,8 @@ const (
 	// handlesAreOneSeries: leases and places in the queue have their handles from one series.
 	// Before, the handle of a lease was its slot, which is given out anew at once.
 	handlesAreOneSeries = 2
-	// nextSeat: sessions of one share key that find no room on a seat begin the next one, and one
-	// that is not heard makes way before that. Before, they were refused.
+	// nextSeat: a session whose shared seat is full replaces a silent one or begins the next seat.
+	// Before, it was refused.
 	nextSeat = 2
 )
 
@@ -27,8 +29,8 @@ const LatestLogVersion = 3
 // corrects says whether a corrected rule holds.
 func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }
 
-// SetLogVersion has the rules of another log version hold from here on. What is derived is made
-// anew by them, as it is when a snapshot is loaded, and who waits may be served by them.
+// SetLogVersion switches to the rules of another log version. It rebuilds what is derived, as
+// loading a snapshot does, and marks the queue for service under the new rules.
 func (b *Book) SetLogVersion(v uint32) error {
 	if v == b.LogVersion {
 		return nil
@@ -40,6 +42,44 @@ func (b *Book) SetLogVersion(v uint32) error {
 	if err := b.reindex(); err != nil {
 		return err
 	}
-	b.stirAll()
+	b.markAllForService()
 	return nil
+}
+
+// planSharingV1 is planSharing before nextSeat, when a share key had one charge.
+func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
+	share := b.pools.At(p.pool).Share
+	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
+	if p.group != 0 && len(b.members(p.group)) >= share.MaxSessions {
+		if p.lingers = b.lingererIn(p.group); p.lingers == 0 {
+			return onlyShared
+		}
+	}
+	return nil
+}
+
+// onlyShared is the refusal of the rules before nextSeat; refuseItem gives it its message.
+var onlyShared = refuse(SessionsExceeded, "as many sessions as may share it do")
+
+// drawFullV1 reports whether a draw has as many other sessions as may share it, by the rule before
+// nextSeat. Lingering leases do not count.
+func (b *Book) drawFullV1(slot, session uint32) bool {
+	d := b.draws.At(slot)
+	rule := b.pools.At(d.Pool).Share
+	if rule.By == 0 {
+		return false
+	}
+	var sessions []uint32
+	for _, g := range d.Charges {
+		for _, m := range b.members(g) {
+			switch at := b.leases.At(m).Session; {
+			case b.lingers(m):
+			case at == session:
+				return false
+			case !slices.Contains(sessions, at):
+				sessions = append(sessions, at)
+			}
+		}
+	}
+	return len(sessions) >= rule.MaxSessions
 }

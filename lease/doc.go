@@ -8,12 +8,16 @@
 // reclaimed. Sessions of one masked principal may form a share group, which is
 // charged once.
 //
-// Its one rule: the package is a pure function of its input. It imports the
-// standard library only, starts no goroutine, reads no clock, writes no log and
-// never lets a map's order reach a result. Every Book that is given the same
-// commands at the same times is the same Book, byte for byte in a snapshot.
+// Files are named by subject: book (the tables, loading and checking them), checkout, session,
+// release, seats (which are free, oversold, lingering, pinned, reclaimed), share, draw, queue,
+// booking, borrow, licence, policy, query, restore. checkout.go is the place to start.
 //
-// Its clock assumption: Time is given to it (Book.Advance), never decreases and
-// never runs faster than real time while leases are renewed under it. Calendar
-// dates matter for licence dates only and come with the same call.
+// Its one rule: the package is a pure function of its input. It imports only the standard library
+// and its own folders, starts no goroutine, reads no clock, writes no log and never lets a map's
+// order reach a result. Every Book that is given the same commands at the same times is the same
+// Book, byte for byte in a snapshot.
+//
+// Its clock assumption: Time is given to it (Book.Advance), never decreases and never runs faster
+// than real time while leases are renewed under it. Calendar dates matter for licence dates only and
+// come with the same call.
 package lease

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // A draw is what charges of one pool take from another: the tokens that a feature costs,
@@ -26,21 +28,23 @@ func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 // payers are the licensed pools that may pay for a seat of p, in the order they are asked.
 func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	for _, i := range b.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
-		if b.state[i].valid && p.paidBy(b.pools.at(i)) {
+		if b.state[i].valid && p.paidBy(b.pools.At(i)) {
 			pools = append(pools, i)
 		}
 	}
 	return pools
 }
 
-// paidBy says whether q's seats are those that p draws. Those of a suite are the seats
-// that the same lines brought.
+// paidBy reports whether q has the seats that p draws on. A component is paid only by the suite
+// that brought it, whose key differs from its own in just what Entitlement.part changes.
 func (p *PoolRecord) paidBy(q *PoolRecord) bool {
-	if q.Tenant != p.Tenant || q.Feature != p.Draw.Of || q.Vendor != p.Vendor || q.Draw.Of != "" || q.Suite != p.Draw.Suite {
-		return false
+	if !p.Draw.Suite {
+		return q.Tenant == p.Tenant && q.Vendor == p.Vendor && q.Feature == p.Draw.Of && q.Draw.Of == "" && !q.Suite
 	}
-	return !q.Suite || q.Version == p.Draw.Version && q.Profile == p.Profile && q.Share == p.Share && q.BorrowHours == p.BorrowHours &&
-		q.LingerMin == p.LingerMin && q.IdleFloor == p.IdleFloor && q.MinCheckout == p.MinCheckout && q.Variant == p.Variant
+	suite := p.PoolKey
+	suite.Feature, suite.Version = p.Draw.Of, p.Draw.Version
+	suite.Suite, suite.Uncounted, suite.Draw = true, q.Uncounted, Draw{}
+	return q.PoolKey == suite
 }
 
 // holderKey is whose seat of a suite it is: a share group's, or one session's.
@@ -50,7 +54,7 @@ type holderKey struct {
 }
 
 func (b *Book) holderKeyOf(pool, session uint32, who Principal) holderKey {
-	by := b.pools.at(pool).Share.By
+	by := b.pools.At(pool).Share.By
 	if !shares(by, who) {
 		return holderKey{shareKey{pool: pool}, session}
 	}
@@ -58,31 +62,31 @@ func (b *Book) holderKeyOf(pool, session uint32, who Principal) holderKey {
 }
 
 func (b *Book) holderKeyAt(slot uint32) holderKey {
-	d := b.draws.at(slot)
-	session := b.leases.at(b.members(d.Charges[0])[0]).Session
+	d := b.draws.At(slot)
+	session := b.leases.At(b.members(d.Charges[0])[0]).Session
 	return b.holderKeyOf(d.Pool, session, b.principalOf(session))
 }
 
 func (b *Book) holderHash(k holderKey) uint64 {
-	var room [8 + 4*(MaxNameLen+1)]byte
-	key := binary.LittleEndian.AppendUint32(room[:0], k.share.pool)
+	var buf [8 + 4*(MaxNameLen+1)]byte
+	key := binary.LittleEndian.AppendUint32(buf[:0], k.share.pool)
 	key = binary.LittleEndian.AppendUint32(key, k.session)
 	for _, field := range [...]string{k.share.user, k.share.host, k.share.display, k.share.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}
-	return maphash.Bytes(b.drawByHolder.seed, key)
+	return maphash.Bytes(b.drawByHolder.Seed(), key)
 }
 
 func (b *Book) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
 
 // findDraw gives the slot of the holder's draw on a suite; 0: none.
 func (b *Book) findDraw(k holderKey) uint32 {
-	return b.drawByHolder.find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
+	return b.drawByHolder.Find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
 }
 
 // eachDraw visits the used slots in order.
 func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
-	t.draws.all(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
+	t.draws.All(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
 }
 
 // drawPlan is what an item takes from a second pool.
@@ -93,12 +97,12 @@ type drawPlan struct {
 	extra int    // seats to be charged anew
 }
 
-// notPaid is what planDraw answers where nothing has room; planItem says it in full.
+// notPaid is what planDraw returns when no payer has enough seats; refuseItem gives it its message.
 var notPaid = refuse(NoSeats, "what it costs is not free")
 
 // planDraw decides what pays for a plan; it says why nothing can.
-func (b *Book) planDraw(p *plan, s *sessionRow, who Principal, c *Checkout, earlier []plan) *Refusal {
-	x := b.pools.at(p.pool)
+func (b *Book) planDraw(p *plan, req *request, earlier []plan) *Refusal {
+	x := b.pools.At(p.pool)
 	p.draw = drawPlan{}
 	if x.Draw.Of == "" {
 		return nil
@@ -109,22 +113,21 @@ func (b *Book) planDraw(p *plan, s *sessionRow, who Principal, c *Checkout, earl
 	}
 	want := x.Draw.cost(after)
 	if p.group != 0 && !x.Draw.Suite {
-		d := b.draws.at(b.drawOf[p.group])
-		return b.drawFrom(p, d.Pool, want, len(d.Seats), who, c, earlier)
+		d := b.draws.At(b.drawOf[p.group])
+		return b.drawFrom(p, d.Pool, want, len(d.Seats), req, earlier)
 	}
 	payers := b.payers(x)
 	if kept, _ := b.bookedPayer(p.booked); kept != 0 {
 		payers = []uint32{kept} // what the booking gets back is what it gave
 	}
 	if x.Draw.Suite {
-		session := b.slotOf(s, c)
 		for _, i := range payers {
-			x, refusal := b.findDrawFor(i, session, who, earlier)
+			x, refusal := b.findDrawFor(i, req.slot, req.who.Principal, earlier)
 			if refusal != nil {
 				return refusal
 			}
 			if have := b.covered(x.group.draw(), i, earlier); have > 0 {
-				refusal = b.drawFrom(p, i, want, have, who, c, earlier)
+				refusal = b.drawFrom(p, i, want, have, req, earlier)
 				p.draw.slot, p.replaces = x.group.draw(), x.replaces
 				return refusal
 			}
@@ -132,11 +135,11 @@ func (b *Book) planDraw(p *plan, s *sessionRow, who Principal, c *Checkout, earl
 	}
 	var refusal *Refusal
 	for _, i := range payers {
-		r := b.drawFrom(p, i, want, 0, who, c, earlier)
+		r := b.drawFrom(p, i, want, 0, req, earlier)
 		if r == nil {
 			return nil
 		}
-		refusal = nearer(refusal, r)
+		refusal = preferTemporary(refusal, r)
 	}
 	if refusal == nil {
 		return notPaid
@@ -148,27 +151,23 @@ func (b *Book) planDraw(p *plan, s *sessionRow, who Principal, c *Checkout, earl
 // before.
 func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
 	if slot != 0 {
-		have = len(b.draws.at(slot).Seats)
+		have = len(b.draws.At(slot).Seats)
 	}
 	for i := range earlier {
-		if earlier[i].draw.pool == pool && b.pools.at(earlier[i].pool).Draw.Suite {
+		if earlier[i].draw.pool == pool && b.pools.At(earlier[i].pool).Draw.Suite {
 			have = max(have, earlier[i].draw.want)
 		}
 	}
 	return have
 }
 
-// coveredFirst puts a pool before others of which the holder's seat of a suite covers the item
-// already: so it costs nobody anything.
-func (b *Book) coveredFirst(pools []uint32, it Item, s *sessionRow, who Principal, c *Checkout, earlier []plan) []uint32 {
-	if len(pools) < 2 {
-		return pools
-	}
-	session := b.slotOf(s, c)
+// coveredFirst moves to the front a pool in which the holder's seat of a suite covers the item
+// already, so that it costs nothing.
+func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
 	at := slices.IndexFunc(pools, func(i uint32) bool {
-		p := b.pools.at(i)
+		p := b.pools.At(i)
 		return p.Draw.Suite && slices.ContainsFunc(b.payers(p), func(t uint32) bool {
-			x, _ := b.findDrawFor(t, session, who, earlier)
+			x, _ := b.findDrawFor(t, req.slot, req.who.Principal, earlier)
 			return b.covered(x.group.draw(), t, earlier) >= p.Draw.cost(it.Count)
 		})
 	})
@@ -181,13 +180,13 @@ func (b *Book) coveredFirst(pools []uint32, it Item, s *sessionRow, who Principa
 }
 
 // drawFrom plans to let a draw on pool i grow from have seats to want.
-func (b *Book) drawFrom(p *plan, i uint32, want, have int, who Principal, c *Checkout, earlier []plan) *Refusal {
+func (b *Book) drawFrom(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
 		return nil
 	}
-	n := p.draw.extra + pending(earlier, i)
-	if r := b.forbids(i, who, n, 0); r != nil {
+	n := p.draw.extra + plannedBefore(earlier, i)
+	if r := b.forbids(i, req.who, n, 0); r != nil {
 		return r
 	}
 	// Tokens that are booked by themselves pay for nothing.
@@ -200,108 +199,52 @@ func (b *Book) drawFrom(p *plan, i uint32, want, have int, who Principal, c *Che
 			own += int(x.booked.Seats)
 		}
 	}
-	room := b.roomWith(i, who, c, own)
+	room := b.availableWith(i, req, own)
 	if n <= room {
 		return nil
 	}
-	if r := b.deniedBy(i, who, n, room); r != nil {
+	if r := b.refuseReserved(i, req.who, n, room); r != nil {
 		return r
 	}
 	return notPaid
 }
 
-// countDraw notes that a draw comes or goes, as countHeld does for a charge.
-func (b *Book) countDraw(slot uint32, sign int) {
+// countDraw is countHeld for a draw.
+func (b *Book) countDraw(slot uint32, sign int, who matched) {
 	if slot == 0 {
 		return
 	}
-	d := b.draws.at(slot)
+	d := b.draws.At(slot)
 	x := b.rulesOf(d.Pool)
 	if x == nil || len(x.rules[RuleMax])+len(x.rules[RuleReserve]) == 0 || len(d.Charges) == 0 {
 		return
 	}
-	first := b.members(d.Charges[0])[0]
-	b.count(d.Pool, sign*len(d.Seats), x.tenant.match.of(b.principalOf(b.leases.at(first).Session)))
+	b.countSeats(d.Pool, sign*len(d.Seats), b.subjectsOfCharge(x, d.Charges[0], who))
 }
 
-// pending is how many seats of a pool the items planned before take.
-func pending(earlier []plan, pool uint32) int {
-	n := drawnBefore(earlier, pool)
-	for i := range earlier {
-		if earlier[i].pool == pool && earlier[i].held == 0 {
-			n += earlier[i].seats
-		}
-	}
-	return n
-}
-
-// drawnBefore is how many they take as payment alone.
-func drawnBefore(earlier []plan, pool uint32) (n int) {
-	for i := range earlier {
-		if earlier[i].draw.pool == pool {
-			n += earlier[i].draw.extra
-		}
-	}
-	return n
-}
-
-// bookedBefore is how many of these a booking keeps for them.
-func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
-	for k := range earlier {
-		if kept, tokens := b.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
-			n += tokens
-		}
-	}
-	return n
-}
-
-// crowded says whether a session more cannot share the draw. What lingers is nobody's.
-func (b *Book) crowded(slot, session uint32) bool {
-	d := b.draws.at(slot)
-	rule := b.pools.at(d.Pool).Share
-	if rule.By == 0 {
-		return false
-	}
-	var sessions []uint32
-	for _, g := range d.Charges {
-		for _, m := range b.members(g) {
-			switch at := b.leases.at(m).Session; {
-			case b.lingers(m):
-			case at == session:
-				return false
-			case !slices.Contains(sessions, at):
-				sessions = append(sessions, at)
-			}
-		}
-	}
-	return len(sessions) >= rule.MaxSessions
-}
-
-// takeDraw makes a draw pay for a charge as it is now. The charge has its member.
-func (b *Book) takeDraw(gslot, session uint32, plan drawPlan) {
-	if plan.pool == 0 {
-		return
-	}
-	suite := b.pools.at(b.groups.at(gslot).Pool).Draw.Suite
-	slot := b.drawOf[gslot]
+// payForCharge starts, joins or enlarges the draw that pays for a charge, which has its new member
+// already.
+func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) {
+	suite := b.pools.At(b.groups.At(charge).Pool).Draw.Suite
+	slot := b.drawOf[charge]
 	if slot == 0 && suite {
 		slot = b.drawToJoin(session, plan)
 	}
 	fresh := slot == 0
 	if fresh {
-		slot = b.drawSlots.take()
-		*b.draws.mut(b.gen, slot) = DrawRecord{Pool: plan.pool}
+		slot = b.drawSlots.Take()
+		*b.draws.Edit(b.gen, slot) = DrawRecord{Pool: plan.pool}
 	}
-	b.countDraw(slot, -1)
-	d := b.draws.mut(b.gen, slot)
-	if !slices.Contains(d.Charges, gslot) {
-		d.Charges = append(slices.Clone(d.Charges), gslot)
-		b.drawOf[gslot] = slot
+	b.countDraw(slot, -1, who)
+	d := b.draws.Edit(b.gen, slot)
+	if !slices.Contains(d.Charges, charge) {
+		d.Charges = append(slices.Clone(d.Charges), charge)
+		b.drawOf[charge] = slot
 	}
 	b.fitDraw(slot)
-	b.countDraw(slot, 1)
+	b.countDraw(slot, 1, who)
 	if fresh && suite {
-		b.enlistDraw(slot)
+		b.indexDraw(slot)
 	}
 }
 
@@ -311,53 +254,53 @@ func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	switch {
 	case plan.slot != 0:
 		return plan.slot
-	case b.corrects(nextSeat) && shares(b.pools.at(plan.pool).Share.By, who):
+	case b.corrects(nextSeat) && shares(b.pools.At(plan.pool).Share.By, who):
 		return b.drawHeld(plan.pool, session) // that an item before began
 	}
 	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
 }
 
-// enlistDraw makes a draw on a suite findable by its holder.
-func (b *Book) enlistDraw(slot uint32) {
+// indexDraw makes a draw on a suite findable by its holder.
+func (b *Book) indexDraw(slot uint32) {
 	if k := b.holderKeyAt(slot); k.session != 0 {
-		b.drawByHolder.add(b.holderHash(k), slot, b.drawHash)
+		b.drawByHolder.Add(b.holderHash(k), slot, b.drawHash)
 	} else {
-		b.enlist(k.share, groupOfDraw(slot))
+		b.indexGroup(k.share, groupOfDraw(slot))
 	}
 }
 
-// dropDraw lets the draw behind a charge shrink to what is still needed, and ends it with
-// its last charge. It was taken out of the counts; the charge has lost a member of this
-// session already, and not yet the seats that only that one needed.
-func (b *Book) dropDraw(gslot, session uint32) {
-	slot := b.drawOf[gslot]
+// shrinkDraw shrinks the draw behind a charge to what is still needed, and ends it with its last
+// charge. The caller has subtracted the draw with countDraw and removed the session's lease from the
+// charge, but has not freed the lease's seats.
+func (b *Book) shrinkDraw(charge, session uint32, who matched) {
+	slot := b.drawOf[charge]
 	if slot == 0 {
 		return
 	}
-	d := b.draws.mut(b.gen, slot)
-	if len(b.members(gslot)) == 0 {
-		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g uint32) bool { return g == gslot })
-		delete(b.drawOf, gslot)
+	d := b.draws.Edit(b.gen, slot)
+	if len(b.members(charge)) == 0 {
+		d.Charges = slices.DeleteFunc(slices.Clone(d.Charges), func(g uint32) bool { return g == charge })
+		delete(b.drawOf, charge)
 	}
-	if len(d.Charges) == 0 && b.pools.at(d.Pool).Suite {
-		if k := b.holderKeyOf(d.Pool, session, b.principalOf(session)); k.session != 0 {
-			b.drawByHolder.remove(b.holderHash(k), slot)
+	if len(d.Charges) == 0 && b.pools.At(d.Pool).Suite {
+		if k := b.holderKeyOf(d.Pool, session, who.Principal); k.session != 0 {
+			b.drawByHolder.Remove(b.holderHash(k), slot)
 		} else {
-			b.delist(k.share, groupOfDraw(slot), d.Seats[0])
+			b.unindexGroup(k.share, groupOfDraw(slot), d.Seats[0])
 		}
 	}
 	b.fitDraw(slot)
-	b.countDraw(slot, 1)
+	b.countDraw(slot, 1, who)
 	if len(d.Charges) == 0 {
 		*d = DrawRecord{}
-		b.drawSlots.put(slot)
+		b.drawSlots.Put(slot)
 	}
 }
 
 // need is how many seats the members of a charge ask for.
-func (b *Book) need(gslot uint32) (n int) {
-	for _, m := range b.members(gslot) {
-		n = max(n, int(b.leases.at(m).Count))
+func (b *Book) need(charge uint32) (n int) {
+	for _, m := range b.members(charge) {
+		n = max(n, int(b.leases.At(m).Count))
 	}
 	return n
 }
@@ -365,15 +308,15 @@ func (b *Book) need(gslot uint32) (n int) {
 // drawNeed is how large a draw must be.
 func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	for _, g := range d.Charges {
-		n = max(n, b.pools.at(b.groups.at(g).Pool).Draw.cost(b.need(g)))
+		n = max(n, b.pools.At(b.groups.At(g).Pool).Draw.cost(b.need(g)))
 	}
 	return n
 }
 
 // fitDraw charges or frees seats until the draw is as large as it must be.
 func (b *Book) fitDraw(slot uint32) {
-	d := b.draws.mut(b.gen, slot)
-	p := b.pools.mut(b.gen, d.Pool)
+	d := b.draws.Edit(b.gen, slot)
+	p := b.pools.Edit(b.gen, d.Pool)
 	need, have := b.drawNeed(d), len(d.Seats)
 	if Broken(GuardDraw) && have > 0 && need > 0 {
 		need = have
@@ -383,50 +326,31 @@ func (b *Book) fitDraw(slot uint32) {
 	}
 	seats := append(make([]uint32, 0, max(need, have)), d.Seats...)
 	for len(seats) < need {
-		number := b.state[d.Pool].seats.take()
-		p.Seats.mut(b.gen, number).Group = drawMark | slot
+		number := b.state[d.Pool].seats.Take()
+		p.Seats.Edit(b.gen, number).Group = drawMark | slot
 		seats = append(seats, number)
 		p.Charged++
 	}
 	for _, number := range seats[need:] {
-		p.Seats.mut(b.gen, number).Group = 0
-		b.state[d.Pool].seats.put(number)
+		p.Seats.Edit(b.gen, number).Group = 0
+		b.state[d.Pool].seats.Put(number)
 		p.Charged--
 	}
 	d.Seats = seats[:need]
-	b.recharged(d.Pool)
-}
-
-// drawToken raises a token above those of the seats that pay for a charge, and notes it
-// with note on them.
-func (b *Book) drawToken(gslot uint32, t Token, note bool) Token {
-	slot := b.drawOf[gslot]
-	if slot == 0 {
-		return t
-	}
-	d := b.draws.at(slot)
-	p := b.pools.mut(b.gen, d.Pool)
-	for _, number := range d.Seats {
-		if note {
-			p.Seats.mut(b.gen, number).Last = t
-		} else {
-			t = max(t, p.Seats.at(number).Last+1)
-		}
-	}
-	return t
+	b.updateHeldBack(d.Pool)
 }
 
 // indexDraws rebuilds what is derived from the draws.
 func (b *Book) indexDraws() {
-	b.drawByHolder, b.drawOf = newSlotIndex(maphash.MakeSeed()), map[uint32]uint32{}
-	b.drawSlots = numbers{}
+	b.drawByHolder, b.drawOf = table.NewIndex(), map[uint32]uint32{}
+	b.drawSlots = table.Numbers{}
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
-		b.drawSlots.found(i)
+		b.drawSlots.MarkTaken(i)
 		for _, g := range d.Charges {
 			b.drawOf[g] = i
 		}
-		if b.pools.at(d.Pool).Suite {
-			b.enlistDraw(i)
+		if b.pools.At(d.Pool).Suite {
+			b.indexDraw(i)
 		}
 		return true
 	})
@@ -439,7 +363,7 @@ func (b *Book) uncounted(p *PoolRecord) bool {
 		return p.Uncounted
 	}
 	for _, i := range b.payers(p) {
-		if b.pools.at(i).Uncounted {
+		if b.pools.At(i).Uncounted {
 			return true
 		}
 	}
@@ -454,4 +378,12 @@ func (b *Book) drawnByPool() map[uint32]int {
 		return true
 	})
 	return count
+}
+
+// payerOf is the pool whose seats pay for a charge; 0: none.
+func (b *Book) payerOf(charge uint32) uint32 {
+	if slot := b.drawOf[charge]; slot != 0 {
+		return b.draws.At(slot).Pool
+	}
+	return 0
 }

@@ -29,22 +29,22 @@ func one(i int) SessionRef { return SessionRef{ID: SessionID{byte(i), byte(i >> 
 // A node that never asks what is due puts its index in order with the entries, a bounded
 // part with each.
 func TestKeysArePutRightAsTimePasses(t *testing.T) {
-	const n = 3 * settleStep
+	const n = 3 * correctStep
 	b := crowd(t, n)
 	b.Advance(Time(100*time.Second), 0)
 	for i := range n {
 		b.Apply(3, Renew{Session: one(i)})
 	}
 	stale := func() (stale int) {
-		b.dueLeases.walk(1<<62, func(slot uint32) bool {
-			if key, ok := b.dueLeases.keyOf(b.poolAt(slot), slot); !ok || key != b.leaseDue(slot) {
+		b.dueLeases.Walk(1<<62, func(slot uint32) bool {
+			if key, ok := b.dueLeases.KeyOf(b.poolAt(slot), slot); !ok || key != b.leaseDue(slot) {
 				stale++
 			}
 			return true
 		})
 		return stale
 	}
-	for _, want := range []int{n - settleStep, n - 2*settleStep, 0, 0} {
+	for _, want := range []int{n - correctStep, n - 2*correctStep, 0, 0} {
 		b.Advance(Time(250*time.Second), 0)
 		if got := stale(); got != want {
 			t.Fatalf("%d keys are early, %d expected", got, want)
@@ -68,7 +68,7 @@ func TestDueTakesShortSteps(t *testing.T) {
 	for ; ; steps++ {
 		due, done := b.DueStep(10)
 		if done {
-			if len(due) != 1 || due[0].(Expire).ID != b.leases.at(1).id(1) {
+			if len(due) != 1 || due[0].(Expire).ID != b.leases.At(1).id(1) {
 				t.Errorf("due: %v", due)
 			}
 			break
@@ -123,12 +123,12 @@ func TestReclaimBeforeADenialGoesByTimeInThePoolsAskedFor(t *testing.T) {
 // A denial that finds more due than one command may reclaim is none: the next try, with
 // the same number, goes on where this one stopped.
 func TestOneCommandReclaimsABoundedNumber(t *testing.T) {
-	const n = 2*maxRegain + 1
+	const n = 2*maxReclaim + 1
 	b := crowd(t, n)
 	b.Advance(Time(700*time.Second), 0)
 	ask := Checkout{Session: one(n), Items: []Item{{Feature: "cad", Count: n}}}
 	ask.Session.Seq = 1
-	for _, left := range []int{n - maxRegain, n - 2*maxRegain} {
+	for _, left := range []int{n - maxReclaim, n - 2*maxReclaim} {
 		r := b.Apply(3, ask)
 		if r.Refusal == nil || r.Refusal.Reason != Overloaded || r.Refusal.Final || r.Refusal.RetryAfter <= 0 {
 			t.Fatalf("%+v, want to be asked to come back", r.Refusal)
@@ -183,27 +183,6 @@ func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 	}
 }
 
-// Small heaps stay small: there is one for each pool.
-func TestAPoolWithOneLeaseHasASmallDueIndex(t *testing.T) {
-	var d duePools
-	d.push(3, 1, 10)
-	if n := len(d.heap(3).keys.chunks[0]); n > firstChunk {
-		t.Errorf("room for %d keys", n)
-	}
-	for i := uint32(2); i < 3*chunkSize; i++ {
-		d.push(3, i, Time(2*i))
-	}
-	if slot, pool, ok := d.top(10, []uint32{2, 3, 4}, func(uint32) Time { return 10 }); slot != 1 || pool != 3 || !ok {
-		t.Errorf("slot %d of pool %d, %v", slot, pool, ok)
-	}
-	for i := uint32(1); i < 3*chunkSize; i++ {
-		d.remove(3, i)
-	}
-	if d.n != 0 || d.heap(3) != nil || d.first.n != 0 {
-		t.Errorf("something is left: %+v", d)
-	}
-}
-
 // The promise behind all this: nobody is told that there is no seat while one is due in a
 // pool of what it asks for, in one that pays for it, or in one that is paid by the same.
 func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
@@ -247,7 +226,7 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 			}
 			refused++
 			if l := b.dueAmong(&c); l != 0 {
-				t.Fatalf("seed %d, step %d: %v of %v, and lease %d of %s is due", seed, i, r.Refusal, c.Items, l, b.pools.at(b.poolAt(l)).Feature)
+				t.Fatalf("seed %d, step %d: %v of %v, and lease %d of %s is due", seed, i, r.Refusal, c.Items, l, b.pools.At(b.poolAt(l)).Feature)
 			}
 		}
 	}
@@ -259,10 +238,10 @@ func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 // dueAmong finds, by looking at all there are, a lease that is due and might help.
 func (b *Book) dueAmong(c *Checkout) (found uint32) {
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
-		x := b.pools.at(b.poolAt(slot))
+		x := b.pools.At(b.poolAt(slot))
 		for _, it := range c.Items {
 			helps := x.Feature == it.Feature || x.Draw.Of == it.Feature
-			b.pools.all(func(_ uint32, p *PoolRecord) bool {
+			b.pools.All(func(_ uint32, p *PoolRecord) bool {
 				if p.Tenant == c.Tenant && p.Feature == it.Feature && p.Draw.Of != "" {
 					helps = helps || p.Draw.Of == x.Feature || p.Draw.Of == x.Draw.Of
 				}
@@ -275,37 +254,4 @@ func (b *Book) dueAmong(c *Checkout) (found uint32) {
 		return found == 0
 	})
 	return found
-}
-
-// Who only reads gets what top gives, and corrects nothing. Where the first key is right nothing else is
-// looked at, however many there are.
-func TestTheEarliestIsFoundByReading(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(8, 9))
-	for range 200 {
-		var d dueIndex
-		truth := map[uint32]Time{}
-		looks := 0
-		trueKey := func(slot uint32) Time { looks++; return truth[slot] }
-		for slot := range 1 + rnd.Uint32N(300) {
-			key := Time(rnd.IntN(40))
-			d.push(slot+1, key)
-			truth[slot+1] = key + Time(rnd.IntN(3)*rnd.IntN(40))
-		}
-		now := Time(rnd.IntN(60))
-		want := dueEntry{Never, 0}
-		for slot, key := range truth {
-			if e := (dueEntry{key, slot}); key <= now && e.before(want) {
-				want = e
-			}
-		}
-		if slot, ok := d.earliest(now, trueKey); slot != want.slot && ok || ok != (want.slot != 0) {
-			t.Fatalf("at %d: slot %d, %v; want %v", now, slot, ok, want)
-		}
-		slot, ok := d.top(now, trueKey)
-		if looks = 0; ok {
-			if again, _ := d.earliest(now, trueKey); again != slot || looks != 1 {
-				t.Fatalf("slot %d after %d looks, want %d", again, looks, slot)
-			}
-		}
-	}
 }

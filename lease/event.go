@@ -59,20 +59,11 @@ type Event struct {
 	Ticket uint64
 }
 
-// Usage gives the usage record of an Ended event.
-func (e Event) Usage() UsageRecord {
-	return UsageRecord{
-		Lease: e.Lease.ID, Tenant: e.Tenant, Feature: e.Feature, Version: e.Version, Count: e.Count,
-		Session: e.Session, Principal: e.Principal, Start: e.Start, End: e.At,
-		StartDate: e.StartDate, EndDate: e.Date, Reason: e.Release, Vendor: e.Vendor, Charge: e.Charge,
-	}
-}
-
 // Happened is how many events TakeEvents would return.
 func (b *Book) Happened() int { return len(b.events) }
 
-// keptEvents is how large a room for events is kept from one TakeEvents to the next, some
-// 300 KB: two for each command of a full entry.
+// keptEvents is the largest buffer that is kept from one TakeEvents to the next, some 300 KB: two
+// events for each command of a full entry.
 const keptEvents = 1024
 
 // TakeEvents returns what happened since the last call, in order. The slice is the caller's.

@@ -1,10 +1,15 @@
 package lease
 
+import (
+	"maps"
+	"slices"
+)
+
 // Guard names one rule that keeps the promises. Each can be taken away, in builds with
 // the tag "mutants" only, to show that some test turns red without it.
 type Guard string
 
-// The guards, by the room that asks.
+// The guards, with the package that each is in.
 const (
 	GuardEpoch        Guard = "epoch"         // fsm: an entry of another epoch changes nothing
 	GuardStamp        Guard = "stamp"         // fsm: time is what the entry says, not what a clock shows
@@ -37,18 +42,27 @@ const (
 	GuardHeld         Guard = "held"          // lease: what comes back counts no more under caps and reservations
 	GuardReserve      Guard = "reserve"       // lease: seats reserved for others are kept
 	GuardReserveFirst Guard = "reserve-first" // lease: a reserved seat is not stopped by MAX or INCLUDE
-	GuardExclude      Guard = "exclude"       // lease: who is excluded gets nothing
+	GuardExclude      Guard = "exclude"       // lease: an excluded principal gets nothing
 	GuardMax          Guard = "max"           // lease: a cap holds
 	GuardInclude      Guard = "include"       // lease: others than those included get nothing
 	GuardQuarantine   Guard = "quarantine"    // lease: the seat of a revoked borrow stays charged until its end
 	GuardDraw         Guard = "draw"          // lease: what pays for a charge grows and shrinks with it
 	GuardOvertake     Guard = "overtake"      // lease: nobody overtakes a place in the queue who could delay it
 	GuardServe        Guard = "serve"         // lease: seats that come free go to those who wait
-	GuardOffer        Guard = "offer"         // lease: a grant from the queue that nobody collects ends
+	GuardOffer        Guard = "offer"         // lease: a grant from the queue that nobody accepts ends
 	GuardBooked       Guard = "booked"        // lease: booked seats are kept from others
-	GuardLack         Guard = "lack"          // lease: a place that has what it lacked is looked at for the next thing
+	GuardLack         Guard = "lack"          // lease: a place that got one item waits for the next
 	GuardLentKept     Guard = "lent-kept"     // lease: no check-in gives a borrowed seat back
-	GuardHeard        Guard = "heard"         // lease: who was heard in time makes way for nobody on a shared seat
-	GuardSilent       Guard = "silent"        // lease: who made way unheard may believe in its seat until its grace is over
+	GuardHeard        Guard = "heard"         // lease: a session that renews in time keeps its shared seat
+	GuardSilent       Guard = "silent"        // lease: a replaced session's seat stays charged until its grace ends
 	GuardCarry        Guard = "carry"         // lease: what is out of a replaced licence counts against its new seats
 )
+
+// inMapOrder is the mistake that GuardOrder stands for: each replica gives another order.
+func inMapOrder(slots []uint32) []uint32 {
+	set := map[uint32]bool{}
+	for _, slot := range slots {
+		set[slot] = true
+	}
+	return slices.Collect(maps.Keys(set))
+}

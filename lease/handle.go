@@ -3,6 +3,8 @@ package lease
 import (
 	"fmt"
 	"hash/maphash"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
 // A handle is a short number by which people name a lease or a place in the queue. Both have
@@ -16,12 +18,12 @@ const (
 	lastHandle = 9_999_999
 	// handlesPerUse keeps the series so many times as long as there are leases and places.
 	handlesPerUse = 4
-	// farHandle bounds the steps over numbers that are in sight.
+	// farHandle bounds the steps over numbers that are in use.
 	farHandle = 1 << 10
 )
 
-// takeHandle gives the next number that is not in sight.
-func (b *Book) takeHandle() Handle {
+// nextHandle returns the next number of the series that is not in use.
+func (b *Book) nextHandle() Handle {
 	if !b.corrects(handlesAreOneSeries) {
 		return 0
 	}
@@ -41,14 +43,14 @@ func (b *Book) takeHandle() Handle {
 }
 
 // numberAll gives all leases and places their handles when the series begins. It begins above the
-// numbers that stood for them on lists until then: the slots of leases and the tickets of places.
+// numbers that listings showed until then: the slots of leases and the tickets of places.
 func (b *Book) numberAll() {
 	shown := uint64(firstHandle - 1)
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
 		shown = max(shown, uint64(slot))
 		return true
 	})
-	b.places.all(func(_ uint32, p **PlaceRecord) bool {
+	b.places.All(func(_ uint32, p **PlaceRecord) bool {
 		if *p != nil && (*p).Ticket <= lastHandle { // the series does not come to others for long
 			shown = max(shown, (*p).Ticket)
 		}
@@ -56,45 +58,45 @@ func (b *Book) numberAll() {
 	})
 	b.Handles = max(b.Handles, shown-firstHandle+1)
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
-		*b.handles.mut(b.gen, slot) = b.takeHandle()
+		*b.handles.Edit(b.gen, slot) = b.nextHandle()
 		return true
 	})
-	b.places.all(func(slot uint32, p **PlaceRecord) bool {
+	b.places.All(func(slot uint32, p **PlaceRecord) bool {
 		if *p != nil {
 			named := **p
-			named.Handle = b.takeHandle()
+			named.Handle = b.nextHandle()
 			b.setPlace(slot, named)
 		}
 		return true
 	})
 }
 
-// nameLease gives a new lease its handle.
-func (b *Book) nameLease(slot uint32) {
-	if h := b.takeHandle(); h != 0 {
-		*b.handles.mut(b.gen, slot) = h
-		b.leaseByHandle.add(b.handleHash(slot), slot, b.handleHash)
+// assignHandle gives a new lease its handle.
+func (b *Book) assignHandle(slot uint32) {
+	if h := b.nextHandle(); h != 0 {
+		*b.handles.Edit(b.gen, slot) = h
+		b.leaseByHandle.Add(b.handleHash(slot), slot, b.handleHash)
 	}
 }
 
-// unnameLease takes the handle of a lease that ends out of sight.
-func (b *Book) unnameLease(slot uint32) {
-	if h := b.handles.at(slot); h != nil && *h != 0 {
-		b.leaseByHandle.remove(b.handleHash(slot), slot)
-		*b.handles.mut(b.gen, slot) = 0
+// freeHandle frees the handle of a lease that ends.
+func (b *Book) freeHandle(slot uint32) {
+	if h := b.handles.At(slot); h != nil && *h != 0 {
+		b.leaseByHandle.Remove(b.handleHash(slot), slot)
+		*b.handles.Edit(b.gen, slot) = 0
 	}
 }
 
 // indexHandles makes leases findable by their handles.
 func (b *Book) indexHandles() error {
-	b.leaseByHandle = newSlotIndex(maphash.MakeSeed())
+	b.leaseByHandle = table.NewIndex()
 	if !b.corrects(handlesAreOneSeries) {
 		return nil
 	}
 	leases := func(yield func(slot uint32) bool) {
 		b.eachLease(func(i uint32, _ *leaseRow) bool { return yield(i) })
 	}
-	if twins := b.leaseByHandle.fill(leases, b.handleHash, func(x, y uint32) bool { return b.handleOf(x) == b.handleOf(y) }); len(twins) > 0 {
+	if twins := b.leaseByHandle.Fill(leases, b.handleHash, func(x, y uint32) bool { return b.handleOf(x) == b.handleOf(y) }); len(twins) > 0 {
 		return fmt.Errorf("handle %d is that of two leases", b.handleOf(twins[0]))
 	}
 	return nil
@@ -112,23 +114,23 @@ func (b *Book) handleOf(slot uint32) Handle {
 	if !b.corrects(handlesAreOneSeries) {
 		return Handle(slot)
 	}
-	return *b.handles.at(slot)
+	return *b.handles.At(slot)
 }
 
 // leaseNamed finds the lease with a handle; 0 if there is none.
 func (b *Book) leaseNamed(h Handle) uint32 {
 	if !b.corrects(handlesAreOneSeries) {
-		if l := b.leases.at(uint32(h)); l == nil || l.free() {
+		if l := b.leases.At(uint32(h)); l == nil || l.free() {
 			return 0
 		}
 		return uint32(h)
 	}
-	return b.leaseByHandle.find(b.hashOf(h), func(slot uint32) bool { return *b.handles.at(slot) == h })
+	return b.leaseByHandle.Find(b.hashOf(h), func(slot uint32) bool { return *b.handles.At(slot) == h })
 }
 
-func (b *Book) handleHash(slot uint32) uint64 { return b.hashOf(*b.handles.at(slot)) }
+func (b *Book) handleHash(slot uint32) uint64 { return b.hashOf(*b.handles.At(slot)) }
 
-func (b *Book) hashOf(h Handle) uint64 { return maphash.Comparable(b.leaseByHandle.seed, h) }
+func (b *Book) hashOf(h Handle) uint64 { return maphash.Comparable(b.leaseByHandle.Seed(), h) }
 
 // PlaceNamed gives the place in the queue of a tenant ("" = any) with a handle.
 func (b *Book) PlaceNamed(tenant string, h Handle) (Place, bool) {

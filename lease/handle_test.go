@@ -140,7 +140,7 @@ func TestTheSeriesPassesHandlesInSight(t *testing.T) {
 func TestManyLeasesHaveALongerSeries(t *testing.T) {
 	n := newNamed(t, LatestLogVersion, 1)
 	n.Handles, n.liveLeases = lastHandle, MaxLeases
-	if h := n.takeHandle(); h <= lastHandle {
+	if h := n.nextHandle(); h <= lastHandle {
 		t.Errorf("with %d leases handle %d follows %d", MaxLeases, h, lastHandle)
 	}
 }

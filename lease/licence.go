@@ -2,34 +2,13 @@ package lease
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 )
 
 // MaxLicences bounds the installed licence files, which every recount visits.
 const MaxLicences = 10_000
-
-func refuse(r Reason, format string, args ...any) *Refusal {
-	final := r != NoSeats && r != SessionsExceeded && r != Overloaded && r != NotStarted &&
-		r != InQueue && r != MaxReached && r != ReservedForOthers && r != TooSoon && r != BorrowNoneLeft
-	return &Refusal{Reason: r, Message: fmt.Sprintf(format, args...), Final: final}
-}
-
-// checkName refuses a name that is empty, long, not UTF-8 or has control characters.
-func checkName(what, s string, empty bool) *Refusal {
-	switch {
-	case s == "" && !empty:
-		return refuse(Invalid, "%s is missing", what)
-	case len(s) > MaxNameLen:
-		return refuse(Invalid, "%s is longer than %d bytes", what, MaxNameLen)
-	case !utf8.ValidString(s) || strings.IndexFunc(s, unicode.IsControl) >= 0:
-		return refuse(Invalid, "%s has characters that cannot be printed", what)
-	}
-	return nil
-}
 
 // Check refuses an entitlement that the ledger cannot count.
 func (e Entitlement) Check() *Refusal {
@@ -84,7 +63,7 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 		list = slices.Insert(list, at, &x)
 	}
 	b.licences = list
-	x.lines(func(e *Entitlement, _ string) { b.ensurePool(x.poolKey(e)) })
+	x.eachLine(func(e *Entitlement, _ string) { b.ensurePool(x.poolKey(e)) })
 	b.recount()
 	b.rebook()
 	b.dropUnusedPools()

@@ -36,7 +36,7 @@ type PolicyGroup struct {
 // RuleKind says what a rule does.
 type RuleKind uint8
 
-// Kinds of rules. What a rule needs beside its kind stands in brackets.
+// Kinds of rules. What a rule needs other than its kind stands in brackets.
 const (
 	RuleInclude       RuleKind = iota + 1 // [who] only those that some include names may use the feature
 	RuleExclude                           // [who] may not use the feature

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // PoolStatus is one pool as it is shown.
@@ -50,7 +53,7 @@ type Filter struct {
 	Session                     SessionID
 	ID                          ID
 	Handle                      Handle
-	Search                      string // part of what is shown; see found
+	Search                      string // see matchesSearch
 }
 
 // PreviewItem is what one item of a checkout would come to.
@@ -66,14 +69,14 @@ type PreviewItem struct {
 func (b *Book) Pools(tenant string) []PoolStatus {
 	expiring, drawn := b.expiringByPool(), b.drawnByPool()
 	var out []PoolStatus
-	b.pools.all(func(i uint32, p *PoolRecord) bool {
-		if p.Feature != "" && (tenant == "" || tenant == p.Tenant) && !b.past(i) {
+	b.pools.All(func(i uint32, p *PoolRecord) bool {
+		if p.Feature != "" && (tenant == "" || tenant == p.Tenant) && !b.obsolete(i) {
 			st := &b.state[i]
 			out = append(out, PoolStatus{
 				Terms: p.Terms, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, InUse: int(p.Charged), Reserved: b.kept(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,
+				Total: st.total, InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,
 			})
 		}
 		return true
@@ -84,28 +87,27 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 	return out
 }
 
-// past says that no line counts for the pool any more (removed, or superseded) and nothing
-// of it is out or kept. Most such pools are forgotten at the next change of licences.
-func (b *Book) past(i uint32) bool {
-	return !b.state[i].licensed() && b.pools.at(i).Charged == 0 && b.booking.kept[i] == 0
+// obsolete reports whether a pool has no licence line left and no seat that is charged or booked.
+func (b *Book) obsolete(i uint32) bool {
+	return !b.state[i].licensed() && b.pools.At(i).Charged == 0 && b.booking.kept[i] == 0
 }
 
 // expiringByPool counts the leases past their deadline. It looks at those that the due
 // index cannot rule out, not at all.
 func (b *Book) expiringByPool() map[uint32]int {
 	var longest Time
-	b.pools.all(func(_ uint32, p *PoolRecord) bool {
+	b.pools.All(func(_ uint32, p *PoolRecord) bool {
 		longest = max(longest, Time(p.Profile.Grace))
 		return true
 	})
 	count := map[uint32]int{}
-	b.spans.all(func(_ uint32, span *Profile) bool { // what a policy set is in its session's
+	b.spans.All(func(_ uint32, span *Profile) bool { // what a policy set is in its session's
 		longest = max(longest, Time(span.Grace))
 		return true
 	})
-	b.dueLeases.walk(b.Now()+longest, func(slot uint32) bool {
-		l := b.leases.at(slot)
-		pool := b.groups.at(l.Group).Pool
+	b.dueLeases.Walk(b.Now()+longest, func(slot uint32) bool {
+		l := b.leases.At(slot)
+		pool := b.groups.At(l.Group).Pool
 		if b.stateOf(slot) == Expiring {
 			count[pool]++
 		}
@@ -126,12 +128,12 @@ func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next 
 			next = uint64(leases[limit-1].ID & maxSlot)
 			return false
 		}
-		leases = append(leases, b.show(slot))
+		leases = append(leases, b.showLease(slot))
 		return true
 	}
 	switch {
 	case f.ID != 0:
-		if slot := b.lookup(f.ID); slot != 0 {
+		if slot := b.findLease(f.ID); slot != 0 {
 			add(slot)
 		}
 	case f.Handle != 0:
@@ -141,7 +143,7 @@ func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next 
 	case !f.Session.IsZero():
 		var slots []uint32
 		if s := b.findSession(f.Session); s != 0 {
-			b.each(b.sessions.at(s), func(slot uint32, _ *leaseRow) { slots = append(slots, slot) })
+			b.eachLeaseOf(b.sessions.At(s), func(slot uint32, _ *leaseRow) { slots = append(slots, slot) })
 		}
 		slices.Sort(slots)
 		for _, slot := range slots {
@@ -150,7 +152,7 @@ func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next 
 			}
 		}
 	default:
-		b.leases.from(uint32(min(cursor, maxSlot)), func(i uint32, l *leaseRow) bool { return l.free() || add(i) })
+		b.leases.From(uint32(min(cursor, maxSlot)), func(i uint32, l *leaseRow) bool { return l.free() || add(i) })
 	}
 	return leases, next
 }
@@ -158,32 +160,32 @@ func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next 
 // Together lists a live lease and all that are charged with it: its seats are free when the last of
 // them has ended.
 func (b *Book) Together(id ID) (leases []Lease) {
-	if slot := b.lookup(id); slot != 0 {
-		for _, m := range b.members(b.leases.at(slot).Group) {
-			leases = append(leases, b.show(m))
+	if slot := b.findLease(id); slot != 0 {
+		for _, m := range b.members(b.leases.At(slot).Group) {
+			leases = append(leases, b.showLease(m))
 		}
 	}
 	return leases
 }
 
 func (b *Book) matches(slot uint32, f Filter) bool {
-	l := b.leases.at(slot)
-	s := b.sessions.at(l.Session)
-	p := b.pools.at(b.groups.at(l.Group).Pool)
+	l := b.leases.At(slot)
+	s := b.sessions.At(l.Session)
+	p := b.pools.At(b.groups.At(l.Group).Pool)
 	return (f.Tenant == "" || f.Tenant == p.Tenant) && (f.Feature == "" || f.Feature == p.Feature) &&
 		(f.User == "" || f.User == b.principalOf(l.Session).User) && (f.Host == "" || f.Host == b.principalOf(l.Session).Host) &&
 		(f.State == 0 || f.State == b.stateOf(slot)) && (f.Session.IsZero() || f.Session == s.ID) &&
-		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == b.handleOf(slot)) && (f.Search == "" || b.found(slot, f.Search))
+		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == b.handleOf(slot)) && (f.Search == "" || b.matchesSearch(slot, f.Search))
 }
 
 // Verify returns the live lease that r names, if its token is current and it is not past
 // deadline and grace.
 func (b *Book) Verify(r Ref) (Lease, bool) {
-	slot := b.lookup(r.ID)
-	if slot == 0 || b.leases.at(slot).Token != r.Token || b.leaseDue(slot) <= b.Now() || !b.claimed(slot) {
+	slot := b.findLease(r.ID)
+	if slot == 0 || b.leases.At(slot).Token != r.Token || b.leaseDue(slot) <= b.Now() || !b.stillHeld(slot) {
 		return Lease{}, false
 	}
-	return b.show(slot), true
+	return b.showLease(slot), true
 }
 
 // Preview says what the checkout would get, changing nothing. ok says whether all items
@@ -195,22 +197,20 @@ func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if r := normalize(&c); r != nil {
 		return []PreviewItem{{Refusal: r}}, false
 	}
-	var s *sessionRow
-	principal := c.Principal
 	slot := b.findSession(c.Session.ID)
-	if slot != 0 && !b.sessions.at(slot).closed() && b.owner(slot).tenant() == c.Tenant {
-		s = b.sessions.at(slot)
-		principal = b.principalOf(slot)
+	if slot != 0 && (b.sessions.At(slot).closed() || b.owner(slot).tenant() != c.Tenant) {
+		slot = 0
 	}
+	req := b.newRequest(&c, slot)
 	ok = true
 	for _, it := range c.Items {
-		p := b.planItem(&c, s, principal, it, nil)
+		p := b.planItem(&req, it, nil)
 		x := PreviewItem{Item: it, Refusal: p.refusal}
-		if pools, refusal := b.fitting(c.Tenant, it); refusal == nil {
+		if pools, refusal := b.fittingPools(c.Tenant, it); refusal == nil {
 			for _, i := range pools {
-				x.Free += b.room(i, principal, &c)
-				if p.refusal != nil && waits(p.refusal) {
-					_, places := b.ahead(i, principal, &c)
+				x.Free += b.available(i, &req)
+				if p.refusal != nil && queueHelps(p.refusal) {
+					_, places := b.claimsAhead(i, &req)
 					x.Position = max(x.Position, places+1)
 				}
 			}
@@ -218,14 +218,14 @@ func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 		ok = ok && p.refusal == nil
 		items = append(items, x)
 	}
-	if plans, refusal := b.plan(slot, s, &c); refusal != nil {
+	if plans, refusal := b.planCheckout(&req); refusal != nil {
 		ok = false
 		refuseTogether(items, plans, refusal)
 	}
 	return items, ok
 }
 
-// refuseTogether notes a refusal that no item alone gives: on the item that met it, or
+// refuseTogether records a refusal that no item alone gives: on the item that met it, or
 // on all if it is meant for the whole request.
 func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 	if n := len(plans); n > 0 && plans[n-1].refusal == refusal {
@@ -259,12 +259,12 @@ func (b *Book) Alarms(tenant string) []string {
 		out = append(out, "restored from a backup, or recovered without its majority: checkouts wait for "+b.FenceUntil.Sub(b.Now()).Round(1e9).String())
 	}
 	out = append(out, b.softAlarms(tenant)...)
-	borne := map[*kin]int{}
-	b.pools.all(func(i uint32, p *PoolRecord) bool {
+	reported := map[*siblings]int{}
+	b.pools.All(func(i uint32, p *PoolRecord) bool {
 		if p.Feature == "" || tenant != "" && p.Tenant != tenant { // "": a slot of the page that was never used
 			return true
 		}
-		out = append(out, b.overAlarms(i, p, borne)...)
+		out = append(out, b.oversoldAlarms(i, p, reported)...)
 		if st := &b.state[i]; st.graceEnd != 0 {
 			out = append(out, st.graceAlarm(p))
 		}
@@ -276,50 +276,31 @@ func (b *Book) Alarms(tenant string) []string {
 	return out
 }
 
-// How many keys of the due index are put right at once, at most: an entry has at most as
-// many commands, and under 1,000 a second are enough for a million leases.
-const (
-	settleStep = 512
-	// dueStep bounds how long DueStep keeps the ledger from other work: some milliseconds.
-	dueStep = 2048
-)
-
-// Due returns up to limit commands (Expire, then ExpireSession) whose time has come.
-func (b *Book) Due(limit int) []Command {
-	for {
-		if due, done := b.DueStep(limit); done {
-			return due
+// matchesSearch reports whether text is the handle of a lease or, in any case of letters, part of
+// its holder or feature.
+func (b *Book) matchesSearch(slot uint32, text string) bool {
+	l := b.leases.At(slot)
+	if strconv.FormatUint(uint64(b.handleOf(slot)), 10) == text {
+		return true
+	}
+	who := b.principalOf(l.Session)
+	for _, field := range [...]string{who.User, who.Host, who.Display, b.owner(l.Session).instance(), b.pools.At(b.groups.At(l.Group).Pool).Feature} {
+		if containsFold(field, text) {
+			return true
 		}
 	}
+	return false
 }
 
-// DueStep does what Due does, in short steps. If done is false it stopped early, with its
-// indexes in order a bit further than before, and shall be asked again.
-func (b *Book) DueStep(limit int) (due []Command, done bool) {
-	leases, done := b.dueLeases.dueBy(b.lookedUntil(), limit, dueStep, b.leaseDue)
-	for _, slot := range leases {
-		l := b.leases.at(slot)
-		due = append(due, Expire{Ref: Ref{l.id(slot), l.Token}, Rev: b.sessions.at(l.Session).Rev})
+// containsFold is strings.Contains without regard to case. It allocates nothing; letters
+// whose two cases differ in length are told apart.
+func containsFold(s, part string) bool {
+	for i := 0; len(s)-i >= len(part); {
+		if strings.EqualFold(s[i:i+len(part)], part) {
+			return true
+		}
+		_, size := utf8.DecodeRuneInString(s[i:])
+		i += size
 	}
-	if !done || len(due) == limit {
-		return due, done
-	}
-	sessions, done := b.dueSessions.dueBy(b.Now(), limit-len(due), dueStep, b.sessionDue)
-	for _, slot := range sessions {
-		s := b.sessions.at(slot)
-		due = append(due, ExpireSession{ID: s.ID, Rev: s.Rev})
-	}
-	if !done || len(due) == limit {
-		return due, done
-	}
-	return b.dueOthers(due, limit)
-}
-
-// lookedUntil is up to when Due looks: now. A proposer that is early does no harm as long
-// as Expire is judged again.
-func (b *Book) lookedUntil() Time {
-	if Broken(GuardExpireTime) {
-		return b.Now().Add(time.Second)
-	}
-	return b.Now()
+	return part == ""
 }

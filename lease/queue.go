@@ -4,37 +4,35 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// The queue: who waits for seats, and what is kept for them. A place is taken by a
-// session for a list of items; it holds nothing. It stands in the line of every pool
-// that could serve an item which the session does not hold yet, and claims as many seats
-// of that pool as the item asks for. There is one order for all lines: higher priority
-// first, then who came first. Whoever stands behind a claim, and every newcomer, may
-// charge what is free beyond the claims before it and nothing else, so nobody who
-// overtakes can delay anybody. A place is served when all its items can be had at once.
-// The first of all waits for holders only, never for another place, so there is no
-// deadlock and nobody starves.
+// The queue. A session takes a place for a list of items; a place holds nothing. It is on the
+// waitlist of every pool that could serve an item which the session lacks, and claims as many seats
+// as the item asks for. All waitlists have one order: priority, then arrival. A later request may
+// charge only what is free beyond the claims ahead of it, so overtaking delays nobody. A place is
+// served when all its items can be had at once. The first place waits only for holders, so there is
+// no deadlock and no starvation.
 
 // Limits of the queue, each with its reason.
 const (
-	// MaxQueue is how many places the line of one pool has: seats that come free may make
+	// MaxQueue is how many places the waitlist of one pool has: seats that come free may make
 	// the ledger look at all of them.
 	MaxQueue = 1000
 	// MaxPlaces is how many places there are in all: a licence change looks at each.
 	MaxPlaces = 10_000
-	// MaxPlacesPerSession lets a program wait for several things and no program fill a line.
+	// MaxPlacesPerSession lets a program wait for several things and no program fill a waitlist.
 	MaxPlacesPerSession = 16
-	// MaxWait bounds the deadline of a place: whoever waits longer asks again.
+	// MaxWait bounds the deadline of a place; a client that waits longer asks again.
 	MaxWait = 24 * time.Hour
-	// serveLooks bounds how many places of one line are looked at in vain, in one command,
-	// when a limit of their own holds them up. Who is not reached is looked at when its client
-	// next asks.
-	serveLooks = 64
-	// serveWork bounds what is planned anew for those who wait in one command, counted in items:
-	// some milliseconds, in which nothing else is applied. It is enough for one line; the others
-	// are looked at with the next commands.
-	serveWork = serveLooks * MaxItems
+	// serveTries bounds how many places of one waitlist a command tries in vain. The others are
+	// tried when their clients next ask.
+	serveTries = 64
+	// serveWork bounds how many items of waiting places one command plans: some milliseconds, in
+	// which nothing else is applied. It is enough for one waitlist; the next commands serve the
+	// rest.
+	serveWork = serveTries * MaxItems
 )
 
 // InQueue is the reason of a checkout that got a place in the queue (Reply.Place).
@@ -70,7 +68,7 @@ type Place struct {
 	Tenant  string
 	Items   []Item
 	Session SessionID
-	// Position counts from 1, in the longest of the lines it stands in.
+	// Position counts from 1, in the longest of the waitlists it stands in.
 	Position  int
 	Priority  int
 	Principal Principal
@@ -83,7 +81,7 @@ type Place struct {
 }
 
 // Leave gives up a place of the session, or with Ticket 0 all of them. Seats that were
-// granted from the queue and not collected yet go back too.
+// granted from the queue and not accepted yet go back too.
 type Leave struct {
 	Session SessionRef
 	Ticket  uint64
@@ -101,28 +99,28 @@ func (Dequeue) isCommand() {}
 
 // queueState is what is derived of the places.
 type queueState struct {
-	slots numbers
-	due   dueIndex
+	slots table.Numbers
+	due   table.Due[Time]
 	n     int
-	// of are the places of each session that has some, oldest first; stands are the pools
-	// in whose lines a place stands; lines are by pool. All are only asked for one.
-	of     map[uint32][]uint32
-	stands map[uint32][]uint32
-	lines  map[uint32]*line
+	// of holds the places of each session, oldest first; poolsOf the pools for which each place
+	// waits; waitlists are by pool. No result depends on the order of these maps.
+	of        map[uint32][]uint32
+	poolsOf   map[uint32][]uint32
+	waitlists map[uint32]*waitlist
 	// named are the places by handle.
 	named map[Handle]uint32
-	// unfit are the places that want something of which no licence has so much, or nothing any more.
+	// unfit are the places that ask for more than any licence has, or that lack nothing any more.
 	unfit map[uint32]bool
-	// changed are the sessions that hold other leases than when their places were put into lines.
+	// changed are the sessions that hold other leases than when their places were put into waitlists.
 	changed []uint32
 }
 
 func newQueueState() queueState {
-	return queueState{of: map[uint32][]uint32{}, stands: map[uint32][]uint32{}, named: map[Handle]uint32{}, unfit: map[uint32]bool{}, lines: map[uint32]*line{}}
+	return queueState{of: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, named: map[Handle]uint32{}, unfit: map[uint32]bool{}, waitlists: map[uint32]*waitlist{}}
 }
 
 func (t *tables) placeAt(slot uint32) *PlaceRecord {
-	if p := t.places.at(slot); p != nil && *p != nil {
+	if p := t.places.At(slot); p != nil && *p != nil {
 		return *p
 	}
 	return nil
@@ -131,13 +129,13 @@ func (t *tables) placeAt(slot uint32) *PlaceRecord {
 // setPlace replaces a place; records are never written into.
 func (b *Book) setPlace(slot uint32, p PlaceRecord) {
 	kept := p // only what is remembered goes to the heap
-	*b.places.mut(b.gen, slot) = &kept
+	*b.places.Edit(b.gen, slot) = &kept
 }
 
 // placeFor finds the place of a session for these items; 0 if it has none.
-func (b *Book) placeFor(session uint32, c *Checkout) uint32 {
+func (b *Book) placeFor(session uint32, req *request) uint32 {
 	for _, slot := range b.queue.of[session] {
-		if p := b.placeAt(slot); slices.Equal(p.Items, c.Items) && p.Booking == c.Booking {
+		if p := b.placeAt(slot); slices.Equal(p.Items, req.Items) && p.Booking == req.Booking {
 			return slot
 		}
 	}
@@ -147,50 +145,45 @@ func (b *Book) placeFor(session uint32, c *Checkout) uint32 {
 // placeDue is when a place ends unless it is served or asked for again.
 func (b *Book) placeDue(slot uint32) Time {
 	p := b.placeAt(slot)
-	heard := b.sessions.at(p.Session).Renewed
+	heard := b.sessions.At(p.Session).Renewed
 	return min(p.Until, heard.Add(p.Profile.Lifespan).Add(p.Profile.Grace))
 }
 
-// waits says whether a place in the queue can help with a refusal.
-func waits(r *Refusal) bool {
+// queueHelps says whether a place in the queue can help with a refusal.
+func queueHelps(r *Refusal) bool {
 	return (r.Reason == NoSeats || r.Reason == ReservedForOthers) && !r.Final
 }
 
-// wait gives a refused checkout its place in the queue, or keeps the one it has.
-func (b *Book) wait(c *Checkout, slot uint32, s *sessionRow, plans []plan, refusal *Refusal) Reply {
-	who := c.Principal
-	place := uint32(0)
-	if s != nil {
-		who = b.principalOf(slot)
-		place = b.placeFor(slot, c)
-	}
-	all, decides := b.outlook(s, who, c, plans, refusal)
+// enqueue gives a refused checkout its place in the queue, or keeps the one it has.
+func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
+	slot := req.slot
+	place := b.placeFor(slot, req)
+	all, decides := b.decidingRefusal(req, plans, refusal)
 	if decides.Final {
-		return b.deny(c, slot, s, all, decides)
+		return b.deny(req, all, decides)
 	}
-	aside := !waits(decides) || !b.possible(s, who, c)
-	pools, profile := b.waitsFor(c)
+	aside := !queueHelps(decides) || !b.everServable(req)
+	pools, profile := b.poolsToWaitFor(req)
 	if place == 0 {
-		if r := b.queueFull(slot, s, pools); r != nil {
+		if r := b.queueFull(slot, pools); r != nil {
 			return Reply{Refusal: r}
 		}
 	}
-	if s == nil {
-		if full := b.turnedAway(c.Tenant); full != nil {
+	if slot == 0 {
+		if full := b.refuseUnleased(req.Tenant); full != nil {
 			return Reply{Refusal: full}
 		}
-		slot, s = b.open(c)
-	} else {
-		s = b.sessions.mut(b.gen, slot)
+		slot = b.openSession(req)
 	}
+	s := b.sessions.Edit(b.gen, slot)
 	b.heartbeat(s)
-	b.lengthen(s, profile)
-	p := PlaceRecord{Session: slot, Items: c.Items, Booking: c.Booking, Joined: b.Now(), JoinedDate: b.Calendar(), Profile: profile}
+	b.extendSpan(s, profile)
+	p := PlaceRecord{Session: slot, Items: req.Items, Booking: req.Booking, Joined: b.Now(), JoinedDate: b.Calendar(), Profile: profile}
 	fresh := place == 0
 	if fresh {
-		place = b.queue.slots.take()
+		place = b.queue.slots.Take()
 		b.Places++
-		p.Ticket, p.Priority, p.Handle = b.Places, b.priority(c.Tenant, who), b.takeHandle()
+		p.Ticket, p.Priority, p.Handle = b.Places, b.priority(req.Tenant, req.who), b.nextHandle()
 		b.queue.name(p.Handle, place)
 		b.queue.of[slot] = append(b.queue.of[slot], place)
 		b.queue.n++
@@ -198,37 +191,36 @@ func (b *Book) wait(c *Checkout, slot uint32, s *sessionRow, plans []plan, refus
 		p = *b.placeAt(place)
 	}
 	passed := p.Aside
-	p.Until, p.Short, p.Aside = b.Now().Add(min(c.Wait, MaxWait)), len(plans)-1, aside
+	p.Until, p.Short, p.Aside = b.Now().Add(min(req.Wait, MaxWait)), len(plans)-1, aside
 	b.setPlace(place, p)
-	b.stand(place)
+	b.enterWaitlists(place)
 	if p.Aside && !passed && !fresh {
-		b.stirStands(place)
+		b.markWaitlistsOf(place)
 	}
-	b.queue.due.remove(place)
-	b.queue.due.push(place, b.placeDue(place))
+	b.queue.due.Remove(place)
+	b.queue.due.Push(place, b.placeDue(place))
 	if fresh {
 		b.events = append(b.events, b.placeEvent(Queued, place, ""))
 	}
 	shown := b.showPlace(place)
-	info := b.info(s)
+	info := b.sessionInfo(s)
 	info.Heartbeat = min(info.Heartbeat, profile.Lifespan/HeartbeatFraction)
 	it := p.Items[p.Short]
 	r := refuse(InQueue, "feature %s: no free seat; waiting at position %d", it.Feature, shown.Position)
 	return Reply{Refusal: r, Session: info, Place: &shown}
 }
 
-// outlook looks at the items behind the one that has no seats, where planning ended, and gives the
-// refusal that decides: a final one is told now, not when the first seats come; one that seats do
-// not lift (a cap) must not keep the others from everybody until then. The last plan is of the item
-// that a final one is about.
-func (b *Book) outlook(s *sessionRow, who Principal, c *Checkout, plans []plan, first *Refusal) ([]plan, *Refusal) {
+// decidingRefusal plans the items behind the one at which planning stopped for lack of seats. A
+// final refusal among them is reported now and not when the first seats come, and its plan is the
+// last one returned. One that seats do not lift, such as a cap, makes the place yield.
+func (b *Book) decidingRefusal(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
 	decides, all := first, plans
-	if !waits(first) {
+	if !queueHelps(first) {
 		return plans, first
 	}
-	for _, it := range c.Items[len(plans):] {
-		p := b.planItem(c, s, who, it, all)
-		b.forbidTogether(who, all, &p)
+	for _, it := range req.Items[len(plans):] {
+		p := b.planItem(req, it, all)
+		b.forbidTogether(req.who, all, &p)
 		all = append(all, p)
 		r := p.refusal
 		if r == nil {
@@ -237,7 +229,7 @@ func (b *Book) outlook(s *sessionRow, who Principal, c *Checkout, plans []plan, 
 		if r.Final {
 			return all, r
 		}
-		if !waits(r) {
+		if !queueHelps(r) {
 			decides = r
 		}
 		last := &all[len(all)-1]
@@ -246,23 +238,22 @@ func (b *Book) outlook(s *sessionRow, who Principal, c *Checkout, plans []plan, 
 	return plans, decides
 }
 
-// possible says whether somebody could have all items at once if every seat came back. Who could
-// not waits for another policy or licence, maybe in vain, and must not keep from others what is
-// free.
-func (b *Book) possible(s *sessionRow, who Principal, c *Checkout) bool {
+// everServable reports whether a request could have all its items if every seat came back. One that
+// could not waits for another policy or licence, and must not block free seats meanwhile.
+func (b *Book) everServable(req *request) bool {
 	least := map[string]int{} // what the items take of each feature, whichever pools serve them
-	for _, it := range c.Items {
-		if s != nil && b.heldBy(s, it) != 0 {
+	for _, it := range req.Items {
+		if req.row != nil && b.heldBy(req.row, it) != 0 {
 			continue
 		}
 		of, tokens, ways := "", 0, 0
-		fit, _ := b.fitting(c.Tenant, it)
+		fit, _ := b.fittingPools(req.Tenant, it)
 		for _, i := range fit {
-			cost, ok := b.price(i, who, it.Count)
+			cost, ok := b.price(i, req.who, it.Count)
 			if !ok {
 				continue
 			}
-			if paidIn := b.pools.at(i).Draw.Of; ways == 0 {
+			if paidIn := b.pools.At(i).Draw.Of; ways == 0 {
 				of, tokens = paidIn, cost
 			} else if tokens = min(tokens, cost); of != paidIn {
 				tokens = 0
@@ -276,18 +267,19 @@ func (b *Book) possible(s *sessionRow, who Principal, c *Checkout) bool {
 		least[of] += tokens
 	}
 	for name, n := range least {
-		if name != "" && n > b.mostFor(who, b.serving(featureKey{c.Tenant, name})...) {
+		if name != "" && n > b.mostFor(req.who, b.serving(featureKey{req.Tenant, name})...) {
 			return false
 		}
 	}
 	return true
 }
 
-// price is how many tokens n seats of a pool cost somebody at least; a suite is paid once for all
-// that it covers, so it counts as none. It is false if all seats that come back do not do.
-func (b *Book) price(pool uint32, who Principal, n int) (tokens int, ok bool) {
-	p := b.pools.at(pool)
-	if n > min(b.largest(pool), b.mostFor(who, pool)) {
+// price is the least number of tokens that n seats of a pool cost; a suite counts as none, because
+// it is paid once for all components. ok is false if the principal could not have n even with every
+// seat returned.
+func (b *Book) price(pool uint32, who matched, n int) (tokens int, ok bool) {
+	p := b.pools.At(pool)
+	if n > min(b.largestCheckout(pool), b.mostFor(who, pool)) {
 		return 0, false
 	}
 	if p.Draw.Of == "" {
@@ -301,13 +293,13 @@ func (b *Book) price(pool uint32, who Principal, n int) (tokens int, ok bool) {
 	return cost, ok
 }
 
-// waitsFor lists the pools that could serve an item of the checkout, and the longest of
-// their profiles.
-func (b *Book) waitsFor(c *Checkout) (pools []uint32, longest Profile) {
-	for _, it := range c.Items {
-		for i := range b.claimsOf(c.Tenant, it) {
+// poolsToWaitFor lists the pools that could serve an item of the checkout, and the longest of their
+// profiles.
+func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
+	for _, it := range req.Items {
+		for i := range b.claimsOf(req.Tenant, it) {
 			pools = append(pools, i)
-			p := b.pools.at(i).Profile
+			p := b.pools.At(i).Profile
 			longest.Lifespan, longest.Grace = max(longest.Lifespan, p.Lifespan), max(longest.Grace, p.Grace)
 		}
 	}
@@ -315,77 +307,77 @@ func (b *Book) waitsFor(c *Checkout) (pools []uint32, longest Profile) {
 }
 
 // queueFull says which limit forbids one more place.
-func (b *Book) queueFull(session uint32, s *sessionRow, pools []uint32) *Refusal {
-	if s != nil && len(b.queue.of[session]) >= MaxPlacesPerSession {
+func (b *Book) queueFull(session uint32, pools []uint32) *Refusal {
+	if len(b.queue.of[session]) >= MaxPlacesPerSession {
 		return refuse(Overloaded, "a session waits in at most %d places; open another", MaxPlacesPerSession)
 	}
 	if b.queue.n >= MaxPlaces {
 		return refuse(Overloaded, "the queue has %d places, the most it takes; try again later", MaxPlaces)
 	}
 	for _, i := range pools {
-		if l := b.queue.lines[i]; l != nil && len(l.claims) >= MaxQueue {
-			return refuse(Overloaded, "feature %s: %d requests wait already, the most there can be; try again later", b.pools.at(i).Feature, MaxQueue)
+		if l := b.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
+			return refuse(Overloaded, "feature %s: %d requests wait already, the most there can be; try again later", b.pools.At(i).Feature, MaxQueue)
 		}
 	}
 	return nil
 }
 
-// quit ends a place. reason is empty when it was served.
-func (b *Book) quit(slot uint32, reason Reason) {
+// endPlace ends a place. reason is empty when it was served.
+func (b *Book) endPlace(slot uint32, reason Reason) {
 	p := *b.placeAt(slot)
 	b.events = append(b.events, b.placeEvent(Dequeued, slot, reason))
-	b.unstand(slot, true)
-	b.queue.due.remove(slot)
+	b.leaveWaitlists(slot, true)
+	b.queue.due.Remove(slot)
 	of := slices.DeleteFunc(b.queue.of[p.Session], func(x uint32) bool { return x == slot })
 	if b.queue.of[p.Session] = of; len(of) == 0 {
 		delete(b.queue.of, p.Session)
 	}
-	*b.places.mut(b.gen, slot) = nil
+	*b.places.Edit(b.gen, slot) = nil
 	delete(b.queue.named, p.Handle)
-	b.queue.slots.put(slot)
+	b.queue.slots.Put(slot)
 	b.queue.n--
 }
 
-// quitAll ends every place of a session that ends.
-func (b *Book) quitAll(session uint32, reason Reason) {
+// endPlacesOf ends every place of a session that ends.
+func (b *Book) endPlacesOf(session uint32, reason Reason) {
 	for len(b.queue.of[session]) > 0 {
-		b.quit(b.queue.of[session][0], reason)
+		b.endPlace(b.queue.of[session][0], reason)
 	}
 }
 
-// denyPlace ends a place whose request is refused for good, which is a denial.
+// denyPlace ends a place whose request is refused permanently, which is a denial.
 func (b *Book) denyPlace(slot uint32, reason Reason) {
 	e := b.placeEvent(Denied, slot, reason)
-	b.quit(slot, reason)
+	b.endPlace(slot, reason)
 	b.events = append(b.events, e)
 }
 
-// dropMinted forgets a session that the server made for one request and that has nothing
-// left: nobody can come back to it.
-func (b *Book) dropMinted(session uint32) {
-	s := b.sessions.at(session)
+// dropEphemeral forgets a session that the server made for one request and that has nothing left:
+// nobody can come back to it.
+func (b *Book) dropEphemeral(session uint32) {
+	s := b.sessions.At(session)
 	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(b.queue.of[session]) == 0 {
-		b.forget(session)
+		b.forgetSession(session)
 	}
 }
 
 func (b *Book) leave(c Leave) Reply {
-	slot, s, refusal := b.enter(c.Session)
+	slot, s, refusal := b.enterSession(c.Session)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
 	for _, place := range slices.Clone(b.queue.of[slot]) {
 		if c.Ticket == 0 || b.placeAt(place).Ticket == c.Ticket {
-			b.quit(place, Left)
+			b.endPlace(place, Left)
 		}
 	}
-	r := Reply{Session: b.info(s)}
+	r := Reply{Session: b.sessionInfo(s)}
 	if c.Ticket == 0 {
 		for _, l := range b.offersOf(s) {
 			r.Released = append(r.Released, b.release(l, ReleasedDequeued))
 		}
 	}
-	b.dropMinted(slot)
+	b.dropEphemeral(slot)
 	return r
 }
 
@@ -397,15 +389,15 @@ func (b *Book) dequeue(c Dequeue) Reply {
 	case b.placeDue(c.Slot) > b.Now():
 		return Reply{Refusal: refuse(Fenced, "place %d in the queue is not due", c.Ticket)}
 	}
-	b.overdue(c.Slot)
+	b.expirePlace(c.Slot)
 	return Reply{}
 }
 
-// overdue ends a place whose time is over.
-func (b *Book) overdue(slot uint32) {
+// expirePlace ends a place whose time is over.
+func (b *Book) expirePlace(slot uint32) {
 	session := b.placeAt(slot).Session
 	b.denyPlace(slot, NoSeats)
-	b.dropMinted(session)
+	b.dropEphemeral(session)
 }
 
 // placeEvent describes what happens to a place.
@@ -415,7 +407,7 @@ func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 	return Event{
 		Kind: k, At: b.Now(), Date: b.Calendar(), Start: p.Joined, StartDate: p.JoinedDate, Tenant: b.owner(p.Session).tenant(),
 		Feature: it.Feature, Version: it.Version, Count: it.Count,
-		Session: b.sessions.at(p.Session).ID, Principal: b.principalOf(p.Session), Reason: reason, Final: k == Denied,
+		Session: b.sessions.At(p.Session).ID, Principal: b.principalOf(p.Session), Reason: reason, Final: k == Denied,
 		Vendor: b.vendorOf(b.owner(p.Session).tenant(), it.Feature), Ticket: p.Ticket,
 	}
 }
@@ -424,7 +416,7 @@ func (b *Book) showPlace(slot uint32) Place {
 	p := b.placeAt(slot)
 	own := b.owner(p.Session)
 	return Place{
-		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: b.sessions.at(p.Session).ID, Position: b.position(slot),
+		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: b.sessions.At(p.Session).ID, Position: b.position(slot),
 		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(b.Now())), Aside: p.Aside,
 		Booking: p.Booking,
 	}
@@ -448,7 +440,7 @@ type Turn struct {
 func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []Place, more bool) {
 	var slots []uint32
 	last := PlaceRecord{Priority: after.Priority, Ticket: after.Ticket}
-	b.places.all(func(i uint32, p **PlaceRecord) bool {
+	b.places.All(func(i uint32, p **PlaceRecord) bool {
 		if *p != nil && (after == Turn{} || comparePlaces(&last, *p) < 0) && (tenant == "" || b.owner((*p).Session).tenant() == tenant) &&
 			(feature == "" || slices.ContainsFunc((*p).Items, func(it Item) bool { return it.Feature == feature })) {
 			slots = append(slots, i)

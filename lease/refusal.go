@@ -1,11 +1,16 @@
 package lease
 
-import "time"
+import (
+	"fmt"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease/flexnet"
+)
 
 // Reason is the code of a refusal. Programs compare reasons, never messages.
 type Reason string
 
-// The reasons the rules give. Each is returned when the words beside it hold.
+// The reasons the rules give. Each is returned when its comment holds.
 const (
 	NoSeats          Reason = "no_seats"           // all seats of the pool are charged
 	NoFeature        Reason = "no_feature"         // no licence of the tenant has the feature
@@ -50,3 +55,33 @@ type Refusal struct {
 }
 
 func (r *Refusal) Error() string { return string(r.Reason) + ": " + r.Message }
+
+func refuse(r Reason, format string, args ...any) *Refusal {
+	final := r != NoSeats && r != SessionsExceeded && r != Overloaded && r != NotStarted &&
+		r != InQueue && r != MaxReached && r != ReservedForOthers && r != TooSoon && r != BorrowNoneLeft
+	return &Refusal{Reason: r, Message: fmt.Sprintf(format, args...), Final: final}
+}
+
+// FlexNet gives FlexNet's number, detail number and text of a reason. One it does not know
+// keeps its own name as the text.
+func (r Reason) FlexNet() (code, detail int, text string) {
+	e, _ := flexnet.ErrorOf(string(r))
+	return e.Code, e.Detail, e.Text
+}
+
+// FlexNetNumber gives FlexNet's number of a reason, 0 where there is none.
+func (r Reason) FlexNetNumber() int {
+	if e, known := flexnet.ErrorOf(string(r)); known {
+		return e.Code
+	}
+	return 0
+}
+
+// FlexNetWord is the released name of [flexnet.Word].
+func FlexNetWord(s string) string { return flexnet.Word(s) }
+
+// FlexNetHost is the released name of [flexnet.Host].
+func FlexNetHost(s string) string { return flexnet.Host(s) }
+
+// FlexNetName is the released name of [flexnet.Name].
+func FlexNetName(s string) string { return flexnet.Name(s) }

@@ -1,60 +1,55 @@
 package lease
 
-import (
-	"maps"
-	"slices"
-)
-
 func (b *Book) checkIn(c CheckIn) Reply {
 	if len(c.Refs) > MaxLeasesPerSession {
 		return Reply{Refusal: refuse(Invalid, "%d leases in one check-in; a session holds at most %d", len(c.Refs), MaxLeasesPerSession)}
 	}
-	slot, s, refusal := b.enter(c.Session)
+	slot, s, refusal := b.enterSession(c.Session)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	replay, refusal := b.numbered(slot, c.Session.Seq, DoneCheckIn)
+	replay, refusal := b.checkSeq(slot, c.Session.Seq, DoneCheckIn)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
 	if replay {
-		last := b.last(slot)
+		last := b.lastAnswer(slot)
 		return Reply{Refusal: last.Refusal, Released: last.Released, Lost: last.Lost, Replayed: true}
 	}
 	why := c.Reason
 	if why != ReleasedClientExit {
 		why = ReleasedNormal
 	}
-	slots, lost := b.named(slot, s, c)
+	slots, lost := b.leasesToReturn(slot, s, c)
 	if len(lost) > 0 && len(slots) == 0 && !c.Close {
 		refusal = refuse(Fenced, "lease %d is not held by this session any more; nothing was returned", lost[0].ID)
 		if b.lentTo(slot, lost[0].Ref) {
 			refusal = refuse(Fenced, "lease %d is borrowed, and somebody may use it offline: whoever has its token gives it back (seatkeeper return); nothing was returned", lost[0].ID)
 		}
-		b.finish(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
+		b.rememberAnswer(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
 		return Reply{Refusal: refusal}
 	}
-	r := Reply{Lost: lost}
+	r, who := Reply{Lost: lost}, b.matchSession(slot)
 	for _, l := range slots {
 		if Broken(GuardRelease) {
 			continue
 		}
-		b.collect(l)
-		r.Released = append(r.Released, b.giveBack(l, why))
+		b.acceptOffer(l)
+		r.Released = append(r.Released, b.giveBack(l, why, who))
 	}
-	b.finish(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Released: r.Released, Lost: lost})
+	b.rememberAnswer(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Released: r.Released, Lost: lost})
 	if c.Close && b.holdsNone(s) {
-		b.close(slot)
+		b.closeSession(slot)
 	}
 	return r
 }
 
-// named finds the leases a check-in means; those the session does not hold (any more)
-// come back as lost, and are not touched whoever holds them now. What is borrowed is its
-// token's holder's, who may be another process, or offline.
-func (b *Book) named(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
+// leasesToReturn finds the leases that a check-in means. Those that the session does not hold are
+// reported as lost and not touched. So are borrowed ones: only the holder of the token, perhaps
+// another process, returns them.
+func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
-		b.each(s, func(slot uint32, _ *leaseRow) {
+		b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
 			if p := b.pinAt(slot); p == nil || p.Kind == PinOffered {
 				slots = append(slots, slot)
 			}
@@ -72,7 +67,7 @@ func (b *Book) named(session uint32, s *sessionRow, c CheckIn) (slots []uint32, 
 		case !b.holds(session, r) || b.lentTo(session, r):
 			lost = append(lost, Lost{Ref: r})
 		case !c.Close && !seen[r.ID]:
-			slots = append(slots, b.lookup(r.ID))
+			slots = append(slots, b.findLease(r.ID))
 			seen[r.ID] = true // named twice, returned once
 		}
 	}
@@ -82,16 +77,7 @@ func (b *Book) named(session uint32, s *sessionRow, c CheckIn) (slots []uint32, 
 // lentTo says whether the lease is one that a session borrowed.
 func (b *Book) lentTo(session uint32, r Ref) bool {
 	slot := b.borrowedSlot(r)
-	return slot != 0 && b.leases.at(slot).Session == session && !Broken(GuardLentKept)
-}
-
-// inMapOrder is the mistake that GuardOrder stands for: each replica gives another order.
-func inMapOrder(slots []uint32) []uint32 {
-	set := map[uint32]bool{}
-	for _, slot := range slots {
-		set[slot] = true
-	}
-	return slices.Collect(maps.Keys(set))
+	return slot != 0 && b.leases.At(slot).Session == session && !Broken(GuardLentKept)
 }
 
 // expire reclaims a lease if the proposer saw it as it is now and its grace is over.
@@ -99,15 +85,15 @@ func inMapOrder(slots []uint32) []uint32 {
 // of a pinned lease, and does not win: a client that goes on sending heartbeats would keep
 // the seats of one that is over.
 func (b *Book) expire(c Expire) Reply {
-	slot := b.lookup(c.ID)
+	slot := b.findLease(c.ID)
 	if slot == 0 {
 		return Reply{Refusal: refuse(Fenced, "lease %d is gone", c.ID)}
 	}
-	l := b.leases.at(slot)
+	l := b.leases.At(slot)
 	switch {
 	case l.Token != c.Token && !Broken(GuardExpireToken):
 		return Reply{Refusal: refuse(Fenced, "lease %d has token %d, not %d", c.ID, l.Token, c.Token)}
-	case b.sessions.at(l.Session).Rev != c.Rev && b.pinAt(slot) == nil && !Broken(GuardExpireRev):
+	case b.sessions.At(l.Session).Rev != c.Rev && b.pinAt(slot) == nil && !Broken(GuardExpireRev):
 		return Reply{Refusal: refuse(Fenced, "lease %d was renewed meanwhile", c.ID)}
 	case b.leaseDue(slot) > b.Now() && !Broken(GuardExpireTime):
 		return Reply{Refusal: refuse(Fenced, "lease %d is not due yet", c.ID)}
@@ -120,16 +106,16 @@ func (b *Book) expireSession(c ExpireSession) Reply {
 	if slot == 0 {
 		return Reply{Refusal: refuse(SessionUnknown, "session %s is gone", c.ID)}
 	}
-	if s := b.sessions.at(slot); s.Rev != c.Rev || s.Leases > 0 || b.sessionDue(slot) > b.Now() {
+	if s := b.sessions.At(slot); s.Rev != c.Rev || s.Leases > 0 || b.sessionDue(slot) > b.Now() {
 		return Reply{Refusal: refuse(Fenced, "session %s is not due", c.ID)}
 	}
-	b.forget(slot)
+	b.forgetSession(slot)
 	return Reply{}
 }
 
 func (b *Book) kill(c Kill) Reply {
 	for _, ref := range c.Refs {
-		if slot := b.lookup(ref.ID); slot != 0 && (ref.Token == 0 || ref.Token == b.leases.at(slot).Token) {
+		if slot := b.findLease(ref.ID); slot != 0 && (ref.Token == 0 || ref.Token == b.leases.At(slot).Token) {
 			if refusal := b.killRefused(slot); refusal != nil {
 				return Reply{Refusal: refusal}
 			}
@@ -137,16 +123,109 @@ func (b *Book) kill(c Kill) Reply {
 	}
 	var r Reply
 	for _, ref := range c.Refs {
-		slot := b.lookup(ref.ID)
-		if slot == 0 || ref.Token != 0 && ref.Token != b.leases.at(slot).Token {
+		slot := b.findLease(ref.ID)
+		if slot == 0 || ref.Token != 0 && ref.Token != b.leases.At(slot).Token {
 			continue
 		}
 		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
 			b.quarantine(slot) // its holder may not know
-			r.Leases = append(r.Leases, b.show(slot))
+			r.Leases = append(r.Leases, b.showLease(slot))
 			continue
 		}
 		r.Released = append(r.Released, b.release(slot, ReleasedByAdmin))
 	}
 	return r
+}
+
+// release ends a lease and frees what it alone was charged.
+func (b *Book) release(slot uint32, why Release) Released {
+	return b.releaseMatched(slot, why, b.matchSession(b.leases.At(slot).Session))
+}
+
+// releaseMatched is release for a caller that has matched the holder already.
+func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
+	e := b.leaseEvent(Ended, slot)
+	e.Release = why
+	b.events = append(b.events, e)
+	l := b.leases.Edit(b.gen, slot)
+	s := b.sessions.Edit(b.gen, l.Session)
+	b.unlink(s, l)
+	if s.Leases == 0 {
+		b.dueSessions.Push(l.Session, b.sessionDue(l.Session))
+	}
+	b.dueLeases.Remove(b.groups.At(l.Group).Pool, slot)
+	held, shared := b.stillHeld(slot), b.groupOf(slot)
+	b.forgetPin(slot)
+	b.dropProfile(slot)
+	charge := l.Group
+	b.countHeld(charge, -1, who)
+	b.countDraw(b.drawOf[charge], -1, who)
+	b.removeMember(charge, slot)
+	pool, payer := b.groups.At(charge).Pool, b.payerOf(charge)
+	b.shrinkDraw(charge, l.Session, who)
+	p := b.pools.Edit(b.gen, pool)
+	p.Releases++
+	p.SeatMillis += uint64(l.Count) * uint64(b.Now().Sub(l.Granted).Milliseconds())
+	b.shrinkCharge(charge, who.Principal)
+	b.reindexGroup(shared)
+	b.countHeld(charge, 1, who)
+	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: p.Feature, Count: int(l.Count), Reason: why}
+	switch why {
+	case ReleasedNormal, ReleasedClientExit, ReleasedDequeued:
+	default:
+		if !held || s.closed() {
+			break // the holder knows already, or is gone
+		}
+		b.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: p.Feature, Reason: why})
+	}
+	b.returnBooked(slot)
+	session := l.Session
+	*l = leaseRow{}
+	b.freeHandle(slot)
+	b.leaseSlots.Put(slot)
+	b.liveLeases--
+	b.outdateClaims(session)
+	b.markAfterReturn(pool)
+	b.markAfterReturn(payer)
+	return out
+}
+
+func (b *Book) unlink(s *sessionRow, l *leaseRow) {
+	if l.Prev == 0 {
+		s.First = l.next()
+	} else {
+		b.leases.Edit(b.gen, l.Prev).setNext(l.next())
+	}
+	if l.next() == 0 {
+		s.Tail = l.Prev
+	} else {
+		b.leases.Edit(b.gen, l.next()).Prev = l.Prev
+	}
+	s.Leases--
+}
+
+// shrinkCharge frees the seats of a charge that no member needs any more, and ends the charge with
+// its last member. who is the principal of the member that left.
+func (b *Book) shrinkCharge(charge uint32, who Principal) {
+	g := b.groups.Edit(b.gen, charge)
+	p := b.pools.Edit(b.gen, g.Pool)
+	need, first := uint32(0), b.seats(charge)[0]
+	for _, m := range b.members(charge) {
+		need = max(need, b.leases.At(m).Count)
+	}
+	for _, number := range b.seats(charge)[need:] {
+		p.Seats.Edit(b.gen, number).Group = 0
+		b.state[g.Pool].seats.Put(number)
+		p.Charged--
+	}
+	b.setGroup(charge, b.members(charge), b.seats(charge)[:need])
+	b.updateHeldBack(g.Pool)
+	if len(b.members(charge)) > 0 {
+		return
+	}
+	if g.Shared && !b.sharedByDraw(g.Pool) {
+		b.unindexGroup(shareKeyOf(g.Pool, p.Share.By, who), seatGroup(charge), first)
+	}
+	*g = groupRow{}
+	b.groupSlots.Put(charge)
 }

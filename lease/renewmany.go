@@ -52,10 +52,10 @@ func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
 	for i := range c.Sessions {
 		beat := &c.Sessions[i]
 		slot := b.findSession(beat.ID)
-		if b.judgeAt(slot, beat.Digest, beat.Incarnation) != "" {
+		if b.authenticate(slot, beat.Digest, beat.Incarnation) != "" {
 			return RenewAt{}, false
 		}
-		at.Sessions[i] = SessionAt{Slot: slot, Mark: b.sessions.at(slot).mark(), Incarnation: beat.Incarnation}
+		at.Sessions[i] = SessionAt{Slot: slot, Mark: b.sessions.At(slot).mark(), Incarnation: beat.Incarnation}
 	}
 	return at, true
 }
@@ -80,7 +80,7 @@ func (r *sessionRow) mark() uint64 {
 
 // marked is the session that x means; nil if it is no more.
 func (b *Book) marked(x SessionAt) *sessionRow {
-	if s := b.sessions.at(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
+	if s := b.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
 		return s
 	}
 	return nil
@@ -135,7 +135,7 @@ func (b *Book) renewMany(c RenewMany) Reply {
 	out := make([]Renewed, len(c.Sessions))
 	for i := range c.Sessions {
 		beat := &c.Sessions[i]
-		out[i] = b.beat(slots[i], b.judgeAt(slots[i], beat.Digest, beat.Incarnation), beat.Incarnation)
+		out[i] = b.beat(slots[i], b.authenticate(slots[i], beat.Digest, beat.Incarnation), beat.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
@@ -167,7 +167,7 @@ func (b *Book) beat(slot uint32, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
 	}
-	s := b.takeOver(slot, incarnation)
+	s := b.editSession(slot, incarnation)
 	b.heartbeat(s)
 	return b.renewed(slot, s)
 }
@@ -180,8 +180,8 @@ func (b *Book) beat(slot uint32, against Reason, incarnation uint64) Renewed {
 //go:noinline
 func (b *Book) fetch(sessions []uint32) (unwanted uint32) {
 	for _, slot := range sessions {
-		if s := b.sessions.at(slot); s != nil && s.First != 0 {
-			unwanted += b.groups.at(b.leases.at(s.First).Group).Pool
+		if s := b.sessions.At(slot); s != nil && s.First != 0 {
+			unwanted += b.groups.At(b.leases.At(s.First).Group).Pool
 		}
 	}
 	return unwanted
@@ -191,14 +191,14 @@ func (b *Book) fetch(sessions []uint32) (unwanted uint32) {
 func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	span := b.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
-	b.each(s, func(slot uint32, l *leaseRow) {
+	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
 		if b.pinAt(slot) != nil { // the heartbeat does not move it
-			if !b.claimed(slot) {
+			if !b.stillHeld(slot) {
 				r.Leases--
 			}
 			return
 		}
-		if b.claimed(slot) {
+		if b.stillHeld(slot) {
 			r.HeldSum += Ref{ID: l.id(slot), Token: l.Token}.mix()
 		}
 		p := b.profileOf(slot)

@@ -19,7 +19,7 @@ type Reply struct {
 	// that it said the same before.
 	PolicyVersion uint64
 	PolicySame    bool
-	// Lent is what the token for a borrowed lease says beside the lease (Borrow, RenewBorrow).
+	// Lent is what the token for a borrowed lease adds to the lease (Borrow, RenewBorrow).
 	Lent *Lent
 	// Refused are the items that a partial checkout did not get.
 	Refused []Refused
@@ -89,19 +89,8 @@ type Released struct {
 	Reason  Release
 }
 
-// UsageRecord is a closed interval of use: each ended lease makes exactly one.
-type UsageRecord struct {
-	Lease            ID
-	Tenant           string
-	Feature, Version string
-	Count            int
-	Session          SessionID
-	Principal        Principal
-	// Start and End are cluster times; the Calendar fields are the same instants for people.
-	Start, End         Time
-	StartDate, EndDate Calendar
-	Reason             Release
-	// Vendor signed the seats; Charge is that of the Event.
-	Vendor string
-	Charge uint32
+// Refused is an item that a partial checkout did not get, and why.
+type Refused struct {
+	Item    Item
+	Refusal *Refusal
 }

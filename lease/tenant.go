@@ -13,12 +13,10 @@ import (
 // of them together.
 
 const (
-	// MaxUnleased is how many sessions a tenant may have that were opened by a request that
-	// got no seat (refused, or still in the queue) and never had one since. They are there so
-	// that the request sent again is answered alike; whoever asks again and again as somebody
-	// else makes one each time. 16 MB; a tenant would have to turn away 400 runs of programs a
-	// second for four minutes to meet it in earnest. All tenants without a licence have as many
-	// together: they get nothing anyway.
+	// MaxUnleased bounds the sessions of a tenant that never had a seat. They exist so that a
+	// repeated request gets the same answer, and a client can open one with every request. They take
+	// 16 MB; honest use reaches the limit at 400 refused programs a second for four minutes. All
+	// tenants without a licence share one such limit.
 	MaxUnleased = 100_000
 	// unleasedRetry is when it makes sense to ask again then: the oldest are forgotten one by
 	// one, and a request that does get a seat is never stopped.
@@ -70,7 +68,7 @@ func (b *Book) LicensedTenants() (names []string) {
 
 // Unleased is how many sessions are remembered that never had a lease: of all tenants, and
 // those of tenants without a licence among them.
-func (b *Book) Unleased() (all, strangers int) { return b.unleased, b.strangers }
+func (b *Book) Unleased() (all, unlicensed int) { return b.unleased, b.unlicensed }
 
 // CountsOf returns how many sessions and leases of a tenant ("" = all) are live. It looks at
 // the pools, not at the leases.
@@ -81,7 +79,7 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	if u := b.tenants[tenant]; u != nil {
 		sessions = u.sessions
 	}
-	b.pools.all(func(_ uint32, p *PoolRecord) bool {
+	b.pools.All(func(_ uint32, p *PoolRecord) bool {
 		if p.Feature != "" && p.Tenant == tenant {
 			leases += int(p.Grants - p.Releases)
 		}
@@ -93,7 +91,7 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 // Tenants lists the tenants that have a licence, seats in use or a policy, and those named
 // in also, by name; and what all others have together. It costs as much as a listing of
 // the pools.
-func (b *Book) Tenants(also []string) (list []TenantStatus, strangers Strangers) {
+func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers) {
 	by := map[string]*TenantStatus{}
 	of := func(name string) *TenantStatus {
 		if by[name] == nil {
@@ -110,7 +108,7 @@ func (b *Book) Tenants(also []string) (list []TenantStatus, strangers Strangers)
 	for _, p := range b.policies {
 		of(p.Tenant).Policy = true
 	}
-	b.pools.all(func(i uint32, p *PoolRecord) bool {
+	b.pools.All(func(i uint32, p *PoolRecord) bool {
 		if p.Feature == "" {
 			return true
 		}
@@ -122,15 +120,15 @@ func (b *Book) Tenants(also []string) (list []TenantStatus, strangers Strangers)
 			t.Seats = min(t.Seats+b.state[i].total, MaxSeats)
 		}
 		t.Leases += int(p.Grants - p.Releases)
-		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+b.kept(i)+b.booked(i), t.Queued+b.waiting(i)
+		t.InUse, t.Reserved, t.Queued = t.InUse+int(p.Charged), t.Reserved+b.keptByReservations(i)+b.booked(i), t.Queued+b.waiting(i)
 		return true
 	})
 	for name, u := range b.tenants {
 		t := by[name]
 		if t == nil {
-			strangers.Tenants++
-			strangers.Sessions += u.sessions
-			strangers.Unleased += u.unleased
+			unlicensed.Tenants++
+			unlicensed.Sessions += u.sessions
+			unlicensed.Unleased += u.unleased
 			continue
 		}
 		t.Sessions, t.Unleased = u.sessions, u.unleased
@@ -139,10 +137,10 @@ func (b *Book) Tenants(also []string) (list []TenantStatus, strangers Strangers)
 		list = append(list, *t)
 	}
 	slices.SortFunc(list, func(x, y TenantStatus) int { return cmp.Compare(x.Name, y.Name) })
-	return list, strangers
+	return list, unlicensed
 }
 
-// Strangers are the tenants that are nothing but a name in somebody's request.
+// Strangers sums up the tenants that exist only as a name in requests.
 type Strangers struct{ Tenants, Sessions, Unleased int }
 
 // countSession adds to what a tenant has: live sessions, and those that never had a lease.
@@ -152,19 +150,19 @@ func (b *Book) countSession(tenant string, live, unleased int) {
 	u.unleased += unleased
 	b.unleased += unleased
 	if u.pools == 0 {
-		b.strangers += unleased
+		b.unlicensed += unleased
 	}
 	b.tidyTenant(tenant, u)
 }
 
-// countPool adds to the pools of a tenant. With the first it is no stranger any more.
+// countPool adds n to the pools of a tenant. A tenant without any counts as unlicensed.
 func (b *Book) countPool(tenant string, n int) {
 	u := b.useOf(tenant)
 	if u.pools == 0 {
-		b.strangers -= u.unleased
+		b.unlicensed -= u.unleased
 	}
 	if u.pools += n; u.pools == 0 {
-		b.strangers += u.unleased
+		b.unlicensed += u.unleased
 	}
 	b.tidyTenant(tenant, u)
 }
@@ -184,10 +182,10 @@ func (b *Book) tidyTenant(tenant string, u *tenantUse) {
 	}
 }
 
-// turnedAway says that no session can be opened for a request that gets no seat; nil if one
-// can. It is no answer that is remembered: the request has had no effect.
-func (b *Book) turnedAway(tenant string) *Refusal {
-	n, whose := b.strangers, "tenants without a licence have"
+// refuseUnleased refuses to open a session for a request that gets no seat once MaxUnleased is
+// reached. The refusal is not remembered, and the request has no effect.
+func (b *Book) refuseUnleased(tenant string) *Refusal {
+	n, whose := b.unlicensed, "tenants without a licence have"
 	if b.Licensed(tenant) {
 		n, whose = b.tenants[tenant].unleased, "tenant "+tenant+" has"
 	}
@@ -202,7 +200,7 @@ func (b *Book) turnedAway(tenant string) *Refusal {
 // checkTenants counts again what is counted for tenants.
 func (b *Book) checkTenants() error {
 	again := Book{tenants: map[string]*tenantUse{}}
-	b.pools.all(func(_ uint32, p *PoolRecord) bool {
+	b.pools.All(func(_ uint32, p *PoolRecord) bool {
 		if p.Feature != "" {
 			again.countPool(p.Tenant, 1)
 		}
@@ -212,9 +210,9 @@ func (b *Book) checkTenants() error {
 		again.countSession(b.owner(i).tenant(), s.liveCount(), s.unleasedCount())
 		return true
 	})
-	if b.unleased != again.unleased || b.strangers != again.strangers || len(b.tenants) != len(again.tenants) {
-		return fmt.Errorf("sessions without a lease: %d and %d of strangers counted, %d and %d there; %d tenants, %d there",
-			b.unleased, b.strangers, again.unleased, again.strangers, len(b.tenants), len(again.tenants))
+	if b.unleased != again.unleased || b.unlicensed != again.unlicensed || len(b.tenants) != len(again.tenants) {
+		return fmt.Errorf("sessions without a lease: %d and %d of unlicensed counted, %d and %d there; %d tenants, %d there",
+			b.unleased, b.unlicensed, again.unleased, again.unlicensed, len(b.tenants), len(again.tenants))
 	}
 	for name, u := range again.tenants {
 		if have := b.tenants[name]; have == nil || *have != *u {

@@ -124,7 +124,7 @@ type ShareRule struct {
 const (
 	// MaxShareSessions keeps the work for one shared seat constant.
 	MaxShareSessions = 8
-	// MaxShareTotal bounds what is looked at when a session more is asked for.
+	// MaxShareTotal bounds what is looked at when one more session is asked for.
 	MaxShareTotal = 1000
 )
 
@@ -179,7 +179,7 @@ type Licence struct {
 // Limits of the ledger, each with its reason.
 const (
 	// MaxItems bounds the features of one checkout, so that one command stays small
-	// beside a batch of 512 in an entry of at most 512 KiB.
+	// enough for a batch of 512 in an entry of at most 512 KiB.
 	MaxItems = 64
 	// MaxCount bounds the seats of one item and of one entitlement: more is a mistake of a digit.
 	MaxCount = 1_000_000

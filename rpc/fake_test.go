@@ -23,6 +23,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // fakeNode is a node with a real ledger and no cluster under it.
@@ -43,7 +44,7 @@ type fakeNode struct {
 	events   []lease.Event
 	more     chan struct{} // closed when events are added
 	usage    []lease.UsageRecord
-	denials  []lease.DenialRecord
+	denials  []usage.Denial
 	moved    string // argument of TransferLeadership
 	removed  string // argument of RemovePeer
 	health   cluster.Autopilot
@@ -291,7 +292,7 @@ func (n *fakeNode) Usage(q records.Query) records.UsagePage {
 	}
 	page := records.UsagePage{Records: n.usage[left:], Complete: true}
 	if left > 0 {
-		page.Next = lease.DenialID{Index: uint64(left)}
+		page.Next = usage.DenialID{Index: uint64(left)}
 	}
 	return page
 }

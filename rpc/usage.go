@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -65,15 +66,15 @@ func historyQuery(r historyRequest) (q records.Query, err error) {
 }
 
 // pageToken names the place in the history that a listing goes on from.
-func pageToken(id lease.DenialID) string {
-	if id == (lease.DenialID{}) {
+func pageToken(id usage.DenialID) string {
+	if id == (usage.DenialID{}) {
 		return ""
 	}
 	return strconv.FormatUint(id.Index, 36) + "." + strconv.FormatUint(uint64(id.Place), 36)
 }
 
 // denialID reads what pageToken writes.
-func denialID(token string) (id lease.DenialID, err error) {
+func denialID(token string) (id usage.DenialID, err error) {
 	if token == "" {
 		return id, nil
 	}
@@ -110,7 +111,7 @@ func (h *historyService) Denials(_ context.Context, r *pb.DenialsRequest) (*pb.D
 	return answer, nil
 }
 
-func denialPB(d *lease.DenialRecord) *pb.Denial {
+func denialPB(d *usage.Denial) *pb.Denial {
 	return &pb.Denial{
 		Time: date(d.Date), Feature: d.Feature, Version: d.Version, Count: int32(d.Count), User: d.Principal.User, Host: d.Principal.Host,
 		Display: d.Principal.Display, Project: d.Principal.Project, SessionId: d.Session.String(), Reason: string(d.Reason), Final: d.Final,
@@ -174,17 +175,17 @@ func (h *historyService) UsageSums(_ context.Context, r *pb.UsageSumsRequest) (*
 }
 
 // summing gives how records are added up, and under which keys a principal's count.
-func (h *historyService) summing(by string) (sum func([]lease.UsageRecord, lease.Calendar, lease.Calendar) []lease.UsageSum, keys func(tenant string, who lease.Principal) []string, ok bool) {
+func (h *historyService) summing(by string) (sum func([]lease.UsageRecord, lease.Calendar, lease.Calendar) []usage.Sum, keys func(tenant string, who lease.Principal) []string, ok bool) {
 	if by == "group" || by == "host_group" {
 		var groups *lease.UsageGroups
 		h.s.cfg.Node.ReadStale(func(b *lease.Book) { groups = b.UsageGroups(by == "host_group") })
-		return func(list []lease.UsageRecord, from, to lease.Calendar) []lease.UsageSum {
-			return lease.SumUsageByGroup(list, groups, from, to)
+		return func(list []lease.UsageRecord, from, to lease.Calendar) []usage.Sum {
+			return usage.SumByGroup(list, groups, from, to)
 		}, groups.Of, true
 	}
-	of, ok := map[string]lease.UsageBy{"": lease.ByFeature, "feature": lease.ByFeature, "user": lease.ByUser, "host": lease.ByHost, "project": lease.ByProject}[by]
-	return func(list []lease.UsageRecord, from, to lease.Calendar) []lease.UsageSum {
-		return lease.SumUsage(list, of, from, to)
+	of, ok := map[string]usage.By{"": usage.ByFeature, "feature": usage.ByFeature, "user": usage.ByUser, "host": usage.ByHost, "project": usage.ByProject}[by]
+	return func(list []lease.UsageRecord, from, to lease.Calendar) []usage.Sum {
+		return usage.SumBy(list, of, from, to)
 	}, func(_ string, who lease.Principal) []string { return []string{of.Key(who)} }, ok
 }
 
@@ -196,7 +197,7 @@ type deniedCounts struct {
 }
 
 // trueDenials counts the denials that were not served soon after.
-func trueDenials(list []lease.DenialRecord, keys func(string, lease.Principal) []string) deniedCounts {
+func trueDenials(list []usage.Denial, keys func(string, lease.Principal) []string) deniedCounts {
 	d := deniedCounts{count: map[deniedKey]uint32{}}
 	for i := range list {
 		x := &list[i]
@@ -243,7 +244,7 @@ func (h *historyService) Concurrency(_ context.Context, r *pb.ConcurrencyRequest
 		return nil, apierror.Invalid(fmt.Sprintf("%d steps of %v for %d feature(s): at most %d points are told; take longer steps or a shorter span, or name a feature", steps, step, len(features), maxPoints))
 	}
 	answer := &pb.ConcurrencyResponse{Truncated: !complete}
-	for _, p := range lease.Concurrency(records, q.From, to, step) {
+	for _, p := range usage.Concurrency(records, q.From, to, step) {
 		answer.Points = append(answer.Points, &pb.ConcurrencyPoint{Tenant: p.Tenant, Feature: p.Feature, Start: date(p.Start), Peak: int32(p.Peak), Mean: p.Mean})
 	}
 	return answer, nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
 // debugStampEvery is how long a reader may go without knowing the date: lines have the
@@ -81,14 +82,14 @@ func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bo
 		default:
 			continue
 		}
-		t.line(lease.FlexNetName(cmp.Or(e.Vendor, "seatkeeper")), text)
+		t.line(flexnet.Name(cmp.Or(e.Vendor, "seatkeeper")), text)
 	}
 	return t.buf
 }
 
 // nameOf is "feature" user@host, whoOf that with how many seats, if more than one.
 func nameOf(e *lease.Event) string {
-	return fmt.Sprintf("%q %s@%s", lease.FlexNetWord(e.Feature), lease.FlexNetWord(e.Principal.User), lease.FlexNetHost(e.Principal.Host))
+	return fmt.Sprintf("%q %s@%s", flexnet.Word(e.Feature), flexnet.Word(e.Principal.User), flexnet.Host(e.Principal.Host))
 }
 
 func whoOf(e *lease.Event) string {
@@ -121,7 +122,7 @@ func (t *debugText) balance(path string, date lease.Calendar, live []lease.Usage
 	for i := range live {
 		r := &live[i]
 		e := lease.Event{Feature: r.Feature, Count: r.Count, Principal: r.Principal}
-		open[seat{lease.FlexNetName(cmp.Or(r.Vendor, "seatkeeper")), whoOf(&e)}]--
+		open[seat{flexnet.Name(cmp.Or(r.Vendor, "seatkeeper")), whoOf(&e)}]--
 	}
 	keys := make([]seat, 0, len(open))
 	for k := range open {

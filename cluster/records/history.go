@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // Limits of a node's history of usage and denials.
@@ -53,10 +54,10 @@ type History struct {
 	decoded  decodedSegment
 
 	// Owned by the writer.
-	last     lease.DenialID // of the newest record
+	last     usage.DenialID // of the newest record
 	file     *os.File
 	size     int64
-	unserved lease.Unserved
+	unserved usage.Unserved
 	failed   bool
 	buf      []byte // of the last write, for the next
 	maker    recordMaker
@@ -76,7 +77,7 @@ type segment struct {
 	number int
 	// newest is the date of its last record; gapped that of its last gap.
 	newest, gapped lease.Calendar
-	first          lease.DenialID // of its records
+	first          usage.DenialID // of its records
 	damaged        bool
 }
 
@@ -132,7 +133,7 @@ func (h *History) load(number int) {
 
 func (s *segment) include(r *logv1.HistoryRecord) {
 	s.newest = max(s.newest, lease.Calendar(r.GetDate()))
-	if s.first == (lease.DenialID{}) {
+	if s.first == (usage.DenialID{}) {
 		s.first = idOf(r)
 	}
 	if r.GetGap() {
@@ -150,7 +151,7 @@ func (h *History) resumeFrom(r *logv1.HistoryRecord) {
 		d := denialFrom(r)
 		h.unserved.Denied(&lease.Event{Tenant: d.Tenant, Feature: d.Feature, Session: d.Session, Principal: d.Principal, Version: d.Version, Count: d.Count, Date: d.Date, Final: d.Final}, d.ID)
 	case *logv1.HistoryRecord_Served:
-		h.unserved.Served(lease.DenialID{Index: k.Served.GetIndex(), Place: k.Served.GetPlace()})
+		h.unserved.Served(usage.DenialID{Index: k.Served.GetIndex(), Place: k.Served.GetPlace()})
 	}
 	h.last = idOf(r)
 	h.applied = max(h.applied, r.GetIndex()-1)
@@ -211,7 +212,7 @@ func (h *History) write(b batch[historyItem]) {
 	defer h.mu.Unlock()
 	s := &h.segments[len(h.segments)-1]
 	s.newest, s.gapped = max(s.newest, seen.newest), max(s.gapped, seen.gapped)
-	if s.first == (lease.DenialID{}) {
+	if s.first == (usage.DenialID{}) {
 		s.first = seen.first
 	}
 	if h.size >= h.max {
@@ -274,7 +275,7 @@ func (h *History) makeRecords(it historyItem, add func(*logv1.HistoryRecord)) {
 				}
 			}
 		case lease.Denied:
-			h.unserved.Denied(e, lease.DenialID{Index: it.index, Place: place})
+			h.unserved.Denied(e, usage.DenialID{Index: it.index, Place: place})
 			fallthrough
 		default:
 			if r := h.maker.record(e, it.index, place); r != nil {

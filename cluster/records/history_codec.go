@@ -12,6 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // maxHistoryRecord bounds one record on reading: a name has at most 128 bytes, and there
@@ -116,8 +117,8 @@ func sessionFrom(b []byte) (id lease.SessionID) {
 	return id
 }
 
-func idOf(r *logv1.HistoryRecord) lease.DenialID {
-	return lease.DenialID{Index: r.GetIndex(), Place: r.GetPlace()}
+func idOf(r *logv1.HistoryRecord) usage.DenialID {
+	return usage.DenialID{Index: r.GetIndex(), Place: r.GetPlace()}
 }
 
 func usageFrom(r *logv1.HistoryRecord) lease.UsageRecord {
@@ -130,9 +131,9 @@ func usageFrom(r *logv1.HistoryRecord) lease.UsageRecord {
 	}
 }
 
-func denialFrom(r *logv1.HistoryRecord) lease.DenialRecord {
+func denialFrom(r *logv1.HistoryRecord) usage.Denial {
 	d := r.GetDenial()
-	return lease.DenialRecord{
+	return usage.Denial{
 		ID: idOf(r), At: lease.Time(d.GetAt()), Date: lease.Calendar(r.GetDate()), Tenant: d.GetTenant(), Vendor: d.GetVendor(),
 		Feature: d.GetFeature(), Version: d.GetVersion(), Count: int(d.GetCount()), Session: sessionFrom(d.GetSession()),
 		Principal: principalFrom(d.GetPrincipal()), Reason: lease.Reason(d.GetReason()), Final: d.GetFinal(),

@@ -9,6 +9,7 @@ import (
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // Query narrows usage and denials; empty fields match everything.
@@ -21,7 +22,7 @@ type Query struct {
 	// several; else To is about when it began.
 	ByEnd bool
 	// Before continues a listing: what came before it only; zero begins at the newest.
-	Before lease.DenialID
+	Before usage.DenialID
 	// Limit is the most records wanted, the newest first to be counted; 0 means all.
 	Limit int
 }
@@ -30,14 +31,14 @@ func (q *Query) matches(r *logv1.HistoryRecord, tenant, feature string, start in
 	return (q.Tenant == "" || q.Tenant == tenant) && (q.Feature == "" || q.Feature == feature) &&
 		(q.User == "" || q.User == p.GetUser()) && (q.Host == "" || q.Host == p.GetHost()) && (q.Project == "" || q.Project == p.GetProject()) &&
 		(q.From == 0 || lease.Calendar(r.GetDate()) >= q.From) && (q.To == 0 || lease.Calendar(start) < q.To) &&
-		(q.Before == lease.DenialID{} || idOf(r).Compare(q.Before) < 0)
+		(q.Before == usage.DenialID{} || idOf(r).Compare(q.Before) < 0)
 }
 
 // UsagePage is an answer of usage records, oldest first.
 type UsagePage struct {
 	Records []lease.UsageRecord
 	// Next continues with older records; zero: there are none.
-	Next lease.DenialID
+	Next usage.DenialID
 	// Complete is false when records that match may be missing: older ones were dropped, or
 	// this node was behind and got a snapshot instead of entries.
 	Complete bool
@@ -45,14 +46,14 @@ type UsagePage struct {
 
 // DenialPage is an answer of denials, oldest first.
 type DenialPage struct {
-	Records  []lease.DenialRecord
-	Next     lease.DenialID
+	Records  []usage.Denial
+	Next     usage.DenialID
 	Complete bool
 }
 
 // Usage lists the leases that have ended.
 func (h *History) Usage(q Query) (page UsagePage) {
-	var ids []lease.DenialID
+	var ids []usage.DenialID
 	page.Complete = h.scanBackwards(q.From, q.Before, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			u := r.GetUsage()
@@ -81,12 +82,12 @@ func (h *History) Usage(q Query) (page UsagePage) {
 
 // Denials lists the requests that were refused.
 func (h *History) Denials(q Query) (page DenialPage) {
-	served := map[lease.DenialID]lease.Calendar{}
+	served := map[usage.DenialID]lease.Calendar{}
 	// Newer files are read too, because they show which denials were served later.
-	page.Complete = h.scanBackwards(q.From, lease.DenialID{}, func(records []*logv1.HistoryRecord) bool {
+	page.Complete = h.scanBackwards(q.From, usage.DenialID{}, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			if s := r.GetServed(); s != nil {
-				served[lease.DenialID{Index: s.GetIndex(), Place: s.GetPlace()}] = lease.Calendar(r.GetDate())
+				served[usage.DenialID{Index: s.GetIndex(), Place: s.GetPlace()}] = lease.Calendar(r.GetDate())
 			}
 			d := r.GetDenial()
 			if d == nil || !q.matches(r, d.GetTenant(), d.GetFeature(), r.GetDate(), d.GetPrincipal()) {
@@ -109,7 +110,7 @@ func (h *History) Denials(q Query) (page DenialPage) {
 // scanBackwards calls fn with the records of each file, newest file first, until fn returns
 // false or the files are older than from. Files that begin at before or later are passed over. It
 // says whether nothing is missing since then.
-func (h *History) scanBackwards(from lease.Calendar, before lease.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
+func (h *History) scanBackwards(from lease.Calendar, before usage.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
 	h.out.flush(false)
 	h.mu.Lock()
 	segments := slices.Clone(h.segments)
@@ -122,7 +123,7 @@ func (h *History) scanBackwards(from lease.Calendar, before lease.DenialID, fn f
 		if s.gapped != 0 && s.gapped >= from || s.damaged {
 			complete = false
 		}
-		if before != (lease.DenialID{}) && s.first != (lease.DenialID{}) && s.first.Compare(before) >= 0 {
+		if before != (usage.DenialID{}) && s.first != (usage.DenialID{}) && s.first.Compare(before) >= 0 {
 			continue
 		}
 		records, err := h.decode(s.number, s.number != segments[len(segments)-1].number)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
 // diary feeds a history as a node does.
@@ -204,7 +205,7 @@ func TestHistoryIsBoundedAndPaged(t *testing.T) {
 	paged, q := 0, Query{Limit: 1000}
 	for page := d.Usage(q); ; page = d.Usage(q) {
 		paged += len(page.Records)
-		if q.Before = page.Next; q.Before == (lease.DenialID{}) {
+		if q.Before = page.Next; q.Before == (usage.DenialID{}) {
 			break
 		}
 	}

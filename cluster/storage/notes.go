@@ -129,16 +129,16 @@ func WriteVersion(dir string, version uint32) error {
 const tokensFile = "tokens"
 
 // ReadTokens returns what WriteTokens wrote, or fs.ErrNotExist.
-func ReadTokens(dir string) (fsm.Guard, error) {
+func ReadTokens(dir string) (fsm.KnownTokens, error) {
 	data, err := os.ReadFile(filepath.Join(dir, tokensFile))
 	if err != nil {
-		return fsm.Guard{}, err
+		return fsm.KnownTokens{}, err
 	}
-	return fsm.ReadGuard(bytes.NewReader(data))
+	return fsm.ReadKnownTokens(bytes.NewReader(data))
 }
 
 // WriteTokens saves the access tokens for the next start.
-func WriteTokens(dir string, tokens fsm.Guard) error {
+func WriteTokens(dir string, tokens fsm.KnownTokens) error {
 	var b bytes.Buffer
 	if err := tokens.Write(&b); err != nil {
 		return err

@@ -20,6 +20,15 @@ import (
 
 var surfaceOf = flag.String("surface-of", "", "a checkout after make build: write its surface to bin/surface.txt there")
 
+// movedToUsage are the only released names without an alias: lease/usage imports lease. They add up
+// a server's reports, and no package for vendors shows them.
+var movedToUsage = strings.NewReplacer(
+	"go lease.SumUsageByGroup", "go usage.SumByGroup", "go lease.SumUsage", "go usage.SumBy", "go lease.UsageSum", "go usage.Sum",
+	"go lease.UsageBy", "go usage.By", "go lease.By", "go usage.By", "go lease.UsagePoint", "go usage.Point",
+	"go lease.Concurrency", "go usage.Concurrency", "go lease.Unserved", "go usage.Unserved", "go lease.ServedWithin", "go usage.ServedWithin",
+	"go lease.DenialRecord", "go usage.Denial", "go lease.DenialID", "go usage.DenialID",
+)
+
 // What a release offered to people and programs is offered by every later one.
 func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	t.Parallel()
@@ -32,7 +41,7 @@ func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	today := surface(t, "../..", programUnderTest(t))
 	for _, list := range textsOf(t, "testdata/released/*/surface.txt") {
 		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
-			if _, there := slices.BinarySearch(today, item); !there {
+			if _, there := slices.BinarySearch(today, movedToUsage.Replace(item)); !there {
 				t.Errorf("%s was released and is gone: leave an alias", item)
 			}
 		}
@@ -81,7 +90,7 @@ func surface(t *testing.T, root, program string) (list []string) {
 		}
 	}
 	packages := sourceImporter{t, root, map[string]*types.Package{}}
-	for _, dir := range []string{"lease", "lease/access", "lease/license", "lease/offline", "rpc/client", "rpc/client/oteltrace"} {
+	for _, dir := range []string{"lease", "lease/access", "lease/license", "lease/offline", "lease/usage", "rpc/client", "rpc/client/oteltrace"} {
 		p, _ := packages.Import(modulePrefix + dir)
 		list = append(list, exportedNames(p)...)
 	}

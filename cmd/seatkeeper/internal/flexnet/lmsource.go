@@ -15,6 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -226,7 +227,7 @@ func lmReservedType(who string) string {
 func lmReservedName(who, name string) string {
 	switch lmReservedType(who) {
 	case "USER", "DISPLAY", "PROJECT", "INTERNET":
-		return lease.FlexNetWord(name)
+		return flexnet.Word(name)
 	case "HOST":
 		return lmHost(name)
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
-	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
 // The text of FlexNet's lmstat, as scripts, exporters and schedulers read it: every
@@ -315,23 +315,23 @@ func lmExpiry(rfc3339, tz string) string {
 // Names in lines that other programs take apart at blanks. What cannot stand there is
 // replaced; lmremove and lmborrow know a holder by the replaced name too.
 
-func lmUserName(s string) string    { return lease.FlexNetWord(s) }
-func lmFeatureName(s string) string { return lease.FlexNetWord(s) }
+func lmUserName(s string) string    { return flexnet.Word(s) }
+func lmFeatureName(s string) string { return flexnet.Word(s) }
 
 // lmDisplay is a display in one word; none shows as a dash, so that columns stay.
 func lmDisplay(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return lease.FlexNetWord(s)
+	return flexnet.Word(s)
 }
 
 // lmHost is a host name in letters, digits, dashes and dots.
-func lmHost(s string) string { return lease.FlexNetHost(s) }
+func lmHost(s string) string { return flexnet.Host(s) }
 
 // lmVendorName and lmGroup are \w+.
-func lmVendorName(s string) string { return lease.FlexNetName(s) }
-func lmGroup(s string) string      { return lease.FlexNetName(s) }
+func lmVendorName(s string) string { return flexnet.Name(s) }
+func lmGroup(s string) string      { return flexnet.Name(s) }
 
 // lmVersionOf is [\w.]+.
 func lmVersionOf(s string) string {
@@ -341,7 +341,7 @@ func lmVersionOf(s string) string {
 	parts := strings.Split(s, ".")
 	for i, p := range parts {
 		if p != "" {
-			parts[i] = lease.FlexNetName(p)
+			parts[i] = flexnet.Name(p)
 		}
 	}
 	return strings.Join(parts, ".")

@@ -1,0 +1,108 @@
+package fsm_test
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
+)
+
+// fieldsFile lists the fields of log entries that came with one log version. Once that version is
+// released, the file never changes.
+func fieldsFile(version uint32) string { return fmt.Sprintf("testdata/fields/%d.txt", version) }
+
+// fieldPath leads from an Entry to one field.
+type fieldPath []protoreflect.FieldDescriptor
+
+// String is the line of the last field in a fieldsFile.
+func (p fieldPath) String() string {
+	fd := p[len(p)-1]
+	kind := fd.Kind().String()
+	if fd.Message() != nil {
+		kind = string(fd.Message().Name())
+	}
+	if fd.IsList() {
+		kind = "repeated " + kind
+	}
+	return fmt.Sprintf("%s.%s = %d: %s", fd.Parent().Name(), fd.Name(), fd.Number(), kind)
+}
+
+func fieldsBelow(m protoreflect.MessageDescriptor, above fieldPath) (paths []fieldPath) {
+	for i := range m.Fields().Len() {
+		fd := m.Fields().Get(i)
+		path := append(slices.Clip(above), fd)
+		if paths = append(paths, path); fd.Message() != nil {
+			paths = append(paths, fieldsBelow(fd.Message(), path)...)
+		}
+	}
+	return paths
+}
+
+// proposedFrom is the log version from which this build proposes an entry with the field set.
+func (p fieldPath) proposedFrom(t *testing.T) uint32 {
+	entry := &logv1.Entry{}
+	m := entry.ProtoReflect()
+	for _, fd := range p[:len(p)-1] {
+		if fd.IsList() {
+			m = m.Mutable(fd).List().AppendMutable().Message()
+		} else {
+			m = m.Mutable(fd).Message()
+		}
+	}
+	setAll(m, p[len(p)-1], new(int64), 0)
+	if len(entry.Commands) == 0 {
+		return fsm.FirstVersion
+	}
+	encoded, err := fsm.EncodeCommand(fsm.FromCommand(entry.Commands[0]))
+	if err != nil {
+		t.Fatalf("%v: %v", p, err)
+	}
+	return encoded.Needs()
+}
+
+// An old build skips fields that it does not know, and would decide otherwise during a rolling
+// upgrade. So a command that uses a new field must be encoded as a new kind, which may share the old
+// message, as install_licence_v2 does.
+func TestAReleasedKindOfEntryGetsNoNewField(t *testing.T) {
+	cameWith, next := map[string]uint32{}, uint32(fsm.FirstVersion)
+	for ; ; next++ {
+		text, err := os.ReadFile(fieldsFile(next))
+		if errors.Is(err, os.ErrNotExist) {
+			break
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			cameWith[strings.TrimSpace(line)] = next
+		}
+	}
+	gone, unlisted := maps.Clone(cameWith), map[string]bool{}
+	for _, path := range fieldsBelow((&logv1.Entry{}).ProtoReflect().Descriptor(), nil) {
+		delete(gone, path.String())
+		version, listed := cameWith[path.String()]
+		if !listed {
+			version, unlisted[path.String()] = next, true
+		}
+		kind, since := path[0], uint32(fsm.FirstVersion)
+		if kind.Name() == "commands" && len(path) > 1 {
+			kind, since = path[1], fsm.Since()[path[1].Number()]
+		}
+		if version > since && path.proposedFrom(t) < version {
+			t.Errorf("builds before log version %d would skip %q in %s: encode what uses it as a new kind of command of that version (fsm/DESIGN.md)", version, path, kind.Name())
+		}
+	}
+	for line := range gone {
+		t.Errorf("%q was changed or removed, and stored logs have it", line)
+	}
+	if len(unlisted) > 0 && !t.Failed() {
+		t.Errorf("put the fields of log version %d into %s:\n%s", next, fieldsFile(next), strings.Join(slices.Sorted(maps.Keys(unlisted)), "\n"))
+	}
+}

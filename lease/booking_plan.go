@@ -1,0 +1,210 @@
+package lease
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// planBooking finds the seats of each item in one pool.
+func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
+	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
+		r := refuse(Overloaded, "the cluster was restored from a backup; bookings resume in %v", left.Round(time.Second))
+		r.RetryAfter = left
+		return nil, r
+	}
+	for _, it := range req.Items {
+		pools, r := b.bookable(req.Tenant, it)
+		if r != nil {
+			return nil, r
+		}
+		line, ok := BookedLine{Item: it}, false
+		var denied *Refusal
+		for _, i := range pools {
+			if line.Pool, line.Payer, ok = b.bookFrom(req, i, it.Count, lines); !ok {
+				continue
+			}
+			r := b.jobForbidden(req.who, append(slices.Clip(lines), line))
+			if ok = r == nil; ok {
+				break
+			}
+			denied = preferTemporary(denied, r)
+		}
+		if !ok && denied != nil {
+			return nil, denied
+		}
+		if !ok {
+			return nil, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
+		}
+		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
+			return nil, refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
+		}
+		lines = append(lines, line)
+	}
+	return lines, nil
+}
+
+// bookable lists the pools in which an item could ever be booked, lowest version first. Components
+// of suites are left out: a suite's seat belongs to one holder, and a booking has none yet.
+func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
+	pools, r := b.fittingPools(tenant, it)
+	if r != nil {
+		return nil, r
+	}
+	suite, largest := b.pools.At(pools[0]).Draw.Of, 0
+	pools = slices.DeleteFunc(pools, func(i uint32) bool { return b.pools.At(i).Draw.Suite })
+	if len(pools) == 0 {
+		return nil, refuse(Invalid, "feature %s comes with the suite %s, of which a seat is its holder's, whoever that will be; it cannot be booked: let the job wait for it (wait_ms, --wait)", it.Feature, suite)
+	}
+	for _, i := range pools {
+		largest = max(largest, b.largestCheckout(i))
+	}
+	if it.Count > largest {
+		return nil, refuse(TooManyRequested, "feature %s: %d seats asked, the licence counts %d outside of suites; only these can be booked", it.Feature, it.Count, largest)
+	}
+	return pools, nil
+}
+
+// bookFrom reports whether n seats of a pool can be booked in addition to the items planned before,
+// and which pool would pay for them.
+func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
+	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
+		return pool, 0, n <= b.available(pool, req) // named twice, which planBooking refuses
+	}
+	fits := func(i uint32, n int) bool {
+		for k := range before {
+			n += b.seatsKeptBy(&before[k], i)
+		}
+		return n <= b.available(i, req)
+	}
+	if !fits(pool, n) {
+		return 0, 0, false
+	}
+	p := b.pools.At(pool)
+	if p.Draw.Of == "" {
+		return pool, 0, true
+	}
+	for _, i := range b.payers(p) {
+		if fits(i, p.Draw.cost(n)) {
+			return pool, i, true
+		}
+	}
+	return 0, 0, false
+}
+
+// A booking whose job the policy will refuse would keep seats from everybody. So the policy is
+// applied to what is known of the job when the booking is made.
+
+// jobForbidden returns why the policy would refuse the last of these items to the booking's job. It
+// returns nil also where that depends on what is not yet known of the job.
+func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
+	last := len(lines) - 1
+	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
+		x := b.rulesOf(pool)
+		if x == nil {
+			continue
+		}
+		var others []newSeats
+		for k := range lines {
+			for _, i := range [...]uint32{lines[k].Pool, lines[k].Payer} {
+				if i != 0 && (k != last || i != pool) && b.pools.At(i).Feature == x.feature {
+					others = append(others, newSeats{i, b.seatsKeptBy(&lines[k], i)})
+				}
+			}
+		}
+		n := b.seatsKeptBy(&lines[last], pool)
+		r := b.forbids(pool, who, n, 0)
+		if r == nil {
+			r = b.forbidsWith(newSeats{pool, n}, who, others)
+		}
+		if r != nil && (r.Reason == Excluded || !x.mayExempt(who.Principal)) {
+			return r
+		}
+	}
+	return nil
+}
+
+// mayExempt reports whether a reservation or allow list could turn out to match a job whose
+// principal is only partly known.
+func (x *poolRules) mayExempt(known Principal) bool {
+	for _, k := range [...]RuleKind{RuleReserve, RuleInclude} {
+		for _, i := range x.rules[k] {
+			if x.tenant.policy.Rules[i].Who.mayMatch(known) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayMatch reports whether a subject depends on a field that a partly known principal lacks.
+func (s Subject) mayMatch(known Principal) bool {
+	switch s.Type {
+	case Everybody:
+		return false
+	case SubjectUser, SubjectGroup:
+		return known.User == ""
+	case SubjectProject:
+		return known.Project == ""
+	case SubjectHost: // its name or its address
+		return known.Host == "" || strings.ContainsAny(s.Name, ".:*?/")
+	}
+	return true
+}
+
+// rebook moves what bookings keep in pools that no valid licence has any more to pools that
+// serve the same items, if they have seats beyond what is kept for others. It is called when
+// licences change, and when a date makes a line begin or end: the new file, or next year's,
+// may bring the seats in another pool. What the job has leased stays where it is.
+func (b *Book) rebook() {
+	var slots []uint32
+	b.bookings.All(func(slot uint32, r **BookingRecord) bool {
+		if *r != nil && slices.ContainsFunc((*r).Lines, b.lostItsPool) {
+			slots = append(slots, slot)
+		}
+		return true
+	})
+	for _, slot := range slots {
+		own := *b.bookingAt(slot)
+		own.Lines = slices.Clone(own.Lines) // replaced, never written into
+		for k := range own.Lines {
+			if b.lostItsPool(own.Lines[k]) {
+				b.rebookItem(&own, k)
+			}
+		}
+		*b.bookings.Edit(b.gen, slot) = &own
+	}
+}
+
+// lostItsPool reports whether an unused item of a booking has lost the licence of its pool or of its
+// payer.
+func (b *Book) lostItsPool(l BookedLine) bool {
+	return l.Used == 0 && (!b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid)
+}
+
+// rebookItem finds another pool for an item of a booking; without one it stays as it is.
+func (b *Book) rebookItem(r *BookingRecord, k int) {
+	l := &r.Lines[k]
+	fit, _ := b.bookable(r.Tenant, l.Item)
+	b.countBookedItem(l, -1)
+	fits := func(pool uint32, n int) bool { return n <= b.freeSeats(pool)-b.booked(pool)-b.keptByReservations(pool) }
+	for _, i := range fit {
+		p := b.pools.At(i)
+		taken := slices.ContainsFunc(r.Lines, func(o BookedLine) bool { return o != *l && o.Pool == i })
+		if taken || !fits(i, l.Item.Count) {
+			continue
+		}
+		payer := uint32(0)
+		if p.Draw.Of != "" {
+			payers := b.payers(p)
+			at := slices.IndexFunc(payers, func(t uint32) bool { return fits(t, p.Draw.cost(l.Item.Count)) })
+			if at < 0 {
+				continue
+			}
+			payer = payers[at]
+		}
+		l.Pool, l.Payer = i, payer
+		break
+	}
+	b.countBookedItem(l, 1)
+}

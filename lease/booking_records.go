@@ -1,0 +1,112 @@
+package lease
+
+import "fmt"
+
+func (b *Book) reindexBookings() {
+	b.booking = newBookingState()
+	b.bookings.All(func(i uint32, r **BookingRecord) bool {
+		if *r != nil {
+			b.booking.slots.MarkTaken(i)
+			b.indexBooking(i)
+		}
+		return true
+	})
+}
+
+// Bookings calls yield for each booking in slot order.
+func (f *Frozen) Bookings(yield func(slot uint32, r *BookingRecord) bool) {
+	f.t.bookings.All(func(i uint32, p **BookingRecord) bool { return *p == nil || yield(i, *p) })
+}
+
+// BookedLeases calls yield for each lease that has seats of a booking, in slot order.
+func (f *Frozen) BookedLeases(yield func(slot uint32, r BookedLease) bool) {
+	f.t.bookedLeases.All(func(i uint32, x *BookedLease) bool { return x.Number == 0 || yield(i, *x) })
+}
+
+// Booking puts a booking at its slot.
+func (l *Loader) Booking(slot uint32, r BookingRecord) {
+	l.fresh("booking", slot, r.Number != 0, l.b.bookingAt(slot) == nil)
+	*l.b.bookings.Edit(l.b.gen, slot) = &r
+}
+
+// BookedLease records what a lease has of a booking.
+func (l *Loader) BookedLease(slot uint32, r BookedLease) {
+	to := l.b.bookedLeases.Edit(l.b.gen, slot)
+	l.fresh("booked lease", slot, r.Number != 0, to.Number == 0)
+	*to = r
+}
+
+func (l *Loader) checkBookings() {
+	b := l.b
+	names := map[featureKey]bool{}
+	(&Frozen{b.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
+		k := featureKey{r.Tenant, r.ID}
+		if names[k] || r.ID == "" || r.Number > b.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
+			l.fail("booking %d is in an impossible state", i)
+		}
+		names[k] = true
+		for _, x := range r.Lines {
+			if p := b.pools.At(x.Pool); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
+				l.fail("booking %d has an impossible line", i)
+			} else if payer := b.pools.At(x.Payer); x.Payer != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
+				l.fail("booking %d is paid by a pool that does not pay for it", i)
+			}
+		}
+		return l.err == nil
+	})
+	(&Frozen{b.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
+		r := b.bookingAt(x.Booking)
+		if r != nil && r.Number == x.Number && int(x.Line) >= len(r.Lines) {
+			l.fail("lease slot %d has seats of no line of its booking", i)
+		}
+		return l.err == nil
+	})
+}
+
+func (b *Book) checkBookings() (err error) {
+	used := map[uint64]map[uint32]int{}
+	b.bookedLeases.All(func(i uint32, x *BookedLease) bool {
+		if x.Number == 0 {
+			return true
+		}
+		if l := b.leases.At(i); l == nil || l.free() || x.Seats < 1 || x.Seats > l.Count {
+			err = fmt.Errorf("slot %d has booked seats and no lease", i)
+			return false
+		}
+		if used[x.Number] == nil {
+			used[x.Number] = map[uint32]int{}
+		}
+		used[x.Number][x.Line] += int(x.Seats)
+		return true
+	})
+	kept, n := map[uint32]int{}, 0
+	b.bookings.All(func(i uint32, r **BookingRecord) bool {
+		if *r == nil || err != nil {
+			return err == nil
+		}
+		n++
+		x := *r
+		if b.booking.byID[featureKey{x.Tenant, x.ID}] != i || x.Number > b.Bookings || !b.booking.due.Has(i) {
+			err = fmt.Errorf("booking %s cannot be found", x.ID)
+		}
+		for k, l := range x.Lines {
+			kept[l.Pool] += l.Item.Count - l.Used
+			if l.Payer != 0 {
+				kept[l.Payer] += b.pools.At(l.Pool).Draw.cost(l.Item.Count - l.Used)
+			}
+			if l.Used < 0 || l.Used > l.Item.Count || l.Used != used[x.Number][uint32(k)] {
+				err = fmt.Errorf("booking %s: %d of %d seats used, leases have %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
+			}
+		}
+		return err == nil
+	})
+	for pool, seats := range b.booking.kept {
+		if err == nil && seats != kept[pool] {
+			err = fmt.Errorf("pool %d: %d seats kept by bookings, %d counted", pool, kept[pool], seats)
+		}
+	}
+	if err == nil && n != len(b.booking.byID) {
+		err = fmt.Errorf("%d bookings, %d found by name", n, len(b.booking.byID))
+	}
+	return err
+}

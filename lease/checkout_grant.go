@@ -1,0 +1,175 @@
+package lease
+
+import "slices"
+
+// grant makes the lease that a plan promised.
+func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 {
+	if p.lingers != 0 && p.group == 0 { // its seats are charged anew
+		b.release(p.lingers, ReleasedLingerOver)
+		p.seats = p.item.Count
+	}
+	slot, s := b.leaseSlots.Take(), b.sessions.Edit(b.gen, session)
+	b.Grants++
+	if s.Rev == unleasedRev {
+		b.countSession(b.owner(session).tenant(), 0, -1)
+		s.Rev++
+	}
+	charge := p.group
+	if charge == 0 {
+		charge = b.groupSlots.Take()
+		shared := p.booked.Seats == 0 && !p.alone && shares(b.pools.At(p.pool).Share.By, who.Principal)
+		*b.groups.Edit(b.gen, charge) = groupRow{Pool: p.pool, Shared: shared}
+	} else {
+		b.countHeld(charge, -1, who)
+	}
+	b.chargeSeats(charge, p.seats)
+	if p.booked.Seats != 0 {
+		b.useBooked(slot, p.booked)
+	}
+	b.addMember(charge, slot)
+	l := b.leases.Edit(b.gen, slot)
+	*l = leaseRow{
+		grantAndNext: b.Grants << slotBits, Session: session, Group: charge,
+		Count: uint32(p.item.Count), Granted: b.Now(), Since: b.Calendar(),
+	}
+	b.assignHandle(slot)
+	if p.draw.pool != 0 {
+		b.payForCharge(charge, session, who, p.draw)
+	}
+	if g := b.groups.At(charge); p.group == 0 && g.Shared && !b.sharedByDraw(p.pool) {
+		b.indexGroup(b.shareKeyAt(charge), seatGroup(charge))
+	}
+	l.Token = b.issueToken(index, charge, l.Count)
+	if who.is != nil {
+		b.countHeld(charge, 1, who)
+		b.setProfile(slot, p.pool, who)
+	}
+	if s.Leases == 0 {
+		b.dueSessions.Remove(session) // its leases keep it alive
+	}
+	b.link(s, slot, l)
+	b.pools.Edit(b.gen, p.pool).Grants++
+	b.extendSpan(s, b.profileOf(slot))
+	b.dueLeases.Push(p.pool, slot, b.leaseDue(slot))
+	b.liveLeases++
+	if len(b.crowds.of) > 0 {
+		b.reindexGroup(b.groupOf(slot))
+	}
+	b.events = append(b.events, b.leaseEvent(Granted, slot))
+	// Booked seats may fill a reservation, which then keeps fewer free ones; and a waiting session
+	// may be able to share the new seats.
+	if b.queue.n > 0 && (p.booked.Seats != 0 || p.seats > 0 && b.groups.At(charge).Shared) {
+		b.markForService(p.pool)
+		b.markForService(b.payerOf(charge))
+	}
+	if p.lingers != 0 && p.group != 0 { // its seats are those of the group that was joined
+		b.release(p.lingers, ReleasedLingerOver)
+	}
+	if p.replaces != 0 {
+		b.makeWay(p.replaces)
+	}
+	b.outdateClaims(session)
+	return slot
+}
+
+// chargeSeats adds n seats, the lowest free ones, to a group.
+func (b *Book) chargeSeats(charge uint32, n int) {
+	if n == 0 {
+		return
+	}
+	g := b.groups.Edit(b.gen, charge)
+	p := b.pools.Edit(b.gen, g.Pool)
+	seats := append(make([]uint32, 0, len(b.seats(charge))+n), b.seats(charge)...)
+	for range n {
+		number := b.state[g.Pool].seats.Take()
+		p.Seats.Edit(b.gen, number).Group = charge
+		seats = append(seats, number)
+	}
+	b.setGroup(charge, b.members(charge), seats)
+	p.Charged += uint32(n)
+	b.updateHeldBack(g.Pool)
+}
+
+// issueToken returns the fencing token of a new lease on the first n seats of a charge, and stores
+// it on them and on the seats that pay for them. It is the raft index, or one more than any of these
+// seats had, if that is higher.
+func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
+	used := [2]struct {
+		pool  uint32
+		seats []uint32
+	}{{b.groups.At(charge).Pool, b.seats(charge)[:n]}}
+	if draw := b.drawOf[charge]; draw != 0 {
+		used[1].pool, used[1].seats = b.draws.At(draw).Pool, b.draws.At(draw).Seats
+	}
+	t := max(Token(index), b.Floor+1)
+	for _, u := range used {
+		for _, number := range u.seats {
+			t = max(t, b.pools.At(u.pool).Seats.At(number).Last+1)
+		}
+	}
+	if Broken(GuardToken) {
+		t = Token(b.liveLeases + 1)
+	}
+	for _, u := range used {
+		for _, number := range u.seats {
+			b.pools.Edit(b.gen, u.pool).Seats.Edit(b.gen, number).Last = t
+		}
+	}
+	b.High = max(b.High, t)
+	return t
+}
+
+// link appends a lease to its session's list.
+func (b *Book) link(s *sessionRow, slot uint32, l *leaseRow) {
+	if s.Tail == 0 {
+		s.First = slot
+	} else {
+		b.leases.Edit(b.gen, s.Tail).setNext(slot)
+	}
+	l.Prev, s.Tail = s.Tail, slot
+	s.Leases++
+}
+
+// leaseEvent describes what happens to a lease.
+func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
+	l := b.leases.At(slot)
+	s := b.sessions.At(l.Session)
+	p := b.pools.At(b.groups.At(l.Group).Pool)
+	return Event{
+		Kind: k, At: b.Now(), Date: b.Calendar(), Start: l.Granted, StartDate: l.Since,
+		Lease: Ref{l.id(slot), l.Token}, Tenant: p.Tenant, Feature: p.Feature, Version: p.Version,
+		Count: int(l.Count), Session: s.ID, Principal: b.principalOf(l.Session), Vendor: p.Vendor, Charge: l.Group,
+	}
+}
+
+// showLease makes the copy of a lease that answers carry.
+func (b *Book) showLease(slot uint32) Lease {
+	l := b.leases.At(slot)
+	p := b.pools.At(b.groups.At(l.Group).Pool)
+	s := b.sessions.At(l.Session)
+	st := &b.state[b.poolAt(slot)]
+	end, grace := b.deadlineOf(slot), b.profileOf(slot).Grace
+	x := Lease{
+		Ref: Ref{l.id(slot), l.Token}, Handle: b.handleOf(slot),
+		Tenant: p.Tenant, Feature: p.Feature, Version: p.Version, Count: int(l.Count),
+		Seats: make([]int, l.Count), State: Active,
+		Remaining: max(0, end.Sub(b.Now())), Grace: grace,
+		Since: l.Since, Session: s.ID, Principal: b.principalOf(l.Session), InstanceID: b.owner(l.Session).instance(),
+		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: l.Group, Sharers: len(b.members(l.Group)) - 1,
+		Origin: st.origin,
+	}
+	for i, n := range b.seats(l.Group)[:l.Count] {
+		x.Seats[i] = int(n)
+	}
+	if end <= b.Now() {
+		x.State = Expiring
+		x.Grace = max(0, end.Add(grace).Sub(b.Now()))
+	}
+	// Seats are given out lowest first, so their numbers show which are above the licensed count.
+	x.Overdraft = st.total > 0 && slices.Max(b.seats(l.Group)) > uint32(st.total)
+	if pin := b.pinAt(slot); pin != nil {
+		x.State, x.Deadline, x.Until = b.stateOf(slot), pin.End, pin.Until
+		x.Remaining, x.Grace = max(0, pin.End.Sub(b.Now())), 0
+	}
+	return x
+}

@@ -1,0 +1,84 @@
+// Package flexnet holds FlexNet's error numbers and its spelling of names, for logs and tools that
+// are read by programs made for FlexNet.
+package flexnet
+
+import (
+	"strings"
+	"unicode"
+)
+
+// Error is a refusal as FlexNet's programs report it.
+type Error struct {
+	Code, Detail int
+	Text         string
+}
+
+var errorsByReason = map[string]Error{
+	"no_seats":            {-4, 342, "Licensed number of users already reached."},
+	"no_feature":          {-5, 346, "No such feature exists."},
+	"license_expired":     {-10, 32, "Feature has expired."},
+	"version":             {-21, 126, "License file does not support this version."},
+	"too_many_requested":  {-26, 120, "More licenses requested than issued."},
+	"not_started":         {-31, 147, "Feature start date is in the future."},
+	"queued":              {-35, 159, "Request is queued."},
+	"excluded":            {-38, 349, "User/host on EXCLUDE list for feature."},
+	"not_included":        {-39, 348, "User/host not on INCLUDE list for feature."},
+	"borrow_none_left":    {-67, 355, "All licenses that may be borrowed are in use."},
+	"borrow_off":          {-68, 356, "License BORROW support not enabled."},
+	"too_soon":            {-64, 270, "lmremove too soon."},
+	"max_reached":         {-87, 352, "Checkout exceeds MAX specified in options file."},
+	"reserved_for_others": {-101, 357, "All licenses are reserved for others."},
+	"borrow_too_long":     {-104, 358, "Borrow period too long."},
+}
+
+// otherCode stands for reasons that FlexNet does not know.
+const otherCode = -12
+
+// ErrorOf translates the text of a lease.Reason. A reason that FlexNet does not know gets a general
+// code and its own name as the text.
+func ErrorOf(reason string) (e Error, known bool) {
+	if e, known = errorsByReason[reason]; known {
+		return e, true
+	}
+	return Error{Code: otherCode, Text: strings.ReplaceAll(reason, "_", " ") + "."}, false
+}
+
+// Word writes a name in one word: blanks, control characters, quotes, commas, "@" and
+// parentheses become "_"; an empty one becomes "unknown".
+func Word(s string) string {
+	if s == "" {
+		return "unknown"
+	}
+	return strings.Map(func(r rune) rune {
+		if unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`"(),@`, r) {
+			return '_'
+		}
+		return r
+	}, s)
+}
+
+// Host writes a host in letters, digits, dashes and dots; all else becomes a dash.
+func Host(s string) string {
+	return restrict(s, '-', func(r rune) bool { return r == '-' || r == '.' || alphanumeric(r) })
+}
+
+// Name writes a vendor or group in letters, digits and "_".
+func Name(s string) string {
+	return restrict(s, '_', func(r rune) bool { return r == '_' || alphanumeric(r) })
+}
+
+func alphanumeric(r rune) bool {
+	return r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+}
+
+func restrict(s string, instead rune, ok func(rune) bool) string {
+	if s == "" {
+		return "unknown"
+	}
+	return strings.Map(func(r rune) rune {
+		if ok(r) {
+			return r
+		}
+		return instead
+	}, s)
+}

@@ -1,0 +1,393 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// compiledPolicies is the policies made ready to judge requests: derived when a policy is applied
+// and when pools come, go or change their totals, never saved.
+type compiledPolicies struct {
+	tenants map[string]*tenantRules
+	pools   []*poolRules // by pool slot; nil: no rule is about the pool
+	// lingering are the leases that linger, by who may take them up again, in slot order.
+	lingering map[lingerKey][]uint32
+}
+
+// tenantRules is one policy, compiled.
+type tenantRules struct {
+	policy *Policy
+	match  *matcher
+	who    []uint16            // by rule: the number of its subject
+	named  map[string][]uint16 // rules by the feature they name
+	every  []uint16            // rules about every feature
+	// held is, by rule, how many seats those it is about hold; counted for caps only.
+	held     []int
+	reserved map[reservedName]*reservations
+	// priorities are the groups that have one.
+	priorities []groupPriority
+}
+
+type groupPriority struct {
+	subject  uint16
+	priority int
+}
+
+// poolRules is what the tenant's policy says about one pool.
+type poolRules struct {
+	tenant                   *tenantRules
+	vendor, feature, version string
+	rules                    [lastRuleKind + 1][]uint16 // by kind, the more special first
+	overdraft                int                        // seats that may be used above the total
+	keeps                    class                      // the reservations that its seats can fill
+	*reservations
+}
+
+func compileTenant(p *Policy) *tenantRules {
+	t := &tenantRules{policy: p, match: newMatcher(p), named: map[string][]uint16{}, held: make([]int, len(p.Rules)), reserved: map[reservedName]*reservations{}}
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		t.who = append(t.who, t.match.subjectOf(p, r))
+		if name, _, _, _ := SplitSelector(r.Feature); r.Feature != "" {
+			t.named[name] = append(t.named[name], uint16(i))
+		} else {
+			t.every = append(t.every, uint16(i))
+		}
+	}
+	for _, g := range p.Groups {
+		if g.Priority != 0 {
+			kind := SubjectGroup
+			if g.Hosts {
+				kind = SubjectHostGroup
+			}
+			t.priorities = append(t.priorities, groupPriority{t.match.number[Subject{kind, p.fold(g.Name)}], g.Priority})
+		}
+	}
+	return t
+}
+
+// selects says whether the selector of a rule that names the pool's feature means the pool.
+func selects(selector string, p *PoolRecord) bool {
+	_, key, value, keyed := SplitSelector(selector)
+	switch {
+	case !keyed:
+		return true
+	case key == "VERSION":
+		return CheckVersion(value) == nil && CompareVersions(value, p.Version) == 0
+	case key == "VENDOR":
+		return value == p.Vendor
+	}
+	return variantHas(p.Variant, key+"="+value)
+}
+
+// variantHas says whether a term stands in a variant, which has them in a row: HOSTID=any
+// VENDOR_STRING=site A.
+func variantHas(variant, term string) bool {
+	for rest := variant; ; {
+		before, after, found := strings.Cut(rest, term)
+		if !found {
+			return false
+		}
+		next, _, keyed := strings.Cut(strings.TrimPrefix(after, " "), "=")
+		if (before == "" || strings.HasSuffix(before, " ")) && (after == "" || after[0] == ' ' && keyed && next != "" && !strings.ContainsFunc(next, notOfKey)) {
+			return true
+		}
+		rest = after
+	}
+}
+
+func notOfKey(r rune) bool { return (r < 'A' || r > 'Z') && r != '_' }
+
+// compilePool gives the rules about a pool; nil if there are none. apart says that a suite has
+// reservations of its own.
+func (t *tenantRules) compilePool(p *PoolRecord, apart bool) *poolRules {
+	x := &poolRules{tenant: t, vendor: p.Vendor, feature: p.Feature, version: p.Version}
+	some := false
+	addRules := func(list []uint16) {
+		for _, i := range list {
+			r := &t.policy.Rules[i]
+			if r.Feature == "" || selects(r.Feature, p) {
+				x.rules[r.Kind] = append(x.rules[r.Kind], i)
+				some = true
+			}
+		}
+	}
+	addRules(t.named[p.Feature])
+	addRules(t.every)
+	if !some {
+		return nil
+	}
+	// A setting that names the feature comes before one that does not, one for somebody
+	// before one for everybody; else the first in the policy counts.
+	special := func(i uint16) int {
+		r, n := &t.policy.Rules[i], 0
+		if r.Feature == "" {
+			n += 2
+		}
+		if r.Who.Type == Everybody {
+			n++
+		}
+		return n
+	}
+	x.reservations = t.reservationsOf(reservedName{p.Feature, apart && p.Suite})
+	for n, i := range x.reserve {
+		if selects(t.policy.Rules[i].Feature, p) {
+			x.keeps.add(n)
+		}
+	}
+	for k := range x.rules {
+		slices.SortStableFunc(x.rules[k], func(i, j uint16) int { return cmp.Compare(special(i), special(j)) })
+	}
+	return x
+}
+
+// compilePolicies compiles all policies anew and counts who holds what under them. It visits all
+// pools, and all charges of those that have caps or reservations.
+func (b *Book) compilePolicies() {
+	b.compiled = compiledPolicies{}
+	b.reindexLingering()
+	if len(b.policies) == 0 {
+		return
+	}
+	b.compiled.tenants = map[string]*tenantRules{}
+	for _, p := range b.policies {
+		b.compiled.tenants[p.Tenant] = compileTenant(p)
+	}
+	b.compilePools()
+	b.compiled.setRecounting(true)
+	b.eachGroup(func(slot uint32, g *groupRow) bool {
+		b.countHeld(slot, 1, matched{})
+		return true
+	})
+	b.eachDraw(func(slot uint32, _ *DrawRecord) bool {
+		b.countDraw(slot, 1, matched{})
+		return true
+	})
+	b.compiled.setRecounting(false)
+	b.groupSiblings() // what is allowed above the totals may be another
+}
+
+// setRecounting begins or ends a recount of all charges. Unfilled reservations are derived once at
+// its end, and not after each charge.
+func (p *compiledPolicies) setRecounting(on bool) {
+	for _, t := range p.tenants {
+		for _, x := range t.reserved {
+			if x.counting = on; !on {
+				x.recountUnfilled()
+			}
+		}
+	}
+}
+
+// compilePools updates the rules of all pools after pools or totals have changed.
+func (b *Book) compilePools() {
+	if len(b.compiled.tenants) == 0 {
+		return
+	}
+	old := b.compiled.pools
+	b.compiled.pools = make([]*poolRules, len(b.state))
+	b.pools.All(func(i uint32, p *PoolRecord) bool {
+		t := b.compiled.tenants[p.Tenant]
+		if p.Feature == "" || t == nil {
+			return true
+		}
+		if int(i) < len(old) && old[i] != nil {
+			if x := old[i]; x.tenant == t && x.vendor == p.Vendor && x.feature == p.Feature && x.version == p.Version {
+				b.compiled.pools[i] = x
+				return true
+			}
+		}
+		if x := t.compilePool(p, b.corrects(suitesAreNoFeature)); x != nil {
+			b.compiled.pools[i] = x
+		}
+		return true
+	})
+	b.shareOut()
+}
+
+// rulesOf gives what a policy says about a pool; nil: nothing.
+func (b *Book) rulesOf(pool uint32) *poolRules {
+	if int(pool) >= len(b.compiled.pools) {
+		return nil
+	}
+	return b.compiled.pools[pool]
+}
+
+// rulesForSession returns the rules about a pool and, if there are any, the subjects that the
+// principal of a session matches.
+func (b *Book) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
+	x := b.rulesOf(pool)
+	if x == nil {
+		return nil, nil
+	}
+	return x, x.tenant.match.of(b.principalOf(session))
+}
+
+// setting gives the rule of the kind that counts for a principal; nil: none.
+func (x *poolRules) setting(k RuleKind, is *subjects) *Rule {
+	if x == nil {
+		return nil
+	}
+	for _, i := range x.rules[k] {
+		if is.has(x.tenant.who[i]) {
+			return &x.tenant.policy.Rules[i]
+		}
+	}
+	return nil
+}
+
+// firstRule gives the first rule of the kind that names the principal; -1: none.
+func (x *poolRules) firstRule(k RuleKind, is *subjects) int {
+	for _, i := range x.rules[k] {
+		if is.has(x.tenant.who[i]) {
+			return int(i)
+		}
+	}
+	return -1
+}
+
+// matched is a principal with the subjects of its tenant's policy that it matches. Matching may
+// compare many patterns, so a command does it once and passes the result on.
+type matched struct {
+	Principal
+	is *subjects // nil: the tenant has no policy
+}
+
+func (b *Book) match(tenant string, who Principal) matched {
+	if t := b.compiled.tenants[tenant]; t != nil {
+		return matched{who, t.match.of(who)}
+	}
+	return matched{Principal: who}
+}
+
+func (b *Book) matchSession(session uint32) matched {
+	own := b.owner(session)
+	return b.match(own.tenant(), own.principal())
+}
+
+// subjectsOfCharge returns the subjects that a charge counts for: those of its first member. That
+// is usually the principal of the command, which is not matched again.
+func (b *Book) subjectsOfCharge(x *poolRules, charge uint32, who matched) *subjects {
+	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
+	if who.is != nil && first == who.Principal {
+		return who.is
+	}
+	return x.tenant.match.of(first)
+}
+
+// priority is how far ahead in the queue a principal's requests go: the highest of its
+// groups, 0 for everybody else.
+func (b *Book) priority(tenant string, who matched) int {
+	t := b.compiled.tenants[tenant]
+	if t == nil || len(t.priorities) == 0 {
+		return 0
+	}
+	found, most := false, 0
+	for _, g := range t.priorities {
+		if who.is.has(g.subject) && (!found || g.priority > most) {
+			found, most = true, g.priority
+		}
+	}
+	return most
+}
+
+// borrowAllowed says whether the policy lets a principal borrow from a pool, for how many
+// hours at most (0: the policy sets no limit), and by which rule seats must stay at home
+// (nil: by none).
+func (b *Book) borrowAllowed(pool uint32, who matched) (maxHours int, lowWater *Rule, refusal *Refusal) {
+	x := b.rulesOf(pool)
+	if x == nil {
+		return 0, nil, nil
+	}
+	feature := b.pools.At(pool).Feature
+	if x.firstRule(RuleExcludeBorrow, who.is) >= 0 {
+		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets %s borrow nothing", feature, nameOf(who.Principal))
+	}
+	if len(x.rules[RuleIncludeBorrow]) > 0 && x.firstRule(RuleIncludeBorrow, who.is) < 0 {
+		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets only others borrow, not %s", feature, nameOf(who.Principal))
+	}
+	if r := x.setting(RuleMaxBorrow, who.is); r != nil {
+		if r.Seats == 0 {
+			return 0, nil, refuse(BorrowOff, "feature %s: the policy allows 0 hours of borrowing", feature)
+		}
+		maxHours = r.Seats
+	}
+	return maxHours, x.setting(RuleBorrowLow, who.is), nil
+}
+
+// lendable returns how many seats may be borrowed at a time and how many are, over all pools that
+// the low-water rule applies to.
+func (b *Book) lendable(pool uint32, who matched, lowWater *Rule) (most, lent int) {
+	if lowWater == nil {
+		return b.state[pool].total, b.lentSeats[pool]
+	}
+	p := b.pools.At(pool)
+	for _, i := range b.poolsByFeature[p.feature()] {
+		if x := b.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
+			most, lent = most+b.state[i].total, lent+b.lentSeats[i]
+		}
+	}
+	return most - lowWater.Seats, lent
+}
+
+// nameOf names a principal in a message.
+func nameOf(who Principal) string {
+	switch {
+	case who.User == "" && who.Host == "":
+		return "a request without a name"
+	case who.Host == "":
+		return who.User
+	}
+	return who.User + "@" + who.Host
+}
+
+// checkPolicies compiles the policies anew, counts from the charges alone who holds what
+// under them, and wants the counters that requests are judged by to say the same: caps,
+// reservations by class of holder, what of them is not filled, and who lingers.
+func (b *Book) checkPolicies() error {
+	fresh := *b // tables are read only; what is derived is made anew
+	fresh.compilePolicies()
+	was, is := &b.compiled, &fresh.compiled
+	if len(was.tenants) != len(is.tenants) {
+		return fmt.Errorf("%d policies are compiled, %d are there", len(was.tenants), len(is.tenants))
+	}
+	for name, want := range is.tenants {
+		have := was.tenants[name]
+		if have == nil {
+			return fmt.Errorf("the policy of tenant %s is not compiled", name)
+		}
+		for i := range want.held {
+			if have.held[i] != want.held[i] {
+				return fmt.Errorf("tenant %s, rule %d (%s): %d seats held, %d counted", name, i, want.policy.Rules[i].Kind, want.held[i], have.held[i])
+			}
+		}
+	}
+	for i := range max(len(was.pools), len(is.pools)) {
+		if err := comparePoolRules(b.rulesOf(uint32(i)), fresh.rulesOf(uint32(i))); err != nil {
+			return fmt.Errorf("pool %d: %w", i, err)
+		}
+	}
+	if !maps.EqualFunc(was.lingering, is.lingering, slices.Equal) {
+		return fmt.Errorf("%d principals have lingering seats, %d found", len(is.lingering), len(was.lingering))
+	}
+	return nil
+}
+
+func comparePoolRules(have, want *poolRules) error {
+	switch {
+	case have == nil && want == nil:
+		return nil
+	case have == nil || want == nil:
+		return fmt.Errorf("rules are compiled: %t, there are some: %t", have != nil, want != nil)
+	case !slices.Equal(have.want, want.want):
+		return fmt.Errorf("feature %s: reserved %v, counted %v", want.feature, want.want, have.want)
+	case !maps.Equal(have.held, want.held):
+		return fmt.Errorf("feature %s: seats held by class of holder differ: %d classes, %d counted", want.feature, len(want.held), len(have.held))
+	case !slices.Equal(have.unfilled, want.unfilled) || have.short != want.short:
+		return fmt.Errorf("feature %s: unfilled reservations %v, counted %v", want.feature, want.unfilled, have.unfilled)
+	}
+	return nil
+}

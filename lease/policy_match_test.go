@@ -1,0 +1,93 @@
+package lease
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A policy is counted for all leases in one entry, so what cannot match must not be compared.
+func TestFewPatternsAreCompared(t *testing.T) {
+	has, compared := pairsOf("workstation-t123-berlin"), 0
+	for i := range MaxPolicyPatterns {
+		if p := pairsOf(fmt.Sprintf("*-t%d-*", i)); p.in(&has) {
+			compared++
+		}
+	}
+	if compared < 1 || compared > MaxPolicyPatterns/20 {
+		t.Errorf("%d of %d patterns are compared", compared, MaxPolicyPatterns)
+	}
+}
+
+func TestNoPatternThatMatchesIsLeftOut(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(1, 1))
+	random := func(letters string, n int) string {
+		text := make([]byte, rnd.IntN(n))
+		for i := range text {
+			text[i] = letters[rnd.IntN(len(letters))]
+		}
+		return string(text)
+	}
+	matched := 0
+	for range 20_000 {
+		pattern, text := random("ab**?", 8), random("ab*", 8)
+		has := pairsOf(text)
+		if p := pairsOf(pattern); glob(pattern, text) {
+			if matched++; !p.in(&has) {
+				t.Fatalf("%q has the pattern %q and is not compared with it", text, pattern)
+			}
+		}
+	}
+	if matched == 0 {
+		t.Error("nothing matched")
+	}
+}
+
+// Check counts from the charges alone what caps and reservations are judged by: each
+// counter that is wrong is found.
+func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		wrong func(b *Book)
+		want  string
+	}{
+		{"a cap", func(b *Book) { b.compiled.tenants[DefaultTenant].held[0]++ }, "rule 0 (max)"},
+		{"a class of holders", func(b *Book) {
+			x := b.compiled.pools[1]
+			for k := range x.held {
+				x.held[k]++
+			}
+		}, "class of holder"},
+		{"an unfilled reservation", func(b *Book) { b.compiled.pools[1].short++ }, "unfilled"},
+		{"a lingering seat", func(b *Book) { b.compiled.lingering = nil }, "linger"},
+		{"a policy", func(b *Book) { delete(b.compiled.tenants, DefaultTenant) }, "compiled"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			b := NewBook()
+			ann := Subject{Type: SubjectUser, Name: "ann"}
+			for i, cmd := range []Command{
+				InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: DefaultTenant, Entitlements: []Entitlement{
+					{Feature: "cad", Version: "1", Count: 9, Serial: "1", Profile: DefaultProfile},
+				}}},
+				ApplyPolicy{Policy: Policy{Rules: []Rule{
+					{Kind: RuleMax, Feature: "cad", Who: ann, Seats: 3}, {Kind: RuleReserve, Feature: "cad", Who: ann, Seats: 2},
+					{Kind: RuleLinger, Feature: "cad", Who: Subject{Type: SubjectUser, Name: "bob"}, Time: time.Hour},
+				}}, Expected: AnyVersion},
+				Checkout{Session: one(1), Principal: Principal{User: "ann"}, Items: []Item{{Feature: "cad", Count: 1}}},
+				Checkout{Session: one(2), Principal: Principal{User: "bob"}, Items: []Item{{Feature: "cad", Count: 1}}},
+				CheckIn{Session: one(2)},
+			} {
+				if r := b.Apply(uint64(i+1), cmd); r.Refusal != nil {
+					t.Fatal(r.Refusal)
+				}
+			}
+			check(t, b)
+			c.wrong(b)
+			if err := b.Check(); err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,148 @@
+package lease
+
+import (
+	"fmt"
+	"time"
+)
+
+// What a policy sets in addition to who may have how many seats: how long leases live, when they may
+// be taken back, and how far a pool may be overdrawn.
+
+// setProfile gives a new lease the profile that the policy sets for it.
+func (b *Book) setProfile(slot, pool uint32, who matched) {
+	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
+		*b.profiles.Edit(b.gen, slot) = Profile{r.Time, r.Grace}
+	}
+}
+
+func (b *Book) dropProfile(slot uint32) {
+	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
+		*b.profiles.Edit(b.gen, slot) = Profile{}
+	}
+}
+
+// longestProfile is the longest lifespan and grace that a policy sets, or that a live lease
+// has of a policy that was replaced since.
+func (b *Book) longestProfile() (longest time.Duration) {
+	for _, p := range b.policies {
+		for i := range p.Rules {
+			if r := &p.Rules[i]; r.Kind == RuleProfile {
+				longest = max(longest, r.Time+r.Grace)
+			}
+		}
+	}
+	b.profiles.All(func(_ uint32, p *Profile) bool {
+		longest = max(longest, p.Lifespan+p.Grace)
+		return true
+	})
+	return longest
+}
+
+// profile records that the lease has a profile of its own.
+func (l *Loader) profile(slot uint32, p Profile) {
+	if p == (Profile{}) {
+		return
+	}
+	if p.Lifespan < MinLifespan || p.Lifespan > MaxLifespan || p.Grace < 0 || p.Grace > MaxGrace {
+		l.fail("lease slot %d has an impossible profile", slot)
+		return
+	}
+	*l.b.profiles.Edit(l.b.gen, slot) = p
+}
+
+// reclaimIdle takes back what a session holds and nobody works with, when the policy says
+// so. Before the vendor's floor nothing is taken.
+func (b *Book) reclaimIdle(session uint32, idle time.Duration) {
+	if idle <= 0 || len(b.compiled.tenants) == 0 {
+		return
+	}
+	who := b.matchSession(session)
+	var gone []uint32
+	b.eachLeaseOf(b.sessions.At(session), func(slot uint32, l *leaseRow) {
+		pool := b.groups.At(l.Group).Pool
+		if r := b.rulesOf(pool).setting(RuleIdleTimeout, who.is); r != nil && b.pinAt(slot) == nil && idle >= max(r.Time, idleFloor(b.pools.At(pool))) {
+			gone = append(gone, slot)
+		}
+	})
+	for _, slot := range gone {
+		b.releaseMatched(slot, ReleasedTimeout, who)
+	}
+}
+
+// idleFloor is the least idle time after which a seat of the pool may be taken back.
+func idleFloor(p *PoolRecord) time.Duration {
+	if p.IdleFloor > 0 {
+		return p.IdleFloor
+	}
+	return MinIdleTimeout
+}
+
+// killRefused says why an operator may not take a lease back yet; nil: it may be.
+func (b *Book) killRefused(slot uint32) *Refusal {
+	l := b.leases.At(slot)
+	x, is := b.rulesForSession(b.groups.At(l.Group).Pool, l.Session)
+	r := x.setting(RuleMinKill, is)
+	if r == nil {
+		return nil
+	}
+	if left := l.Granted.Add(r.Time).Sub(b.Now()); left > 0 {
+		refusal := refuse(TooSoon, "the policy lets lease %d be taken back only %v after its checkout; nothing was taken back, try again in %v", l.id(slot), r.Time, left.Round(time.Second))
+		refusal.RetryAfter = left
+		return refusal
+	}
+	return nil
+}
+
+// overdraft is how many seats of a pool above its total may be used: what the licence
+// grants, as far as the policy allows it.
+func (b *Book) overdraft(pool uint32) int {
+	if x := b.rulesOf(pool); x != nil {
+		return x.overdraft
+	}
+	return 0
+}
+
+// dealOverdraft deals out once what a rule allows above the counts of a feature, whichever
+// pools it means.
+func (b *Book) dealOverdraft(pools []uint32) {
+	left := map[uint16]int{} // by rule
+	for _, i := range pools {
+		x := b.rulesOf(i)
+		x.overdraft = 0
+		if len(x.rules[RuleMaxOverdraft]) == 0 {
+			continue
+		}
+		at := x.rules[RuleMaxOverdraft][0]
+		if _, begun := left[at]; !begun {
+			left[at] = x.tenant.policy.Rules[at].Seats
+		}
+		x.overdraft = min(b.state[i].overdraft, left[at])
+		left[at] -= x.overdraft
+	}
+}
+
+// softAlarms lists the soft limits that are passed.
+func (b *Book) softAlarms(tenant string) (list []string) {
+	for _, p := range b.policies {
+		if tenant != "" && p.Tenant != tenant {
+			continue
+		}
+		for i := range p.Rules {
+			r := &p.Rules[i]
+			if r.Kind != RuleSoftLimit {
+				continue
+			}
+			used := 0
+			name, _, _, _ := SplitSelector(r.Feature)
+			for _, at := range b.poolsByFeature[featureKey{p.Tenant, name}] {
+				if pool := b.pools.At(at); selects(r.Feature, pool) {
+					used += int(pool.Charged)
+				}
+			}
+			if used > r.Seats {
+				list = append(list, fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", r.Feature, p.Tenant, seatsText(used), r.Seats))
+			}
+		}
+	}
+	return list
+}

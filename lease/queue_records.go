@@ -1,0 +1,194 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Saving, loading and checking the queue.
+
+// Left is the reason of a Dequeued event when the client gave the place up or its session
+// ended.
+const Left Reason = "left"
+
+// reindexQueue derives what is derived of the places; the waitlists follow with the totals.
+func (b *Book) reindexQueue() {
+	b.queue, b.offers = newQueueState(), 0
+	b.places.All(func(i uint32, p **PlaceRecord) bool {
+		if *p != nil {
+			b.queue.n++
+			b.queue.slots.MarkTaken(i)
+			b.queue.name((*p).Handle, i)
+			b.queue.of[(*p).Session] = append(b.queue.of[(*p).Session], i)
+			b.queue.due.Push(i, b.placeDue(i))
+		}
+		return true
+	})
+	for _, of := range b.queue.of {
+		slices.SortFunc(of, func(x, y uint32) int { return cmp.Compare(b.placeAt(x).Ticket, b.placeAt(y).Ticket) })
+	}
+	b.pins.All(func(_ uint32, p **Pin) bool {
+		if *p != nil && (*p).Kind == PinOffered {
+			b.offers++
+		}
+		return true
+	})
+}
+
+// emptyQueue removes all places from a ledger that comes from a backup, without events: waiting
+// clients ask again, and the ledger that is replaced reports the places that ended.
+func (b *Book) emptyQueue() {
+	events := b.events
+	b.endAllPlaces()
+	b.toServe, b.events = nil, events
+}
+
+// endAllPlaces ends all places.
+func (b *Book) endAllPlaces() {
+	b.places.All(func(i uint32, p **PlaceRecord) bool {
+		if *p != nil {
+			b.endPlace(i, Left)
+		}
+		return true
+	})
+}
+
+// acceptAllOffers turns all offers into ordinary leases after a restore: their clients may have
+// accepted them since the backup.
+func (b *Book) acceptAllOffers() {
+	var offered []uint32
+	b.pins.All(func(i uint32, p **Pin) bool {
+		if *p != nil && (*p).Kind == PinOffered {
+			offered = append(offered, i)
+		}
+		return true
+	})
+	for _, slot := range offered {
+		b.unpin(slot)
+	}
+}
+
+// Stirred lists the pools whose waitlists the next command serves.
+func (f *Frozen) Stirred() []uint32 { return f.t.toServe }
+
+// Places calls yield for each place in the queue in slot order.
+func (f *Frozen) Places(yield func(slot uint32, r *PlaceRecord) bool) {
+	f.t.places.All(func(i uint32, p **PlaceRecord) bool { return *p == nil || yield(i, *p) })
+}
+
+// Stirred sets the pools whose waitlists the next command serves.
+func (l *Loader) Stirred(pools []uint32) { l.b.toServe = slices.Clone(pools) }
+
+// Place puts a place in the queue at its slot.
+func (l *Loader) Place(slot uint32, r PlaceRecord) {
+	l.fresh("place", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
+	l.b.setPlace(slot, r)
+}
+
+func (l *Loader) checkQueue() {
+	b := l.b
+	if len(b.toServe) > MaxPlaces*MaxItems {
+		l.fail("%d pools are stirred", len(b.toServe))
+	}
+	tickets := map[uint64]bool{}
+	(&Frozen{b.tables}).Places(func(i uint32, p *PlaceRecord) bool {
+		s := b.sessions.At(p.Session)
+		switch {
+		case s == nil || s.ID.IsZero() || s.closed():
+			l.fail("place %d has no session", i)
+		case len(p.Items) < 1 || len(p.Items) > MaxItems || p.Short < 0 || p.Short >= len(p.Items) || p.Priority < -MaxPriority || p.Priority > MaxPriority:
+			l.fail("place %d is in an impossible state", i)
+		case p.Ticket > b.Places || tickets[p.Ticket]:
+			l.fail("place %d has an impossible ticket", i)
+		case (p.Handle != 0) != b.corrects(handlesAreOneSeries):
+			l.fail("place %d has no handle, or one that its log version does not have", i)
+		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxLifespan || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
+			l.fail("place %d has an impossible end", i)
+		}
+		for _, it := range p.Items {
+			if checkItem(it) != nil {
+				l.fail("place %d asks for what cannot be", i)
+			}
+		}
+		tickets[p.Ticket] = true
+		return l.err == nil
+	})
+}
+
+// checkQueue verifies that places, waitlists and claims agree.
+func (b *Book) checkQueue() (err error) {
+	n, claims, offers := 0, 0, 0
+	b.places.All(func(i uint32, r **PlaceRecord) bool {
+		if *r == nil {
+			return true
+		}
+		n++
+		p := *r
+		key, indexed := b.queue.due.KeyOf(i)
+		s := b.sessions.At(p.Session)
+		switch {
+		case s == nil || s.ID.IsZero() || s.closed():
+			err = fmt.Errorf("place %d has no live session", p.Ticket)
+		case p.Ticket > b.Places || p.Joined > b.Now():
+			err = fmt.Errorf("place %d is from the future", p.Ticket)
+		case !slices.Contains(b.queue.of[p.Session], i):
+			err = fmt.Errorf("place %d is not its session's", p.Ticket)
+		case p.Handle != 0 && (b.queue.named[p.Handle] != i || b.leaseNamed(p.Handle) != 0):
+			err = fmt.Errorf("handle %d is not that of place %d alone", p.Handle, p.Ticket)
+		case !indexed || key > b.placeDue(i):
+			err = fmt.Errorf("place %d would be found due too late", p.Ticket)
+		case len(b.queue.of[p.Session]) > MaxPlacesPerSession:
+			err = fmt.Errorf("session %s waits in %d places", s.ID, len(b.queue.of[p.Session]))
+		default:
+			err = b.checkClaims(i, p, s)
+		}
+		claims += len(b.queue.poolsOf[i])
+		return err == nil
+	})
+	for _, l := range b.queue.waitlists {
+		claims -= len(l.claims)
+		if err == nil && (len(l.claims) == 0 || !slices.IsSortedFunc(l.claims, compareClaims)) {
+			err = fmt.Errorf("a waitlist of %d claims is empty or out of order", len(l.claims))
+		}
+	}
+	b.pins.All(func(_ uint32, p **Pin) bool {
+		if *p != nil && (*p).Kind == PinOffered {
+			offers++
+		}
+		return true
+	})
+	if err == nil && (n != b.queue.n || n > MaxPlaces || claims != 0 || offers != b.offers) {
+		err = fmt.Errorf("%d places, %d counted; %d claims of nobody; %d offers, %d counted", n, b.queue.n, -claims, offers, b.offers)
+	}
+	return err
+}
+
+// checkClaims requires a place on the waitlist of every pool that could serve it, and nowhere else.
+func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
+	want, unfit := map[uint32]int{}, false
+	for _, it := range p.Items {
+		if b.heldBy(s, it) != 0 {
+			continue
+		}
+		none := true
+		for pool, need := range b.claimsOf(b.owner(p.Session).tenant(), it) {
+			want[pool] += need
+			none = false
+		}
+		unfit = unfit || none
+	}
+	if unfit = unfit || len(want) == 0; unfit != b.queue.unfit[slot] {
+		return fmt.Errorf("place %d can be served: %v, noted: %v", p.Ticket, !unfit, !b.queue.unfit[slot])
+	}
+	for _, pool := range b.queue.poolsOf[slot] {
+		l := b.queue.waitlists[pool]
+		if l == nil || !slices.ContainsFunc(l.claims, func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }) {
+			return fmt.Errorf("place %d claims %d seats of pool %d and does not stand there so", p.Ticket, want[pool], pool)
+		}
+	}
+	if len(want) != len(b.queue.poolsOf[slot]) {
+		return fmt.Errorf("place %d stands on %d waitlists, not in %d", p.Ticket, len(b.queue.poolsOf[slot]), len(want))
+	}
+	return nil
+}

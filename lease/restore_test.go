@@ -1,0 +1,95 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// D1: after a restore nothing is checked out before the fence lifts; renewals go on.
+func TestFenceHoldsCheckoutsUntilUnknownLeasesHaveRunOut(t *testing.T) {
+	wan := feature("cad", 2)
+	wan.Profile = lease.Profiles["wan"]
+	w := newWorld(t, wan)
+	a := w.must(checkout(1, "cad", 1)).Leases[0]
+	w.must(lease.Fence{})
+	span := wan.Profile.Lifespan + wan.Profile.Grace
+	for range 10 {
+		r := w.do(checkout(2, "cad", 1))
+		if r.Refusal == nil || r.Refusal.Reason != lease.Overloaded || r.Refusal.Final || r.Refusal.RetryAfter != span {
+			t.Fatalf("%+v", r.Refusal)
+		}
+		w.equal("alarms", len(w.Alarms("")), 1)
+		w.must(lease.Renew{Session: session(1)})
+		w.wait(time.Minute)
+		span -= time.Minute
+	}
+	if b := w.must(checkout(2, "cad", 1)).Leases[0]; b.Token <= a.Token+1<<32-1 {
+		t.Fatalf("token %d after the fence, %d before", b.Token, a.Token)
+	}
+	w.equal("alarms", len(w.Alarms("")), 0)
+}
+
+// L3: tokens of a seat grow strictly, whatever happens between two grants.
+func TestFencingTokensGrowPerSeat(t *testing.T) {
+	var last lease.Token
+	w := newWorld(t, shared("cad", 1, 4))
+	grant := func(what string) {
+		t.Helper()
+		r := w.Apply(w.index, checkout(1, "cad", 1)) // at the index of the last command: one batch
+		if r.Refusal != nil {
+			t.Fatalf("%s: %v", what, r.Refusal)
+		}
+		if l := r.Leases[0]; l.Seats[0] != 1 || l.Token <= last {
+			t.Fatalf("%s: seat %d, token %d after %d", what, l.Seats[0], l.Token, last)
+		} else {
+			last = l.Token
+		}
+		w.Apply(w.index, lease.CheckIn{Session: session(1)})
+	}
+	grant("first")
+	for range 5 {
+		grant("again in one batch")
+	}
+	w.must(lease.RemoveLicence{Tenant: "default", ID: "L-1"})
+	w.must(lease.InstallLicence{Licence: licence("L-1", shared("cad", 1, 4))})
+	w.index = 1 // as after a restore into a new log
+	grant("pool dropped and made again")
+	for range 3 {
+		w.must(lease.Fence{})
+		w.wait(time.Hour)
+		w.index = 1
+		grant("fenced")
+	}
+}
+
+// The cluster is lost; a new one knows the date, and the backup of a week ago what has expired.
+func TestARestoreIntoANewClusterGoesOnWithItsDate(t *testing.T) {
+	w := expiring(t)
+	today := launch + ms(7*day)
+	fresh := lease.NewBook()
+	fresh.Advance(0, today)
+	w.Resume(fresh, false)
+	w.equal("date after the restore", w.Calendar(), today)
+	for range 10 {
+		today += ms(time.Minute)
+		w.Advance(w.Now().Add(time.Minute), today)
+		w.equal("date", w.Calendar(), today)
+	}
+	w.equal("alarms", len(w.Alarms("")), 0)
+	w.refused(lease.LicenseExpired, checkout(1, "cad", 1))
+}
+
+// In the cluster that was backed up nobody had borrowed, in the one that goes on somebody has.
+func TestAKeyThatOnlyVerifiesSignsNothing(t *testing.T) {
+	here, backup := lendingWorld(t), newWorld(t, lendable("cad", 2, 168))
+	here.must(borrow(1, "cad", 24*time.Hour))
+	backup.Resume(here.Book, false)
+	backup.wait(time.Hour)
+	backup.equal("keys by which tokens are verified", len(backup.BorrowKeys()), 1)
+	backup.refused(lease.Invalid, borrow(2, "cad", time.Hour))
+	backup.must(lease.RotateBorrowKey{Kid: "new", Public: [32]byte{2}, Seed: [32]byte{2}, IfNone: true})
+	backup.equal("signed by", backup.must(borrow(2, "cad", time.Hour)).Lent.Kid, "new")
+	backup.equal("keys then", len(backup.BorrowKeys()), 2)
+}

@@ -1,0 +1,136 @@
+package lease
+
+import "slices"
+
+// planSharing decides which charge an item joins; with none it begins the next seat. It refuses if
+// the principal has too many sessions.
+func (b *Book) planSharing(p *plan, req *request, earlier []plan) *Refusal {
+	share := b.pools.At(p.pool).Share
+	switch {
+	case !b.corrects(nextSeat):
+		return b.planSharingV1(p, req.who.Principal)
+	case b.sharedByDraw(p.pool):
+		return b.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
+	case p.lingers != 0 && b.groups.At(b.leases.At(p.lingers).Group).Shared:
+		p.group = b.leases.At(p.lingers).Group // whose place it takes up again
+		return nil
+	}
+	x, refusal := b.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
+	if p.group, p.replaces = uint32(x.group), x.replaces; p.group != 0 && (p.replaces == 0 || share.Total == 0) {
+		try := *p
+		try.seats = p.item.Count - len(b.seats(p.group))
+		if try.seats > 0 && b.planDraw(&try, req, earlier) != nil {
+			p.group, p.replaces = 0, 0 // what pays for that charge has too few seats; another pool may pay for the next
+		}
+	}
+	return refusal
+}
+
+// planSuiteSharing is planSharing for a component of a suite, which joins a charge on the draw that
+// its session shares.
+func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {
+	for _, payer := range b.payers(b.pools.At(p.pool)) {
+		x, refusal := b.findDrawFor(payer, session, who, earlier)
+		if refusal != nil {
+			return refusal
+		}
+		if slot := x.group.draw(); slot != 0 {
+			leaves := x.replaces
+			for i := range earlier {
+				if earlier[i].draw.slot == slot {
+					leaves = max(leaves, earlier[i].replaces)
+				}
+			}
+			p.group, p.lingers = b.chargeOn(slot, p.pool, leaves)
+		}
+		if b.covered(x.group.draw(), payer, earlier) > 0 {
+			break // this one pays
+		}
+	}
+	return nil
+}
+
+// chargeOn finds a charge of the pool on a draw that one more session can join, once the session of
+// the lease leaves is gone. lingers is a lingering lease that has to end for it, or 0.
+func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
+	most := b.pools.At(pool).Share.MaxSessions
+	for _, g := range b.draws.At(draw).Charges {
+		if x := b.groups.At(g); x.Pool != pool || !x.Shared {
+			continue
+		}
+		n, idle := 0, uint32(0)
+		for _, m := range b.members(g) {
+			switch {
+			case b.replaced(m), leaves != 0 && b.pinAt(m) == nil && b.leases.At(m).Session == b.leases.At(leaves).Session:
+				continue
+			case b.lingers(m):
+				idle = m
+			}
+			n++
+		}
+		if n < most {
+			return g, 0
+		}
+		if idle != 0 && charge == 0 {
+			charge, lingers = g, idle
+		}
+	}
+	return charge, lingers
+}
+
+// findDrawFor finds the draw on a suite that a session has, or may share; none: it begins the next.
+func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
+	by := b.pools.At(pool).Share.By
+	if b.corrects(nextSeat) && shares(by, who) {
+		if slot := b.drawHeld(pool, session); slot != 0 {
+			return opening{group: groupOfDraw(slot)}, nil
+		}
+		for i := range earlier {
+			if d := &earlier[i].draw; d.pool == pool && d.slot != 0 {
+				return opening{group: groupOfDraw(d.slot)}, nil
+			} else if d.pool == pool {
+				return opening{}, nil // that item begins it
+			}
+		}
+		return b.findOpening(shareKeyOf(pool, by, who), who)
+	}
+	slot := b.findDraw(b.holderKeyOf(pool, session, who))
+	if slot == 0 {
+		return opening{}, nil
+	}
+	x := opening{group: groupOfDraw(slot)}
+	if b.drawFullV1(slot, session) {
+		return x, onlyShared
+	}
+	return x, nil
+}
+
+// drawHeld is the draw on a suite that pays for what a session uses of it; 0: none.
+func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
+	if session == 0 {
+		return 0
+	}
+	b.eachLeaseOf(b.sessions.At(session), func(m uint32, l *leaseRow) {
+		if d := b.drawOf[l.Group]; d != 0 && b.draws.At(d).Pool == pool && !b.lingers(m) && !b.replaced(m) {
+			slot = d
+		}
+	})
+	return slot
+}
+
+// canShare reports whether a session can join seats that are charged already, in the pool or in the
+// suite that pays for it.
+func (b *Book) canShare(pool, session uint32, who Principal) bool {
+	p, suites := b.pools.At(pool), []uint32{pool}
+	switch {
+	case p.Draw.Suite:
+		suites = b.payers(p)
+	case !p.Suite:
+		x, _ := b.findOpening(shareKeyOf(pool, p.Share.By, who), who)
+		return x.group != 0
+	}
+	return slices.ContainsFunc(suites, func(i uint32) bool {
+		x, _ := b.findDrawFor(i, session, who, nil)
+		return x.group != 0
+	})
+}
