@@ -23,7 +23,7 @@ func aLargeLicence(i int) lease.Licence {
 func install(t *testing.T, n *Node, l lease.Licence) {
 	t.Helper()
 	if a, err := n.Propose(t.Context(), lease.InstallLicence{Replace: true, Licence: l}); err != nil || a.Reply.Refusal != nil {
-		t.Fatalf("error %v, refusal %v", err, a.Reply.Refusal)
+		t.Fatalf("error %v, reply %+v", err, a.Reply)
 	}
 }
 
@@ -89,6 +89,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 		defer b.stop(t)
 		leader := leaderOf(t, b.nodes...)
 		began, _ := leader.Leader()
+		time.Sleep(time.Second) // heartbeats have their connections; making one on a full link takes a second turn
 		for _, p := range ports {
 			p.set(transport.SlowestLink, false)
 		}
