@@ -19,6 +19,8 @@ const (
 	// pieceTimeout bounds one piece of a restore. The batcher takes it within
 	// milliseconds; a disk may be slow.
 	pieceTimeout = 5 * time.Second
+	// restoreTimeout bounds the last entry of a restore, together with loadRate.
+	restoreTimeout = 10 * time.Second
 	// loadRate is how many bytes of a backup even a busy machine loads in a second. The last entry of
 	// a restore is answered when all of it is loaded.
 	loadRate = 4 << 20
@@ -39,7 +41,7 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	if e == nil || n.stopping.Load() {
 		return nil, n.notLeader()
 	}
-	ctx, cancel := withTimeout(ctx, ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	b := n.fsm.Backup(n.id, n.cfg.Version, n.clocks.Wall())
 	if err := e.verifier.verify(ctx); err != nil {
@@ -102,9 +104,9 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	hash, _ := hex.DecodeString(b.Header.StateHash)
 	copy(cmd.BackupHash[:], hash)
 	// A caller that goes away must not make the outcome unknown.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ProposeTimeout+time.Duration(size/loadRate)*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout+time.Duration(size/loadRate)*time.Second)
 	defer cancel()
-	applied, err := e.proposer.propose(ctx, cmd)
+	applied, err := e.proposer.submit(ctx, cmd)
 	switch {
 	case errors.Is(err, errEpochOver):
 		return r, n.notLeader()
@@ -171,7 +173,7 @@ func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32
 			return fmt.Errorf("%w: %w", ErrBadBackup, err)
 		}
 		bounded, cancel := context.WithTimeout(ctx, pieceTimeout)
-		applied, err := e.proposer.propose(bounded, fsm.RestorePart{Sum: sum, Offset: at, Data: data[:k]})
+		applied, err := e.proposer.submit(bounded, fsm.RestorePart{Sum: sum, Offset: at, Data: data[:k]})
 		cancel()
 		switch {
 		case errors.Is(err, errEpochOver):
@@ -190,7 +192,7 @@ func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32
 func (n *Node) dropStage(e *epoch) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_, _ = e.proposer.propose(ctx, fsm.RestorePart{})
+	_, _ = e.proposer.submit(ctx, fsm.RestorePart{})
 }
 
 // awaitEpoch waits until this node serves in the epoch after a restore, for a while.

@@ -351,7 +351,7 @@ func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
 		}
 		hold := func(entry []byte) {
 			if bytes.Contains(entry, []byte("ann")) { // the last entry names who asked
-				time.Sleep(ProposeTimeout + time.Second)
+				time.Sleep(restoreTimeout + time.Second)
 			}
 		}
 		o.hold.Store(&hold)

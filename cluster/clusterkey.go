@@ -17,7 +17,7 @@ func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
 	_, _ = rand.Read(cmd.Seed[:]) // does not fail
 	ctx, cancel := context.WithTimeout(ctx, raiseTimeout)
 	defer cancel()
-	if err := e.proposer.proposeOwn(ctx, []lease.Command{cmd}); err != nil {
+	if err := e.proposer.submitOwn(ctx, []lease.Command{cmd}); err != nil {
 		n.log.Warn("cluster key not made yet", "error", err)
 	}
 }

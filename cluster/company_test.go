@@ -22,7 +22,7 @@ func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 		time.Sleep(pause)
 		began := time.Now()
 		all.Go(func() {
-			if _, err := p.propose(t.Context(), lease.Renew{}); err != nil {
+			if _, err := p.submit(t.Context(), lease.Renew{}); err != nil {
 				t.Error(err)
 			}
 			took[i] = time.Since(began)
@@ -92,7 +92,7 @@ func TestACheckoutWaitsForNoHeartbeats(t *testing.T) {
 			t.Errorf("the renewals did not wait: %d entries", n-before)
 		}
 		began := time.Now()
-		if _, err := p.propose(t.Context(), lease.Checkout{}); err != nil {
+		if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(began); took != r.takes {
@@ -131,7 +131,7 @@ func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 				for range clients {
 					all.Go(func() {
 						for time.Now().Before(ends) {
-							if _, err := p.propose(t.Context(), cmd); err != nil {
+							if _, err := p.submit(t.Context(), cmd); err != nil {
 								t.Error(err)
 							}
 							done.Add(1)
@@ -159,7 +159,7 @@ func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
 		asked := func(n int) {
 			for range n {
 				all.Go(func() {
-					if _, err := p.propose(t.Context(), lease.Checkout{}); err != nil {
+					if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 						t.Error(err)
 					}
 				})
@@ -204,7 +204,7 @@ func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
 		for range rallyFrom { // each comes twice
 			all.Go(func() {
 				for range 2 {
-					p.propose(t.Context(), lease.Checkout{})
+					p.submit(t.Context(), lease.Checkout{})
 					time.Sleep(maxRally / 2)
 				}
 			})
@@ -213,7 +213,7 @@ func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
 		before := len(r.sent())
 		time.Sleep(r.takes / 2)
 		for range rallyFrom / 2 {
-			all.Go(func() { p.propose(t.Context(), lease.Checkout{}) })
+			all.Go(func() { p.submit(t.Context(), lease.Checkout{}) })
 		}
 		all.Wait()
 		if first := r.sent()[before].commands; first < rallyFrom*3/2*7/8 {
@@ -231,7 +231,7 @@ func TestACheckoutInACrowdWaitsNoLongerThanCheckoutsDo(t *testing.T) {
 		done.Go(func() { beats(t, p, every(0, 3)...) })
 		synctest.Wait()
 		began := time.Now()
-		if _, err := p.propose(t.Context(), lease.Checkout{}); err != nil {
+		if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(began); took != maxRally+r.takes {
@@ -247,7 +247,7 @@ func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r.answerAfter(0) // not at all
-		go p.proposeMany(ctx, ticks(rallyFrom))
+		go p.submitMany(ctx, ticks(rallyFrom))
 		synctest.Wait()
 		before := len(r.sent())
 		ask(ctx, p, 10*rallyFrom)
@@ -272,7 +272,7 @@ func TestLargeCommandsWaitForNoOthers(t *testing.T) {
 		large := lease.RenewMany{Sessions: make([]lease.Heartbeat, 2000)}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		go p.propose(ctx, large)
+		go p.submit(ctx, large)
 		synctest.Wait()
 		if n := len(r.sent()); n != 1 {
 			t.Errorf("%d entries of a large command", n)
@@ -290,12 +290,12 @@ func TestHeartbeatsWaitNoLongerThanTheyMayBehindAnEntry(t *testing.T) {
 		defer cancel()
 		var done sync.WaitGroup
 		defer done.Wait()
-		done.Go(func() { p.proposeMany(ctx, ticks(5)) })
+		done.Go(func() { p.submitMany(ctx, ticks(5)) })
 		synctest.Wait()
 		expectMany(p, 1000)
 		for range 5 {
 			time.Sleep(time.Millisecond)
-			done.Go(func() { p.propose(ctx, lease.Renew{}) })
+			done.Go(func() { p.submit(ctx, lease.Renew{}) })
 		}
 		time.Sleep(maxGather)
 		if sent := r.sent(); len(sent) != before+2 || sent[before+1].commands != 5 {
@@ -311,7 +311,7 @@ func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
 		before := len(r.sent())
 		ctx, cancel := context.WithTimeout(t.Context(), maxGather/2)
 		defer cancel()
-		if _, err := p.propose(ctx, lease.Renew{}); !errors.Is(err, ErrNotApplied) {
+		if _, err := p.submit(ctx, lease.Renew{}); !errors.Is(err, ErrNotApplied) {
 			t.Errorf("given up: %v", err)
 		}
 		time.Sleep(2 * maxGather)
@@ -320,7 +320,7 @@ func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
 		}
 		expectMany(p, 1000)
 		began := time.Now()
-		if _, err := p.propose(t.Context(), lease.Renew{}); err != nil || time.Since(began) != maxGather+r.takes {
+		if _, err := p.submit(t.Context(), lease.Renew{}); err != nil || time.Since(began) != maxGather+r.takes {
 			t.Errorf("the next one: %v after %v", err, time.Since(began))
 		}
 	})
@@ -334,7 +334,7 @@ func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
 		expectMany(p, 4*rallyFrom)
 		for i := range 10 {
 			began := time.Now()
-			if _, err := p.propose(t.Context(), lease.Tick{}); err != nil {
+			if _, err := p.submit(t.Context(), lease.Tick{}); err != nil {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); i > 0 && took > r.takes {

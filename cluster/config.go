@@ -66,9 +66,7 @@ const (
 	// watchdogElections is how many election timeouts the watchdog waits at least: a leader is not
 	// to end itself because others took long to follow.
 	watchdogElections = 10
-	// ProposeTimeout bounds a Propose whose context has no deadline.
-	ProposeTimeout = 10 * time.Second
-	// ReadTimeout bounds a Read whose context has no deadline.
+	// ReadTimeout bounds the leader check of a Read or Backup.
 	ReadTimeout = 5 * time.Second
 	// enqueueTimeout bounds the hand-over of an entry to raft's main loop: if it takes longer, raft hangs.
 	enqueueTimeout = 2 * time.Second

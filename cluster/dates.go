@@ -64,7 +64,7 @@ func (n *Node) watchDates(ctx context.Context) {
 		n.dates.wrong.Store(&c.wrong)
 		if held && c.agreed {
 			agree := lease.Tick{Agreed: lease.CalendarOf(n.date())}
-			if err := e.proposer.proposeOwn(ctx, []lease.Command{agree}); err != nil {
+			if err := e.proposer.submitOwn(ctx, []lease.Command{agree}); err != nil {
 				n.log.Warn("the date on which the clocks agree was not committed; it is tried again", "error", err)
 			}
 		}

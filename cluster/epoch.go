@@ -155,7 +155,7 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 		queue:   newQueue(n.cfg.MaxQueue),
 		entries: n.cfg.EntriesInFlight,
 		waiters: &n.waiters, progress: &e.progress, metrics: n.metrics, quickest: &e.quickest, warn: n.log.Warn, handOver: n.handOver,
-		version: n.fsm.LogVersion, located: n.fsm.Located,
+		full: &n.full, version: n.fsm.LogVersion, located: n.fsm.Located,
 		tracer: n.cfg.Tracer, applies: &n.applies,
 		over: func() { n.restartEpoch(e) },
 	}
@@ -222,7 +222,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	}
 	n.transferring.Add(1)
 	defer n.transferring.Add(-1)
-	ctx, cancel := withTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	var future raft.Future
 	if target == nil {

@@ -27,7 +27,7 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 			return
 		}
 		if now := e.progress.committed.Load(); now == seen {
-			n.proposeDue(ctx, e, []lease.Command{lease.Tick{}})
+			n.submitDue(ctx, e, []lease.Command{lease.Tick{}})
 		}
 		for ctx.Err() == nil {
 			due := n.fsm.Due(expireBatch)
@@ -35,7 +35,7 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 				break
 			}
 			n.metrics.expired.Add(float64(len(due)))
-			if !n.proposeDue(ctx, e, due) || len(due) < expireBatch {
+			if !n.submitDue(ctx, e, due) || len(due) < expireBatch {
 				break
 			}
 		}
@@ -43,11 +43,11 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 	}
 }
 
-// proposeDue proposes the node's own commands and waits for them for a few ticks.
-func (n *Node) proposeDue(ctx context.Context, e *epoch, cmds []lease.Command) bool {
+// submitDue proposes the node's own commands and waits for them for a few ticks.
+func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.Tick)
 	defer cancel()
-	if err := e.proposer.proposeOwn(ctx, cmds); err != nil {
+	if err := e.proposer.submitOwn(ctx, cmds); err != nil {
 		n.log.Debug("own commands not applied", "commands", len(cmds), "error", err)
 		return false
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,6 +14,7 @@ type metrics struct {
 	reg       prometheus.Registerer
 	all       []prometheus.Collector
 	proposals *prometheus.CounterVec
+	done      prometheus.Counter // of proposals
 	batch     prometheus.Histogram
 	commit    prometheus.Histogram
 	queue     prometheus.Gauge
@@ -76,6 +76,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 		verifies:    counter("verifies_total", "Leader checks made for reads; many reads share one."),
 		reads:       counter("reads_total", "Consistent reads served or tried."),
 	}
+	m.done = m.proposals.WithLabelValues("done")
 	m.all = []prometheus.Collector{m.proposals, m.batch, m.commit, m.queue, m.inFlight, m.epoch, m.leading, m.led, m.lost, m.diskFree, m.diskAlarm, m.healthy, m.tolerance, m.voters, m.differing, m.unsaved, m.logVersion, m.understands, m.expired, m.verifies, m.reads}
 	if reg == nil {
 		return m, nil
@@ -118,13 +119,10 @@ func (m *metrics) revoked() {
 	m.voters.Set(0)
 }
 
-// outcome counts one proposed command.
-func (m *metrics) outcome(err error) { m.outcomes(err, 1) }
-
-func (m *metrics) outcomes(err error, n int) {
-	label := "done"
+// countFailed counts n proposed commands that ended with err.
+func (m *metrics) countFailed(err error, n int) {
+	label := "not_applied"
 	switch nl := (*NotLeaderError)(nil); {
-	case err == nil:
 	case errors.As(err, &nl):
 		label = "not_leader"
 	case errors.Is(err, ErrOverloaded):
@@ -133,10 +131,6 @@ func (m *metrics) outcomes(err error, n int) {
 		label = "unknown"
 	case errors.Is(err, ErrTooLarge):
 		label = "too_large"
-	default:
-		label = "not_applied"
 	}
 	m.proposals.WithLabelValues(label).Add(float64(n))
 }
-
-func (m *metrics) committed(took time.Duration) { m.commit.Observe(took.Seconds()) }

@@ -269,44 +269,6 @@ func (n *Node) notLeader() error {
 	return &NotLeaderError{Leader: e}
 }
 
-// Propose commits one command and returns what the rules made of it. Its errors are
-// those listed in outcome.go; it waits until ctx ends, at most ProposeTimeout.
-func (n *Node) Propose(ctx context.Context, cmd lease.Command) (Applied, error) {
-	applied, err := n.propose(ctx, cmd)
-	n.metrics.outcome(err)
-	return applied, err
-}
-
-func (n *Node) propose(ctx context.Context, cmd lease.Command) (Applied, error) {
-	e := n.current.Load()
-	if e == nil && !n.stopping.Load() {
-		if err := n.checkLeaderUnderstands(cmd); err != nil {
-			return Applied{}, err
-		}
-	}
-	if e == nil || n.stopping.Load() {
-		return Applied{}, n.notLeader()
-	}
-	if err := n.checkSpaceFor(cmd); err != nil {
-		return Applied{}, err
-	}
-	ctx, cancel := withTimeout(ctx, ProposeTimeout)
-	defer cancel()
-	applied, err := e.proposer.propose(ctx, cmd)
-	if err = n.explain(err); errors.Is(err, errEpochOver) {
-		err = n.notLeader()
-	}
-	return applied, err
-}
-
-// withTimeout adds a deadline where the caller has set none that is sooner.
-func withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= d {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, d)
-}
-
 // checkLog refuses a log that begins after the newest snapshot ends: entries between
 // the two are gone, and going on would make a replica that differs for ever.
 func checkLog(logs raft.LogStore, snaps raft.SnapshotStore) error {

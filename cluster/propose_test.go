@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,7 +85,7 @@ func proposing(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, 
 			epoch: fsm.Epoch{Index: 7, Term: 3}, raft: r, queue: newQueue(maxQueue),
 			clocks:  Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
 			entries: DefaultEntriesInFlight, waiters: &waiting, version: func() uint32 { return fsm.LatestVersion },
-			progress: &progress{}, metrics: m, quickest: &quickest{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
+			progress: &progress{}, full: new(atomic.Pointer[fullError]), metrics: m, quickest: &quickest{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		tasks.Go(func() { p.run(ctx) })
@@ -112,7 +113,7 @@ func ask(ctx context.Context, p *proposer, n int) chan answer {
 	answers := make(chan answer, n)
 	for range n {
 		go func() {
-			a, err := p.propose(ctx, lease.Tick{})
+			a, err := p.submit(ctx, lease.Tick{})
 			answers <- answer{a, err}
 		}()
 	}
@@ -199,7 +200,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 		big := lease.InstallLicence{Licence: lease.Licence{ID: "x", Text: make([]byte, fsm.MaxEntryBytes/3)}}
 		answers := make(chan error, 8)
 		for range 8 {
-			go func() { _, err := p.propose(t.Context(), big); answers <- err }()
+			go func() { _, err := p.submit(t.Context(), big); answers <- err }()
 		}
 		for done, index := 0, uint64(1); done < 8; index++ {
 			synctest.Wait()
@@ -221,7 +222,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 		}
 		before := len(r.sent())
 		for range 8 {
-			go p.propose(t.Context(), lease.RenewMany{Sessions: make([]lease.Heartbeat, lease.MaxRenewMany)})
+			go p.submit(t.Context(), lease.RenewMany{Sessions: make([]lease.Heartbeat, lease.MaxRenewMany)})
 		}
 		synctest.Wait()
 		for _, f := range r.sent()[before:] {
@@ -233,7 +234,7 @@ func TestProposerKeepsEntriesBelowTheByteLimit(t *testing.T) {
 		synctest.Wait()
 		p.located = nil
 		big.Licence.Text = make([]byte, fsm.MaxEntryBytes)
-		if _, err := p.propose(t.Context(), big); !errors.Is(err, ErrTooLarge) {
+		if _, err := p.submit(t.Context(), big); !errors.Is(err, ErrTooLarge) {
 			t.Errorf("a command larger than an entry: %v", err)
 		}
 	})
@@ -279,7 +280,7 @@ func TestCommandGivenUpBeforeItWasEncodedIsTakenOut(t *testing.T) {
 		ask(t.Context(), p, 1) // both slots are taken now
 		ctx, cancel := context.WithCancel(t.Context())
 		waiting := ask(ctx, p, 2)
-		if _, err := p.propose(t.Context(), lease.Tick{}); !errors.Is(err, ErrOverloaded) {
+		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("queue full: %v", err)
 		}
 		cancel()
@@ -334,7 +335,7 @@ func TestOwnCommandsPassAFullQueue(t *testing.T) {
 			ask(t.Context(), p, 1) // two in flight, one waits
 		}
 		own := make(chan error, 1)
-		go func() { own <- p.proposeOwn(t.Context(), []lease.Command{lease.Tick{}, lease.Tick{}}) }()
+		go func() { own <- p.submitOwn(t.Context(), []lease.Command{lease.Tick{}, lease.Tick{}}) }()
 		synctest.Wait()
 		for index := range uint64(3) {
 			r.sent()[index].succeed(index)

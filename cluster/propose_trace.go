@@ -23,22 +23,11 @@ type traced struct {
 	queued time.Time
 }
 
-// follow notes when a command of a traced call was queued; nil when nobody asks.
-func (p *proposer) follow(ctx context.Context) *traced {
-	if p.tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
-		return nil
-	}
-	return &traced{ctx: ctx, queued: time.Now()}
-}
-
-// tell makes the spans of the traced commands of an entry that was handed over at start.
-func (p *proposer) tell(batch []*call, start time.Time, bytes int, out fsm.Outcome, err error) {
-	if p.tracer == nil {
-		return
-	}
+// emitSpans makes the spans of the traced commands of an entry that was handed over at start.
+func (p *proposer) emitSpans(batch []*call, start time.Time, bytes int, out fsm.Outcome, err error) {
 	end := time.Now()
 	for _, c := range batch {
-		t := c.to.traced
+		t := c.party.traced
 		if t == nil {
 			continue
 		}

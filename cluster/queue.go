@@ -29,15 +29,15 @@ func newQueue(limit int) *queue {
 	return &queue{limit: limit, wake: make(chan struct{}, 1)}
 }
 
-// push adds the calls of a party in order, all or none. The node's own commands (exempt)
+// push adds the calls of a party in order, all or none. The node's own commands
 // do not count against the limit: expirations are what frees seats when all are waiting.
-func (q *queue) push(exempt bool, w *party) error {
+func (q *queue) push(w *party) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.over != nil {
 		return q.over
 	}
-	if !exempt && q.live+len(w.calls) > q.limit {
+	if !w.own && q.live+len(w.calls) > q.limit {
 		return ErrOverloaded
 	}
 	now := time.Now()
@@ -201,7 +201,7 @@ func (q *queue) close(err error) {
 	for _, c := range q.calls {
 		if c.state == callQueued {
 			c.state = callWithdrawn
-			c.answer(Proposed{Err: err})
+			deliver([]*call{c}, []Proposed{{Err: err}})
 		}
 	}
 	q.calls, q.live, q.patient, q.bytes = nil, 0, 0, 0

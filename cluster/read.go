@@ -27,7 +27,7 @@ func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, erro
 	if e == nil || n.stopping.Load() {
 		return fsm.Status{}, n.notLeader()
 	}
-	ctx, cancel := withTimeout(ctx, ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	n.metrics.reads.Inc()
 	status := n.ReadStale(fn)

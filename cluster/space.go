@@ -241,16 +241,11 @@ func (n *Node) leaveForSpace(ctx context.Context, to string) {
 	}
 }
 
-// checkSpaceFor returns an error for a command that must wait for disk space: one that takes
-// seats, by whatever name.
-func (n *Node) checkSpaceFor(cmd lease.Command) error {
+// takesSeats reports whether a command must wait for disk space.
+func takesSeats(cmd lease.Command) bool {
 	switch cmd.(type) {
 	case lease.Checkout, lease.Borrow, lease.MakeBooking:
-	default:
-		return nil
+		return true
 	}
-	if full := n.full.Load(); full != nil {
-		return full
-	}
-	return nil
+	return false
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,7 +85,7 @@ func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseTimeout)
 	defer cancel()
-	if err := e.proposer.proposeOwn(ctx, []lease.Command{raise}); err != nil {
+	if err := e.proposer.submitOwn(ctx, []lease.Command{raise}); err != nil {
 		n.log.Warn("log version not raised", "to", raise.Version, "error", err)
 		return
 	}
@@ -108,14 +107,6 @@ func (n *Node) membersBehind(need uint32) (out []string) {
 		}
 	}
 	return out
-}
-
-// explain names who holds a refused command back.
-func (n *Node) explain(err error) error {
-	if v := (*VersionError)(nil); errors.As(err, &v) {
-		return n.versionError(v.What, v.Needs)
-	}
-	return err
 }
 
 func (n *Node) versionError(what string, needs uint32) *VersionError {

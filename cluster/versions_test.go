@@ -118,16 +118,14 @@ func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		p.version = func() uint32 { return fsm.FirstVersion - 1 } // even a tick needs more
 		var v *VersionError
-		if _, err := p.propose(t.Context(), lease.Tick{}); !errors.As(err, &v) || v.Needs != 1 || v.Cluster != 0 {
+		if _, err := p.submit(t.Context(), lease.Tick{}); !errors.As(err, &v) || v.Needs != 1 || v.Cluster != 0 {
 			t.Errorf("propose: %v", err)
 		}
 		v = nil
-		if err := p.proposeOwn(t.Context(), []lease.Command{lease.Tick{}}); !errors.As(err, &v) {
+		if err := p.submitOwn(t.Context(), []lease.Command{lease.Tick{}}); !errors.As(err, &v) {
 			t.Errorf("proposeOwn: %v", err)
 		}
-		var told []Proposed
-		_, err := p.proposeAsync([]lease.Command{lease.Tick{}, lease.Fence{}}, func(lease.Command) error { return nil },
-			func(_ int, answers []Proposed) { told = append(told, answers...) })
+		told, err := p.submitMany(t.Context(), []lease.Command{lease.Tick{}, lease.Fence{}})
 		if err != nil || len(told) != 2 || !errors.As(told[1].Err, &v) {
 			t.Errorf("proposeAsync: %v, told %v", err, told)
 		}

@@ -21,15 +21,15 @@ func ticks(n int) []lease.Command {
 	return out
 }
 
-// proposeMany waits for what proposeAsync tells, or gives up when ctx ends.
-func (p *proposer) proposeMany(ctx context.Context, cmds []lease.Command) ([]Proposed, error) {
+// submitMany waits for the answers to a party, or gives up when ctx ends.
+func (p *proposer) submitMany(ctx context.Context, cmds []lease.Command) ([]Proposed, error) {
 	answers, left := make([]Proposed, len(cmds)), len(cmds)
 	told := make(chan int, len(cmds))
-	giveUp, err := p.proposeAsync(cmds, func(lease.Command) error { return nil }, func(first int, list []Proposed) {
+	w := &party{answered: func(first int, list []Proposed) {
 		copy(answers[first:], list)
 		told <- len(list)
-	})
-	if err != nil {
+	}}
+	if err := p.enqueue(w, cmds...); err != nil {
 		return nil, err
 	}
 	ended := ctx.Done()
@@ -39,7 +39,7 @@ func (p *proposer) proposeMany(ctx context.Context, cmds []lease.Command) ([]Pro
 			left -= n
 		case <-ended:
 			ended = nil
-			giveUp(ctx.Err())
+			p.giveUp(w, ctx.Err())
 		}
 	}
 	return answers, nil
@@ -49,7 +49,7 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		done := make(chan []Proposed, 1)
 		go func() {
-			answers, err := p.proposeMany(t.Context(), ticks(2*fsm.MaxBatch))
+			answers, err := p.submitMany(t.Context(), ticks(2*fsm.MaxBatch))
 			if err != nil {
 				t.Error(err)
 			}
@@ -80,13 +80,13 @@ func TestManyCommandsShareEntriesAndKeepTheirOrder(t *testing.T) {
 
 func TestManyCommandsAreQueuedAllOrNone(t *testing.T) {
 	proposing(t, 2, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		if _, err := p.proposeMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
+		if _, err := p.submitMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("three into a queue of two: %v", err)
 		}
 		if n := p.queue.len(); n != 0 {
 			t.Errorf("%d of them are queued", n)
 		}
-		if answers, err := p.proposeMany(t.Context(), nil); err != nil || len(answers) != 0 {
+		if answers, err := p.submitMany(t.Context(), nil); err != nil || len(answers) != 0 {
 			t.Errorf("none: %v, %v", answers, err)
 		}
 	})
@@ -98,7 +98,7 @@ func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
 		defer cancel()
 		done := make(chan []Proposed, 1)
 		go func() {
-			answers, _ := p.proposeMany(ctx, ticks(3*fsm.MaxBatch))
+			answers, _ := p.submitMany(ctx, ticks(3*fsm.MaxBatch))
 			done <- answers
 		}()
 		synctest.Wait()
@@ -121,7 +121,7 @@ func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
 		waiting := make(chan []Proposed, 1)
 		late, giveUp := context.WithCancel(t.Context())
 		go func() {
-			answers, _ := p.proposeMany(late, ticks(2))
+			answers, _ := p.submitMany(late, ticks(2))
 			waiting <- answers
 		}()
 		synctest.Wait()
@@ -137,13 +137,8 @@ func TestManyCommandsGivenUpSayWhatIsKnownOfEach(t *testing.T) {
 // What is refused at once is answered at once, and the others go on.
 func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
-		full := errors.New("full")
-		refuse := func(cmd lease.Command) error {
-			if _, asks := cmd.(lease.Checkout); asks {
-				return full
-			}
-			return nil
-		}
+		full := &fullError{"full"}
+		p.full.Store(full)
 		got := map[int]Proposed{}
 		told := func(first int, list []Proposed) {
 			for i, a := range list {
@@ -154,7 +149,8 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 			}
 		}
 		cmds := []lease.Command{lease.Tick{}, lease.Checkout{}, lease.Tick{}}
-		giveUp, err := p.proposeAsync(cmds, refuse, told)
+		w := &party{answered: told}
+		err := p.enqueue(w, cmds...)
 		if err != nil || len(got) != 1 || !errors.Is(got[1].Err, full) {
 			t.Fatalf("%v, %v", got, err)
 		}
@@ -164,9 +160,24 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 		if len(got) != 3 || got[0].Err != nil || got[2].Applied.Index != 5 {
 			t.Errorf("%v", got)
 		}
-		giveUp(context.Canceled) // has nothing more to say
-		if _, err := p.proposeAsync(ticks(4001), refuse, told); !errors.Is(err, ErrOverloaded) || len(got) != 3 {
+		p.giveUp(w, context.Canceled) // has nothing more to say
+		if err := p.enqueue(&party{answered: told}, ticks(4001)...); !errors.Is(err, ErrOverloaded) || len(got) != 3 {
 			t.Errorf("a full queue: %v, %v", err, got)
+		}
+	})
+}
+
+func TestAnOutcomeThatComesAfterGivingUpIsNotDelivered(t *testing.T) {
+	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
+		var got []Proposed
+		w := &party{answered: func(_ int, answers []Proposed) { got = append(got, answers...) }}
+		must(t, p.enqueue(w, ticks(2)...))
+		synctest.Wait()
+		p.giveUp(w, context.Canceled)
+		r.sent()[0].succeed(5)
+		synctest.Wait()
+		if len(got) != 2 || !errors.Is(got[0].Err, ErrUnknown) || !errors.Is(got[1].Err, ErrUnknown) {
+			t.Errorf("%v, want one unknown outcome for each", got)
 		}
 	})
 }
