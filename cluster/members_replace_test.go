@@ -176,7 +176,7 @@ func TestAutopilotShowsADeadVoterAndNeverRemovesIt(t *testing.T) {
 		if dead.Healthy || !dead.Voter || dead.Contact && dead.LastContact < contactLimit || dead.StableSince.Before(gone) || after.FailureTolerance != 0 {
 			t.Errorf("the dead one %+v, tolerance %d", dead, after.FailureTolerance)
 		}
-		if !well.Healthy || well.LastIndex == 0 || after.Leader == before.Leader && leader.raft.CurrentTerm() == term && !well.StableSince.Before(gone) {
+		if !well.Healthy || well.LastIndex == 0 || after.Leader == before.Leader && leader.raft.CurrentTerm() == term && !well.StableSince.Equal(find(before, leader.ID()).StableSince) {
 			t.Errorf("the leader %+v", well)
 		}
 		from := leader.FSM().Status().Now

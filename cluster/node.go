@@ -79,7 +79,7 @@ type Node struct {
 	transferring   atomic.Int32              // leadership transfers that were asked for
 	restoring      atomic.Bool               // a restore is under way
 	tryingDisk     atomic.Bool               // TryDisk is under way
-	epochOver      chan *epoch               // ended by a restore; holds one
+	epochOver      chan *epoch               // see restartEpoch; holds one
 	membersChanged chan struct{}
 	raftAddress    string
 	asker          asker // nil: members cannot be asked what they understand
@@ -118,7 +118,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n := &Node{
 		cfg: cfg, id: parts.ID, log: cfg.Logger.Named("cluster"), fsm: parts.FSM, clocks: parts.Clocks,
 		raftLog: storage.NewParallelLog(parts.LogStore), acks: &transport.Acks{}, gossip: parts.gossip, metrics: m,
-		history: parts.history, storedOrigin: parts.storedOrigin, closeAll: parts.Close, handOver: parts.HandOver, membersChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
+		history: parts.history, storedOrigin: parts.storedOrigin, closeAll: parts.Close, handOver: parts.HandOver,
+		membersChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
 	n.asker, _ = parts.Transport.(asker)

@@ -193,8 +193,8 @@ func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 	if err != nil {
 		return call{}, fmt.Errorf("%w: %v", ErrNotApplied, err)
 	}
-	if len(encoded) > fsm.MaxEntryBytes-entryOverhead {
-		return call{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(encoded), fsm.MaxEntryBytes-entryOverhead)
+	if len(encoded) > maxCommandBytes {
+		return call{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(encoded), maxCommandBytes)
 	}
 	if version < fsm.LatestVersion && encoded.Needs() > version {
 		return call{}, &VersionError{What: "this", Needs: encoded.Needs(), Cluster: version}

@@ -83,7 +83,7 @@ func TestManyCommandsAreQueuedAllOrNone(t *testing.T) {
 		if _, err := p.submitMany(t.Context(), ticks(3)); !errors.Is(err, ErrOverloaded) {
 			t.Errorf("three into a queue of two: %v", err)
 		}
-		if n := p.queue.len(); n != 0 {
+		if n := p.queue.live; n != 0 {
 			t.Errorf("%d of them are queued", n)
 		}
 		if answers, err := p.submitMany(t.Context(), nil); err != nil || len(answers) != 0 {

@@ -26,6 +26,9 @@ type applier interface {
 // entryOverhead is kept free in an entry for what stands around the commands.
 const entryOverhead = 256
 
+// maxCommandBytes is what remains for the commands.
+const maxCommandBytes = fsm.MaxEntryBytes - entryOverhead
+
 // proposer makes log entries of commands during one epoch. Each entry that may be in flight has a
 // goroutine, which makes it, waits for its future and answers the callers, so a command changes
 // goroutines as seldom as possible.
@@ -90,7 +93,7 @@ func (p *proposer) makeEntries(ctx context.Context) {
 	timer := time.NewTimer(maxGather)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		p.queue.gather()
+		p.queue.yieldToCallers()
 		if f, wait := p.send(); f != nil {
 			p.finish(f)
 		} else {
@@ -104,11 +107,11 @@ func (p *proposer) makeEntries(ctx context.Context) {
 func (p *proposer) send() (f *flight, wait time.Duration) {
 	p.making <- struct{}{}
 	defer func() { <-p.making }()
-	batch, wait := p.queue.take(fsm.MaxBatch, fsm.MaxEntryBytes-entryOverhead)
+	batch, left, wait := p.queue.take()
 	if len(batch) == 0 {
 		return nil, wait
 	}
-	p.metrics.queue.Set(float64(p.queue.len()))
+	p.metrics.queue.Set(float64(left))
 	cmds := make([]fsm.Encoded, len(batch))
 	for i, c := range batch {
 		cmds[i] = c.encoded
@@ -177,9 +180,9 @@ func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 			r.Applied = Applied{Index: out.Index, Term: out.Term, Now: out.Now, Reply: &out.Replies[i]}
 		}
 	}
-	p.queue.answering(len(batch))
+	p.queue.beginAnswers(len(batch))
 	deliver(batch, answers)
-	p.queue.answered(len(batch))
+	p.queue.endEntry(len(batch))
 }
 
 // outcomeOf waits for the future and says what became of its entry. It may block for

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -201,5 +202,20 @@ func (n *Node) saveVersion(at uint32) {
 func (n *Node) raiseVersionNow(ctx context.Context, e *epoch) {
 	if at := n.fsm.LogVersion(); at < n.fsm.Understands() && n.asker != nil {
 		n.raiseVersion(ctx, e, at, n.askMembers(ctx, 0))
+	}
+}
+
+// makeClusterKey gives the cluster its key, as soon as the log version allows it. That does
+// not wait until somebody asks for the key: backups made before would lack it.
+func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
+	if n.asker == nil || !n.fsm.NeedsClusterKey() { // a simulation has no asker, and must not depend on chance
+		return
+	}
+	var cmd lease.SetClusterKey
+	_, _ = rand.Read(cmd.Seed[:]) // does not fail
+	ctx, cancel := context.WithTimeout(ctx, raiseTimeout)
+	defer cancel()
+	if err := e.proposer.submitOwn(ctx, []lease.Command{cmd}); err != nil {
+		n.log.Warn("cluster key not made yet", "error", err)
 	}
 }

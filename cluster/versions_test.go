@@ -123,11 +123,11 @@ func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 		}
 		v = nil
 		if err := p.submitOwn(t.Context(), []lease.Command{lease.Tick{}}); !errors.As(err, &v) {
-			t.Errorf("proposeOwn: %v", err)
+			t.Errorf("submitOwn: %v", err)
 		}
 		told, err := p.submitMany(t.Context(), []lease.Command{lease.Tick{}, lease.Fence{}})
 		if err != nil || len(told) != 2 || !errors.As(told[1].Err, &v) {
-			t.Errorf("proposeAsync: %v, told %v", err, told)
+			t.Errorf("submitMany: %v, told %v", err, told)
 		}
 		if n := len(r.sent()); n > 0 {
 			t.Errorf("%d entries went to raft", n)

@@ -39,7 +39,7 @@ func fromBorrowCommand(pb *logv1.Command) lease.Command {
 	case *logv1.Command_Borrow:
 		c := k.Borrow
 		return lease.Borrow{
-			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: fromPrincipal(c.Principal), InstanceID: c.InstanceId,
+			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal), InstanceID: c.InstanceId,
 			Item: lease.Item{Feature: c.GetItem().GetFeature(), Version: c.GetItem().GetVersion(), Count: int(c.GetItem().GetCount())},
 			For:  time.Duration(c.Term), Ephemeral: c.Ephemeral,
 		}
@@ -133,6 +133,6 @@ func overdrawnRecord(o *lease.Overdrawn) *logv1.SnapshotRecord {
 func fromOverdrawn(x *logv1.OverdrawnRecord) lease.Overdrawn {
 	return lease.Overdrawn{
 		Ref: fromRef(x.Ref), Tenant: x.Tenant, Feature: x.Feature, Version: x.Version, Count: int(x.Count),
-		End: lease.Time(x.End), Until: lease.Calendar(x.Until), Principal: fromPrincipal(x.Principal), By: x.By,
+		End: lease.Time(x.End), Until: lease.Calendar(x.Until), Principal: FromPrincipal(x.Principal), By: x.By,
 	}
 }

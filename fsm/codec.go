@@ -141,11 +141,17 @@ func fromSession(s *logv1.SessionRef) lease.SessionRef {
 
 func toPrincipal(p lease.Principal) *logv1.Principal {
 	x := logv1.PrincipalFromVTPool()
-	x.User, x.Host, x.Ip, x.Display, x.VendorDefined, x.Project = p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project
+	FillPrincipal(x, p)
 	return x
 }
 
-func fromPrincipal(p *logv1.Principal) lease.Principal {
+// FillPrincipal sets the message of a principal, as entries, snapshots and the history store it.
+func FillPrincipal(x *logv1.Principal, p lease.Principal) {
+	x.User, x.Host, x.Ip, x.Display, x.VendorDefined, x.Project = p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project
+}
+
+// FromPrincipal is the inverse of FillPrincipal.
+func FromPrincipal(p *logv1.Principal) lease.Principal {
 	return lease.Principal{User: p.GetUser(), Host: p.GetHost(), IP: p.GetIp(), Display: p.GetDisplay(), VendorDefined: p.GetVendorDefined(), Project: p.GetProject()}
 }
 
@@ -239,7 +245,7 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 	case *logv1.Command_Checkout:
 		c := k.Checkout
 		x := lease.Checkout{
-			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: fromPrincipal(c.Principal),
+			Tenant: c.Tenant, Session: fromSession(c.Session), Principal: FromPrincipal(c.Principal),
 			InstanceID: c.InstanceId, Ephemeral: c.Ephemeral, Tentative: c.Tentative,
 			Wait: time.Duration(c.Wait), Booking: c.Booking, Partial: c.Partial,
 		}

@@ -54,7 +54,7 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 		return lease.Dequeue{Slot: k.Dequeue.Slot, Ticket: k.Dequeue.Ticket}
 	case *logv1.Command_MakeBooking:
 		c := k.MakeBooking
-		return lease.MakeBooking{Tenant: c.Tenant, ID: c.Id, Items: fromItems(c.Items), For: time.Duration(c.For), Only: fromPrincipal(c.Only), By: c.By}
+		return lease.MakeBooking{Tenant: c.Tenant, ID: c.Id, Items: fromItems(c.Items), For: time.Duration(c.For), Only: FromPrincipal(c.Only), By: c.By}
 	case *logv1.Command_CancelBooking:
 		return lease.CancelBooking{Tenant: k.CancelBooking.Tenant, ID: k.CancelBooking.Id, By: k.CancelBooking.By}
 	case *logv1.Command_ExpireBooking:
@@ -130,7 +130,7 @@ func bookingRecord(slot uint32, r *lease.BookingRecord) *logv1.SnapshotRecord {
 
 func fromBooking(x *logv1.BookingRecord) lease.BookingRecord {
 	r := lease.BookingRecord{
-		Number: x.Number, Tenant: x.Tenant, ID: x.Id, Only: fromPrincipal(x.Only), By: x.By,
+		Number: x.Number, Tenant: x.Tenant, ID: x.Id, Only: FromPrincipal(x.Only), By: x.By,
 		Made: lease.Time(x.Made), MadeDate: lease.Calendar(x.MadeDate), Until: lease.Time(x.Until),
 	}
 	for _, l := range x.Lines {

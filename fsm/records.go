@@ -75,8 +75,7 @@ type sessionMessage struct {
 
 func (m *sessionMessage) of(slot uint32, s *lease.SessionRecord) *logv1.SnapshotRecord {
 	p, x := &m.principal, &m.session
-	p.User, p.Host, p.Ip = s.Principal.User, s.Principal.Host, s.Principal.IP
-	p.Display, p.VendorDefined, p.Project = s.Principal.Display, s.Principal.VendorDefined, s.Principal.Project
+	FillPrincipal(p, s.Principal)
 	x.Slot, x.Id, x.Digest, x.Tenant, x.Principal, x.InstanceId = slot, s.ID[:], s.Digest[:], s.Tenant, p, s.InstanceID
 	x.Incarnation, x.Seq, x.Last, x.Renewed, x.Rev = s.Incarnation, s.Seq, toDone(&s.Last), int64(s.Renewed), s.Rev
 	x.Lifespan, x.Grace, x.First, x.Tail, x.Leases = int64(s.Lifespan), int64(s.Grace), s.First, s.Tail, s.Leases
@@ -90,7 +89,7 @@ func (m *sessionMessage) of(slot uint32, s *lease.SessionRecord) *logv1.Snapshot
 
 func fromSessionRecord(x *logv1.SessionRecord) lease.SessionRecord {
 	s := lease.SessionRecord{
-		Tenant: x.Tenant, Principal: fromPrincipal(x.Principal), InstanceID: x.InstanceId,
+		Tenant: x.Tenant, Principal: FromPrincipal(x.Principal), InstanceID: x.InstanceId,
 		Incarnation: x.Incarnation, Seq: x.Seq, Last: fromDone(x.Last), Renewed: lease.Time(x.Renewed), Rev: x.Rev,
 		Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace), First: x.First, Tail: x.Tail, Leases: x.Leases,
 		Ephemeral: x.Ephemeral, Closed: x.Closed, Lost: fromLost(x.Lost), Told: int(x.Told),

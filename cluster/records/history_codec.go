@@ -84,8 +84,7 @@ type recordMaker struct {
 // does; nil for one that is not kept.
 func (m *recordMaker) record(e *lease.Event, index uint64, place uint32) *logv1.HistoryRecord {
 	m.made = logv1.HistoryRecord{Index: index, Place: place, Date: int64(e.Date)}
-	m.principal = logv1.Principal{User: e.Principal.User, Host: e.Principal.Host, Ip: e.Principal.IP, Display: e.Principal.Display,
-		VendorDefined: e.Principal.VendorDefined, Project: e.Principal.Project}
+	fsm.FillPrincipal(&m.principal, e.Principal)
 	switch e.Kind {
 	case lease.Ended:
 		m.ended = logv1.HistoryUsage{
@@ -108,10 +107,6 @@ func (m *recordMaker) record(e *lease.Event, index uint64, place uint32) *logv1.
 	return &m.made
 }
 
-func principalFrom(p *logv1.Principal) lease.Principal {
-	return lease.Principal{User: p.GetUser(), Host: p.GetHost(), IP: p.GetIp(), Display: p.GetDisplay(), VendorDefined: p.GetVendorDefined(), Project: p.GetProject()}
-}
-
 func sessionFrom(b []byte) (id lease.SessionID) {
 	copy(id[:], b)
 	return id
@@ -125,7 +120,7 @@ func usageFrom(r *logv1.HistoryRecord) lease.UsageRecord {
 	u := r.GetUsage()
 	return lease.UsageRecord{
 		Lease: lease.ID(u.GetLease()), Tenant: u.GetTenant(), Vendor: u.GetVendor(), Feature: u.GetFeature(), Version: u.GetVersion(),
-		Count: int(u.GetCount()), Session: sessionFrom(u.GetSession()), Principal: principalFrom(u.GetPrincipal()),
+		Count: int(u.GetCount()), Session: sessionFrom(u.GetSession()), Principal: fsm.FromPrincipal(u.GetPrincipal()),
 		Start: lease.Time(u.GetStart()), End: lease.Time(u.GetEnd()), StartDate: lease.Calendar(u.GetStartDate()), EndDate: lease.Calendar(r.GetDate()),
 		Reason: lease.Release(u.GetReason()), Charge: u.GetCharge(),
 	}
@@ -136,6 +131,6 @@ func denialFrom(r *logv1.HistoryRecord) usage.Denial {
 	return usage.Denial{
 		ID: idOf(r), At: lease.Time(d.GetAt()), Date: lease.Calendar(r.GetDate()), Tenant: d.GetTenant(), Vendor: d.GetVendor(),
 		Feature: d.GetFeature(), Version: d.GetVersion(), Count: int(d.GetCount()), Session: sessionFrom(d.GetSession()),
-		Principal: principalFrom(d.GetPrincipal()), Reason: lease.Reason(d.GetReason()), Final: d.GetFinal(),
+		Principal: fsm.FromPrincipal(d.GetPrincipal()), Reason: lease.Reason(d.GetReason()), Final: d.GetFinal(),
 	}
 }

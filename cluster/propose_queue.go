@@ -12,17 +12,17 @@ import (
 // queue holds commands that wait for a batch. One lock guards it and the state of
 // every call in it.
 type queue struct {
-	mu       sync.Mutex
-	calls    []*call
-	live     int // calls not withdrawn
-	patient  int // of these, calls that may wait for company
-	bytes    int // of the calls not withdrawn, by their size
-	company  company
-	inFlight int // calls taken whose entry is not over
-	unknown  int // of these, calls that are not answered
-	limit    int
-	over     error         // set when closed
-	wake     chan struct{} // holds one token when there may be work
+	mu         sync.Mutex
+	calls      []*call
+	live       int // calls not withdrawn
+	patient    int // of these, calls that may wait for company
+	bytes      int // of the calls not withdrawn, by their size
+	company    company
+	inFlight   int // calls taken whose entry is not over
+	unanswered int // of these, calls that are not answered
+	limit      int
+	over       error         // set when closed
+	wake       chan struct{} // holds one token when there may be work
 }
 
 func newQueue(limit int) *queue {
@@ -41,7 +41,7 @@ func (q *queue) push(w *party) error {
 		return ErrOverloaded
 	}
 	now := time.Now()
-	before := q.wait(now)
+	before := q.delay(now)
 	for i := range w.calls {
 		c := &w.calls[i]
 		q.calls = append(q.calls, c)
@@ -55,17 +55,17 @@ func (q *queue) push(w *party) error {
 		q.live++
 		q.bytes += c.size
 	}
-	q.company.crowd(now, q.live+q.unknown)
-	// Who makes entries is woken when there is one to be made, and to look at the time.
-	if wait := q.wait(now); wait == 0 || wait > 0 && (before < 0 || wait < before) {
+	q.company.crowd(now, q.live+q.unanswered)
+	// Wake makeEntries if an entry is due now, or sooner than its timer is set for.
+	if wait := q.delay(now); wait == 0 || wait > 0 && (before < 0 || wait < before) {
 		q.signal()
 	}
 	return nil
 }
 
-// wait is how long the calls that are there still wait for company: not at all, or for a
-// time, or (less than 0) for other calls or an answer.
-func (q *queue) wait(now time.Time) time.Duration {
+// delay is how long the queued calls still wait before they become an entry. Less than 0 means until
+// more calls come or an entry ends.
+func (q *queue) delay(now time.Time) time.Duration {
 	switch {
 	case q.live == 0 || q.live < min(q.inFlight, fsm.MaxBatch):
 		return -1
@@ -75,8 +75,8 @@ func (q *queue) wait(now time.Time) time.Duration {
 	return q.company.wait(now, q.live, q.live-q.patient, q.inFlight)
 }
 
-// left notes that a call is no longer in the queue.
-func (q *queue) left(c *call) {
+// uncount notes that a call is no longer in the queue.
+func (q *queue) uncount(c *call) {
 	q.live--
 	q.bytes -= c.size
 	if c.patient {
@@ -100,25 +100,24 @@ func (q *queue) withdraw(w *party) []bool {
 		c := &w.calls[i]
 		if c.state == callQueued {
 			c.state = callWithdrawn
-			q.left(c)
+			q.uncount(c)
 		}
 		out[i] = c.state == callWithdrawn
 	}
 	return out
 }
 
-// gatherTurns is how often the proposer lets others run before it makes an entry: whoever
-// was woken by the last answers puts the next commands in then.
-const gatherTurns = 3
+// yieldTurns is how often the proposer lets other goroutines run before it makes an entry, so that
+// callers who were just answered can queue their next commands.
+const yieldTurns = 3
 
-// gather lets others run, if there are any: each turn may wake a thread, for which a caller
-// who is alone would wait.
-func (q *queue) gather() {
+// yieldToCallers does nothing for a lone caller: each turn may wake a thread, which takes time.
+func (q *queue) yieldToCallers() {
 	q.mu.Lock()
 	crowd := q.company.size()
 	q.mu.Unlock()
 	if crowd > 1 {
-		for range gatherTurns {
+		for range yieldTurns {
 			runtime.Gosched()
 		}
 	}
@@ -139,16 +138,14 @@ func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration
 	}
 }
 
-// take removes the calls of the next entry, if there is at least one, or as many as are
-// in flight: an entry costs every node a write, a sync and some wake-ups whatever is in it,
-// so a small one beside a large one only makes both slower. What comes alone goes at once;
-// what comes behind an entry waits for that at most, and renewals wait for company: wait says how long,
-// if nothing else comes.
-func (q *queue) take(maxCalls, maxBytes int) (batch []*call, wait time.Duration) {
+// take removes the calls of the next entry and returns how many are left, or else the delay. A second
+// entry needs at least as many calls as are in flight: each entry costs every node a write and a sync,
+// so a small one next to a large one only slows both.
+func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if wait = q.wait(time.Now()); wait != 0 {
-		return nil, wait
+	if wait = q.delay(time.Now()); wait != 0 {
+		return nil, q.live, wait
 	}
 	if q.live > q.patient {
 		q.company.went(q.live, q.inFlight)
@@ -156,11 +153,11 @@ func (q *queue) take(maxCalls, maxBytes int) (batch []*call, wait time.Duration)
 	bytes, n := 0, 0
 	for _, c := range q.calls {
 		if c.state == callQueued {
-			if len(batch) == maxCalls || len(batch) > 0 && bytes+c.size > maxBytes {
+			if len(batch) == fsm.MaxBatch || len(batch) > 0 && bytes+c.size > maxCommandBytes {
 				break
 			}
 			c.state = callTaken
-			q.left(c)
+			q.uncount(c)
 			bytes += c.size
 			batch = append(batch, c)
 		}
@@ -173,20 +170,20 @@ func (q *queue) take(maxCalls, maxBytes int) (batch []*call, wait time.Duration)
 		q.signal()
 	}
 	q.inFlight += len(batch)
-	q.unknown += len(batch)
-	return batch, 0
+	q.unanswered += len(batch)
+	return batch, q.live, 0
 }
 
-// answering notes that so many calls of an entry are about to be answered: who hears it may
-// come with its next call before the entry is over.
-func (q *queue) answering(n int) {
+// beginAnswers is called before n calls are answered, so that a caller who comes back at once is not
+// counted twice.
+func (q *queue) beginAnswers(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.unknown -= n
+	q.unanswered -= n
 }
 
-// answered notes that the entry of so many calls is over.
-func (q *queue) answered(n int) {
+// endEntry notes that an entry of n calls is no longer in flight.
+func (q *queue) endEntry(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inFlight -= n
@@ -205,10 +202,4 @@ func (q *queue) close(err error) {
 		}
 	}
 	q.calls, q.live, q.patient, q.bytes = nil, 0, 0, 0
-}
-
-func (q *queue) len() int {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.live
 }
