@@ -118,6 +118,40 @@ func TestLicenceChangesWhileSeatsAreHeld(t *testing.T) {
 	}
 }
 
+func TestNoHonestSeatIsCalledForged(t *testing.T) {
+	blocks := []string{"feature: cad", "feature: cad; version: 2", "feature: cad; share: none", "feature: cad; tokens: 2 of units",
+		"feature: units", "suite: all; component: cad:1:2", "package: all; component: cad:2:2", "feature: cad; expiry: 2026-05-01",
+		"feature: cad; issued: 2026-02-01; supersedes: cad all"}
+	verdicts := map[lease.Reason]int{}
+	for seed := range uint64(20) {
+		random, s := rand.New(rand.NewPCG(seed, 0)), newSite(t)
+		var held []lease.Lease
+		for step := range 150 {
+			switch n := random.IntN(4); {
+			case n == 0:
+				s.install(vendor, fmt.Sprint(random.IntN(4)), fmt.Sprint(blocks[random.IntN(len(blocks))], "; count: ", 1+random.IntN(4)))
+			case n == 1 && len(held) > 0:
+				at := random.IntN(len(held))
+				s.apply(lease.Kill{Refs: []lease.Ref{held[at].Ref}})
+				held = slices.Delete(held, at, at+1)
+			default:
+				held = append(held, s.take(fmt.Sprint(random.IntN(6)))...)
+			}
+			if len(held) == 0 {
+				continue
+			}
+			one := held[random.IntN(len(held)):][:1]
+			_, err := s.check(s.prove(one), one[0])
+			if verdicts[reasonOf(err)]++; reasonOf(err) == lease.NotGenuine {
+				t.Fatalf("seed %d, step %d: %v", seed, step, err)
+			}
+		}
+	}
+	if verdicts[genuine] < 500 || verdicts[lease.NoSeats] < 100 {
+		t.Errorf("%v proves little", verdicts)
+	}
+}
+
 func TestWhichClusterLinesAreBelieved(t *testing.T) {
 	for cluster, want := range map[string][2]lease.Reason{
 		newKey(siteSeed).name:             {genuine, genuine},
