@@ -27,6 +27,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -35,7 +36,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the set that -released writes.
-	releasedSet = "v2"
+	releasedSet = "v3"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -114,6 +115,11 @@ func serveReleased(t *testing.T, set, store string) {
 	st := s.status(t)
 	if st.ClusterId == "" || st.Leases < 3 || st.Nodes[0].LogVersion < 1 {
 		t.Errorf("it goes on as %v", st)
+	}
+	if request, err := os.ReadFile(filepath.Join(dir, "request.txt")); err == nil { // from v3 on
+		if key, err := license.ParseRequest(request); err != nil || key != st.ClusterKey {
+			t.Errorf("its key is %q, was %q, %v", st.ClusterKey, key, err)
+		}
 	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
@@ -198,7 +204,8 @@ func readReleasedFiles(t *testing.T, set string) {
 		t.Fatal(seats, err)
 	}
 	var kept struct {
-		Token string `json:"token"`
+		Token string      `json:"token"`
+		Proof proof.Proof `json:"proof"`
 	}
 	if err := json.Unmarshal(readAll(t, seats[0]), &kept); err != nil {
 		t.Fatal(err)
@@ -211,6 +218,18 @@ func readReleasedFiles(t *testing.T, set string) {
 	if err != nil || claims.Feature != "cad" || claims.For(offline.Holder{User: "ann", Host: "ws-1"}) != nil ||
 		claims.At(time.Unix(claims.IssuedAt, 0)) != nil || claims.At(claims.Until()) == nil {
 		t.Errorf("the borrowed token: %+v, %v", claims, err)
+	}
+	if l.Cluster != "" { // from v3 on
+		if err := json.Unmarshal(readAll(t, seats[0]+".proof"), &kept); err != nil {
+			t.Fatal(err)
+		}
+		verifier, err := proof.NewVerifier([]string{key}, true)
+		if err == nil {
+			_, _, err = verifier.Borrowed(kept.Token, kept.Proof)
+		}
+		if err != nil {
+			t.Errorf("the proof of the borrowed token: %v", err)
+		}
 	}
 	borrowed, err := client.BorrowedSeats(filepath.Join(dir, "borrowed"))
 	if err != nil || len(borrowed) != 1 || borrowed[0].Claims.LeaseID != claims.LeaseID {
@@ -244,6 +263,15 @@ func TestWriteReleasedSet(t *testing.T) {
 	dir := t.TempDir()
 	s := startReleased(t, dir, "bolt")
 	must(s.InstallLicence(t.Context(), releasedFeatures))
+	request, licence := s.licenceRequest(t), filepath.Join(dir, "floating.lic")
+	must(os.WriteFile(filepath.Join(dir, "request.txt"), []byte(request), 0o600))
+	l, _, err := license.Inspect(readAll(t, licence))
+	must(err)
+	l.Customer = "Miller & Sons"
+	bound, err := license.SignFor(license.Format(l), []byte(request), string(readAll(t, s.Vendor.SignerFile)))
+	must(err)
+	must(os.WriteFile(licence, bound, 0o600))
+	s.does(t, "license", "apply", "--replace", licence)
 	s.does(t, "policy", "apply", write(t, "policy.yaml", releasedPolicy))
 	s.does(t, "checkout", "mesh", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "gone.json"))
 	s.does(t, "checkin", "--state", filepath.Join(dir, "gone.json"))
