@@ -131,6 +131,7 @@ func TestBorrowSurvivesTheLeader(t *testing.T) {
 	var gone seats.Shown
 	v.does(t, &gone, "borrow", "van", "--for", "1h")
 	v.does(t, nil, "borrow", "revoke", "--lease", gone.Lease)
+	v.refused(t, cli.ExitNotAllowed, "has ended or revoked", "borrow", "verify", "van")
 	v.refused(t, cli.ExitNoSeat, "has ended or revoked", "run", "van", "--", "true")
 	v.refused(t, cli.ExitNotAllowed, "has ended or revoked", "borrow", "verify", "van", "--offline") // known from then on
 	v.does(t, nil, "return", "van")

@@ -33,7 +33,7 @@ func clusterIn(header metadata.MD) string {
 // request must not go on to another cluster than the one that refused it.
 func aboutSeats(method string) bool {
 	switch method {
-	case pb.Seats_Checkout_FullMethodName, pb.Seats_Renew_FullMethodName, pb.Seats_Checkin_FullMethodName,
+	case pb.Seats_Checkout_FullMethodName, pb.Seats_Renew_FullMethodName, pb.Seats_Checkin_FullMethodName, pb.Seats_Verify_FullMethodName,
 		pb.Borrowing_Borrow_FullMethodName, pb.Borrowing_RenewBorrow_FullMethodName, pb.Borrowing_ReturnBorrow_FullMethodName:
 		return true
 	}

@@ -225,3 +225,16 @@ func TestBorrowingABorrowedSeatMakesItLonger(t *testing.T) {
 		}
 	})
 }
+
+func TestACheckoutHearsThatItsBorrowedSeatWasRevoked(t *testing.T) {
+	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
+		c.License("cad", 1)
+		c.Borrow("cad", time.Hour)
+		_ = granted(t, c.Option()).Close()
+		c.TakeBack("cad")
+		c.Advance(10 * time.Minute)
+		if message := refused(t, client.ErrNoSeats, c.Option()); !strings.Contains(message, "revoked") {
+			t.Error(message)
+		}
+	})
+}
