@@ -316,8 +316,8 @@ func TestTestsDoNotSleep(t *testing.T) {
 // cluster's clock, in heartbeats or on virtual time; a deadline only ends a hang.
 func TestTestsJudgeNoSpeed(t *testing.T) {
 	for _, s := range sources(t) {
-		if !s.test || slices.Contains(s.imports(), "testing/synctest") {
-			continue
+		if !s.test || slices.Contains(s.imports(), "testing/synctest") || slices.Contains(s.imports(), module+"/rpc/client/clienttest") {
+			continue // both run on virtual time
 		}
 		elapsed := map[string]bool{} // names of what time.Since said
 		ast.Inspect(s.file, func(n ast.Node) bool {

@@ -23,10 +23,10 @@ const (
 	// has open on one stream, and half of what it takes in one message.
 	messageCalls = 64
 	messageBytes = maxRequest / 2
-	// A stream that carried less than pipelineWorth messages in pipelineLook is closed: it
+	// A stream that carried less than pipelineWorth messages in pipelinePeriod is closed: it
 	// costs the node memory, and one session's heartbeats cost less as unary calls.
-	pipelineLook  = time.Minute
-	pipelineWorth = 10
+	pipelinePeriod = time.Minute
+	pipelineWorth  = 10
 )
 
 // errPipelineOver is how a stream ends that nobody had a complaint about: idle, or closed.
@@ -132,8 +132,8 @@ func overIfEOF(err error) error {
 
 // write sends what has come together until the stream ends.
 func (p *Pipeline) write() {
-	look := time.NewTicker(pipelineLook)
-	defer look.Stop()
+	period := time.NewTicker(pipelinePeriod)
+	defer period.Stop()
 	for messages := 0; ; {
 		if r := p.next(); r != nil {
 			messages++
@@ -149,7 +149,7 @@ func (p *Pipeline) write() {
 			runtime.Gosched()
 		case <-p.ctx.Done():
 			return
-		case <-look.C:
+		case <-period.C:
 			if messages < pipelineWorth && p.endIfIdle() {
 				return
 			}
