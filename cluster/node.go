@@ -84,13 +84,13 @@ type Node struct {
 	raftAddress    string
 	asker          asker // nil: members cannot be asked what they understand
 	dates          dates
-	buildReports   atomic.Pointer[[]report]  // what the members understand; nil: no upgrade is under way
-	tooOld         atomic.Pointer[[]string]  // alarms of those that may not join
-	dispute        atomic.Pointer[dispute]   // nil: the ledgers were not compared yet
+	buildReports   atomic.Pointer[[]report]        // what the members understand; nil: no upgrade is under way
+	tooOld         atomic.Pointer[[]string]        // alarms of those that may not join
+	dispute        atomic.Pointer[dispute]         // nil: the ledgers were not compared yet
 	savedTokens    atomic.Pointer[fsm.KnownTokens] // tokens known before the start; nil: they are applied again
-	storedVersion  uint32                    // the log version that the data directory is marked with; owned by watchVersions
-	founders       string                    // owned by publishSelf, as is the next
-	foundersWarned string                    // the last warning about founding
+	storedVersion  uint32                          // the log version that the data directory is marked with; owned by watchVersions
+	founders       string                          // owned by publishSelf, as is the next
+	foundersWarned string                          // the last warning about founding
 	newClusterID   string
 	spent          atomic.Pointer[storage.SpentError] // why its data must never be served again
 
