@@ -22,7 +22,7 @@ TEST_FLAGS := -timeout 20m -p 2
 TEST_FIRST := ./cmd/seatkeeper ./cluster ./bench ./jepsen/checker
 # Whose tests try a part of what they can in make test: make stories tries all of it, without
 # the race detector, which makes their loops eight times as long and has one goroutine to watch.
-SHORTENED := ./cluster/sim ./fsm ./fsm/explore ./jepsen/checker ./lease ./rpc
+SHORTENED := ./cluster/sim ./fsm ./jepsen/checker ./lease ./rpc
 TOOLS := bin/tools
 # What so many calls carry that their encoding has generated code.
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto
@@ -81,17 +81,9 @@ sim-ruled: ## simulate 240 seeds of 20 virtual minutes, two worlds of three with
 crash-points: ## lose power in each log, stable and snapshot write of a scripted run, 3,000 points
 	@go test ./cluster/sim -count=1 -timeout 60m -v -run TestNoCrashPointLosesAnything -points 3150 -trails $(CURDIR)/bin/trails
 
-.PHONY: explore
-explore: ## all interleavings of a few clients over the real state machine
-	@go test ./fsm/explore -count=1 -timeout 60m -v -full
-
-.PHONY: model
-model: ## search all states of the protocol's model, and of each broken variant (needs spin)
-	@lease/model/check.sh
-
 .PHONY: guards
 guards: ## take each guard of the promises away in turn: some test must turn red
-	@go test -tags mutants -count=1 -timeout 60m -run 'Guard|GoesWrong' ./lease ./fsm/explore ./cluster/sim
+	@go test -tags mutants -count=1 -timeout 60m -run 'Guard|GoesWrong' ./lease ./cluster/sim
 
 # What depends on the log's version, and what holds it together, in the build that tests upgrade to.
 NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log

@@ -14,20 +14,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Copy this file into fsm/ and run
-//
-//	go test ./fsm -run TestDetRandom -count=1 -v
-//
-// Random licences, policies and requests with few names that collide on purpose. Three replicas read the same log: one
-// all of it, one is replaced by a snapshot now and then, one is frozen, written out late and asked all the time. Replies,
-// events, state hashes, snapshots, listings and previews must agree; so must a ledger that is given each command in an
-// entry of its own. What differs is made small. With det_derived.go in lease/ what the ledgers derive is compared too:
-// that finds the same mistakes a thousand times sooner.
-//
-//	DET_SECONDS  how long (20)                  DET_SEED    the first program (one that fails on d9d2096)
-//	DET_LENGTH   operations a program (60)      DET_DONE    lists what was carried out and refused
-//	DET_STOP     ends at the first difference   DET_PARANOID  restores after every entry
-//
 // A program is a list of operations, each with numbers that say what it does. What it names (a lease, a place)
 // is looked up when it is run, so a program stays one when operations are left out: that is how it is made small.
 type operation struct {

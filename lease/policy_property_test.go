@@ -2,9 +2,7 @@ package lease_test
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,9 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ruler makes random policies, licences and programs and judges each checkout by rules
-// written a second time, without any index: what is held is read from the list of leases,
-// and reservations are filled seat by seat.
+// ruler makes random policies, licences and programs, and compares each checkout with the model's
+// verdict.
 type ruler struct {
 	rnd    *rand.Rand
 	book   *lease.Book
@@ -49,24 +46,10 @@ func (r *ruler) subject() lease.Subject {
 	return user(fmt.Sprint("u", r.rnd.IntN(5)))
 }
 
-// is says whether a principal is a subject.
-func is(who lease.Principal, s lease.Subject) bool {
-	switch s.Type {
-	case lease.SubjectUser:
-		return who.User == s.Name
-	case lease.SubjectHost:
-		return who.Host == s.Name
-	case lease.SubjectGroup:
-		members := map[string][]string{"odd": {"u1", "u3"}, "low": {"u0", "u1", "u2"}}
-		return slices.Contains(members[s.Name], who.User)
-	}
-	return true
-}
-
-func (r *ruler) newPolicy() lease.Policy {
+func (r *ruler) newPolicy(features []string) lease.Policy {
 	p := lease.Policy{Groups: []lease.PolicyGroup{{Name: "odd", Members: []string{"u1", "u3"}}, {Name: "low", Members: []string{"u0", "u1", "u2"}}}}
 	for range r.rnd.IntN(9) {
-		f := pick(r, ruledFeatures...)
+		f := pick(r, features...)
 		switch r.rnd.IntN(8) {
 		case 0:
 			p.Rules = append(p.Rules, rule(lease.RuleExclude, pick(r, f, ""), r.subject(), 0))
@@ -91,152 +74,9 @@ func (r *ruler) licence() lease.InstallLicence {
 	return lease.InstallLicence{Licence: licence("L-1", cad, mesh), Replace: true}
 }
 
-// standing is what the judge reads of one feature.
-type standing struct {
-	status lease.PoolStatus
-	leases []lease.Lease
-	most   int // seats that may be used, overdraft included
-	// charges are the seats and the first holder of each charge.
-	charges map[uint32]charge
-}
-
-type charge struct {
-	who   lease.Principal
-	seats int
-}
-
 func (r *ruler) standing(name string) standing {
-	s := standing{charges: map[uint32]charge{}}
-	for _, p := range r.book.Pools("") {
-		if p.Feature == name {
-			s.status = p
-		}
-	}
-	allowed := 0
-	for _, x := range r.policy.Rules {
-		if x.Kind == lease.RuleMaxOverdraft && x.Feature == name {
-			allowed = min(x.Seats, s.status.LicensedOverdraft)
-			break
-		}
-	}
-	s.most = s.status.Total + allowed
-	s.leases, _ = r.book.Leases(lease.Filter{Feature: name}, 0, 1000)
-	for _, l := range s.leases {
-		c, known := s.charges[l.Charge]
-		if !known {
-			c.who = l.Principal
-		}
-		c.seats = max(c.seats, l.Count)
-		s.charges[l.Charge] = c
-	}
-	return s
-}
-
-// unfilled fills the reservations of a feature seat by seat and gives what is left, if who
-// held n seats more.
-func (r *ruler) unfilled(s *standing, who lease.Principal, n int) (left int) {
-	var slots []lease.Subject // one for each reserved seat
-	room := s.status.Total
-	for _, x := range r.policy.Rules {
-		if x.Kind == lease.RuleReserve && x.Feature == s.status.Feature {
-			for range min(x.Seats, room) {
-				slots = append(slots, x.Who)
-			}
-			room -= min(x.Seats, room)
-		}
-	}
-	var seats []lease.Principal
-	for _, c := range s.charges {
-		for range c.seats {
-			seats = append(seats, c.who)
-		}
-	}
-	for range n {
-		seats = append(seats, who)
-	}
-	owner := make([]int, len(slots)) // of a slot: seat + 1
-	var place func(seat int, seen []bool) bool
-	place = func(seat int, seen []bool) bool {
-		for i, slot := range slots {
-			if seen[i] || !is(seats[seat], slot) {
-				continue
-			}
-			seen[i] = true
-			if owner[i] == 0 || place(owner[i]-1, seen) {
-				owner[i] = seat + 1
-				return true
-			}
-		}
-		return false
-	}
-	filled := 0
-	for seat := range seats {
-		if place(seat, make([]bool, len(slots))) {
-			filled++
-		}
-	}
-	return len(slots) - filled
-}
-
-// verdict says what a checkout of n seats by who must come to: "" is a grant.
-func (r *ruler) verdict(s *standing, who lease.Principal, n int) lease.Reason {
-	if n > s.most {
-		return lease.TooManyRequested
-	}
-	charged := 0
-	for _, c := range s.charges {
-		charged += c.seats
-	}
-	asked, without := n, *s
-	for _, l := range s.leases { // what lingers for who is taken up
-		if l.State == lease.Lingering && l.Principal == who {
-			n = max(0, n-s.charges[l.Charge].seats)
-			without.charges = maps.Clone(s.charges)
-			without.charges[l.Charge] = charge{who, s.charges[l.Charge].seats - (asked - n)}
-			break
-		}
-	}
-	included, limited := false, false
-	for _, x := range r.policy.Rules {
-		if x.Kind == lease.RuleExclude && (x.Feature == "" || x.Feature == s.status.Feature) && is(who, x.Who) {
-			return lease.Excluded
-		}
-		if x.Kind == lease.RuleInclude && x.Feature == s.status.Feature {
-			limited, included = true, included || is(who, x.Who)
-		}
-	}
-	before, after := r.unfilled(s, who, 0), r.unfilled(s, who, n)
-	if own := r.unfilled(&without, who, 0) - after; own < asked && limited && !included {
-		nobody := *s
-		nobody.charges = nil
-		if r.unfilled(&nobody, who, 0)-r.unfilled(&nobody, who, asked) == asked {
-			return lease.ReservedForOthers // they are in use now
-		}
-		return lease.NotIncluded // a seat that fills a reservation needs no other leave
-	}
-	if own := before - after; own < n {
-		for _, x := range r.policy.Rules {
-			if x.Kind != lease.RuleMax || x.Feature != s.status.Feature || !is(who, x.Who) {
-				continue
-			}
-			held := 0
-			for _, c := range s.charges {
-				if is(c.who, x.Who) {
-					held += c.seats
-				}
-			}
-			if held+n-own > x.Seats {
-				return lease.MaxReached
-			}
-		}
-	}
-	switch {
-	case charged+n > s.most && n > 0:
-		return lease.NoSeats
-	case n > 0 && charged+n+after > max(s.most, charged+before):
-		return lease.ReservedForOthers
-	}
-	return ""
+	leases, _ := r.book.Leases(lease.Filter{Feature: name}, 0, 1000)
+	return standingIn(r.book.Pools(""), leases, r.policy, name)
 }
 
 // conserved: what is charged and what is kept for somebody is never more than there is,
@@ -251,7 +91,7 @@ func (r *ruler) conserved() error {
 		if charged != s.status.InUse {
 			return fmt.Errorf("%s: %d in use, the leases have %d", name, s.status.InUse, charged)
 		}
-		want := min(r.unfilled(&s, lease.Principal{}, 0), max(0, s.most-charged))
+		want := min(s.unfilled(lease.Principal{}, 0), max(0, s.most-charged))
 		if s.status.Reserved != want {
 			return fmt.Errorf("%s: %d seats are reserved, want %d", name, s.status.Reserved, want)
 		}
@@ -306,7 +146,7 @@ func (r *ruler) step() error {
 	}
 	switch n := byte(r.rnd.IntN(12) + 1); r.rnd.IntN(20) {
 	case 0:
-		p := r.newPolicy()
+		p := r.newPolicy(ruledFeatures)
 		r.policy = p // the conservation is judged by the new one at once
 		_, err := r.do(lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion})
 		return err
@@ -367,7 +207,7 @@ func (r *ruler) checkout() error {
 		return nil // a session without leases: whose it is cannot be seen
 	}
 	r.seen[string(got)]++
-	if want := r.verdict(&s, who, count); got != want {
+	if want := s.verdict(who, count); got != want {
 		return fmt.Errorf("%d of %s by %s@%s: %q, want %q", count, name, who.User, who.Host, got, want)
 	}
 	return nil

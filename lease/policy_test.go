@@ -249,3 +249,42 @@ func TestACapCountsAllItemsOfARequest(t *testing.T) {
 	c.Items[1].Count = 1
 	w.must(c)
 }
+
+// A rule about a feature counts the seats of all its pools, however they are licensed and asked for.
+func TestCapsAndExclusionsHoldInEveryKindOfPool(t *testing.T) {
+	parts := []lease.Component{{Feature: "cad", Count: 1}}
+	for kind, change := range map[string]func(l *lease.Licence, e *lease.Entitlement){
+		"version":   func(_ *lease.Licence, e *lease.Entitlement) { e.Version = "2027.0" },
+		"vendor":    func(l *lease.Licence, _ *lease.Entitlement) { l.Vendor = "beta" },
+		"shared":    func(_ *lease.Licence, e *lease.Entitlement) { e.Share = lease.DefaultShareRule },
+		"uncounted": func(_ *lease.Licence, e *lease.Entitlement) { e.Count, e.Uncounted = 0, true },
+		"tokens":    func(_ *lease.Licence, e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1} },
+		"package": func(_ *lease.Licence, e *lease.Entitlement) {
+			e.Feature, e.Package = "office", lease.Package{Components: parts}
+		},
+		"suite": func(_ *lease.Licence, e *lease.Entitlement) {
+			e.Feature, e.Package = "studio", lease.Package{Suite: true, Components: parts}
+		},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			w := ruled(t, lease.Policy{FoldCase: true, Rules: []lease.Rule{
+				rule(lease.RuleMax, "cad", user("ann"), 2), rule(lease.RuleExclude, "", user("eve"), 0),
+			}}, feature("cad", 1), feature("units", 20))
+			w.must(lease.RotateBorrowKey{Kid: "k", Seed: [32]byte{1}})
+			w.must(as(checkout(1, "cad", 1), "ann", "h1"))
+			second := licence("L-2", feature("cad", 5))
+			second.Entitlements[0].BorrowHours = 1
+			change(&second, &second.Entitlements[0])
+			w.must(lease.InstallLicence{Licence: second})
+			w.must(as(checkout(2, "cad", 1), "Ann", "h2"))
+			for name, want := range map[string]lease.Reason{"ANN": lease.MaxReached, "Eve": lease.Excluded} {
+				c := as(checkout(3, "cad", 1), name, "h3")
+				w.refused(want, c)
+				w.refused(want, lease.Borrow{Session: c.Session, Principal: c.Principal, Item: c.Items[0], For: time.Minute})
+				c.Partial = true
+				w.refused(want, c)
+			}
+			w.must(as(checkout(4, "cad", 1), "bob", "h4"))
+		})
+	}
+}

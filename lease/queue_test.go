@@ -302,7 +302,7 @@ func TestPlacesOfASessionEndInOneOrder(t *testing.T) {
 	w.queued(1, waiting(as(checkout(2, "cad", 1), "ann", "ws")))
 	w.must(lease.ApplyPolicy{Policy: lease.Policy{Groups: []lease.PolicyGroup{{Name: "vip", Members: []string{"ann"}, Priority: 5}}}})
 	w.queued(1, waiting(as(checkout(2, "mesh", 1), "ann", "ws")))
-	other, err := restored(w.Book)
+	other, err := reloaded(w.Book)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -420,7 +420,7 @@ func TestOneCommandServesABoundedNumber(t *testing.T) {
 	if n := w.QueueCounts(); n == 0 || n == places {
 		t.Fatalf("%d of %d wait still", n, places)
 	}
-	other, err := restored(w.Book)
+	other, err := reloaded(w.Book)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -44,19 +44,9 @@ var guards = []struct {
 	{lease.GuardOwnWrite, "F1 L2 I1 L3", "hang-disk crash-leader crash-node isolate-node halves power-fail", false},
 	{lease.GuardOwnCommit, "F1", "hang-disk crash-leader crash-node isolate-node halves power-fail", false},
 	{lease.GuardLinger, "L4", "", true},
-	{lease.GuardHeld, "P2", "", true},
-	{lease.GuardReserve, "L1", "", true},
-	{lease.GuardReserveFirst, "P2", "", true},
-	{lease.GuardExclude, "P1", "", true},
-	{lease.GuardMax, "P1", "", true},
-	{lease.GuardInclude, "P1", "", true},
 	{lease.GuardQuarantine, "L4 L2", "", true},
 	{lease.GuardDraw, "L1", "", true},
-	{lease.GuardOvertake, "Q1", "", true},
-	{lease.GuardServe, "Q2", "", true},
-	{lease.GuardLack, "Q2", "", true},
 	{lease.GuardOffer, "L4 L7", "", true},
-	{lease.GuardBooked, "L1 Q3", "", true},
 }
 
 // seedsPerGuard bounds the search, which ends at the first find. Most are found by the first few

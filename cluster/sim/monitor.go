@@ -41,7 +41,7 @@ type monitor struct {
 	overused map[string]int  // seats in use beyond the total, by feature
 	totals   map[string]int
 	profiles map[string]lease.Profile
-	rules    rulebook
+	promised promises
 }
 
 type judged struct {
@@ -75,8 +75,8 @@ func newMonitor(w *world) monitor {
 	}
 	profiles["paint"], profiles["post"] = profiles["studio"], profiles["studio"]
 	return monitor{
-		rules: newRulebook(),
-		w:     w, first: map[uint64]judged{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
+		promised: newPromises(),
+		w:        w, first: map[uint64]judged{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
 		sessions: map[lease.SessionID]*account{}, live: map[lease.ID]lease.Lease{},
 		effects: map[effect]bool{}, attempts: map[string]bool{}, overused: map[string]int{}, totals: map[string]int{}, profiles: profiles,
 	}
@@ -121,7 +121,7 @@ func (m *monitor) step(l *raft.Log, s *step) {
 		m.ruleCommand(l, s.command, s.reply)
 		m.command(l, s.command, s.reply)
 	}
-	if m.rules.now.restored {
+	if m.promised.now.restored {
 		m.afterRestore(s)
 	}
 	m.events(l, s)
@@ -131,9 +131,8 @@ func (m *monitor) step(l *raft.Log, s *step) {
 	}
 	m.capacity(&s.view)
 	m.reclaimed(l)
-	if m.w.cfg.Ruled {
-		m.judgeRules(l, s)
-	}
+	m.placesEnd(l, &s.view)
+	m.fenceHolds(l, s)
 }
 
 // epoch checks C5: an entry counts only if it is of the current epoch and term.
@@ -278,8 +277,8 @@ func (m *monitor) fresh(l *raft.Log, x lease.Lease) {
 		}
 		m.tokens[s] = x.Token
 	}
-	if _, known := m.rules.terms[x.ID]; !known {
-		m.rules.terms[x.ID] = m.newTerm(x.Feature)
+	if _, known := m.promised.terms[x.ID]; !known {
+		m.promised.terms[x.ID] = m.newTerm(x.Feature)
 	}
 }
 
@@ -314,7 +313,7 @@ func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 		m.w.fail("L4", "entry %d: a lease that was not live was reclaimed", l.Index)
 		return
 	}
-	if a := m.session(x.Session); c.Ref.Token != uint64(x.Token) || c.Rev != a.rev && m.rules.terms[x.ID].kind == ordinary {
+	if a := m.session(x.Session); c.Ref.Token != uint64(x.Token) || c.Rev != a.rev && m.promised.terms[x.ID].kind == ordinary {
 		m.w.fail("L4", "entry %d: lease %d was reclaimed by token %d, revision %d; it has %d, %d", l.Index, x.ID, c.Ref.Token, c.Rev, x.Token, a.rev)
 	}
 	if due := m.due(x); m.now < due {
@@ -324,7 +323,7 @@ func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 
 // due is when a lease may be reclaimed, by the monitor's own account.
 func (m *monitor) due(x lease.Lease) lease.Time {
-	return m.dueOf(x.Session, m.rules.terms[x.ID])
+	return m.dueOf(x.Session, m.promised.terms[x.ID])
 }
 
 func (m *monitor) dueOf(s lease.SessionID, t term) lease.Time {
@@ -336,7 +335,7 @@ func (m *monitor) dueOf(s lease.SessionID, t term) lease.Time {
 
 // events checks U1: every grant is ended once, with one reason.
 func (m *monitor) events(l *raft.Log, s *step) {
-	m.rules.now.ahead = s.events
+	m.promised.now.ahead = s.events
 	m.silenced(s)
 	for _, e := range s.events {
 		switch e.Kind {
@@ -344,7 +343,6 @@ func (m *monitor) events(l *raft.Log, s *step) {
 			if _, asked := m.live[e.Lease.ID]; !asked {
 				m.foundOut(l, e, &s.view)
 			}
-			m.rules.now.granted = append(m.rules.now.granted, e)
 			m.w.note("lease %d of %s granted to %s at %s, token %d", e.Lease.ID, e.Feature, e.Principal.User, e.Principal.Host, e.Lease.Token)
 			continue
 		case lease.Ended:
@@ -359,16 +357,15 @@ func (m *monitor) events(l *raft.Log, s *step) {
 			m.w.fail("U1", "lease %d ended without a reason or before it began", e.Lease.ID)
 		}
 		m.endedRightly(e)
-		m.rules.now.ended = append(m.rules.now.ended, e)
 		delete(m.live, e.Lease.ID)
-		delete(m.rules.terms, e.Lease.ID)
+		delete(m.promised.terms, e.Lease.ID)
 	}
 }
 
 // given checks that an acknowledged check-in left nothing behind (L7).
 func (m *monitor) given(l *raft.Log) {
 	for _, id := range m.returned {
-		if x, ok := m.live[id]; ok && m.rules.terms[id].kind != lingering {
+		if x, ok := m.live[id]; ok && m.promised.terms[id].kind != lingering {
 			m.w.fail("L7", "entry %d: lease %d of %s was checked in and is still live", l.Index, id, x.Feature)
 		}
 	}
@@ -379,7 +376,7 @@ func (m *monitor) given(l *raft.Log) {
 // over only shrinks.
 func (m *monitor) capacity(v *view) {
 	for _, p := range v.pools {
-		most := p.Total + m.rules.most(p.Feature) - m.rules.seats[p.Feature]
+		most := p.Total + m.promised.most(p.Feature) - m.promised.seats[p.Feature]
 		over := max(0, p.InUse-most)
 		if over > m.overused[p.Feature] && most >= m.totals[p.Feature] {
 			m.w.fail("L1", "feature %s: %d of %d seats in use", p.Feature, p.InUse, most)
@@ -403,8 +400,8 @@ func (m *monitor) finish() {
 	for id, x := range m.live {
 		m.w.fail("U1", "lease %d of %s was granted and never ended", id, x.Feature)
 	}
-	for _, f := range slices.Sorted(maps.Keys(m.rules.lived)) {
-		if lived, used := m.rules.lived[f], m.rules.used[f]; lived != used {
+	for _, f := range slices.Sorted(maps.Keys(m.promised.lived)) {
+		if lived, used := m.promised.lived[f], m.promised.used[f]; lived != used {
 			m.w.fail("U1", "usage records of %s say %v of seat time; the entries say %v", f, used, lived)
 		}
 	}

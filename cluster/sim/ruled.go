@@ -21,7 +21,7 @@ var ruledFeatures = []lease.Item{
 	{Feature: "field", Count: 1}, {Feature: "units", Count: 2}, {Feature: "draft", Count: 1}, {Feature: "paint", Count: 1}, {Feature: "post", Count: 2},
 }
 
-// Numbers of the ruled licence that the monitor counts with.
+// Numbers of a ruled world.
 const (
 	draftCost = 2 // units for one seat of draft
 	postPer   = 1 // seats of post that one seat of the suite covers, as of paint

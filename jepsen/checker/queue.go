@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
+	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
 // bookingLate is how much cluster time after its end a booking may still keep its seats: the
@@ -22,21 +23,21 @@ const bookingLate = int64(6e9)
 func CheckQueue(r *Run) Verdict {
 	j := newJury("R2", "the queue is fair")
 	grants := 0
-	var d *desk
+	var acc *model.Account
 	// claimed is what those want who are ahead of somebody.
-	claimed := func(feature string, before func(x *place) bool) (n int) {
-		for _, x := range d.line() {
-			if before(x) && !d.over(x) && !d.everNamed("max", feature, x.user) && !d.everNamed("include", feature, x.user) && x.booking == "" {
-				n += d.wants(x, feature)
+	claimed := func(feature string, before func(x *model.Place) bool) (n int) {
+		for _, x := range acc.Queue() {
+			if before(x) && !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && x.Booking == "" {
+				n += acc.Wants(x, feature)
 			}
 		}
 		return n
 	}
 	loose := func(feature string, late int64) int {
-		return d.pools[feature].Total - d.charged(feature) - d.kept(feature, late) - d.unfilled(feature)
+		return acc.Pools[feature].Total - acc.Charged(feature) - acc.Kept(feature, late) - acc.Unfilled(feature)
 	}
-	judge := func(what, feature string, before func(x *place) bool) {
-		if d.pools[feature] == nil {
+	judge := func(what, feature string, before func(x *model.Place) bool) {
+		if acc.Pools[feature] == nil {
 			return
 		}
 		grants++
@@ -46,43 +47,43 @@ func CheckQueue(r *Run) Verdict {
 		}
 		j.judged++
 		if free := loose(feature, 0); free < n {
-			j.guilty("entry %d: %s gets %s; those before it wait for %d seats, %d are free", d.at.Index, what, feature, n, max(free, 0))
+			j.guilty("entry %d: %s gets %s; those before it wait for %d seats, %d are free", acc.At.Index, what, feature, n, max(free, 0))
 		}
 	}
-	newcomer := func(user string) func(x *place) bool {
-		own := priority(d.policy, user)
-		return func(x *place) bool { return x.priority >= own }
+	newcomer := func(user string) func(x *model.Place) bool {
+		own := model.Priority(acc.Policy, user)
+		return func(x *model.Place) bool { return x.Priority >= own }
 	}
-	d = newDesk(r, hooks{
-		queued: func(x *place) {
-			if want := priority(d.policy, x.user); x.priority != want {
-				j.guilty("entry %d: %s waits with priority %d, its groups say %d", d.at.Index, x.user, x.priority, want)
+	acc = r.newAccount(model.Hooks{
+		Queued: func(x *model.Place) {
+			if want := model.Priority(acc.Policy, x.User); x.Priority != want {
+				j.guilty("entry %d: %s waits with priority %d, its groups say %d", acc.At.Index, x.User, x.Priority, want)
 			}
 		},
-		granted: func(p *paper, _ *history.Command, _ int) {
-			if p.booked > 0 || d.named("reserve", p.feature, p.user) {
+		Granted: func(p *model.Lease, _ *history.Command, _ int) {
+			if p.Booked > 0 || acc.Named("reserve", p.Feature, p.User) {
 				return // it has what was kept for it
 			}
-			ahead := newcomer(p.user)
-			if own := p.place; own != nil {
-				ahead = func(x *place) bool {
-					return x.priority > own.priority || x.priority == own.priority && x.ticket < own.ticket
+			ahead := newcomer(p.User)
+			if own := p.Place; own != nil {
+				ahead = func(x *model.Place) bool {
+					return x.Priority > own.Priority || x.Priority == own.Priority && x.Ticket < own.Ticket
 				}
 			}
-			judge(p.user, p.feature, ahead)
+			judge(p.User, p.Feature, ahead)
 		},
-		booked: func(x *deskJob, feature string, _ int) { judge("booking "+x.id, feature, newcomer(x.user)) },
-		after: func(*history.Command) {
-			line := d.line()
+		Booked: func(x *model.Booking, feature string, _ int) { judge("booking "+x.ID, feature, newcomer(x.User)) },
+		After: func(*history.Command) {
+			line := acc.Queue()
 			if len(line) == 0 {
 				return
 			}
-			for feature := range d.pools {
+			for feature := range acc.Pools {
 				left := loose(feature, bookingLate)
 				for _, x := range line {
-					n := d.wants(x, feature)
-					if n > 0 && n <= left && len(x.items) == 1 && x.booking == "" && d.mayHave(x, feature) {
-						j.guilty("entry %d: %s waits (ticket %d) for %d seats of %s, and %d are free beside those ahead", d.at.Index, x.user, x.ticket, n, feature, left)
+					n := acc.Wants(x, feature)
+					if n > 0 && n <= left && len(x.Items) == 1 && x.Booking == "" && acc.MayHave(x, feature) {
+						j.guilty("entry %d: %s waits (ticket %d) for %d seats of %s, and %d are free beside those ahead", acc.At.Index, x.User, x.Ticket, n, feature, left)
 					}
 					left -= n
 				}
@@ -90,14 +91,9 @@ func CheckQueue(r *Run) Verdict {
 			j.judged++
 		},
 	})
-	d.walk(r, j)
-	seen := r.overtaken(d, j)
+	r.follow(acc, j)
+	seen := r.overtaken(acc, j)
 	return j.done("%d grants and bookings in the log, %d waits seen by clients", grants, seen)
-}
-
-// mayHave says that nothing but a lack of seats can keep one who waits from a feature.
-func (d *desk) mayHave(x *place, feature string) bool {
-	return !d.over(x) && !d.everNamed("max", feature, x.user) && !d.everNamed("include", feature, x.user) && !d.named("exclude", feature, x.user)
 }
 
 // vigil is what a client saw of one wait: it was told to wait, and told so again and again.
@@ -169,7 +165,7 @@ func (list takings) from(session string, after, before int64) bool {
 }
 
 // overtaken judges by what clients saw.
-func (r *Run) overtaken(d *desk, j *jury) int {
+func (r *Run) overtaken(acc *model.Account, j *jury) int {
 	type wish struct{ client, request string }
 	open := map[wish]*vigil{}
 	// A session that asks for the same again has the place it had, also for another wish.
@@ -212,7 +208,7 @@ func (r *Run) overtaken(d *desk, j *jury) int {
 			delete(open, k)
 		// A place is over when it was served. What it got ends after one lifespan if its client,
 		// cut off, does not hear of it, or an operator took it back before.
-		case x != nil && p.Done.Time-x.asked < d.pools[feature].LifespanNS && !taken.from(p.Invoke.Session, x.asked, p.Done.Time):
+		case x != nil && p.Done.Time-x.asked < acc.Pools[feature].LifespanNS && !taken.from(p.Invoke.Session, x.asked, p.Done.Time):
 			x.asked, x.last = p.Invoke.Time, p.Done
 		default:
 			x = &vigil{client: p.Invoke.Client, feature: feature, told: p.Done.Time, asked: p.Invoke.Time, last: p.Done}
@@ -221,14 +217,14 @@ func (r *Run) overtaken(d *desk, j *jury) int {
 		}
 	}
 	for _, b := range got {
-		_, most := d.priorities(b.user)
-		if d.everNamed("reserve", b.feature, b.user) {
+		_, most := acc.Priorities(b.user)
+		if acc.EverNamed("reserve", b.feature, b.user) {
 			continue
 		}
 		for _, a := range vigils {
-			least, _ := d.priorities(a.client)
+			least, _ := acc.Priorities(a.client)
 			if a.feature != b.feature || a.told >= b.asked || a.asked <= b.op.Time || least < most || a.client == b.user ||
-				d.everNamed("max", a.feature, a.client) || d.everNamed("include", a.feature, a.client) || d.everNamed("exclude", a.feature, a.client) || r.clockBroken(a.told, a.last.Time) {
+				acc.EverNamed("max", a.feature, a.client) || acc.EverNamed("include", a.feature, a.client) || acc.EverNamed("exclude", a.feature, a.client) || r.clockBroken(a.told, a.last.Time) {
 				continue
 			}
 			j.guilty("operation %d: %s, which asked at %s, is served %s; %s waits for it since %s and was told to wait on at operation %d", b.op.Index, b.user, seconds(b.asked),

@@ -5,7 +5,29 @@ import (
 	"slices"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
+	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
+
+func (r *Run) newAccount(h model.Hooks) *model.Account {
+	pools := map[string]*model.Licensed{}
+	for _, p := range r.Pools {
+		pools[p.Feature] = &model.Licensed{Total: p.Total, LifespanNS: p.LifespanNS, GraceNS: p.GraceNS}
+	}
+	return model.NewAccount(r.log.Entries, pools, h)
+}
+
+// follow takes an account through the log, and reports whether it came to the end.
+func (r *Run) follow(acc *model.Account, j *jury) bool {
+	if !r.log.Whole {
+		j.missing("the log cannot be followed: %s", r.log.Why)
+		return false
+	}
+	err := acc.Walk()
+	if err != nil {
+		j.missing("%v", err)
+	}
+	return err == nil
+}
 
 // CheckPromised is R1: never more seats are promised than there are. Seats in hands
 // (borrowed and quarantined ones too), booked, and reserved and not filled: no grant and no
@@ -13,19 +35,19 @@ import (
 // What is read of a pool is what the log says.
 func CheckPromised(r *Run) Verdict {
 	j := newJury("R1", "no seat is promised twice")
-	var d *desk
+	var acc *model.Account
 	judge := func(what, feature string, before int) {
-		pool := d.pools[feature]
+		pool := acc.Pools[feature]
 		if pool == nil {
 			return
 		}
 		j.judged++
-		if n := d.charged(feature); n > pool.Total {
-			j.guilty("entry %d: with %s %d seats of %s are in use, %d are licensed", d.at.Index, what, n, feature, pool.Total)
+		if n := acc.Charged(feature); n > pool.Total {
+			j.guilty("entry %d: with %s %d seats of %s are in use, %d are licensed", acc.At.Index, what, n, feature, pool.Total)
 		}
-		if n := d.promised(feature); n > pool.Total && n > before {
-			j.guilty("entry %d: with %s %d seats of %s are promised (%d in use, %d booked, %d reserved), %d are licensed", d.at.Index, what,
-				n, feature, d.charged(feature), d.kept(feature, 0), d.unfilled(feature), pool.Total)
+		if n := acc.Promised(feature); n > pool.Total && n > before {
+			j.guilty("entry %d: with %s %d seats of %s are promised (%d in use, %d booked, %d reserved), %d are licensed", acc.At.Index, what,
+				n, feature, acc.Charged(feature), acc.Kept(feature, 0), acc.Unfilled(feature), pool.Total)
 		}
 	}
 	next, reads := 0, 0
@@ -35,20 +57,19 @@ func CheckPromised(r *Run) Verdict {
 			if v, ok := statusOf(a.pair); ok && !v.Stale {
 				reads++
 				for _, p := range v.Pools {
-					if n := d.charged(p.Feature); d.pools[p.Feature] != nil && n != p.InUse {
+					if n := acc.Charged(p.Feature); acc.Pools[p.Feature] != nil && n != p.InUse {
 						j.guilty("operation %d: %d seats of %s are in use, the log says %d", a.pair.Done.Index, p.InUse, p.Feature, n)
 					}
 				}
 			}
 		}
 	}
-	d = newDesk(r, hooks{
-		entry:   func(e *history.Entry) { read(e.Index) },
-		granted: func(p *paper, _ *history.Command, before int) { judge("the lease of "+p.user, p.feature, before) },
-		booked:  func(x *deskJob, feature string, before int) { judge("booking "+x.id, feature, before) },
+	acc = r.newAccount(model.Hooks{
+		Entry:   func(e *history.Entry) { read(e.Index) },
+		Granted: func(p *model.Lease, _ *history.Command, before int) { judge("the lease of "+p.User, p.Feature, before) },
+		Booked:  func(x *model.Booking, feature string, before int) { judge("booking "+x.ID, feature, before) },
 	})
-	d.walk(r, j)
-	if r.log.Whole && d.lost == "" {
+	if r.follow(acc, j) {
 		read(math.MaxUint64)
 	}
 	return j.done("%d grants and bookings, %d reads compared", j.judged, reads)
@@ -60,40 +81,40 @@ func CheckPromised(r *Run) Verdict {
 func CheckBorrowed(r *Run) Verdict {
 	j := newJury("R3", "borrowed seats are kept")
 	lent := 0
-	var d *desk
-	d = newDesk(r, hooks{
-		granted: func(p *paper, _ *history.Command, _ int) {
-			for _, o := range d.leases {
-				if o != p && o.feature == p.feature && slices.ContainsFunc(o.seats, func(n int) bool { return slices.Contains(p.seats, n) }) {
-					j.guilty("entry %d: lease %d is given seats %v of %s; lease %d of %s has %v", d.at.Index, p.id, p.seats, p.feature, o.id, o.user, o.seats)
+	var acc *model.Account
+	acc = r.newAccount(model.Hooks{
+		Granted: func(p *model.Lease, _ *history.Command, _ int) {
+			for _, o := range acc.Leases {
+				if o != p && o.Feature == p.Feature && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) }) {
+					j.guilty("entry %d: lease %d is given seats %v of %s; lease %d of %s has %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
 				}
 			}
 		},
-		ended: func(p *paper, c *history.Command) {
-			if p.kind != borrowed && p.kind != quarantined {
+		Ended: func(p *model.Lease, c *history.Command) {
+			if p.Kind != model.Borrowed && p.Kind != model.Quarantined {
 				return
 			}
 			lent++
 			j.judged++
-			named := slices.ContainsFunc(c.Refs, func(x history.Ref) bool { return x.ID == p.id })
+			named := slices.ContainsFunc(c.Refs, func(x history.Ref) bool { return x.ID == p.ID })
 			switch {
-			case d.now >= p.end:
+			case acc.Now >= p.End:
 			case named && c.Kind == history.KindReturn:
 			case named && c.Kind == history.KindRevoke && c.Borrow != nil && c.Borrow.AtOnce:
 			default:
-				j.guilty("entry %d: the seat of lease %d, borrowed by %s, comes free by %s %s before its end", d.at.Index, p.id, p.user, c.Kind, seconds(p.end-d.now))
+				j.guilty("entry %d: the seat of lease %d, borrowed by %s, comes free by %s %s before its end", acc.At.Index, p.ID, p.User, c.Kind, seconds(p.End-acc.Now))
 			}
 		},
-		after: func(c *history.Command) { // the end of what is borrowed never comes nearer
+		After: func(c *history.Command) { // the end of what is borrowed never comes nearer
 			if c.Kind == history.KindRevoke && c.Result.Reason == "" && len(c.Refs) == 1 && (c.Borrow == nil || !c.Borrow.AtOnce) {
 				j.judged++
-				if d.leases[c.Refs[0].ID] == nil {
-					j.guilty("entry %d: lease %d was revoked, and is not in quarantine", d.at.Index, c.Refs[0].ID)
+				if acc.Leases[c.Refs[0].ID] == nil {
+					j.guilty("entry %d: lease %d was revoked, and is not in quarantine", acc.At.Index, c.Refs[0].ID)
 				}
 			}
 		},
 	})
-	d.walk(r, j)
+	r.follow(acc, j)
 	return j.done("%d borrowed seats came free", lent)
 }
 
@@ -106,24 +127,24 @@ var noSeat = []string{"no_seats", string(history.Queued), "reserved_for_others",
 // as much real time has passed since it was first asked for.
 func CheckBooked(r *Run) Verdict {
 	j := newJury("R4", "bookings are honoured")
-	var d *desk
-	d = newDesk(r, hooks{ask: func(c *history.Command) {
-		x := d.jobs[c.Booking]
-		if c.Kind != history.KindCheckout || x == nil || x.until <= d.now || x.user != "" && x.user != d.user[c.Session] || c.Result.Replayed {
+	var acc *model.Account
+	acc = r.newAccount(model.Hooks{Ask: func(c *history.Command) {
+		x := acc.Bookings[c.Booking]
+		if c.Kind != history.KindCheckout || x == nil || x.Until <= acc.Now || x.User != "" && x.User != acc.User[c.Session] || c.Result.Replayed {
 			return
 		}
 		for _, it := range c.Items {
-			if it.Count > x.count[it.Feature]-x.used[it.Feature] || d.holds(c.Session, it.Feature) {
+			if it.Count > x.Count[it.Feature]-x.Used[it.Feature] || acc.Holds(c.Session, it.Feature) {
 				return
 			}
 		}
 		j.judged++
 		if slices.Contains(noSeat, c.Result.Reason) {
-			j.guilty("entry %d: %s asks for %v of booking %s, which keeps %v of which %v are used, and is refused: %s", d.at.Index, d.user[c.Session], c.Items,
-				x.id, x.count, x.used, c.Result.Reason)
+			j.guilty("entry %d: %s asks for %v of booking %s, which keeps %v of which %v are used, and is refused: %s", acc.At.Index, acc.User[c.Session], c.Items,
+				x.ID, x.Count, x.Used, c.Result.Reason)
 		}
 	}})
-	d.walk(r, j)
+	r.follow(acc, j)
 	told := r.bookedAnswered(j)
 	return j.done("%d uses in the log, %d answers", j.judged-told, told)
 }
@@ -173,32 +194,32 @@ func (r *Run) bookedAnswered(j *jury) (n int) {
 func CheckPolicy(r *Run) Verdict {
 	j := newJury("R5", "policy in force is obeyed")
 	capped := 0
-	var d *desk
-	d = newDesk(r, hooks{granted: func(p *paper, _ *history.Command, _ int) {
-		if d.policy == nil {
+	var acc *model.Account
+	acc = r.newAccount(model.Hooks{Granted: func(p *model.Lease, _ *history.Command, _ int) {
+		if acc.Policy == nil {
 			return
 		}
 		j.judged++
-		if d.named("exclude", p.feature, p.user) {
-			j.guilty("entry %d: %s is granted %s (lease %d), and is excluded", d.at.Index, p.user, p.feature, p.id)
+		if acc.Named("exclude", p.Feature, p.User) {
+			j.guilty("entry %d: %s is granted %s (lease %d), and is excluded", acc.At.Index, p.User, p.Feature, p.ID)
 		}
-		if d.named("reserve", p.feature, p.user) {
+		if acc.Named("reserve", p.Feature, p.User) {
 			return // a seat that is reserved for it neither cap nor list stops
 		}
-		if len(rules(d.policy, "include", p.feature)) > 0 && !d.named("include", p.feature, p.user) {
-			j.guilty("entry %d: %s is granted %s (lease %d), which is for others only", d.at.Index, p.user, p.feature, p.id)
+		if len(model.Rules(acc.Policy, "include", p.Feature)) > 0 && !acc.Named("include", p.Feature, p.User) {
+			j.guilty("entry %d: %s is granted %s (lease %d), which is for others only", acc.At.Index, p.User, p.Feature, p.ID)
 		}
-		for _, x := range rules(d.policy, "max", p.feature) {
-			if !means(d.policy, x, p.user) {
+		for _, x := range model.Rules(acc.Policy, "max", p.Feature) {
+			if !model.Means(acc.Policy, x, p.User) {
 				continue
 			}
 			capped++
-			if n := d.held(x, p.feature); n > x.Seats {
-				j.guilty("entry %d: with lease %d of %s, %s %s holds %d seats of %s, at most %d may be", d.at.Index, p.id, p.user, x.WhoType, x.Who, n, p.feature, x.Seats)
+			if n := acc.Held(x, p.Feature); n > x.Seats {
+				j.guilty("entry %d: with lease %d of %s, %s %s holds %d seats of %s, at most %d may be", acc.At.Index, p.ID, p.User, x.WhoType, x.Who, n, p.Feature, x.Seats)
 			}
 		}
 	}})
-	d.walk(r, j)
+	r.follow(acc, j)
 	if capped == 0 {
 		j.missing("nobody was granted a seat under a cap")
 	}

@@ -35,7 +35,7 @@ func CheckWitness(r *Run) Verdict {
 		j.missing("the log cannot be replayed: %s", r.log.Why)
 		return j.done("%d answers compared with the log", matched)
 	}
-	if r.Ruled { // its model knows no such rules: R1 to R5 carry out the log
+	if r.Ruled { // R1 to R5 follow such a log, with model.Account
 		return j.done("%d answers compared with the log", matched)
 	}
 	entries, reads := r.replay(j)

@@ -12,4 +12,8 @@
 // refusal and its reason, token, deadline, revision, what is released and why, which
 // entries count, and where cluster time stands. After a wrong answer it goes on from the
 // answer, so that one mistake is not reported a thousand times.
+//
+// All this is House, which knows sessions, seats, sharing, expiry and restores. The queue, bookings,
+// borrowing and policies are in Account, which takes from the log what was granted and works out
+// what is promised to whom. No rule is written in both.
 package model

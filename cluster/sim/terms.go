@@ -11,23 +11,20 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// rulebook is the monitor's own account of policies, licences and how each lease ends,
-// made from commands, answers and events. The rules are written a second time here, in
-// the plainest way, for the few forms that drawPolicy makes.
-type rulebook struct {
+// promises is the monitor's account of when each lease and place may end and must have ended, made
+// from commands, answers and events. Of a policy it reads only times and overdraft: who gets a seat
+// does not depend on faults, and the model in package lease judges it.
+type promises struct {
 	policy lease.Policy
 	seats  map[string]int // licensed
 	over   map[string]int // licensed overdraft
 	terms  map[lease.ID]term
-	jobs   map[lease.SessionID]bool // that asked for seats of a booking
-	fence  lease.Time               // no grant before, after a restore
+	fence  lease.Time // no grant before, after a restore
 	// lived is the seat time of each feature as the entries show it, used what the usage
 	// records say.
 	lived, used map[string]time.Duration
 	// idle are places whose deadline has passed, since when.
 	idle map[uint64]lease.Time
-	last view
-	step time.Duration // that the entry moved time
 	now  happened
 }
 
@@ -51,20 +48,17 @@ const (
 
 // happened is what one command did.
 type happened struct {
-	granted, ended []lease.Event           // so far
-	ahead          []lease.Event           // all of the command
-	dues           map[lease.ID]lease.Time // before the command
-	may            map[lease.ID]bool       // leases that the command may end early
-	gaveUp         map[lease.SessionID]bool
-	booked         map[string]bool       // features of bookings made by somebody without a reservation
-	changed        bool                  // the policy or the licence
-	kept           map[uint32]lease.Time // by charge: until when a lease that was replaced keeps its seats
-	restored       bool
+	ahead    []lease.Event           // all of the command
+	dues     map[lease.ID]lease.Time // before the command
+	may      map[lease.ID]bool       // leases that the command may end early
+	gaveUp   map[lease.SessionID]bool
+	kept     map[uint32]lease.Time // by charge: until when a lease that was replaced keeps its seats
+	restored bool
 }
 
-func newRulebook() rulebook {
-	return rulebook{
-		seats: map[string]int{}, over: map[string]int{}, terms: map[lease.ID]term{}, jobs: map[lease.SessionID]bool{},
+func newPromises() promises {
+	return promises{
+		seats: map[string]int{}, over: map[string]int{}, terms: map[lease.ID]term{},
 		lived: map[string]time.Duration{}, used: map[string]time.Duration{}, idle: map[uint64]lease.Time{},
 	}
 }
@@ -73,22 +67,19 @@ func newRulebook() rulebook {
 func (m *monitor) begin(s *step) {
 	dt := s.now.Sub(m.now)
 	m.now = s.now
-	h := happened{dues: map[lease.ID]lease.Time{}, may: map[lease.ID]bool{}, gaveUp: map[lease.SessionID]bool{}, booked: map[string]bool{}}
+	h := happened{dues: map[lease.ID]lease.Time{}, may: map[lease.ID]bool{}, gaveUp: map[lease.SessionID]bool{}}
 	for id, x := range m.live {
 		h.dues[id] = m.due(x)
-		m.rules.lived[x.Feature] += time.Duration(x.Count) * dt
+		m.promised.lived[x.Feature] += time.Duration(x.Count) * dt
 	}
-	m.rules.now, m.rules.step = h, dt
+	m.promised.now = h
 }
 
 // ruleCommand notes what a command says about rules and about how leases end.
 func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
-	done, h := r.Refusal == nil, &m.rules.now
+	done, h := r.Refusal == nil, &m.promised.now
 	switch k := pb.Kind.(type) {
 	case *logv1.Command_Checkout:
-		if k.Checkout.Booking != "" {
-			m.rules.jobs[sessionID(k.Checkout.Session)] = true
-		}
 		if !done && r.Refusal.Reason == lease.InQueue {
 			m.w.report.Queued++
 			m.heard(k.Checkout.Session)
@@ -110,7 +101,7 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	case *logv1.Command_Kill:
 		for _, ref := range k.Kill.Refs {
 			id := lease.ID(ref.Id)
-			h.may[id] = h.may[id] || done && m.rules.terms[id].kind != borrowed
+			h.may[id] = h.may[id] || done && m.promised.terms[id].kind != borrowed
 			if done {
 				m.revoke(id)
 			}
@@ -124,23 +115,19 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	case *logv1.Command_MakeBooking:
 		if done && !r.Replayed {
 			m.w.report.Booked++
-			for _, it := range k.MakeBooking.Items {
-				for _, f := range judgedFeatures {
-					if weight(it.Feature, f, 1) > 0 && !m.rules.reservedFor(f, k.MakeBooking.Only.GetUser()) {
-						h.booked[f] = true
-					}
-				}
-			}
 		}
 	case *logv1.Command_ApplyPolicy:
 		if done && !r.PolicySame {
-			m.rules.policy, h.changed = policyOf(k.ApplyPolicy.Policy), true
+			m.w.report.Policies++
+			m.promised.policy = policyOf(k.ApplyPolicy.Policy)
 		}
 	case *logv1.Command_InstallLicence:
 		if done {
-			h.changed = true
+			if m.w.cfg.Ruled {
+				m.w.report.Policies++
+			}
 			for _, x := range k.InstallLicence.Licence.Entitlements {
-				m.rules.seats[x.Feature], m.rules.over[x.Feature] = int(x.Count), int(x.Overdraft)
+				m.promised.seats[x.Feature], m.promised.over[x.Feature] = int(x.Count), int(x.Overdraft)
 			}
 		}
 	case *logv1.Command_Restore:
@@ -152,33 +139,19 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	}
 }
 
-// policyOf reads a policy from the log.
+// policyOf reads the amounts of a policy from the log.
 func policyOf(x *logv1.Policy) (p lease.Policy) {
-	for _, g := range x.Groups {
-		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.Name, Members: g.Members, Priority: int(g.Priority)})
-	}
 	for _, r := range x.Rules {
 		p.Rules = append(p.Rules, lease.Rule{
-			Kind: lease.RuleKind(r.Kind), Feature: r.Feature, Who: lease.Subject{Type: lease.SubjectType(r.WhoType), Name: r.Who},
+			Kind: lease.RuleKind(r.Kind), Feature: r.Feature,
 			Seats: int(r.Seats), Time: time.Duration(r.Time), Grace: time.Duration(r.Grace),
 		})
 	}
 	return p
 }
 
-// is says whether a user is meant by a subject.
-func (r *rulebook) is(user string, s lease.Subject) bool {
-	switch s.Type {
-	case lease.SubjectUser:
-		return user == s.Name
-	case lease.SubjectGroup:
-		return slices.ContainsFunc(r.policy.Groups, func(g lease.PolicyGroup) bool { return g.Name == s.Name && slices.Contains(g.Members, user) })
-	}
-	return true
-}
-
 // find gives the first rule of the kind about a feature; nil: none.
-func (r *rulebook) find(k lease.RuleKind, feature string) *lease.Rule {
+func (r *promises) find(k lease.RuleKind, feature string) *lease.Rule {
 	for i := range r.policy.Rules {
 		if x := &r.policy.Rules[i]; x.Kind == k && x.Feature == feature {
 			return x
@@ -187,35 +160,8 @@ func (r *rulebook) find(k lease.RuleKind, feature string) *lease.Rule {
 	return nil
 }
 
-// named says whether some rule of the kind about the feature means the user, and any
-// whether there is one at all.
-func (r *rulebook) named(k lease.RuleKind, feature, user string) (named, any bool) {
-	for i := range r.policy.Rules {
-		if x := &r.policy.Rules[i]; x.Kind == k && x.Feature == feature {
-			any = true
-			named = named || r.is(user, x.Who)
-		}
-	}
-	return named, any
-}
-
-func (r *rulebook) reservedFor(feature, user string) bool {
-	named, _ := r.named(lease.RuleReserve, feature, user)
-	return named
-}
-
-// priority is how far ahead in the queue a user goes.
-func (r *rulebook) priority(user string) int {
-	for _, g := range r.policy.Groups {
-		if g.Priority != 0 && slices.Contains(g.Members, user) {
-			return g.Priority
-		}
-	}
-	return 0
-}
-
 // most is how many seats of a feature may be charged.
-func (r *rulebook) most(feature string) int {
+func (r *promises) most(feature string) int {
 	allowed := 0
 	if x := r.find(lease.RuleMaxOverdraft, feature); x != nil {
 		allowed = min(x.Seats, r.over[feature])
@@ -226,7 +172,7 @@ func (r *rulebook) most(feature string) int {
 // newTerm is how a lease ends that is granted now.
 func (m *monitor) newTerm(feature string) term {
 	t := term{profile: m.profiles[feature]}
-	if x := m.rules.find(lease.RuleProfile, feature); x != nil {
+	if x := m.promised.find(lease.RuleProfile, feature); x != nil {
 		t.profile = lease.Profile{Lifespan: x.Time, Grace: x.Grace}
 	}
 	return t
@@ -242,9 +188,9 @@ func (m *monitor) heard(s *logv1.SessionRef) {
 // collected notes that leases are their session's from now on.
 func (m *monitor) collected(list []lease.Lease) {
 	for _, x := range list {
-		if t, ok := m.rules.terms[x.ID]; ok && t.kind == offered {
+		if t, ok := m.promised.terms[x.ID]; ok && t.kind == offered {
 			t.kind = ordinary
-			m.rules.terms[x.ID] = t
+			m.promised.terms[x.ID] = t
 		}
 	}
 }
@@ -259,24 +205,24 @@ func (m *monitor) borrowed(l *raft.Log, c *logv1.Borrow, r lease.Reply) {
 	m.numbered(l, c.Session).renewed = m.now
 	m.collected(r.Leases)
 	m.granted(l, r)
-	if t := m.rules.terms[id]; held && t.kind == ordinary { // its holder believed that already
+	if t := m.promised.terms[id]; held && t.kind == ordinary { // its holder believed that already
 		t.end = m.now.Add(t.profile.Lifespan + t.profile.Grace)
-		m.rules.terms[id] = t
+		m.promised.terms[id] = t
 	}
 	m.lent(id, time.Duration(c.Term))
 }
 
 // lent notes that the holder of a lease was told that it may use it for so long.
 func (m *monitor) lent(id lease.ID, d time.Duration) {
-	t := m.rules.terms[id]
+	t := m.promised.terms[id]
 	t.kind, t.end = borrowed, max(t.end, m.now.Add(d))
-	m.rules.terms[id] = t
+	m.promised.terms[id] = t
 }
 
 func (m *monitor) revoke(id lease.ID) {
-	if t, ok := m.rules.terms[id]; ok && t.kind == borrowed {
+	if t, ok := m.promised.terms[id]; ok && t.kind == borrowed {
 		t.revoked = true
-		m.rules.terms[id] = t
+		m.promised.terms[id] = t
 	}
 }
 
@@ -287,7 +233,7 @@ func (m *monitor) checkedIn(c *logv1.CheckIn) {
 		return slices.ContainsFunc(c.Refs, func(r *logv1.Ref) bool { return r.Id == uint64(id) })
 	}
 	for id, x := range m.live {
-		t := m.rules.terms[id]
+		t := m.promised.terms[id]
 		if x.Session != s {
 			continue
 		}
@@ -297,14 +243,14 @@ func (m *monitor) checkedIn(c *logv1.CheckIn) {
 		}
 		if t.kind == ordinary && mine { // what is borrowed its token gives back
 			m.returned = append(m.returned, id)
-			linger := m.rules.find(lease.RuleLinger, x.Feature)
+			linger := m.promised.find(lease.RuleLinger, x.Feature)
 			if t.kind == ordinary && linger != nil && linger.Time > 0 {
 				t.kind, t.end = lingering, m.now.Add(linger.Time)
 			} else {
-				m.rules.now.may[id] = true
+				m.promised.now.may[id] = true
 			}
 		}
-		m.rules.terms[id] = t
+		m.promised.terms[id] = t
 	}
 }
 
@@ -318,19 +264,19 @@ func (m *monitor) foundOut(l *raft.Log, e lease.Event, v *view) {
 	x.Deadline = 0 // its client was shown none
 	m.fresh(l, x)
 	m.live[x.ID] = x
-	t := m.rules.terms[x.ID]
+	t := m.promised.terms[x.ID]
 	if t.revoked {
 		return // a restore kept it for a borrower
 	}
 	m.w.report.Offered++
 	t.kind, t.end = offered, m.now.Add(t.profile.Lifespan)
-	m.rules.terms[x.ID] = t
+	m.promised.terms[x.ID] = t
 }
 
 // endedRightly judges the end of a lease by what may end it: its time, or a command.
 func (m *monitor) endedRightly(e lease.Event) {
-	h, t := &m.rules.now, m.rules.terms[e.Lease.ID]
-	m.rules.used[e.Feature] += time.Duration(e.Count) * e.At.Sub(e.Start)
+	h, t := &m.promised.now, m.promised.terms[e.Lease.ID]
+	m.promised.used[e.Feature] += time.Duration(e.Count) * e.At.Sub(e.Start)
 	due, known := h.dues[e.Lease.ID]
 	switch {
 	case !known, h.restored, h.may[e.Lease.ID], m.now >= min(due, m.dueOf(e.Session, t)):
@@ -345,9 +291,9 @@ func (m *monitor) endedRightly(e lease.Event) {
 // silenced notes who lost the place on a shared seat to another session of the same user at the same host: only who was
 // not heard in time. The seat stays charged for as long as somebody may believe in it.
 func (m *monitor) silenced(s *step) {
-	m.rules.now.kept = map[uint32]lease.Time{}
+	m.promised.now.kept = map[uint32]lease.Time{}
 	for _, x := range s.view.leases {
-		t, known := m.rules.terms[x.ID]
+		t, known := m.promised.terms[x.ID]
 		if x.State != lease.Lingering || !known || t.kind != ordinary && t.kind != replaced {
 			continue
 		}
@@ -362,20 +308,20 @@ func (m *monitor) silenced(s *step) {
 			m.w.report.Replaced++
 		}
 		t.kind, t.end = replaced, max(t.end, x.Deadline)
-		m.rules.terms[x.ID] = t
-		m.rules.now.kept[x.Charge] = t.end
+		m.promised.terms[x.ID] = t
+		m.promised.now.kept[x.Charge] = t.end
 	}
 }
 
 // stoodFor says whether a lease that was replaced ended early because another one keeps its seat charged for as long.
 func (m *monitor) stoodFor(e lease.Event, due lease.Time) bool {
-	return m.rules.now.kept[e.Charge] >= due
+	return m.promised.now.kept[e.Charge] >= due
 }
 
 // takenUp says whether a lingering seat ends by the command that grants it to the same
 // principal again.
 func (m *monitor) takenUp(e lease.Event) bool {
-	return slices.ContainsFunc(m.rules.now.ahead, func(g lease.Event) bool {
+	return slices.ContainsFunc(m.promised.now.ahead, func(g lease.Event) bool {
 		return g.Kind == lease.Granted && g.Feature == e.Feature && g.Principal == e.Principal
 	})
 }
@@ -383,19 +329,19 @@ func (m *monitor) takenUp(e lease.Event) bool {
 // afterRestore takes over what a restored backup brought: policy, licence, and which
 // leases there are. Nothing may come back that ended, but what is kept for borrowers.
 func (m *monitor) afterRestore(s *step) {
-	m.rules.policy = s.policy
+	m.promised.policy = s.policy
 	for _, p := range s.view.pools {
-		m.rules.seats[p.Feature], m.rules.over[p.Feature] = p.Total, p.LicensedOverdraft
+		m.promised.seats[p.Feature], m.promised.over[p.Feature] = p.Total, p.LicensedOverdraft
 	}
 	longest := time.Duration(0)
 	for _, p := range m.profiles {
 		longest = max(longest, p.Lifespan+p.Grace)
 	}
 	for id := range m.live {
-		longest = max(longest, m.rules.terms[id].profile.Lifespan+m.rules.terms[id].profile.Grace)
+		longest = max(longest, m.promised.terms[id].profile.Lifespan+m.promised.terms[id].profile.Grace)
 	}
 	for _, x := range s.view.leases {
-		t := m.rules.terms[x.ID]
+		t := m.promised.terms[x.ID]
 		if _, known := m.live[x.ID]; !known {
 			if x.State != lease.Quarantined {
 				m.w.fail("U1", "a restore brought lease %d of %s back, which had ended", x.ID, x.Feature)
@@ -405,15 +351,15 @@ func (m *monitor) afterRestore(s *step) {
 		if t.kind == offered {
 			t.kind = ordinary
 		}
-		m.rules.terms[x.ID] = t
+		m.promised.terms[x.ID] = t
 		if t.kind == ordinary {
 			a := m.session(x.Session)
 			a.renewed = m.now
 		}
 		m.session(x.Session).rev = x.Rev
 	}
-	m.rules.fence = m.now.Add(longest)
-	clear(m.rules.idle)
+	m.promised.fence = m.now.Add(longest)
+	clear(m.promised.idle)
 }
 
 // late is how long ago in the current epoch something was due. An epoch that ends takes with
@@ -429,3 +375,28 @@ func (m *monitor) late(due lease.Time) time.Duration { return m.now.Sub(max(due,
 // its own entry is at most one step after the last one that was committed. An epoch's first
 // look comes a tick after its beginning.
 const soon = 7*cluster.DefaultTick + cluster.MaxStep
+
+// fenceHolds checks D1: after a restore nothing is granted before the fence lifts, except what the
+// restore itself keeps for borrowers.
+func (m *monitor) fenceHolds(l *raft.Log, s *step) {
+	for _, e := range s.events {
+		if e.Kind == lease.Granted && m.now < m.promised.fence && !m.promised.terms[e.Lease.ID].revoked {
+			m.w.fail("D1", "entry %d: lease %d was granted %v before the fence lifts", l.Index, e.Lease.ID, m.promised.fence.Sub(m.now))
+		}
+	}
+}
+
+// placesEnd checks that a place does not outlive its deadline.
+func (m *monitor) placesEnd(l *raft.Log, v *view) {
+	for _, x := range v.places {
+		since, known := m.promised.idle[x.Ticket]
+		switch {
+		case x.Remaining > 0:
+			delete(m.promised.idle, x.Ticket)
+		case !known:
+			m.promised.idle[x.Ticket] = m.now
+		case m.late(since) > soon:
+			m.w.fail("L7", "entry %d: place %d in the queue is %v past its deadline", l.Index, x.Ticket, m.now.Sub(since))
+		}
+	}
+}

@@ -3,14 +3,13 @@ package fsm_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// judge looks at the ledger after every command of a mixture, as an operator could, and knows
-// what must hold between two of them.
+// judge checks the invariants after every command of a mixture. It predicts no answer: that is for
+// the model in package lease.
 type judge struct {
 	is       view
 	err      error
@@ -119,9 +118,6 @@ func (j *judge) saw(cmd lease.Command, r lease.Reply, b *lease.Book, events []le
 		j.room(was)
 	}
 	j.previewed(r)
-	if !restored {
-		j.ruled(was, b, events)
-	}
 	j.believe(cmd, r, was)
 	j.granted(events)
 	j.served(b)
@@ -401,48 +397,4 @@ func (j *judge) previewed(r lease.Reply) {
 	if f.ok != (r.Refusal == nil) {
 		j.fail("P: a preview said %v (%+v), and the checkout came to %v", f.ok, f.items, r.Refusal)
 	}
-}
-
-// ruled judges what was granted by the plainest rules, about users and groups.
-func (j *judge) ruled(was view, b *lease.Book, events []lease.Event) {
-	for _, e := range events {
-		if e.Kind != lease.Granted {
-			continue
-		}
-		p := b.Policy(e.Tenant)
-		reserves := slices.ContainsFunc(p.Rules, func(r lease.Rule) bool { return r.Kind == lease.RuleReserve })
-		for _, r := range p.Rules {
-			if !means(&p, r.Who, e.Principal) || r.Feature != "" && r.Feature != e.Feature {
-				continue
-			}
-			switch held := j.is.heldBy(&p, r.Who, &e); {
-			case r.Kind == lease.RuleExclude:
-				j.fail("E: %s got %s and is excluded", e.Principal.User, e.Feature)
-			case r.Kind == lease.RuleMax && !reserves && held > max(r.Seats, was.heldBy(&p, r.Who, &e)):
-				j.fail("M: %s got %s: %v hold %d by now, at most %d are allowed", e.Principal.User, e.Feature, r.Who, held, r.Seats)
-			}
-		}
-	}
-}
-
-// means says whether a user or group is meant by a subject.
-func means(p *lease.Policy, s lease.Subject, who lease.Principal) bool {
-	same := func(name string) bool { return name == who.User || p.FoldCase && strings.EqualFold(name, who.User) }
-	return s.Type == lease.SubjectUser && same(s.Name) || s.Type == lease.SubjectGroup && slices.ContainsFunc(p.Groups, func(g lease.PolicyGroup) bool {
-		return g.Name == s.Name && slices.ContainsFunc(g.Members, same)
-	})
-}
-
-// heldBy is how many seats of the event's feature a subject holds: of each charge the largest lease.
-func (v view) heldBy(p *lease.Policy, s lease.Subject, e *lease.Event) (n int) {
-	charges := map[uint32]int{}
-	for _, l := range v.leases {
-		if l.Tenant == e.Tenant && l.Feature == e.Feature && means(p, s, l.Principal) {
-			charges[l.Charge] = max(charges[l.Charge], l.Count)
-		}
-	}
-	for _, seats := range charges {
-		n += seats
-	}
-	return n
 }

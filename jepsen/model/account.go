@@ -1,0 +1,390 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/jepsen/history"
+)
+
+// Account goes through the log of a ruled run and keeps account of what it says: who holds,
+// borrows or booked what, who waits, and which policy is in force. It takes the log's word
+// for what happened and decides nothing by itself; R1 to R5 ask at each step whether that
+// may be. It knows the default tenant, and features with one pool that nobody shares.
+type Account struct {
+	on  Hooks
+	log []*history.Entry
+	Now int64
+	At  *history.Entry
+
+	Pools    map[string]*Licensed
+	Leases   map[uint64]*Lease
+	Bookings map[string]*Booking
+	places   map[uint64]*Place
+	User     map[string]string // of sessions
+	heard    map[string]int64  // when a session last spoke
+	Policy   *history.PolicyText
+	policies []*history.PolicyText // all of the run
+	made     uint64                // bookings so far
+}
+
+// Hooks are called while the account goes through the log; any may be nil.
+type Hooks struct {
+	// Entry is called before each entry, Ask before a command takes effect.
+	Entry func(e *history.Entry)
+	Ask   func(c *history.Command)
+	// Granted is called for each new lease, Booked for each new booking, when it counts
+	// already; before is what was promised of its pool without it.
+	Granted func(p *Lease, c *history.Command, before int)
+	Booked  func(x *Booking, feature string, before int)
+	// Ended is called when a lease ends, while it still counts.
+	Ended func(p *Lease, c *history.Command)
+	// Queued is called for a new place, After after each command.
+	Queued func(x *Place)
+	After  func(c *history.Command)
+}
+
+// Kinds of leases.
+const (
+	Ordinary = iota
+	Offered  // from the queue, and not collected
+	Borrowed
+	Quarantined // borrowed, and revoked
+)
+
+// Lease is a live lease.
+type Lease struct {
+	ID, token     uint64
+	Feature       string
+	Count         int
+	Seats         []int
+	session, User string
+	Kind          int
+	End           int64 // of what is not ordinary, in cluster time
+	job           *Booking
+	Booked        int    // seats of it
+	Place         *Place // it was granted to somebody who waited here
+}
+
+// Booking is a live booking.
+type Booking struct {
+	ID, User string
+	number   uint64
+	Until    int64
+	Count    map[string]int
+	Used     map[string]int
+}
+
+// Place is one in the queue.
+type Place struct {
+	Ticket        uint64
+	session, User string
+	Items         []history.Item
+	Booking       string
+	Priority      int
+	Until         int64
+}
+
+// Licensed is what a run's licence says of one feature.
+type Licensed struct {
+	Total               int
+	LifespanNS, GraceNS int64
+}
+
+// NewAccount returns the account before the first entry of a log.
+func NewAccount(log []*history.Entry, pools map[string]*Licensed, h Hooks) *Account {
+	acc := &Account{on: h, log: log, Pools: pools, Leases: map[uint64]*Lease{}, Bookings: map[string]*Booking{}, places: map[uint64]*Place{},
+		User: map[string]string{}, heard: map[string]int64{}}
+	for _, e := range log {
+		for i := range e.Commands {
+			if c := &e.Commands[i]; c.Kind == history.KindPolicy && c.Policy != nil {
+				acc.policies = append(acc.policies, c.Policy)
+			}
+		}
+	}
+	return acc
+}
+
+// Walk goes through the log and calls the hooks. It stops with an error at a restore.
+func (acc *Account) Walk() error {
+	for _, e := range acc.log {
+		acc.At = e
+		if acc.on.Entry != nil {
+			acc.on.Entry(e)
+		}
+		if e.Stale {
+			continue
+		}
+		acc.Now = max(acc.Now, e.NowNS)
+		for i := range e.Commands {
+			c := &e.Commands[i]
+			if acc.carry(c); c.Kind == history.KindRestore || c.Kind == history.KindFence {
+				return fmt.Errorf("entry %d: a restore puts everything back, which is not followed", e.Index)
+			}
+		}
+	}
+	return nil
+}
+
+func (acc *Account) carry(c *history.Command) {
+	if c.Session != "" && c.User != "" && acc.User[c.Session] == "" {
+		acc.User[c.Session] = c.User
+	}
+	if acc.on.Ask != nil {
+		acc.on.Ask(c)
+	}
+	done := c.Result.Reason == ""
+	events := c.Events
+	if len(events) == 0 {
+		events = acc.plainEvents(c)
+	}
+	// What makes room comes before those who are served by it; a booking finds its seats
+	// behind what was reclaimed for it.
+	acc.makesRoom(c)
+	made := c.Kind != history.KindBook || !done || c.Result.Replayed
+	for i := range events {
+		if !made && events[i].Kind != history.EventEnded {
+			made = true
+			acc.book(c)
+		}
+		acc.event(c, &events[i])
+	}
+	if !made {
+		acc.book(c)
+	}
+	switch c.Kind {
+	case history.KindCheckout, history.KindBorrow:
+		if done && !c.Result.Replayed || c.Result.Place != nil {
+			acc.heard[c.Session] = acc.Now
+		}
+		acc.stands(c)
+		acc.shown(c)
+	case history.KindRenew:
+		if done {
+			acc.heard[c.Session] = acc.Now
+		}
+		acc.shown(c)
+	case history.KindRenewMany:
+		for _, x := range c.Renewals {
+			if x.Reason == "" {
+				acc.heard[x.Session] = acc.Now
+			}
+		}
+	case history.KindRenewBorrow, history.KindRevoke, history.KindKill:
+		acc.shown(c)
+	}
+	if acc.on.After != nil {
+		acc.on.After(c)
+	}
+}
+
+// makesRoom carries out what changes who may have what.
+func (acc *Account) makesRoom(c *history.Command) {
+	if c.Result.Reason != "" {
+		return
+	}
+	switch c.Kind {
+	case history.KindCancel:
+		delete(acc.Bookings, c.Booking)
+	case history.KindExpireBooking:
+		maps.DeleteFunc(acc.Bookings, func(_ string, x *Booking) bool { return x.number == c.Ticket })
+	case history.KindPolicy:
+		acc.Policy = c.Policy
+	}
+}
+
+// plainEvents are those of a command whose result says all.
+func (acc *Account) plainEvents(c *history.Command) (list []history.AuditEvent) {
+	for _, x := range c.Result.Released {
+		if !c.Result.Replayed {
+			list = append(list, history.AuditEvent{Kind: history.EventEnded, ID: x.ID, Token: x.Token, Feature: x.Feature, Reason: x.Reason})
+		}
+	}
+	if c.Kind != history.KindCheckout && c.Kind != history.KindBorrow || c.Result.Replayed {
+		return list
+	}
+	for _, x := range c.Result.Leases {
+		if acc.Leases[x.ID] == nil {
+			list = append(list, history.AuditEvent{Kind: history.EventGranted, ID: x.ID, Token: x.Token, Session: c.Session, User: acc.User[c.Session],
+				Feature: x.Feature, Count: x.Count, Seats: x.Seats, DeadlineNS: x.DeadlineNS})
+		}
+	}
+	return list
+}
+
+func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
+	switch x.Kind {
+	case history.EventGranted:
+		acc.grant(c, x)
+	case history.EventEnded:
+		p := acc.Leases[x.ID]
+		if p == nil {
+			return
+		}
+		if acc.on.Ended != nil {
+			acc.on.Ended(p, c)
+		}
+		delete(acc.Leases, x.ID)
+		if p.job != nil {
+			p.job.Used[p.Feature] -= p.Booked
+		}
+	case history.EventQueued:
+		p := &Place{Ticket: x.Ticket, session: x.Session, User: x.User, Items: c.Items, Booking: c.Booking, Until: acc.Now + c.WaitNS}
+		if c.Result.Place != nil {
+			p.Priority = c.Result.Place.Priority
+		}
+		acc.places[x.Ticket] = p
+		if acc.on.Queued != nil {
+			acc.on.Queued(p)
+		}
+	case history.EventDequeued:
+		delete(acc.places, x.Ticket)
+	}
+}
+
+func (acc *Account) grant(c *history.Command, x *history.AuditEvent) {
+	p := &Lease{ID: x.ID, token: x.Token, Feature: x.Feature, Count: x.Count, Seats: x.Seats, session: x.Session, User: x.User}
+	before := acc.Promised(p.Feature)
+	direct := false
+	for _, l := range c.Result.Leases {
+		if l.ID == x.ID {
+			p.Seats, direct = l.Seats, c.Kind == history.KindCheckout || c.Kind == history.KindBorrow
+		}
+	}
+	if !direct {
+		p.Kind, p.End = Offered, x.DeadlineNS
+	}
+	p.Place = acc.placeOf(p)
+	booking := ""
+	switch {
+	case direct:
+		booking = c.Booking
+	case p.Place != nil:
+		booking = p.Place.Booking
+	}
+	if b := acc.Bookings[booking]; b != nil && b.Until > acc.Now {
+		p.job, p.Booked = b, min(p.Count, b.Count[p.Feature]-b.Used[p.Feature])
+		b.Used[p.Feature] += p.Booked
+	}
+	acc.Leases[p.ID] = p
+	if acc.on.Granted != nil {
+		acc.on.Granted(p, c, before)
+	}
+}
+
+// placeOf is where the holder of a new lease waited for it.
+func (acc *Account) placeOf(p *Lease) *Place {
+	for _, x := range acc.Queue() {
+		if x.session == p.session && slices.ContainsFunc(x.Items, func(it history.Item) bool { return it.Feature == p.Feature && it.Count == p.Count }) {
+			return x
+		}
+	}
+	return nil
+}
+
+// stands notes that somebody who waits has asked again.
+func (acc *Account) stands(c *history.Command) {
+	if c.Result.Place == nil {
+		return
+	}
+	if x := acc.places[c.Result.Place.Ticket]; x != nil {
+		x.Until = acc.Now + c.WaitNS
+	}
+}
+
+// shown takes in what a result says about the state of leases.
+func (acc *Account) shown(c *history.Command) {
+	for _, x := range c.Result.Leases {
+		p := acc.Leases[x.ID]
+		switch {
+		case p == nil:
+		case x.State == "borrowed":
+			p.Kind, p.End = Borrowed, x.DeadlineNS
+		case x.State == "quarantined":
+			p.Kind = Quarantined
+		case p.Kind == Offered && c.Session == p.session:
+			p.Kind = Ordinary
+		}
+	}
+}
+
+func (acc *Account) book(c *history.Command) {
+	acc.made++
+	x := &Booking{ID: c.Booking, User: c.User, number: acc.made, Until: acc.Now + c.ForNS, Count: map[string]int{}, Used: map[string]int{}}
+	before := map[string]int{}
+	for _, it := range c.Items {
+		x.Count[it.Feature] = it.Count
+		before[it.Feature] = acc.Promised(it.Feature)
+	}
+	acc.Bookings[x.ID] = x
+	if acc.on.Booked != nil {
+		for _, it := range c.Items {
+			acc.on.Booked(x, it.Feature, before[it.Feature])
+		}
+	}
+}
+
+// Charged is how many seats of a feature are in somebody's hands.
+func (acc *Account) Charged(feature string) (n int) {
+	for _, p := range acc.Leases {
+		if p.Feature == feature {
+			n += p.Count
+		}
+	}
+	return n
+}
+
+// Kept is how many seats bookings keep that are not leased. One that is over and of which
+// the log has not said so for that long counts as over.
+func (acc *Account) Kept(feature string, late int64) (n int) {
+	for _, x := range acc.Bookings {
+		if x.Until+late > acc.Now {
+			n += x.Count[feature] - x.Used[feature]
+		}
+	}
+	return n
+}
+
+// Promised is all that somebody may rely on: seats in hands, booked, or reserved.
+func (acc *Account) Promised(feature string) int {
+	return acc.Charged(feature) + acc.Kept(feature, 0) + acc.Unfilled(feature)
+}
+
+// Queue lists those who wait in the order in which they are to be served.
+func (acc *Account) Queue() []*Place {
+	return slices.SortedFunc(maps.Values(acc.places), func(a, b *Place) int {
+		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Ticket, b.Ticket))
+	})
+}
+
+// Wants is how many seats of a feature a place is still in need of.
+func (acc *Account) Wants(x *Place, feature string) (n int) {
+	for _, it := range x.Items {
+		if it.Feature == feature && !acc.Holds(x.session, feature) {
+			n += it.Count
+		}
+	}
+	return n
+}
+
+func (acc *Account) Holds(session, feature string) bool {
+	for _, p := range acc.Leases {
+		if p.session == session && p.Feature == feature && p.Kind != Quarantined {
+			return true
+		}
+	}
+	return false
+}
+
+// Over says whether a place has outlived its deadline or its client.
+func (acc *Account) Over(x *Place) bool {
+	var term int64
+	for _, it := range x.Items {
+		if p := acc.Pools[it.Feature]; p != nil {
+			term = max(term, p.LifespanNS+p.GraceNS)
+		}
+	}
+	return acc.Now >= min(x.Until, acc.heard[x.session]+term)
+}

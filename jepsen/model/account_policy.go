@@ -1,0 +1,127 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/jepsen/history"
+)
+
+// Means says whether a rule of a policy is about a user.
+func Means(p *history.PolicyText, r *history.PolicyRule, user string) bool {
+	switch r.WhoType {
+	case "":
+		return true
+	case "user":
+		return r.Who == user
+	case "group":
+		return slices.ContainsFunc(p.Groups, func(g history.PolicyGroup) bool { return g.Name == r.Who && slices.Contains(g.Members, user) })
+	}
+	return false
+}
+
+// Rules are those of a kind about a feature in a policy.
+func Rules(p *history.PolicyText, kind, feature string) (list []*history.PolicyRule) {
+	if p == nil {
+		return nil
+	}
+	for i := range p.Rules {
+		if r := &p.Rules[i]; r.Kind == kind && (r.Feature == "" || r.Feature == feature) {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// Named says whether a rule of the kind, in the policy in force, is about the user.
+func (acc *Account) Named(kind, feature, user string) bool {
+	return slices.ContainsFunc(Rules(acc.Policy, kind, feature), func(r *history.PolicyRule) bool { return Means(acc.Policy, r, user) })
+}
+
+// EverNamed says whether any policy of the run has such a rule.
+func (acc *Account) EverNamed(kind, feature, user string) bool {
+	return slices.ContainsFunc(acc.policies, func(p *history.PolicyText) bool {
+		return slices.ContainsFunc(Rules(p, kind, feature), func(r *history.PolicyRule) bool { return Means(p, r, user) })
+	})
+}
+
+// Priority is how far ahead in the queue a policy puts a user's requests.
+func Priority(p *history.PolicyText, user string) int {
+	most, found := 0, false
+	if p != nil {
+		for _, g := range p.Groups {
+			if g.Priority != 0 && slices.Contains(g.Members, user) && (!found || g.Priority > most) {
+				most, found = g.Priority, true
+			}
+		}
+	}
+	return most
+}
+
+// Priorities are the lowest and the highest that a user has in the run.
+func (acc *Account) Priorities(user string) (low, high int) {
+	for _, p := range acc.policies {
+		n := Priority(p, user)
+		low, high = min(low, n), max(high, n)
+	}
+	return low, high
+}
+
+// Held is how many seats of a feature those hold whom a rule means.
+func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
+	for _, p := range acc.Leases {
+		if p.Feature == feature && Means(acc.Policy, r, p.User) {
+			n += p.Count
+		}
+	}
+	return n
+}
+
+// Unfilled is how many reserved seats nobody holds for whom they are. Each seat fills one
+// reservation; they are dealt out so that as many are filled as can be.
+func (acc *Account) Unfilled(feature string) int {
+	list := Rules(acc.Policy, "reserve", feature)
+	if len(list) == 0 {
+		return 0
+	}
+	var wanted []*history.PolicyRule // once for each seat
+	left := 0
+	if p := acc.Pools[feature]; p != nil {
+		left = p.Total
+	}
+	for _, r := range list {
+		for range min(r.Seats, left) {
+			wanted = append(wanted, r)
+			left--
+		}
+	}
+	filled := make([]string, len(wanted)) // by whose seat
+	n := len(wanted)
+	for _, p := range acc.Leases {
+		for range p.Count {
+			if p.Feature == feature && acc.fills(p.User, wanted, filled, make([]bool, len(wanted))) {
+				n--
+			}
+		}
+	}
+	return n
+}
+
+// fills finds a reserved seat for one more seat of the user, moving others where they fit.
+func (acc *Account) fills(user string, wanted []*history.PolicyRule, filled []string, tried []bool) bool {
+	for i, r := range wanted {
+		if tried[i] || !Means(acc.Policy, r, user) {
+			continue
+		}
+		tried[i] = true
+		if filled[i] == "" || acc.fills(filled[i], wanted, filled, tried) {
+			filled[i] = user
+			return true
+		}
+	}
+	return false
+}
+
+// MayHave says that nothing but a lack of seats can keep one who waits from a feature.
+func (acc *Account) MayHave(x *Place, feature string) bool {
+	return !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && !acc.Named("exclude", feature, x.User)
+}

@@ -1,0 +1,200 @@
+package lease_test
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// The model's part about policies: the rules without index, flow or counters. What is held is read
+// from the list of leases, and reservations are filled seat by seat.
+
+// is says whether a principal is a subject.
+func is(who lease.Principal, s lease.Subject) bool {
+	switch s.Type {
+	case lease.SubjectUser:
+		return who.User == s.Name
+	case lease.SubjectHost:
+		return who.Host == s.Name
+	case lease.SubjectGroup:
+		members := map[string][]string{"odd": {"u1", "u3"}, "low": {"u0", "u1", "u2"}}
+		return slices.Contains(members[s.Name], who.User)
+	}
+	return true
+}
+
+// standing is what the model reads of one feature.
+type standing struct {
+	policy lease.Policy
+	status lease.PoolStatus
+	leases []lease.Lease
+	most   int // seats that may be used, overdraft included
+	// charges are the seats and the first holder of each charge.
+	charges map[uint32]charge
+}
+
+type charge struct {
+	who   lease.Principal
+	seats int
+}
+
+func standingIn(pools []lease.PoolStatus, all []lease.Lease, policy lease.Policy, name string) standing {
+	s := standing{policy: policy, charges: map[uint32]charge{}}
+	for _, p := range pools {
+		if p.Feature == name {
+			s.status = p
+		}
+	}
+	allowed := 0
+	for _, x := range s.policy.Rules {
+		if x.Kind == lease.RuleMaxOverdraft && x.Feature == name {
+			allowed = min(x.Seats, s.status.LicensedOverdraft)
+			break
+		}
+	}
+	s.most = s.status.Total + allowed
+	for _, l := range all {
+		if l.Feature == name {
+			s.leases = append(s.leases, l)
+		}
+		c, known := s.charges[l.Charge]
+		if !known {
+			c.who = l.Principal
+		}
+		c.seats = max(c.seats, cost(l.Feature, l.Count, name))
+		s.charges[l.Charge] = c
+	}
+	return s
+}
+
+// unfilled fills the reservations of a feature seat by seat and gives what is left, if who
+// held n seats more.
+func (s *standing) unfilled(who lease.Principal, n int) (left int) {
+	var slots []lease.Subject // one for each reserved seat
+	room := s.status.Total
+	for _, x := range s.policy.Rules {
+		if x.Kind == lease.RuleReserve && x.Feature == s.status.Feature {
+			for range min(x.Seats, room) {
+				slots = append(slots, x.Who)
+			}
+			room -= min(x.Seats, room)
+		}
+	}
+	var seats []lease.Principal
+	for _, c := range s.charges {
+		for range c.seats {
+			seats = append(seats, c.who)
+		}
+	}
+	for range n {
+		seats = append(seats, who)
+	}
+	owner := make([]int, len(slots)) // of a slot: seat + 1
+	var place func(seat int, seen []bool) bool
+	place = func(seat int, seen []bool) bool {
+		for i, slot := range slots {
+			if seen[i] || !is(seats[seat], slot) {
+				continue
+			}
+			seen[i] = true
+			if owner[i] == 0 || place(owner[i]-1, seen) {
+				owner[i] = seat + 1
+				return true
+			}
+		}
+		return false
+	}
+	filled := 0
+	for seat := range seats {
+		if place(seat, make([]bool, len(slots))) {
+			filled++
+		}
+	}
+	return len(slots) - filled
+}
+
+// verdict says what a checkout of n seats by who must come to: "" is a grant.
+func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
+	if n > s.most {
+		return lease.TooManyRequested
+	}
+	charged := 0
+	for _, c := range s.charges {
+		charged += c.seats
+	}
+	asked, without := n, *s
+	for _, l := range s.leases { // what lingers for who is taken up
+		if l.State == lease.Lingering && l.Principal == who {
+			n = max(0, n-s.charges[l.Charge].seats)
+			without.charges = maps.Clone(s.charges)
+			without.charges[l.Charge] = charge{who, s.charges[l.Charge].seats - (asked - n)}
+			break
+		}
+	}
+	if len(s.rulesFor(lease.RuleExclude, who)) > 0 {
+		return lease.Excluded
+	}
+	before, after := s.unfilled(who, 0), s.unfilled(who, n)
+	if own := without.unfilled(who, 0) - after; own < asked && s.leftOut(who) {
+		nobody := *s
+		nobody.charges = nil
+		if nobody.unfilled(who, 0)-nobody.unfilled(who, asked) == asked {
+			return lease.ReservedForOthers // they are in use now
+		}
+		return lease.NotIncluded // a seat that fills a reservation needs no other leave
+	}
+	if own := before - after; own < n {
+		for _, x := range s.rulesFor(lease.RuleMax, who) {
+			if s.heldBy(x.Who)+n-own > x.Seats {
+				return lease.MaxReached
+			}
+		}
+	}
+	switch {
+	case charged+n > s.most && n > 0:
+		return lease.NoSeats
+	case n > 0 && charged+n+after > max(s.most, charged+before):
+		return lease.ReservedForOthers
+	}
+	return ""
+}
+
+// draftCost is what a seat of draft costs in units.
+const draftCost = 2
+
+// cost is what count seats of a feature take from a pool: its own seats, or tokens.
+func cost(feature string, count int, pool string) int {
+	switch {
+	case feature == pool:
+		return count
+	case feature == "draft" && pool == "units":
+		return draftCost * count
+	}
+	return 0
+}
+
+// rulesFor lists the rules of a kind that are about the feature and the principal.
+func (s *standing) rulesFor(kind lease.RuleKind, who lease.Principal) (list []lease.Rule) {
+	for _, x := range s.policy.Rules {
+		if x.Kind == kind && (x.Feature == "" || x.Feature == s.status.Feature) && is(who, x.Who) {
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+// leftOut reports whether the feature has an allow list without the principal.
+func (s *standing) leftOut(who lease.Principal) bool {
+	return len(s.rulesFor(lease.RuleInclude, who)) == 0 &&
+		slices.ContainsFunc(s.policy.Rules, func(x lease.Rule) bool { return x.Kind == lease.RuleInclude && x.Feature == s.status.Feature })
+}
+
+func (s *standing) heldBy(subject lease.Subject) (n int) {
+	for _, c := range s.charges {
+		if is(c.who, subject) {
+			n += c.seats
+		}
+	}
+	return n
+}

@@ -1,0 +1,271 @@
+package lease_test
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// The model's part about the queue and bookings: what must hold across one command, also where they
+// meet priorities, reservations, caps, tokens and lingering seats.
+
+// view is what listings show between two commands.
+type view struct {
+	now      lease.Time
+	policy   lease.Policy
+	places   []lease.Place
+	leases   []lease.Lease
+	bookings []lease.Booking
+	pools    map[string]*standing // of queueFeatures
+}
+
+func viewOf(b *lease.Book) view {
+	v := view{now: b.Now(), policy: b.Policy(""), places: b.Queue("", "", 1000), bookings: b.ListBookings("", 1000), pools: map[string]*standing{}}
+	v.leases, _ = b.Leases(lease.Filter{}, 0, 1000)
+	pools := b.Pools("")
+	for _, f := range queueFeatures {
+		s := standingIn(pools, v.leases, v.policy, f)
+		v.pools[f] = &s
+	}
+	return v
+}
+
+// free is how many seats of a pool are neither charged nor booked; below 0 after a smaller licence.
+func (v *view) free(pool string) int {
+	n := v.pools[pool].most - v.pools[pool].heldBy(lease.Subject{})
+	for _, x := range v.bookings {
+		for _, l := range x.Lines {
+			n -= cost(l.Feature, l.Count-l.Used, pool)
+		}
+	}
+	return n
+}
+
+// open is how many of those are not reserved either.
+func (v *view) open(pool string) int {
+	return v.free(pool) - v.pools[pool].unfilled(lease.Principal{}, 0)
+}
+
+// held is how many seats of a feature a session holds.
+func (v *view) held(id lease.SessionID, feature string) int {
+	for _, l := range v.leases {
+		if l.Session == id && l.Feature == feature && l.State != lease.Lingering {
+			return l.Count
+		}
+	}
+	return 0
+}
+
+// wants is what a place still needs of a pool.
+func (v *view) wants(x lease.Place, pool string) (n int) {
+	for _, it := range x.Items {
+		if v.held(x.Session, it.Feature) == 0 {
+			n += cost(it.Feature, it.Count, pool)
+		}
+	}
+	return n
+}
+
+func (v *view) place(ticket uint64) (lease.Place, bool) {
+	if i := slices.IndexFunc(v.places, func(x lease.Place) bool { return x.Ticket == ticket }); i >= 0 {
+		return v.places[i], true
+	}
+	return lease.Place{}, false
+}
+
+func (v *view) priority(who lease.Principal) int {
+	for _, g := range v.policy.Groups {
+		if g.Priority != 0 && slices.Contains(g.Members, who.User) {
+			return g.Priority
+		}
+	}
+	return 0
+}
+
+func servedBefore(x, y lease.Place) bool {
+	return x.Priority > y.Priority || x.Priority == y.Priority && x.Ticket < y.Ticket
+}
+
+// queueStep is one command with all that can be seen of it.
+type queueStep struct {
+	cmd           lease.Command
+	reply         lease.Reply
+	events        []lease.Event
+	before, after view
+	ofJobs        map[lease.ID]bool
+}
+
+func (s *queueStep) judge() error {
+	errs := []error{s.orderHolds(), s.nobodyStarves(), s.conserved(), s.refusedRightly()}
+	for i, e := range s.events {
+		if e.Kind != lease.Granted {
+			continue
+		}
+		own := s.placeServedBy(i)
+		s.ofJobs[e.Lease.ID] = own.Booking != ""
+		for _, pool := range queueFeatures {
+			if cost(e.Feature, 1, pool) > 0 {
+				errs = append(errs, s.overtakesNobody(e, own, pool), s.policyAllows(i, pool))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// orderHolds wants the queue sorted by priority and arrival. A place keeps its first priority.
+func (s *queueStep) orderHolds() error {
+	for i, x := range s.after.places {
+		want := s.after.priority(x.Principal)
+		if old, ok := s.before.place(x.Ticket); ok {
+			want = old.Priority
+		}
+		if x.Priority != want || i > 0 && !servedBefore(s.after.places[i-1], x) {
+			return fmt.Errorf("order: place %d should have priority %d in %+v", x.Ticket, want, s.after.places)
+		}
+	}
+	return nil
+}
+
+// placeServedBy is the place that the grant at events[i] serves; for a newcomer, the one that it
+// would have got. A place ends right after its grants.
+func (s *queueStep) placeServedBy(i int) lease.Place {
+	g := s.events[i]
+	c, _ := s.cmd.(lease.Checkout)
+	if b, ok := s.cmd.(lease.Borrow); ok {
+		c.Items = []lease.Item{b.Item}
+	}
+	direct := slices.ContainsFunc(s.reply.Leases, func(l lease.Lease) bool { return l.Ref == g.Lease })
+	for _, e := range s.events[i:] {
+		if e.Kind != lease.Dequeued || e.Session != g.Session || e.Reason != "" {
+			continue
+		}
+		if x, ok := s.before.place(e.Ticket); ok && (!direct || slices.Equal(x.Items, c.Items) && x.Booking == c.Booking) {
+			return x
+		}
+		break
+	}
+	return lease.Place{Ticket: math.MaxUint64, Priority: s.after.priority(g.Principal), Booking: c.Booking}
+}
+
+// overtakesNobody wants enough seats left after a grant for all places that were ahead of it.
+func (s *queueStep) overtakesNobody(g lease.Event, own lease.Place, pool string) error {
+	lingered := slices.ContainsFunc(s.events, func(e lease.Event) bool {
+		return e.Release == lease.ReleasedLingerOver && e.Feature == g.Feature && e.Principal == g.Principal
+	})
+	if own.Booking != "" || lingered || len(s.after.pools[pool].rulesFor(lease.RuleReserve, g.Principal)) > 0 {
+		return nil // it may have got seats that those ahead could not have
+	}
+	claimed := 0
+	for _, x := range s.after.places {
+		if old, waited := s.before.place(x.Ticket); waited && servedBefore(x, own) && !old.Aside && !x.Aside {
+			claimed += s.after.wants(x, pool)
+		}
+	}
+	if free := s.after.free(pool); claimed > 0 && free < claimed {
+		return fmt.Errorf("overtaken: session %d got %s; those ahead want %d of %s, %d are free; queue %+v", g.Session[0], g.Feature, claimed, pool, free, s.before.places)
+	}
+	return nil
+}
+
+// nobodyStarves wants no place to wait that could be served together with all ahead of it.
+func (s *queueStep) nobodyStarves() error {
+	v, left := &s.after, map[string]int{}
+	for _, pool := range queueFeatures {
+		left[pool] = v.open(pool)
+	}
+	for _, x := range v.places {
+		if x.Aside {
+			continue
+		}
+		fits := x.Booking == "" && v.asksPlainly(x)
+		for _, pool := range queueFeatures {
+			n := v.wants(x, pool)
+			fits = fits && n <= max(0, left[pool])
+			left[pool] -= n
+		}
+		if fits {
+			return fmt.Errorf("starved: place %d could have %v, and %v would be left; queue %+v; policy %+v", x.Ticket, x.Items, left, v.places, v.policy.Rules)
+		}
+	}
+	return nil
+}
+
+// asksPlainly reports whether only a lack of seats can hold a place up. An item that is named twice,
+// or held in another number, is refused when its client asks again.
+func (v *view) asksPlainly(x lease.Place) bool {
+	for i, it := range x.Items {
+		held := v.held(x.Session, it.Feature)
+		if held > 0 && held != it.Count || slices.ContainsFunc(x.Items[:i], func(y lease.Item) bool { return y.Feature == it.Feature }) {
+			return false
+		}
+	}
+	return true
+}
+
+// policyAllows judges the grant at events[i], which may come from the queue, by the policy in force.
+func (s *queueStep) policyAllows(i int, pool string) error {
+	who, now := s.events[i].Principal, s.after.pools[pool]
+	reserved := len(now.rulesFor(lease.RuleReserve, who)) > 0
+	if len(now.rulesFor(lease.RuleExclude, who)) > 0 || now.leftOut(who) && !reserved {
+		return fmt.Errorf("policy: %v got %s and may not use it: %+v", who, pool, now.policy.Rules)
+	}
+	for _, limit := range now.rulesFor(lease.RuleMax, who) {
+		held := now.heldBy(limit.Who)
+		for _, later := range s.events[i+1:] { // these may pass the cap by a reservation
+			if later.Kind == lease.Granted && is(later.Principal, limit.Who) {
+				held -= cost(later.Feature, later.Count, pool)
+			}
+		}
+		if !reserved && held > max(limit.Seats, s.before.pools[pool].heldBy(limit.Who)) {
+			return fmt.Errorf("policy: %v got %s, and %d are held in spite of %+v", who, pool, held, limit)
+		}
+	}
+	return nil
+}
+
+// conserved wants charged, booked and reserved seats to fit into what there is. Only a licence or a
+// policy may make an excess grow.
+func (s *queueStep) conserved() error {
+	switch s.cmd.(type) {
+	case lease.InstallLicence, lease.ApplyPolicy:
+		return nil
+	}
+	// A booking gets back the seats of its job, also those that filled a reservation.
+	rebooked := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended && s.ofJobs[e.Lease.ID] })
+	for _, pool := range queueFeatures {
+		if s.after.free(pool) < min(0, s.before.free(pool)) || !rebooked && s.after.open(pool) < min(0, s.before.open(pool)) {
+			return fmt.Errorf("conservation: of %s %d seats are free and %d open, before %d and %d", pool, s.after.free(pool), s.after.open(pool), s.before.free(pool), s.before.open(pool))
+		}
+	}
+	return nil
+}
+
+// refusedRightly wants a job to get what is booked for it, and a cap or allow list to refuse only
+// where the model does.
+func (s *queueStep) refusedRightly() error {
+	c, ok := s.cmd.(lease.Checkout)
+	if !ok || s.reply.Refusal == nil || len(c.Items) != 1 || s.before.pools[c.Items[0].Feature] == nil {
+		return nil
+	}
+	it, reason := c.Items[0], s.reply.Refusal.Reason
+	pool := s.before.pools[it.Feature]
+	switch reason {
+	case lease.NoSeats, lease.InQueue, lease.ReservedForOthers:
+		for _, x := range s.before.bookings {
+			l := x.Lines[0]
+			kept := x.ID == c.Booking && s.before.now.Add(x.Remaining) > s.after.now && l.Feature == it.Feature && l.Count-l.Used >= it.Count
+			if kept && !pool.leftOut(c.Principal) && s.before.free(it.Feature) >= 0 {
+				return fmt.Errorf("booking: the job of %+v was refused: %v", x, s.reply.Refusal)
+			}
+		}
+	case lease.MaxReached, lease.NotIncluded:
+		reclaimed := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended })
+		if want := pool.verdict(c.Principal, it.Count); want != reason && !reclaimed {
+			return fmt.Errorf("policy: %v, and the model says %q", s.reply.Refusal, want)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,155 @@
+package rpc
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// attributes has for each field of lease.Entitlement a change that gives it another valid value.
+// It is nil for what no file can say, because the ledger derives it from a suite.
+var attributes = map[string]func(e *lease.Entitlement){
+	"Feature":            func(e *lease.Entitlement) { e.Feature = "other" },
+	"Version":            func(e *lease.Entitlement) { e.Version = "2" },
+	"Count":              func(e *lease.Entitlement) { e.Count = 2 },
+	"Start":              func(e *lease.Entitlement) { e.Start = someDay },
+	"Expiry":             func(e *lease.Entitlement) { e.Expiry += oneDay },
+	"Serial":             func(e *lease.Entitlement) { e.Serial = "other" },
+	"Profile.Lifespan":   func(e *lease.Entitlement) { e.Profile.Lifespan = time.Minute },
+	"Profile.Grace":      func(e *lease.Entitlement) { e.Profile.Grace = time.Minute },
+	"Share.By":           func(e *lease.Entitlement) { e.Share.By = lease.MaskUser },
+	"Share.MaxSessions":  func(e *lease.Entitlement) { e.Share.MaxSessions = 2 },
+	"Share.Total":        func(e *lease.Entitlement) { e.Share.Total = 9 },
+	"Terms.Suite":        nil,
+	"Terms.Uncounted":    func(e *lease.Entitlement) { e.Uncounted, e.Count = true, 0 },
+	"Terms.BorrowHours":  func(e *lease.Entitlement) { e.BorrowHours = 5 },
+	"Terms.LingerMin":    func(e *lease.Entitlement) { e.LingerMin = time.Hour },
+	"Terms.IdleFloor":    func(e *lease.Entitlement) { e.IdleFloor = time.Hour },
+	"Terms.MinCheckout":  func(e *lease.Entitlement) { e.MinCheckout = time.Hour },
+	"Terms.Variant":      func(e *lease.Entitlement) { e.Variant = "site" },
+	"Terms.Draw.Of":      func(e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 1, Per: 1} },
+	"Terms.Draw.Cost":    func(e *lease.Entitlement) { e.Draw = lease.Draw{Of: "units", Cost: 2, Per: 1} },
+	"Terms.Draw.Per":     nil,
+	"Terms.Draw.Suite":   nil,
+	"Terms.Draw.Version": nil,
+	"Overdraft":          func(e *lease.Entitlement) { e.Overdraft = 1 },
+	"GraceDays":          func(e *lease.Entitlement) { e.GraceDays = 3 },
+	"Issued":             func(e *lease.Entitlement) { e.Issued = someDay },
+	"Supersedes":         func(e *lease.Entitlement) { e.Supersedes = []string{"old"} },
+	"Zone":               func(e *lease.Entitlement) { e.Zone, e.Expiry = 60, e.Expiry-oneDay/24 },
+	"Package.Components": func(e *lease.Entitlement) { e.Package.Components = someParts },
+	"Package.Suite":      func(e *lease.Entitlement) { e.Package = lease.Package{Suite: true, Components: someParts} },
+}
+
+const (
+	oneDay  = lease.Calendar(24 * time.Hour / time.Millisecond)
+	someDay = 20_000 * oneDay
+)
+
+var someParts = []lease.Component{{Feature: "part", Count: 1}}
+
+func fieldNames(kind reflect.Type, prefix string) (names []string) {
+	for f := range kind.Fields() {
+		if f.Type.Kind() == reflect.Struct {
+			names = append(names, fieldNames(f.Type, prefix+f.Name+".")...)
+		} else {
+			names = append(names, prefix+f.Name)
+		}
+	}
+	return names
+}
+
+// Each failure names a place that a new field of lease.Entitlement has to reach. The test is here
+// because this package sees all of them.
+func TestALicenceAttributeIsHandledEverywhere(t *testing.T) {
+	plain := lease.Entitlement{Feature: "cad", Version: "1", Count: 1, Expiry: someDay + 9*oneDay, Serial: "1", Profile: lease.DefaultProfile, Share: lease.DefaultShareRule}
+	shown := []*pb.License{LicenseMessage(licenceWith(plain), nil, someDay)}
+	for _, name := range fieldNames(reflect.TypeFor[lease.Entitlement](), "") {
+		change, known := attributes[name]
+		if !known {
+			t.Errorf("%s is new: add it to attributes. Also give it a limit in Entitlement.Check, a place in docs/licences.md, and show it in "+
+				"cmd/seatkeeper/internal/admin and, if it is one of lease.Terms, in entitledPB", name)
+		}
+		if change == nil {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			e := plain
+			change(&e)
+			l := licenceWith(e)
+			if read, err := license.Parse(license.Format(l)); err != nil || !reflect.DeepEqual(read.Entitlements, l.Entitlements) {
+				t.Errorf("a file loses it (%v): see Format and Parse in lease/license", err)
+			}
+			if got := ledgerWith(t, e).Licences("")[0].Entitlements; !reflect.DeepEqual(got, l.Entitlements) {
+				t.Error("the log loses it: see fsm/entitlement.go; a licence that has it must be a new kind of command")
+			}
+			message := LicenseMessage(l, nil, someDay)
+			if slices.ContainsFunc(shown, func(m *pb.License) bool { return proto.Equal(m, message) }) {
+				t.Error("the API does not show it: see LicenseMessage")
+			}
+			shown = append(shown, message)
+
+			if !strings.HasPrefix(name, "Terms.") && !strings.HasPrefix(name, "Profile.") && !strings.HasPrefix(name, "Share.") {
+				return // it is no part of a pool's key
+			}
+			other := plain
+			other.Serial = "2"
+			if !maps.Equal(chargedBy(t, "cad", e, other), chargedBy(t, "cad", other, e)) {
+				t.Error("which pool serves depends on which came first, so replicas would differ: see compareTerms and PoolKey.compare in lease")
+			}
+			if e.Draw.Of != "" || e.Uncounted { // a suite costs no tokens, and its components are always uncounted
+				return
+			}
+			e.Package = lease.Package{Suite: true, Components: someParts}
+			other.Package = e.Package
+			for _, p := range ledgerWith(t, e, other).Pools("") {
+				if p.Total != 1 {
+					t.Errorf("%s is paid by %d seats and its suite has one: see paidBy and Entitlement.part in lease", p.Feature, p.Total)
+				}
+			}
+		})
+	}
+}
+
+func licenceWith(lines ...lease.Entitlement) lease.Licence {
+	return lease.Licence{ID: "L", Vendor: "acme", Tenant: lease.DefaultTenant, Issued: someDay, Entitlements: lines}
+}
+
+// ledgerWith installs a licence through the log.
+func ledgerWith(t *testing.T, lines ...lease.Entitlement) (book *lease.Book) {
+	t.Helper()
+	data, err := fsm.EncodeBatch(0, 0, someDay, []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: licenceWith(lines...)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := fsm.New(fsm.Options{})
+	if r := f.Apply(&raft.Log{Index: 1, Data: data}).(fsm.Outcome).Replies[1].Refusal; r != nil {
+		t.Fatal(r)
+	}
+	f.Read(func(b *lease.Book) { book = b }) // f is not used again
+	return book
+}
+
+// chargedBy returns what one checkout charges to each pool.
+func chargedBy(t *testing.T, feature string, lines ...lease.Entitlement) map[lease.PoolKey]uint32 {
+	t.Helper()
+	b, charged := ledgerWith(t, lines...), map[lease.PoolKey]uint32{}
+	if r := b.Apply(2, lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: []lease.Item{{Feature: feature, Count: 1}}}).Refusal; r != nil {
+		t.Fatal(r)
+	}
+	for _, p := range b.Freeze().Pools {
+		charged[p.PoolKey] = p.Charged
+	}
+	return charged
+}
