@@ -136,11 +136,14 @@ func TestWithoutLingerAReturnGoesWrong(t *testing.T) {
 	w.equal("charged", w.used("cad"), 0)
 }
 
-// Every rule of the queue and the bookings is taken away in turn: the random programs
+// Every rule of queue, bookings and policy is taken away in turn: the random programs
 // must see it.
 func TestWithoutAQueueGuardSomeProgramGoesWrong(t *testing.T) {
 	t.Cleanup(func() { lease.Break("") })
-	for _, g := range []lease.Guard{lease.GuardOvertake, lease.GuardServe, lease.GuardOffer, lease.GuardBooked, lease.GuardLack} {
+	for _, g := range []lease.Guard{
+		lease.GuardOvertake, lease.GuardServe, lease.GuardOffer, lease.GuardBooked, lease.GuardLack,
+		lease.GuardReserve, lease.GuardReserveFirst, lease.GuardExclude, lease.GuardMax, lease.GuardInclude,
+	} {
 		t.Run(string(g), func(t *testing.T) {
 			lease.Break(g)
 			defer lease.Break("")
