@@ -42,7 +42,7 @@ type mixture struct {
 func TestRulesHoldWhereTheyMeet(t *testing.T) {
 	seeds := 20
 	if testing.Short() { // make stories tries all
-		seeds = 5
+		seeds = 2
 	}
 	if s := os.Getenv("SEATKEEPER_PROPERTY_SEEDS"); s != "" {
 		var err error

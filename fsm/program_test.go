@@ -179,7 +179,7 @@ func shrink(prog []operation, class string) []operation {
 func TestReplicasAgreeWhateverTheirHistory(t *testing.T) {
 	lasts, first := 30*time.Second, uint64(time.Now().UnixNano())
 	if testing.Short() { // make stories tries them for longer
-		lasts = 5 * time.Second
+		lasts = 2 * time.Second
 	}
 	if s := os.Getenv("SEATKEEPER_PROGRAMS_FOR"); s != "" {
 		var err error

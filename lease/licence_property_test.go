@@ -166,7 +166,7 @@ func TestSeatsOfTokensAndSuitesAreConserved(t *testing.T) {
 	total := map[string]int{}
 	for seed := range propertySeeds(t) {
 		p := newRichProgram(seed)
-		if err := p.runRich(propertySteps); err != nil {
+		if err := p.runRich(inFull(propertySteps, propertySteps/3)); err != nil {
 			t.Fatalf("seed %d, command %d: %v", seed, len(p.sent), err)
 		}
 		for k, n := range p.stats {

@@ -223,7 +223,7 @@ const rulerSteps = 400
 
 func TestPoliciesOverRandomPrograms(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range inFull[uint64](60, 15) {
+	for seed := range inFull[uint64](60, 8) {
 		r := newRuler(seed)
 		if err := r.run(rulerSteps); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

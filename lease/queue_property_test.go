@@ -206,7 +206,7 @@ func (p *queueProgram) run(steps int) (err error) {
 
 func TestTheQueueIsFairWhateverHappens(t *testing.T) {
 	total := map[string]int{}
-	for seed := range propertySeeds(t) {
+	for seed := range inFull[uint64](8, 2) * propertySeeds(t) {
 		p := newQueueProgram(seed)
 		if err := p.run(600); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

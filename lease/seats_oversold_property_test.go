@@ -175,7 +175,7 @@ func shift(seed uint64, steps int) (map[string]int, error) {
 
 func TestAFeatureNeverHasMoreSeatsOutThanAreLicensed(t *testing.T) {
 	total := map[string]int{}
-	for seed := range 4 * propertySeeds(t) {
+	for seed := range inFull[uint64](4, 1) * propertySeeds(t) {
 		seen, err := shift(seed, 600)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)

@@ -92,9 +92,12 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 
 // Names that nobody has licensed have one bound together, and take nothing from others.
 func TestInventedTenantsShareOneBoundOfSessions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("opens 100,000 sessions; make stories runs it")
+	}
 	w := newWorld(t, feature("cad", 1))
 	invented := func(n uint64) lease.Checkout { return stranger(n, fmt.Sprint("t", n%5000), "cad") }
-	w.equal("sessions of strangers", w.flood(lease.NoFeature, inFull(2*lease.MaxUnleased, lease.MaxUnleased+lease.MaxUnleased/10), invented), lease.MaxUnleased)
+	w.equal("sessions of strangers", w.flood(lease.NoFeature, 2*lease.MaxUnleased, invented), lease.MaxUnleased)
 	w.refused(lease.Overloaded, stranger(1<<40, "new", "cad"))
 	w.refused(lease.NoFeature, stranger(1<<41, "default", "mesh"))
 

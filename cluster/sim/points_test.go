@@ -29,7 +29,7 @@ func pointsOf(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 func TestNoCrashPointLosesAnything(t *testing.T) {
 	wanted := *points
 	if testing.Short() { // make stories tries all
-		wanted = min(wanted, 30)
+		wanted = min(wanted, 12)
 	}
 	var list []CrashPoint
 	for seed := uint64(1); len(list) < wanted; seed++ {

@@ -137,7 +137,7 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 	var total sums
 	bad, worlds := 0, *seeds
 	if testing.Short() { // make stories simulates all
-		worlds = min(worlds, 10)
+		worlds = min(worlds, 4) // plain and ruled, each with and without liveness
 	}
 	start := time.Now()
 	spread(worlds, func(i int) bool {
@@ -167,17 +167,18 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 // What the simulator breaks on purpose must be found by the check that is there for it.
 func TestSabotageIsFound(t *testing.T) {
 	for _, c := range []struct {
-		what Sabotage
-		by   string
+		what   Sabotage
+		by     string
+		faults []string // that bring it out; none: any
 	}{
-		{NoSync, "C8"},
-		{StoppedClock, "C11"},
+		{NoSync, "C8", []string{"power-fail"}},
+		{StoppedClock, "C11", nil},
 	} {
 		t.Run(string(c.what), func(t *testing.T) {
 			var mu sync.Mutex
 			found := false
 			spread(20, func(i int) bool {
-				r := play(t, Config{Seed: 1 + uint64(i), Length: 2 * time.Minute, Mode: Liveness, Sabotage: c.what, StopAtFirst: c.what == StoppedClock})
+				r := play(t, Config{Seed: 1 + uint64(i), Length: 2 * time.Minute, Mode: Liveness, Sabotage: c.what, Faults: c.faults, StopAtFirst: c.what == StoppedClock})
 				mu.Lock()
 				defer mu.Unlock()
 				for _, v := range r.Violations {

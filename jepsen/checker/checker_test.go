@@ -10,14 +10,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-func judge(t *testing.T, m *mini) (*Run, Report) {
+func judge(t *testing.T, m *mini, only ...string) (*Run, Report) {
 	t.Helper()
 	test, ops, audits := m.run()
 	r, err := NewRun(test, ops, audits)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return r, Judge(r, Options{Dir: t.TempDir()})
+	return r, Judge(r, Options{Dir: t.TempDir(), Only: only})
 }
 
 func red(rep Report) (names []string) {

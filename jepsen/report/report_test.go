@@ -214,13 +214,13 @@ func TestVerdictIsShownAsItIs(t *testing.T) {
 	}
 }
 
-// huge is an hour with half a million operations, many faults, pools and errors.
-func huge() (*tape, *checker.Run) {
-	const calls, faults, tenants = 250_000 / tenth, 5000, 400
+// huge is an hour with so many calls, and many faults, pools and errors.
+func huge(calls int64) (*tape, *checker.Run) {
+	const faults, tenants = 5000, 400
 	long := strings.Repeat("x", 500)
 	t := &tape{test: checker.Test{Seed: 1, Nodes: []string{"n1", "n2", "n3", "n4", "n5"}, Concurrency: 10, Limits: checker.DefaultLimits()}}
 	end := 3600 * second
-	for i := range int64(calls) {
+	for i := range calls {
 		at := end / calls * i
 		p := history.Process(i % 10)
 		feature := fmt.Sprint("feature-", i%tenants)
@@ -275,9 +275,13 @@ func TestHugeRunHasASmallPageSoon(t *testing.T) {
 		largest = 3 << 20
 		longest = 2 * time.Minute // ends what grows with the square of the run; two seconds are usual
 	)
-	m, r := huge()
+	calls := 250_000
+	if testing.Short() { // make stories draws all
+		calls /= 10
+	}
+	m, r := huge(int64(calls))
 	all := r.Faults
-	if len(r.Pairs) < 200_000/tenth || len(all) < 5000 {
+	if len(r.Pairs) < calls*4/5 || len(all) < 5000 {
 		t.Fatalf("%d operations, %d faults", len(r.Pairs), len(all))
 	}
 	for _, faults := range []int{mostLabels, mostDrawn, len(all)} { // at the bounds and beyond

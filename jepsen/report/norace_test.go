@@ -1,6 +1,0 @@
-//go:build !race
-
-package report
-
-// tenth is for the race detector alone.
-const tenth = 1
