@@ -60,7 +60,7 @@ func newJudge() judge {
 	return judge{tokens: map[string]lease.Token{}, beliefs: map[lease.Ref]belief{}, open: map[lease.ID]lease.Event{}, waiting: map[uint64]bool{}, handles: map[lease.Handle]string{}, done: map[string]bool{}}
 }
 
-func look(b *lease.Book) view {
+func viewOf(b *lease.Book) view {
 	v := view{now: b.Now(), leases: map[lease.ID]held{}, sessions: map[lease.SessionID]bool{}, features: map[feature]load{}, bookings: b.ListBookings("", 10)}
 	for _, p := range b.Pools("") {
 		k := feature{p.Tenant, p.Vendor, p.Feature, p.Suite}
@@ -105,7 +105,7 @@ func (j *judge) saw(cmd lease.Command, r lease.Reply, b *lease.Book, events []le
 		return
 	}
 	was := j.is
-	j.is = look(b)
+	j.is = viewOf(b)
 	_, restored := cmd.(fsm.Restore)
 	restored = restored && r.Refusal == nil
 	j.records(events, b, restored && j.foreign)

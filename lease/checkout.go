@@ -12,7 +12,7 @@ import (
 
 // request is a checkout with what every step needs to know about who asks.
 type request struct {
-	*Checkout
+	Checkout
 	slot uint32      // of its session; 0: there is none yet
 	row  *sessionRow // of its session; nil: there is none yet
 	who  matched
@@ -20,7 +20,7 @@ type request struct {
 
 // newRequest prepares a checkout for planning. A session keeps the principal that it was opened with.
 func (b *Book) newRequest(c *Checkout, session uint32) request {
-	req, who := request{Checkout: c, slot: session}, c.Principal
+	req, who := request{Checkout: *c, slot: session}, c.Principal
 	if session != 0 {
 		req.row, who = b.sessions.At(session), b.principalOf(session)
 	}

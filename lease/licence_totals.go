@@ -39,7 +39,7 @@ func (b *Book) recount() {
 			}
 			st, stands := &b.state[b.findPool(x.poolKey(e))], standing(x, &named, before, now)
 			st.add(e, pkg, stands)
-			st.noteSource(x, e, stands)
+			st.addSource(x, e, stands)
 		})
 	}
 	b.recountDraws()

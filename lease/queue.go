@@ -68,7 +68,7 @@ type Place struct {
 	Tenant  string
 	Items   []Item
 	Session SessionID
-	// Position counts from 1, in the longest of the waitlists it stands in.
+	// Position counts from 1, in the longest of its waitlists.
 	Position  int
 	Priority  int
 	Principal Principal
@@ -111,7 +111,7 @@ type queueState struct {
 	named map[Handle]uint32
 	// unfit are the places that ask for more than any licence has, or that lack nothing any more.
 	unfit map[uint32]bool
-	// changed are the sessions that hold other leases than when their places were put into waitlists.
+	// changed are the sessions that hold other leases than when their places were put on waitlists.
 	changed []uint32
 }
 

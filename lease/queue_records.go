@@ -188,7 +188,7 @@ func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
 		}
 	}
 	if len(want) != len(b.queue.poolsOf[slot]) {
-		return fmt.Errorf("place %d stands on %d waitlists, not in %d", p.Ticket, len(b.queue.poolsOf[slot]), len(want))
+		return fmt.Errorf("place %d stands on %d waitlists, not on %d", p.Ticket, len(b.queue.poolsOf[slot]), len(want))
 	}
 	return nil
 }
