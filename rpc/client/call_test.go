@@ -290,22 +290,19 @@ func TestRedirectToAnUnknownAddressIsNotFollowed(t *testing.T) {
 	})
 }
 
-func TestLearntNodeCannotAddMembers(t *testing.T) {
+func TestASeatOutlivesTheReplacementOfEveryMachine(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		f := newFake(t, "a:1", "b:1")
-		f.leader = "b:1"
-		_, s := f.open(t, f.config("a:1"), SessionConfig{})
-		take(t, s, "cad") // learns b
-		evil := f.addNode(t, "evil:1")
-		f.set(func() {
-			f.nodes["a:1"].down = true
-			f.peers = []string{"a:1", "b:1", "evil:1"}
-			f.hint, f.leader = "evil:1", "evil:1"
-		})
-		f.nodes["a:1"].srv.Stop()
-		time.Sleep(10 * time.Minute)
-		if evil.dials != 0 {
-			t.Error("followed a redirect that only a learnt node vouched for")
+		f := newFake(t, "a:1", "b:1", "c:1")
+		_, s := f.open(t, f.config("a:1", "b:1", "c:1"), SessionConfig{})
+		l := take(t, s, "cad")
+		machines := []string{"a:1", "b:1", "c:1", "d:1", "e:1", "f:1", "g:1"}
+		for i, fresh := range machines[3:] {
+			f.addNode(t, fresh)
+			old := f.nodes[machines[i]]
+			f.set(func() { old.down, f.peers, f.leader = true, machines[i+1:i+4], fresh })
+			old.srv.Stop()
+			time.Sleep(10 * time.Minute)
+			wantState(t, l, Active)
 		}
 	})
 }

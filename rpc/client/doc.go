@@ -36,5 +36,6 @@
 // Requests that change something carry a sequence number. A lost answer is asked for
 // again with the same number, on any node, so that a retry never takes a second
 // seat. A node that does not lead names the leader; the client follows only to an
-// address it was configured with, or that a configured node lists as a member.
+// address it was configured with, or that a configured node lists as a member. When no
+// configured node answers, those members are asked for the list.
 package client

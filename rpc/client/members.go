@@ -39,7 +39,7 @@ func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]st
 }
 
 // refreshMembers asks the configured addresses for the members of a cluster, in turn, those first that
-// are connected.
+// are connected. If none answers it asks the members that they named: all machines may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	c.planMembers(cluster, membersRetry)
 	var near, slow []string
@@ -53,7 +53,7 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 			slow = append(slow, addr)
 		}
 	}
-	for _, addr := range append(near, slow...) {
+	for _, addr := range slices.Concat(near, slow, c.routes.Learnt(cluster)) {
 		var answer *pb.StatusPeersResponse
 		_, v := c.attempt(ctx, addr, 0, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
 			answer, err = pb.NewClusterClient(cc).StatusPeers(ctx, &pb.StatusPeersRequest{}, opts...)

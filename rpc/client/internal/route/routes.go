@@ -189,3 +189,10 @@ func (t *Table) Learn(cluster string, members []string) {
 	maps.DeleteFunc(t.silent, func(a string, _ lease.Instant) bool { return !slices.Contains(all, a) })
 	maps.DeleteFunc(t.cluster, func(a, _ string) bool { return !slices.Contains(all, a) })
 }
+
+// Learnt lists the members of a cluster that are not among the configured addresses.
+func (t *Table) Learnt(cluster string) []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(t.members[cluster]), func(a string) bool { return slices.Contains(t.Configured, a) })
+}
