@@ -127,15 +127,11 @@ func (b *Book) renewMany(c RenewMany) Reply {
 	if len(c.Sessions) > MaxRenewMany {
 		return tooMany(len(c.Sessions))
 	}
-	slots := make([]uint32, len(c.Sessions)) // a heartbeat opens and closes none
-	for i := range c.Sessions {
-		slots[i] = b.findSession(c.Sessions[i].ID)
-	}
-	b.fetch(slots)
 	out := make([]Renewed, len(c.Sessions))
 	for i := range c.Sessions {
 		beat := &c.Sessions[i]
-		out[i] = b.beat(slots[i], b.authenticate(slots[i], beat.Digest, beat.Incarnation), beat.Incarnation)
+		slot := b.findSession(beat.ID)
+		out[i] = b.beat(slot, b.authenticate(slot, beat.Digest, beat.Incarnation), beat.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
@@ -144,16 +140,13 @@ func (b *Book) renewAt(c RenewAt) Reply {
 	if len(c.Sessions) > MaxRenewMany {
 		return tooMany(len(c.Sessions))
 	}
-	slots := make([]uint32, len(c.Sessions))
-	for i, x := range c.Sessions {
-		if b.marked(x) != nil {
-			slots[i] = x.Slot
-		}
-	}
-	b.fetch(slots)
 	out := make([]Renewed, len(c.Sessions))
 	for i, x := range c.Sessions {
-		out[i] = b.beat(slots[i], b.mayAct(slots[i], x.Incarnation), x.Incarnation)
+		var slot uint32
+		if b.marked(x) != nil {
+			slot = x.Slot
+		}
+		out[i] = b.beat(slot, b.mayAct(slot, x.Incarnation), x.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
@@ -170,21 +163,6 @@ func (b *Book) beat(slot uint32, against Reason, incarnation uint64) Renewed {
 	s := b.editSession(slot, incarnation)
 	b.heartbeat(s)
 	return b.renewed(slot, s)
-}
-
-// fetch reads of each session the rows that its renewal is about to read, and nothing comes of
-// it. They are anywhere in memory: here, where no session depends on another, the processor
-// waits for many at once, and in the renewals for none (BenchmarkRenewMany: 280 ns a session
-// instead of 420). Not inlined, because a sum that nobody wants would not be made.
-//
-//go:noinline
-func (b *Book) fetch(sessions []uint32) (unwanted uint32) {
-	for _, slot := range sessions {
-		if s := b.sessions.At(slot); s != nil && s.First != 0 {
-			unwanted += b.groups.At(b.leases.At(s.First).Group).Pool
-		}
-	}
-	return unwanted
 }
 
 // renewed is the short answer to a heartbeat.
