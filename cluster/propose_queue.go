@@ -47,7 +47,7 @@ func (q *queue) push(w *party) error {
 		q.calls = append(q.calls, c)
 		switch {
 		case c.patient:
-			q.company.came(now, q.patient == 0)
+			q.company.recordHeartbeat(now, q.patient == 0)
 			q.patient++
 		case q.live == q.patient:
 			q.company.eager = now
@@ -55,7 +55,7 @@ func (q *queue) push(w *party) error {
 		q.live++
 		q.bytes += c.size
 	}
-	q.company.crowd(now, q.live+q.unanswered)
+	q.company.recordCrowd(now, q.live+q.unanswered)
 	// Wake makeEntries if an entry is due now, or sooner than its timer is set for.
 	if wait := q.delay(now); wait == 0 || wait > 0 && (before < 0 || wait < before) {
 		q.signal()
@@ -148,7 +148,7 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 		return nil, q.live, wait
 	}
 	if q.live > q.patient {
-		q.company.went(q.live, q.inFlight)
+		q.company.recordEntry(q.live, q.inFlight)
 	}
 	bytes, n := 0, 0
 	for _, c := range q.calls {

@@ -512,3 +512,28 @@ const (
 	// interrupted. Every packet that fits none is tried with all of them.
 	maxGossipKeys = 3
 )
+
+// Settings are the values of the config and their sources; secrets only say that they are
+// there.
+func (l *Loaded) Settings() []rpc.Setting {
+	var list []rpc.Setting
+	for _, f := range l.Fields() {
+		source := l.Origin[f.Key]
+		if source == "" {
+			source = "default"
+		}
+		list = append(list, rpc.Setting{Key: f.Key, Value: f.Text(), Source: source})
+	}
+	return list
+}
+
+// DefaultPeerName is the DNS name that the certificates of nodes have in common, and
+// no client's has: it is what makes a certificate that of a node.
+const DefaultPeerName = "node.seatkeeper"
+
+func (c TLS) NodeName() string {
+	if c.PeerName != "" {
+		return c.PeerName
+	}
+	return DefaultPeerName
+}

@@ -25,7 +25,7 @@ type benchFlags struct {
 	feature            string
 	tenants            []string
 	nodes, port        int
-	dir, logStore      string
+	dir                string
 	serverCPUs, myCPUs []int
 	settings           []string // more of the servers' environment
 }
@@ -38,7 +38,7 @@ func (f *benchFlags) addOwn(cmd *cobra.Command) {
 	p.IntVar(&f.nodes, "nodes", 3, "servers to start, without --addr")
 	p.IntVar(&f.port, "port", 0, "API port of the first server (default: any free ones)")
 	p.StringVar(&f.dir, "data-dir", "", "where the servers keep their data (default: a temporary folder on a real disk, removed at the end)")
-	p.StringVar(&f.logStore, "log-store", "bolt", "log_store of the servers: bolt or wal")
+	p.String("log-store", "bolt", "has no effect: there is one log store")
 	p.IntSliceVar(&f.serverCPUs, "server-cpus", nil, "CPUs of the servers (Linux), for example 0")
 	p.IntSliceVar(&f.myCPUs, "client-cpus", nil, "CPUs of the clients (Linux), for example 1")
 }

@@ -95,7 +95,7 @@ func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 	}
 	d.temporary = temporary
 	for _, n := range d.Nodes {
-		n.cpus, n.env = f.serverCPUs, append([]string{"SEATKEEPER_LOG_STORE=" + f.logStore}, f.settings...)
+		n.cpus, n.env = f.serverCPUs, f.settings
 	}
 	if err := d.checkPorts("--port"); err != nil {
 		return d, err
