@@ -207,7 +207,7 @@ staticcheck: $(TOOLS)/staticcheck ## run staticcheck
 
 .PHONY: arrows
 arrows: ## check which package may import which, and the pinned versions
-	@go test -count=1 .
+	@go test -count=1 ./tools/check
 
 .PHONY: gen
 gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate Go code from the .proto files

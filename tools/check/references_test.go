@@ -1,4 +1,4 @@
-package seatkeeper_test
+package check_test
 
 import (
 	"fmt"

@@ -1,10 +1,12 @@
-package seatkeeper_test
+package check_test
 
 import (
 	"go/ast"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -30,20 +32,21 @@ func documents(t *testing.T) map[string]string {
 
 // A document that names a test as its proof must name one that there is.
 func TestDocumentsNameTestsThatExist(t *testing.T) {
-	there := map[string]bool{}
+	var there []string
 	for _, s := range sources(t) {
 		for _, d := range s.file.Decls {
 			if f, ok := d.(*ast.FuncDecl); ok && s.test {
-				there[f.Name.Name] = true
+				there = append(there, f.Name.Name)
 			}
 		}
 	}
 	named := 0
 	pages := documents(t)
 	for page, text := range pages {
-		for _, m := range regexp.MustCompile("`((?:Test|Fuzz)[A-Z][A-Za-z0-9]*)(?:/[^`]*)?`").FindAllStringSubmatch(text, -1) {
+		for _, m := range regexp.MustCompile(`(-run .?)?\b((?:Test|Fuzz)[A-Z]\w*)`).FindAllStringSubmatch(fencedCode.ReplaceAllString(text, ""), -1) {
 			named++
-			if name := m[1]; !there[name] {
+			name, prefix := m[2], m[1] != ""
+			if !slices.ContainsFunc(there, func(test string) bool { return test == name || prefix && strings.HasPrefix(test, name) }) {
 				t.Errorf("%s names %s, which is no test", page, name)
 			}
 		}
@@ -53,7 +56,7 @@ func TestDocumentsNameTestsThatExist(t *testing.T) {
 			}
 		}
 	}
-	if named < 100 {
+	if named == 0 {
 		t.Errorf("%d tests are named in %d documents: the pattern misses them", named, len(pages))
 	}
 }

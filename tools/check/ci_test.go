@@ -1,6 +1,6 @@
 //go:build linux
 
-package seatkeeper_test
+package check_test
 
 import (
 	"errors"

@@ -1,10 +1,9 @@
-package seatkeeper_test
+package check_test
 
 import (
 	"errors"
 	"go/ast"
 	"go/constant"
-	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
@@ -71,13 +70,19 @@ func TestEveryLimitHasItsReason(t *testing.T) {
 }
 
 // timeOnly imports what the values of limits need.
-type timeOnly struct{ types.Importer }
+type timeOnly struct{}
 
-func (i timeOnly) Import(path string) (*types.Package, error) {
+func (timeOnly) Import(path string) (*types.Package, error) {
 	if path != "time" {
 		return nil, errors.New("not needed")
 	}
-	return i.Importer.Import(path)
+	set := token.NewFileSet()
+	file, err := parser.ParseFile(set, "", `package time; type Duration int64
+const Microsecond, Millisecond, Second, Minute, Hour Duration = 1e3, 1e6, 1e9, 60e9, 3600e9`, 0)
+	if err != nil {
+		return nil, err
+	}
+	return new(types.Config).Check(path, set, []*ast.File{file}, nil)
 }
 
 // docs/limits.md has the exported limits of the rules and of the API, because clients and operators
@@ -98,7 +103,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 		listed[m[3]] = n * units[m[2]]
 	}
 	set := token.NewFileSet()
-	check := types.Config{IgnoreFuncBodies: true, Importer: timeOnly{importer.Default()}, Error: func(error) {}}
+	check := types.Config{IgnoreFuncBodies: true, Importer: timeOnly{}, Error: func(error) {}}
 	for _, room := range limitRooms {
 		code, _ := check.Check(room, set, filesIn(t, set, room), nil) // fails for want of imports
 		for _, name := range code.Scope().Names() {

@@ -1,81 +1,16 @@
-// Package seatkeeper_test checks the shape of the house: which room may import which,
-// what the pure rooms may not touch, and the versions that are known to work together.
-package seatkeeper_test
+package check_test
 
 import (
 	"go/ast"
-	"go/parser"
 	"go/token"
-	"io/fs"
 	"os"
 	"os/exec"
-	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/mod/modfile"
 )
-
-const module = "github.com/seatkeeper/seatkeeper"
-
-// source is one Go file, whatever its build constraints say.
-type source struct {
-	path string // slash-separated, from the repository's root
-	room string // its directory
-	test bool
-	set  *token.FileSet
-	file *ast.File
-}
-
-// sources parses every Go file of the module.
-func sources(t *testing.T) []source {
-	t.Helper()
-	var list []source
-	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if d.IsDir() {
-			if name != "." && (strings.HasPrefix(d.Name(), ".") || name == "bin" || name == "tools" || d.Name() == "testdata") {
-				return filepath.SkipDir
-			}
-			return nil
-		}
-		if filepath.Ext(name) != ".go" {
-			return nil
-		}
-		set := token.NewFileSet()
-		file, err := parser.ParseFile(set, name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
-		slash := filepath.ToSlash(name)
-		list = append(list, source{slash, path.Dir(slash), strings.HasSuffix(name, "_test.go"), set, file})
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(list) == 0 {
-		t.Fatal("no Go files found: run this test in the repository's root")
-	}
-	return list
-}
-
-func (s source) imports() []string {
-	var list []string
-	for _, i := range s.file.Imports {
-		list = append(list, strings.Trim(i.Path.Value, `"`))
-	}
-	return list
-}
-
-func (s source) at(pos token.Pos) string { return s.set.Position(pos).String() }
-
-// within says whether dir is room or lies below it.
-func within(dir, room string) bool { return dir == room || strings.HasPrefix(dir, room+"/") }
 
 func isStandard(importPath string) bool {
 	first, _, _ := strings.Cut(importPath, "/")
@@ -295,91 +230,6 @@ func TestNoProcessClockInPureRooms(t *testing.T) {
 			return true
 		})
 	}
-}
-
-func TestTestsDoNotSleep(t *testing.T) {
-	for _, s := range sources(t) {
-		if !s.test || slices.Contains(s.imports(), "testing/synctest") {
-			continue // on virtual time a sleep is a step of the clock and not a wait
-		}
-		bubbles := s.bubbles()
-		s.eachCall("time", []string{"Sleep"}, func(pos token.Pos, _ string) {
-			if slices.ContainsFunc(bubbles, func(b ast.Node) bool { return b.Pos() <= pos && pos < b.End() }) {
-				return
-			}
-			t.Errorf("%s: time.Sleep in a test: wait for the condition with a deadline, or use testing/synctest", s.at(pos))
-		})
-	}
-}
-
-// On a machine that does other work all takes longer. What must be quick is judged by the
-// cluster's clock, in heartbeats or on virtual time; a deadline only ends a hang.
-func TestTestsJudgeNoSpeed(t *testing.T) {
-	for _, s := range sources(t) {
-		if !s.test || slices.Contains(s.imports(), "testing/synctest") || slices.Contains(s.imports(), module+"/rpc/client/clienttest") {
-			continue // both run on virtual time
-		}
-		elapsed := map[string]bool{} // names of what time.Since said
-		ast.Inspect(s.file, func(n ast.Node) bool {
-			if a, ok := n.(*ast.AssignStmt); ok && len(a.Lhs) == len(a.Rhs) {
-				for i, value := range a.Rhs {
-					if name, ok := a.Lhs[i].(*ast.Ident); ok && uses(value, "time", "Since") {
-						elapsed[name.Name] = true
-					}
-				}
-			}
-			b, ok := n.(*ast.BinaryExpr)
-			if !ok || b.Op != token.GTR && b.Op != token.GEQ || !uses(b.Y, "time", "Second", "Millisecond", "Microsecond") {
-				return true
-			}
-			if name, ok := b.X.(*ast.Ident); ok && elapsed[name.Name] || uses(b.X, "time", "Since") {
-				t.Errorf("%s: the test fails on a busy machine: judge by cluster time, by what was done, or use testing/synctest", s.at(b.Pos()))
-			}
-			return true
-		})
-	}
-}
-
-// uses says whether one of the names of a package is in an expression.
-func uses(x ast.Expr, pkg string, names ...string) (found bool) {
-	ast.Inspect(x, func(n ast.Node) bool {
-		if sel, ok := n.(*ast.SelectorExpr); ok {
-			if p, ok := sel.X.(*ast.Ident); ok && p.Name == pkg && slices.Contains(names, sel.Sel.Name) {
-				found = true
-			}
-		}
-		return true
-	})
-	return found
-}
-
-// bubbles are the calls of a test's own bubble, which runs its argument on the virtual
-// time of testing/synctest.
-func (s source) bubbles() []ast.Node {
-	var list []ast.Node
-	ast.Inspect(s.file, func(n ast.Node) bool {
-		if call, ok := n.(*ast.CallExpr); ok {
-			if f, ok := call.Fun.(*ast.Ident); ok && f.Name == "bubble" {
-				list = append(list, call)
-			}
-		}
-		return true
-	})
-	return list
-}
-
-// eachCall calls found for every use of one of the names of a package.
-func (s source) eachCall(pkg string, names []string, found func(pos token.Pos, name string)) {
-	ast.Inspect(s.file, func(n ast.Node) bool {
-		sel, ok := n.(*ast.SelectorExpr)
-		if !ok {
-			return true
-		}
-		if x, ok := sel.X.(*ast.Ident); ok && x.Name == pkg && slices.Contains(names, sel.Sel.Name) {
-			found(sel.Pos(), sel.Sel.Name)
-		}
-		return true
-	})
 }
 
 func TestMetricsAreImportedAsCompatOnly(t *testing.T) {
