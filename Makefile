@@ -132,10 +132,10 @@ peers-build:
 	@cd jepsen/peers && CGO_ENABLED=0 go build -trimpath -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
-bench: build peers-build ## measure beside etcd and Redis in turn, write BENCHMARKS.md; QUICK=1 only tries it, RESUME=1 goes on where one was stopped (needs redis-server)
+bench: build peers-build ## measure beside etcd and Redis in turn, write docs/benchmarks.md; QUICK=1 only tries it, RESUME=1 goes on where one was stopped (needs redis-server)
 	@command -v redis-server >/dev/null || { echo 'redis-server is missing: apt-get install redis-server' >&2; exit 1; }
 	@bin/peers compare $(if $(RESUME),-resume) -seatkeeper bin/seatkeeper \
-	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out BENCHMARKS.md -plots docs/bench)
+	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
 
 .PHONY: packages
 packages: build $(TOOLS)/nfpm ## Debian and RPM packages for amd64 and arm64 in bin/packages

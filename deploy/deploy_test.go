@@ -79,7 +79,7 @@ func TestAlertRulesNameMetricsThatExistAndSayWhatToDo(t *testing.T) {
 		}
 		tried = append(tried, text...)
 	}
-	runbook, err := os.ReadFile("RUNBOOK.md")
+	runbook, err := os.ReadFile("../docs/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -64,7 +64,7 @@ contents:
   - {src: deploy/prometheus/rules.yml, dst: /usr/share/doc/seatkeeper/prometheus-rules.yml, file_info: {mode: 0644}}
   - {src: deploy/grafana/seatkeeper.json, dst: /usr/share/doc/seatkeeper/grafana.json, file_info: {mode: 0644}}
   - {src: docs/metrics.md, dst: /usr/share/doc/seatkeeper/metrics.md, file_info: {mode: 0644}}
-  - {src: deploy/RUNBOOK.md, dst: /usr/share/doc/seatkeeper/RUNBOOK.md, file_info: {mode: 0644}}
+  - {src: docs/runbook.md, dst: /usr/share/doc/seatkeeper/RUNBOOK.md, file_info: {mode: 0644}}
   - {src: docs/agent.md, dst: /usr/share/doc/seatkeeper/agent.md, file_info: {mode: 0644}}
   - {src: docs/configuration.md, dst: /usr/share/doc/seatkeeper/configuration.md, file_info: {mode: 0644}}
   - {src: docs/install.md, dst: /usr/share/doc/seatkeeper/install.md, file_info: {mode: 0644}}

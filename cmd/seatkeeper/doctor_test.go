@@ -541,7 +541,7 @@ func TestDoctorTellsOfAClockThatIsSteered(t *testing.T) {
 
 // What the runbook quotes of doctor, doctor says: each line is that of a planted fault.
 func TestRunbookQuotesWhatDoctorSays(t *testing.T) {
-	text, err := os.ReadFile("../../deploy/RUNBOOK.md")
+	text, err := os.ReadFile("../../docs/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ type comparison struct {
 func compare(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
 	seatkeeper := flags.String("seatkeeper", "bin/seatkeeper", "the binary that is measured")
-	out := flags.String("out", "BENCHMARKS.md", "the page to write")
+	out := flags.String("out", "docs/benchmarks.md", "the page to write")
 	plots := flags.String("plots", "docs/bench", "folder of the plots; the page links to it by its path from the page")
 	keep := flags.String("keep", "bin/bench.json", "where all numbers are kept")
 	from := flags.String("from", "", "write the page from numbers that were kept, measure nothing")

@@ -7,6 +7,6 @@
 // and every setting as it comes.
 //
 //	peers run -system etcd|redis …        one peer, prints a report
-//	peers compare …                       all in turn, writes BENCHMARKS.md and plots
+//	peers compare …                       all in turn, writes docs/benchmarks.md and plots
 //	peers builds BEFORE AFTER cycle …     two builds of Seatkeeper in turn, prints their ratios
 package main

@@ -11,7 +11,7 @@
 // in its pool count nothing, and a serial counts once. The same must hold in the pool of tokens, or of
 // the suite, that pays for the seat.
 //
-// That a number has one holder, and which lines form a pool, is the cluster's word: SECURITY.md says what
+// That a number has one holder, and which lines form a pool, is the cluster's word: docs/security.md says what
 // follows from that. A Mark notices copies of a cluster.
 //
 // Its clock assumption: dates are judged by the cluster's calendar, and the end of a licence also by the
