@@ -11,6 +11,9 @@ PACKAGE_VERSION = $(patsubst v%,%,$(if $(filter v0% v1% v2% v3% v4% v5% v6% v7% 
 # The date of everything in packages and images: that of the source.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 LDFLAGS := -s -w -X main.version=$(VERSION)
+# The same for builds, tests and tools, so that they share what is compiled. The tag has Raft and
+# memberlist use hashicorp/go-metrics in place of the abandoned armon/go-metrics.
+export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
 SEEDS ?= 25
 # Of the chaos harness.
 NODES ?= 3
@@ -45,7 +48,7 @@ help: ## list what can be made
 
 .PHONY: build
 build: ## build bin/seatkeeper
-	@CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/seatkeeper ./cmd/seatkeeper
+	@CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/seatkeeper ./cmd/seatkeeper
 
 .PHONY: demo
 demo: build ## run the story against three server processes: kill the leader, lose nothing
@@ -95,7 +98,7 @@ next: ## vet the build that upgrades are tested with (tag nextversion), and run 
 
 .PHONY: jepsen-build
 jepsen-build: build
-	@CGO_ENABLED=0 go build -trimpath -o bin/jepsen-harness ./jepsen/cmd/jepsen
+	@CGO_ENABLED=0 go build -o bin/jepsen-harness ./jepsen/cmd/jepsen
 
 .PHONY: jepsen
 jepsen: jepsen-build ## break a real cluster with one fault of each family (root), FAULTS=a,b and WORKLOAD=plain|rules|both choose
@@ -116,7 +119,7 @@ jepsen-long: jepsen-build ## mix faults for HOURS=n on NODES=n with SEED=s (root
 
 .PHONY: jepsen-mutants
 jepsen-mutants: jepsen-build ## each sown bug must turn its checker red (root), MUTANTS=a,b chooses
-	@CGO_ENABLED=0 go build -trimpath -tags mutants -o bin/seatkeeper-mutants ./cmd/seatkeeper
+	@CGO_ENABLED=0 go build -tags mutants -o bin/seatkeeper-mutants ./cmd/seatkeeper
 	@bin/jepsen-harness mutants -binary bin/seatkeeper-mutants $(if $(SEED),-seed $(SEED)) $(if $(MUTANTS),-mutants $(MUTANTS))
 
 .PHONY: jepsen-replay
@@ -129,7 +132,7 @@ jepsen-clean: jepsen-build ## take away what a crashed run left on this machine 
 
 .PHONY: peers-build
 peers-build:
-	@cd jepsen/peers && CGO_ENABLED=0 go build -trimpath -o $(CURDIR)/bin/peers .
+	@cd jepsen/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
 bench: build peers-build ## measure beside etcd and Redis in turn, write docs/benchmarks.md; QUICK=1 only tries it, RESUME=1 goes on where one was stopped (needs redis-server)
@@ -146,7 +149,7 @@ packages: build $(TOOLS)/nfpm ## Debian and RPM packages for amd64 and arm64 in 
 	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) bin/seatkeeper man bin/packages/man && gzip -n9 bin/packages/man/*.1
 	@for arch in amd64 arm64; do \
 	  mkdir -p bin/packages/$$arch && \
-	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -trimpath -ldflags '$(LDFLAGS)' -o bin/packages/$$arch/seatkeeper ./cmd/seatkeeper && \
+	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/packages/$$arch/seatkeeper ./cmd/seatkeeper && \
 	  for kind in deb rpm; do \
 	    SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) ARCH=$$arch VERSION=$(PACKAGE_VERSION) $(TOOLS)/nfpm package --config deploy/nfpm.yaml --packager $$kind --target bin/packages || exit 1; \
 	  done || exit 1; \
@@ -186,7 +189,7 @@ image-check: ## build the image twice, and run it in an otherwise empty root (ro
 image: $(TOOLS)/image ## container images for amd64 and arm64 in bin/image, for docker load; needs no Docker
 	@rm -rf bin/image && mkdir -p bin/image
 	@for arch in amd64 arm64; do \
-	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -trimpath -ldflags '$(LDFLAGS)' -o bin/image/seatkeeper-$$arch ./cmd/seatkeeper && \
+	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/image/seatkeeper-$$arch ./cmd/seatkeeper && \
 	  $(TOOLS)/image -binary bin/image/seatkeeper-$$arch -arch $$arch -version $(VERSION) -out bin/image/seatkeeper-$(VERSION)-linux-$$arch.tar || exit 1; \
 	done
 
