@@ -358,6 +358,9 @@ func TestNodeMovesToAnotherAddressAndIsFollowed(t *testing.T) {
 		leader := leaderOf(t, nodes...)
 		moved := others(nodes, leader)[0]
 		stop(t, moved)
+		// The move takes a second of virtual time. Raft logs the broken pipeline without the lock that
+		// guards the address, which the race detector reports if the address changes at that moment.
+		time.Sleep(time.Second)
 		cfg := moved.cfg
 		cfg.Join = []string{gossipAddr(leader)}
 		again := start(t, cfg)

@@ -69,7 +69,7 @@ func (s source) bubbles() []ast.Node {
 	var list []ast.Node
 	ast.Inspect(s.file, func(n ast.Node) bool {
 		if call, ok := n.(*ast.CallExpr); ok {
-			if f, ok := call.Fun.(*ast.Ident); ok && f.Name == "bubble" {
+			if f, ok := call.Fun.(*ast.Ident); ok && (f.Name == "bubble" || f.Name == "onWires") {
 				list = append(list, call)
 			}
 		}
