@@ -143,6 +143,11 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	for _, test := range []string{"../../fsm/program_test.go", "../../lease/property_test.go"} { // docs/testing.md names theirs
+		for _, v := range variable.FindAllString(string(readAll(t, test)), -1) {
+			there[v] = true
+		}
+	}
 	for page, text := range documents(t) {
 		for _, name := range variable.FindAllString(text, -1) {
 			if !there[name] {
@@ -150,4 +155,13 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 			}
 		}
 	}
+}
+
+func readAll(t *testing.T, name string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
 }

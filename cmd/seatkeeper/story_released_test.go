@@ -389,12 +389,3 @@ func unpack(t *testing.T, name, dir string) {
 		}
 	}
 }
-
-func readAll(t *testing.T, name string) []byte {
-	t.Helper()
-	data, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return data
-}
