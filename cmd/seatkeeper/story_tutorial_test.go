@@ -42,7 +42,8 @@ func followPage(t *testing.T, commands string) string {
 	})
 	commands = strings.ReplaceAll(commands, "/tmp/tutorial", filepath.Join(dir, "tutorial"))
 	script := write(t, "typed.sh", "trap 'echo \"exit code $? of $BASH_COMMAND\"' ERR\n"+commands)
-	return startShell(t).typed(fmt.Sprintf("bash %q 2>&1", script))
+	// The time-out that the page on configuration advises for a crowded machine.
+	return startShell(t, "SEATKEEPER_RAFT_TIMEOUT=1s").typed(fmt.Sprintf("bash %q 2>&1", script))
 }
 
 // wantPrinted wants so many commands to have failed, and the texts in this order.

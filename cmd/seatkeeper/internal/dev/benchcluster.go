@@ -16,7 +16,6 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // benchNeeds is what a benchmark wants of a cluster.
@@ -138,8 +137,8 @@ func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs ben
 		if err != nil {
 			return err
 		}
-		if _, err := c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed, Replace: true}); err != nil {
-			return cli.APIError(err)
+		if err := applyOwnLicence(ctx, c.Cluster, signed); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -185,8 +186,21 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 	if err := os.WriteFile(d.Vendor.LicenceFile, signed, 0o600); err != nil {
 		return err
 	}
-	_, err = c.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed})
-	return cli.APIError(err)
+	return applyOwnLicence(ctx, c.Cluster, signed)
+}
+
+// applyTries outlasts the changes of leader on a busy machine.
+const applyTries = 5
+
+// applyOwnLicence installs a licence that nobody else changes, so a try whose outcome is unknown can
+// be repeated.
+func applyOwnLicence(ctx context.Context, c pb.ClusterClient, signed []byte) error {
+	for try := 1; ; try++ {
+		_, err := c.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed, Replace: true})
+		if !errors.Is(err, client.ErrUnknownOutcome) || try == applyTries {
+			return cli.APIError(err)
+		}
+	}
 }
 
 // Ready is what dev says when the cluster can be used.
