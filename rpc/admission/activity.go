@@ -7,6 +7,9 @@ const (
 	// up to once more after that. Nobody says goodbye, and whoever is still counted costs the others
 	// their places; one that asks more often than that is there without a break.
 	activeFor = 50 * time.Millisecond
+	// busySpans is for how many spans of activeFor one that asked for much is not quiet while it stays:
+	// a busy tenant has lulls, and each would cost the others their places.
+	busySpans = 20
 	// maxActive bounds the tenants that are remembered as active, and the clients of one; for "is
 	// there another" two would do.
 	maxActive = 256
@@ -29,15 +32,22 @@ type activity[K comparable] struct {
 type presence struct {
 	here bool // seen in this span
 	now  int  // asking or reading at this moment, inside and waiting
-	// most were so at once in this span, and in the span before.
-	most, before int
+	// asked and busy are for how many more spans it counts as asking, and as asking for much.
+	asked, busy int
 }
 
 // quiet says that it asks, and for little. One that only keeps what it has does not mind
 // milliseconds.
-func (p *presence) quiet() bool {
-	most := max(p.most, p.before)
-	return most > 0 && most <= maxQuietAsks
+func (p *presence) quiet() bool { return p.asked > 0 && p.busy == 0 }
+
+// record notes that n of its requests ask or read at this moment.
+func (p *presence) record(n int) {
+	if p.now = n; n > 0 {
+		p.asked = 2 // this span and the next
+	}
+	if n > maxQuietAsks {
+		p.busy = busySpans
+	}
 }
 
 // markActive notes that one is active.
@@ -71,7 +81,8 @@ func (v *activity[K]) nextSpan(now time.Time) {
 			delete(v.of, who)
 			continue
 		}
-		*p = presence{now: p.now, most: p.now, before: p.most}
+		p.here, p.asked, p.busy = false, max(0, p.asked-1), max(0, p.busy-1)
+		p.record(p.now)
 		if p.quiet() {
 			v.quiet++
 		}
@@ -84,11 +95,8 @@ func (v *activity[K]) asking(who K, n int) {
 	if p == nil {
 		return
 	}
-	if p.now = n; n <= p.most {
-		return
-	}
 	was := p.quiet()
-	p.most = n
+	p.record(n)
 	switch is := p.quiet(); {
 	case is && !was:
 		v.quiet++
@@ -100,7 +108,7 @@ func (v *activity[K]) asking(who K, n int) {
 // shared says that more than one is active.
 func (v *activity[K]) shared() bool { return len(v.of) > 1 }
 
-// besideQuiet says that another than this one is quiet.
+// besideQuiet reports whether any other one is quiet.
 func (v *activity[K]) besideQuiet(who K) bool {
 	others := v.quiet
 	if others > 0 && v.isQuiet(who) {
@@ -109,7 +117,7 @@ func (v *activity[K]) besideQuiet(who K) bool {
 	return others > 0
 }
 
-// isQuiet says that this one is.
+// isQuiet reports whether this one is quiet.
 func (v *activity[K]) isQuiet(who K) bool {
 	p := v.of[who]
 	return p != nil && p.quiet()

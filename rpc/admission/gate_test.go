@@ -295,7 +295,7 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 		d.entryTime = nearby
 		ask("b", maxQuietAsks+1)
 		has(16, Asking, "beside one that asks for much")
-		// What it asked for counts for that span and for the next.
+		// What it asked for counts for a while.
 		time.Sleep(activeFor)
 		ask("b", 1)
 		has(16, Asking, "beside one that asked for much a moment ago")

@@ -244,3 +244,22 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 		d.unknownPenalties.of = nil
 	})
 }
+
+// Sixteen clients that check out and in have fewer than nine checkouts in flight now and then. If that
+// made their tenant quiet, all others would be held to a few places that rest.
+func TestALullDoesNotMakeABusyTenantQuiet(t *testing.T) {
+	atDoor(t, someLimits, func(d door) {
+		leaveAll(d.together("busy", 2*maxQuietAsks))
+		asksLittleFor := func(span time.Duration) {
+			for end := time.Now().Add(span); time.Now().Before(end); d.pass(10 * time.Millisecond) {
+				leaveAll(d.together("busy", 1))
+			}
+		}
+		if asksLittleFor(500 * time.Millisecond); d.active.isQuiet("busy") {
+			t.Error("it is quiet after half a second")
+		}
+		if asksLittleFor(time.Second); !d.active.isQuiet("busy") {
+			t.Error("it is not quiet after a second and a half")
+		}
+	})
+}
