@@ -59,7 +59,7 @@ dev: build ## keep a three-node cluster running on this machine
 	@bin/seatkeeper dev
 
 .PHONY: test
-test: ## run the tests of every package, with the race detector where there is a C compiler (five minutes)
+test: ## run the tests of every package, with the race detector where there is a C compiler (five to ten minutes)
 	@$(if $(HAVE_CC),,echo 'no C compiler found: running the tests WITHOUT the race detector';) \
 	$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -short -vet=off $(RACE) $(TEST_FLAGS) $(TEST_FIRST) ./...
 
