@@ -255,7 +255,7 @@ func (d *Doctor) judgeClocks(nodes []*Visit) {
 	slices.Sort(offsets)
 	middle := offsets[(len(offsets)-1)/2]
 	if off := (-middle).Abs(); off > clockWarn {
-		d.warn("clock", config.OSHost(), fmt.Sprintf("the clock of this machine is %s %s those of the nodes", off.Round(time.Millisecond), aheadOr(-middle)), "synchronise it: chronyc makestep, or systemctl restart systemd-timesyncd")
+		d.warn("clock", config.OSHost(), fmt.Sprintf("the clock of this machine is %s %s those of the nodes", off.Round(time.Second), aheadOr(-middle)), "synchronise it: chronyc makestep, or systemctl restart systemd-timesyncd")
 	}
 	for _, v := range nodes {
 		if v.First != nil {
@@ -268,7 +268,7 @@ func (d *Doctor) JudgeClock(v *Visit, middle time.Duration) {
 	ahead, give := v.First.offset()
 	off := ahead - middle
 	const sync = "synchronise it with the others: chronyc makestep, or systemctl restart systemd-timesyncd"
-	text := fmt.Sprintf("the clock of %s is %s %s the others'", v.Who.Name, off.Abs().Round(time.Millisecond), aheadOr(off))
+	text := fmt.Sprintf("the clock of %s is %s %s the others'", v.Who.Name, off.Abs().Round(time.Second), aheadOr(off))
 	switch {
 	case off.Abs()-give > clockFail:
 		d.Fail("clock", v.Who.Name, text+": licence dates and certificates go by it", sync)
