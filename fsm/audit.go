@@ -69,6 +69,8 @@ type AuditCommand struct {
 	Restore     *AuditRestore   `json:"restore,omitempty"`
 	Borrow      *AuditBorrow    `json:"borrow,omitempty"`
 	Result      *AuditResult    `json:"result,omitempty"`
+	// Note is the key of a note that was set or removed.
+	Note string `json:"note,omitempty"`
 	// Access is the id of a token that was made or revoked, and its role.
 	Access string `json:"access,omitempty"`
 	// LogVersion is what the log may hold from a raise_version on.
@@ -310,6 +312,8 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "install_licence", Tenant: c.Licence.Tenant, Licence: auditLicence(&c.Licence), Replace: c.Replace}
 	case lease.RemoveLicence:
 		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, Licence: &AuditLicence{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}}
+	case lease.SetNote:
+		return AuditCommand{Kind: "set_note", Tenant: c.Tenant, Note: c.Key, ForNS: int64(c.Keep), By: c.Author}
 	case lease.SetClusterKey:
 		return AuditCommand{Kind: "set_cluster_key"}
 	case lease.Fence:

@@ -192,6 +192,8 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		pb.Kind = &logv1.Command_Kill{Kill: &logv1.Kill{Refs: toRefs(nil, c.Refs), By: c.By}}
 	case lease.InstallLicence:
 		return toInstall(c), nil
+	case lease.SetNote:
+		pb.Kind = &logv1.Command_SetNote{SetNote: toNote(c.Note, int64(c.Keep))}
 	case lease.SetClusterKey:
 		pb.Kind = &logv1.Command_SetClusterKey{SetClusterKey: toClusterKey(c.Seed)}
 	case lease.RemoveLicence:
@@ -290,6 +292,8 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV2.Licence), Replace: k.InstallLicenceV2.Replace}
 	case *logv1.Command_InstallLicenceV3:
 		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV3.Licence), Replace: k.InstallLicenceV3.Replace}
+	case *logv1.Command_SetNote:
+		return lease.SetNote{Note: fromNote(k.SetNote), Keep: time.Duration(k.SetNote.GetTime())}
 	case *logv1.Command_SetClusterKey:
 		return lease.SetClusterKey{Seed: fromClusterKey(k.SetClusterKey)}
 	case *logv1.Command_RemoveLicence:

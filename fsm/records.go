@@ -140,6 +140,7 @@ func (m *leaseMessage) of(slot uint32, l *lease.LeaseRecord) *logv1.SnapshotReco
 	x.Slot, x.Id, x.Token, x.Session, x.Group = slot, uint64(l.ID), uint64(l.Token), l.Session, l.Group
 	x.Next, x.Prev, x.Count, x.Granted, x.Since = l.Next, l.Prev, l.Count, int64(l.Granted), int64(l.Since)
 	x.Handle, x.Lifespan, x.Grace = uint32(l.Handle), int64(l.Profile.Lifespan), int64(l.Profile.Grace)
+	x.RequestedVersion = l.RequestedVersion
 	m.kind.Lease, m.record.Kind = x, &m.kind
 	return &m.record
 }
@@ -148,7 +149,8 @@ func fromLeaseRecord(x *logv1.LeaseRecord) lease.LeaseRecord {
 	return lease.LeaseRecord{
 		ID: lease.ID(x.Id), Token: lease.Token(x.Token), Session: x.Session, Group: x.Group,
 		Next: x.Next, Prev: x.Prev, Count: x.Count, Granted: lease.Time(x.Granted), Since: lease.Calendar(x.Since), Handle: lease.Handle(x.Handle),
-		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
+		RequestedVersion: x.RequestedVersion,
+		Profile:          lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)},
 	}
 }
 
@@ -162,6 +164,14 @@ func fromPin(x *logv1.PinRecord) lease.PinRecord {
 	return lease.PinRecord{Slot: x.Slot, Pin: lease.Pin{
 		Kind: lease.PinKind(x.Kind), End: lease.Time(x.End), Until: lease.Calendar(x.Until), Revoked: x.Revoked,
 	}}
+}
+
+func toNote(n lease.Note, time int64) *logv1.Note {
+	return &logv1.Note{Tenant: n.Tenant, Key: n.Key, Text: n.Text, Author: n.Author, Time: time}
+}
+
+func fromNote(x *logv1.Note) lease.Note {
+	return lease.Note{Tenant: x.GetTenant(), Key: x.GetKey(), Text: x.GetText(), Author: x.GetAuthor()}
 }
 
 // emptied is a record to read the next one into: those of which a snapshot has millions, and of
@@ -224,6 +234,9 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 			load.Lease(k.Lease.Slot, fromLeaseRecord(k.Lease))
 			return nil
 		}
+	case *logv1.SnapshotRecord_Note:
+		load.Note(lease.NoteRecord{Note: fromNote(k.Note), Until: lease.Time(k.Note.GetTime())})
+		return nil
 	case *logv1.SnapshotRecord_ClusterKey:
 		load.ClusterSeed(fromClusterKey(k.ClusterKey))
 		return nil

@@ -54,6 +54,7 @@ var since = map[protowire.Number]uint32{
 	100: 1, // create_token
 	101: 1, // revoke_token
 	130: 1, // raise_version
+	140: 4, // set_note
 }
 
 // Needs is the log version that a cluster must have before the command may be proposed.

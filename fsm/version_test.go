@@ -39,6 +39,8 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 		}
 		want := uint32(fsm.FirstVersion)
 		switch c := cmd.(type) {
+		case lease.SetNote:
+			want = 4
 		case lease.SetClusterKey:
 			want = 3
 		case lease.InstallLicence: // by what earlier builds would skip

@@ -150,6 +150,8 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.revokeBorrow(c)
 	case RotateBorrowKey:
 		return b.rotateBorrowKey(c)
+	case SetNote:
+		return b.setNote(c)
 	case SetClusterKey:
 		b.offerClusterKey(c.Seed)
 		return Reply{}

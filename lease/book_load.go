@@ -42,6 +42,7 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 		*l.b.handles.Edit(l.b.gen, slot) = r.Handle
 	}
 	l.profile(slot, r.Profile)
+	l.b.setRequestedVersion(slot, r.RequestedVersion)
 }
 
 // Group puts a charge at its slot.

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"time"
+	"unique"
 
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
@@ -92,7 +93,8 @@ type LeaseRecord struct {
 	Since          Calendar
 	Handle         Handle // 0 before there was a series
 	// Profile is what the policy set when it was granted; zero: the pool's.
-	Profile Profile
+	Profile          Profile
+	RequestedVersion string
 }
 
 // maxMembers bounds the leases of one charge: those that share it, and one that was replaced.
@@ -154,6 +156,9 @@ type tables struct {
 	profiles table.Rows[Profile] // by lease slot, of those that have one of their own
 	// policies are sorted by tenant; the slice is replaced on every change.
 	policies []*Policy
+	// notes are sorted by tenant and key; the slice is replaced on every change.
+	notes             []*NoteRecord
+	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
 }
 
 // eachSession, eachGroup and eachLease visit the used slots in order.
@@ -193,6 +198,7 @@ func (f *Frozen) Leases(yield func(slot uint32, r *LeaseRecord) bool) {
 	var x LeaseRecord
 	f.t.eachLease(func(i uint32, r *leaseRow) bool {
 		x = r.record(i)
+		x.RequestedVersion = f.t.requestedVersion(i)
 		if h := f.t.handles.At(i); h != nil {
 			x.Handle = *h
 		}

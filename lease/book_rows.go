@@ -2,6 +2,7 @@ package lease
 
 import (
 	"slices"
+	"unique"
 
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
@@ -221,6 +222,20 @@ func rowOfLease(x *LeaseRecord) leaseRow {
 	}
 	l.setNext(x.Next)
 	return l
+}
+
+func (t *tables) requestedVersion(slot uint32) string {
+	if v := t.requestedVersions.At(slot); v != nil && *v != (unique.Handle[string]{}) {
+		return v.Value()
+	}
+	return ""
+}
+
+// setRequestedVersion replaces what an earlier lease has left at the slot.
+func (b *Book) setRequestedVersion(slot uint32, version string) {
+	if version != b.requestedVersion(slot) && b.corrects(requestedVersionIsKept) {
+		*b.requestedVersions.Edit(b.gen, slot) = unique.Make(version)
+	}
 }
 
 // groupRow is a GroupRecord as it is kept: nearly all have one member and one seat. 16

@@ -33,6 +33,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 		Count: uint32(p.item.Count), Granted: b.Now(), Since: b.Calendar(),
 	}
 	b.assignHandle(slot)
+	b.setRequestedVersion(slot, p.item.Version)
 	if p.draw.pool != 0 {
 		b.payForCharge(charge, session, who, p.draw)
 	}
@@ -156,7 +157,7 @@ func (b *Book) showLease(slot uint32) Lease {
 		Remaining: max(0, end.Sub(b.Now())), Grace: grace,
 		Since: l.Since, Session: s.ID, Principal: b.principalOf(l.Session), InstanceID: b.owner(l.Session).instance(),
 		Rev: s.Rev, Deadline: end, Vendor: p.Vendor, Charge: l.Group, Sharers: len(b.members(l.Group)) - 1,
-		Origin: st.origin,
+		Origin: st.origin, RequestedVersion: b.requestedVersion(slot),
 	}
 	for i, n := range b.seats(l.Group)[:l.Count] {
 		x.Seats[i] = int(n)

@@ -198,3 +198,14 @@ func TestAReplacedLicenceOfFewerSeatsStillCountsTheSharedOnes(t *testing.T) {
 	w.must(as(checkout(2, "cad", 1), "ann", "ws1")) // charges nothing
 	w.refused(lease.NoSeats, as(checkout(3, "cad", 1), "bob", "ws1"))
 }
+
+func TestALeaseKeepsTheVersionThatWasAskedFor(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	for _, version := range []string{"2019.1", "", "2026.0"} { // each at the slot of the one before
+		l := w.must(lease.Checkout{Session: session(1), Items: []lease.Item{{Feature: "cad", Version: version, Count: 1}}}).Leases[0]
+		if l.RequestedVersion != version || l.Version != "2026.0" {
+			t.Errorf("asked for %q: the lease says %q of %q", version, l.RequestedVersion, l.Version)
+		}
+		w.must(lease.CheckIn{Session: session(1)})
+	}
+}

@@ -21,10 +21,12 @@ const (
 	// nextSeat: a session whose shared seat is full replaces a silent one or begins the next seat.
 	// Before, it was refused.
 	nextSeat = 2
+	// requestedVersionIsKept: a lease has the version that was asked for. Before, only its pool's.
+	requestedVersionIsKept = 4
 )
 
 // LatestLogVersion is the highest for which there are rules. A new ledger has it.
-const LatestLogVersion = 3
+const LatestLogVersion = 4
 
 // corrects says whether a corrected rule holds.
 func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }

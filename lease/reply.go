@@ -72,6 +72,8 @@ type Lease struct {
 	Overdraft bool
 	// Origin is shared by the leases of a pool, and must not be written into.
 	Origin *Origin
+	// RequestedVersion is what the program asked for, where Version is the licence's; "": any.
+	RequestedVersion string
 }
 
 // Lost is a lease that ended without its holder's doing.

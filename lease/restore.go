@@ -51,6 +51,7 @@ func (b *Book) Resume(old *Book, known bool) {
 		b.dropEnded(old)
 	} else {
 		b.movePins(b.Now() - was)
+		b.moveNotes(b.Now() - was)
 	}
 	b.eachSession(func(slot uint32, _ *sessionRow) bool {
 		b.heartbeat(b.sessions.Edit(b.gen, slot))

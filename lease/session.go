@@ -231,6 +231,14 @@ func (b *Book) rememberLost(slot uint32, x Lost) {
 	b.setLost(slot, append(old, x), told)
 }
 
+// TenantOf is the tenant of a session; "" if there is no such session.
+func (b *Book) TenantOf(id SessionID) string {
+	if slot := b.findSession(id); slot != 0 {
+		return b.owner(slot).tenant()
+	}
+	return ""
+}
+
 // findSession gives the slot of a session, closed ones included; 0 if it is not known.
 func (b *Book) findSession(id SessionID) uint32 {
 	h := maphash.Bytes(b.sessionByID.Seed(), id[:])

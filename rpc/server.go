@@ -112,6 +112,7 @@ func New(cfg Config) (*Server, error) {
 		pb.RegisterDiagnosisServer(r, s.diagnosis)
 		pb.RegisterMembershipServer(r, &membershipService{s: s})
 		pb.RegisterTenantsServer(r, &tenantsService{s: s})
+		pb.RegisterNotesServer(r, &notesService{s: s})
 	}
 	handler, err := s.newHandler(local)
 	if err != nil {

@@ -45,6 +45,8 @@ var MethodClasses = map[string]Class{
 	pb.Queue_BookingList_FullMethodName:   Reading,
 	pb.Queue_BookingCreate_FullMethodName: Asking,
 	pb.Tenants_TenantList_FullMethodName:  Reading,
+	pb.Notes_NoteList_FullMethodName:      Reading,
+	pb.Notes_NoteSet_FullMethodName:       Asking,
 
 	pb.Seats_Renew_FullMethodName:                Keeping,
 	pb.Seats_RenewBatch_FullMethodName:           Keeping,

@@ -94,6 +94,9 @@ var Rules = map[string]Rule{
 
 	pb.Tenants_TenantList_FullMethodName: {Roles: lookers}, // a token of one tenant sees that one
 
+	pb.Notes_NoteList_FullMethodName: {Roles: watchers},
+	pb.Notes_NoteSet_FullMethodName:  {Roles: operators},
+
 	MetricsMethod: {Roles: watchers, Wide: true},
 }
 

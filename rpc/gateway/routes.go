@@ -45,6 +45,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		pb.RegisterDiagnosisHandlerClient(ctx, api, pb.NewDiagnosisClient(conn)),
 		pb.RegisterMembershipHandlerClient(ctx, api, pb.NewMembershipClient(conn)),
 		pb.RegisterTenantsHandlerClient(ctx, api, pb.NewTenantsClient(conn)),
+		pb.RegisterNotesHandlerClient(ctx, api, pb.NewNotesClient(conn)),
 	)
 }
 

@@ -1469,6 +1469,8 @@ type LeaseEntry struct {
 	Tenant      string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	InstanceId  string `protobuf:"bytes,16,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	GraceMs     uint32 `protobuf:"varint,17,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	// What the program asked for, where version is the licence's; empty: any.
+	RequestedVersion string `protobuf:"bytes,140,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
 	// Of a borrowed lease only: RFC 3339.
 	Until  *string `protobuf:"bytes,70,opt,name=until,proto3,oneof" json:"until,omitempty"`
 	Vendor string  `protobuf:"bytes,80,opt,name=vendor,proto3" json:"vendor,omitempty"`
@@ -1634,6 +1636,13 @@ func (x *LeaseEntry) GetGraceMs() uint32 {
 		return x.GraceMs
 	}
 	return 0
+}
+
+func (x *LeaseEntry) GetRequestedVersion() string {
+	if x != nil {
+		return x.RequestedVersion
+	}
+	return ""
 }
 
 func (x *LeaseEntry) GetUntil() string {
@@ -3214,7 +3223,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"page_token\x18\n" +
 	" \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05stale\x18\v \x01(\bR\x05stale\x12\x16\n" +
-	"\x06search\x18n \x01(\tR\x06search\"\xd3\x05\n" +
+	"\x06search\x18n \x01(\tR\x06search\"\x81\x06\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3236,7 +3245,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06tenant\x18\x0f \x01(\tR\x06tenant\x12\x1f\n" +
 	"\vinstance_id\x18\x10 \x01(\tR\n" +
 	"instanceId\x12\x19\n" +
-	"\bgrace_ms\x18\x11 \x01(\rR\agraceMs\x12\x19\n" +
+	"\bgrace_ms\x18\x11 \x01(\rR\agraceMs\x12,\n" +
+	"\x11requested_version\x18\x8c\x01 \x01(\tR\x10requestedVersion\x12\x19\n" +
 	"\x05until\x18F \x01(\tH\x00R\x05until\x88\x01\x01\x12\x16\n" +
 	"\x06vendor\x18P \x01(\tR\x06vendor\x12\x16\n" +
 	"\x06charge\x18Q \x01(\rR\x06charge\x12\x18\n" +

@@ -209,6 +209,7 @@ type Command struct {
 	//	*Command_CreateToken
 	//	*Command_RevokeToken
 	//	*Command_RaiseVersion
+	//	*Command_SetNote
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -530,6 +531,15 @@ func (x *Command) GetRaiseVersion() *RaiseVersion {
 	return nil
 }
 
+func (x *Command) GetSetNote() *Note {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetNote); ok {
+			return x.SetNote
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -660,6 +670,10 @@ type Command_RaiseVersion struct {
 	RaiseVersion *RaiseVersion `protobuf:"bytes,130,opt,name=raise_version,json=raiseVersion,proto3,oneof"`
 }
 
+type Command_SetNote struct {
+	SetNote *Note `protobuf:"bytes,140,opt,name=set_note,json=setNote,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -721,6 +735,8 @@ func (*Command_CreateToken) isCommand_Kind() {}
 func (*Command_RevokeToken) isCommand_Kind() {}
 
 func (*Command_RaiseVersion) isCommand_Kind() {}
+
+func (*Command_SetNote) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1925,6 +1941,83 @@ func (x *RotateBorrowKey) GetBy() string {
 	return ""
 }
 
+type Note struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Key    string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Text   string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Author string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
+	// In a command for how long it is kept, in a snapshot until when.
+	Time          int64 `protobuf:"varint,5,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Note) Reset() {
+	*x = Note{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Note) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Note) ProtoMessage() {}
+
+func (x *Note) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Note.ProtoReflect.Descriptor instead.
+func (*Note) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Note) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Note) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Note) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Note) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *Note) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // ClusterKey is the private half of the key that licences are bound to.
 type ClusterKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1935,7 +2028,7 @@ type ClusterKey struct {
 
 func (x *ClusterKey) Reset() {
 	*x = ClusterKey{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2040,7 @@ func (x *ClusterKey) String() string {
 func (*ClusterKey) ProtoMessage() {}
 
 func (x *ClusterKey) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[22]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2053,7 @@ func (x *ClusterKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterKey.ProtoReflect.Descriptor instead.
 func (*ClusterKey) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ClusterKey) GetSeed() []byte {
@@ -1978,7 +2071,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2083,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[23]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2096,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{24}
 }
 
 type Tick struct {
@@ -2016,7 +2109,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2121,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[24]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2134,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Tick) GetAgreed() int64 {
@@ -2063,7 +2156,7 @@ type RestorePart struct {
 
 func (x *RestorePart) Reset() {
 	*x = RestorePart{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2168,7 @@ func (x *RestorePart) String() string {
 func (*RestorePart) ProtoMessage() {}
 
 func (x *RestorePart) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[25]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2181,7 @@ func (x *RestorePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestorePart.ProtoReflect.Descriptor instead.
 func (*RestorePart) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RestorePart) GetSum() []byte {
@@ -2127,7 +2220,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2232,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[26]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2245,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Restore) GetSum() []byte {
@@ -2214,7 +2307,7 @@ type Licence struct {
 
 func (x *Licence) Reset() {
 	*x = Licence{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2319,7 @@ func (x *Licence) String() string {
 func (*Licence) ProtoMessage() {}
 
 func (x *Licence) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[27]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2332,7 @@ func (x *Licence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Licence.ProtoReflect.Descriptor instead.
 func (*Licence) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Licence) GetId() string {
@@ -2326,7 +2419,7 @@ type Entitlement struct {
 
 func (x *Entitlement) Reset() {
 	*x = Entitlement{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2338,7 +2431,7 @@ func (x *Entitlement) String() string {
 func (*Entitlement) ProtoMessage() {}
 
 func (x *Entitlement) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[28]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2351,7 +2444,7 @@ func (x *Entitlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entitlement.ProtoReflect.Descriptor instead.
 func (*Entitlement) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Entitlement) GetFeature() string {
@@ -2505,7 +2598,7 @@ type Terms struct {
 
 func (x *Terms) Reset() {
 	*x = Terms{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2610,7 @@ func (x *Terms) String() string {
 func (*Terms) ProtoMessage() {}
 
 func (x *Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[29]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2623,7 @@ func (x *Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Terms.ProtoReflect.Descriptor instead.
 func (*Terms) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Terms) GetUncounted() bool {
@@ -2603,7 +2696,7 @@ type Draw struct {
 
 func (x *Draw) Reset() {
 	*x = Draw{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2708,7 @@ func (x *Draw) String() string {
 func (*Draw) ProtoMessage() {}
 
 func (x *Draw) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[30]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2721,7 @@ func (x *Draw) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Draw.ProtoReflect.Descriptor instead.
 func (*Draw) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Draw) GetOf() string {
@@ -2678,7 +2771,7 @@ type Component struct {
 
 func (x *Component) Reset() {
 	*x = Component{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2783,7 @@ func (x *Component) String() string {
 func (*Component) ProtoMessage() {}
 
 func (x *Component) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[31]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2796,7 @@ func (x *Component) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Component.ProtoReflect.Descriptor instead.
 func (*Component) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Component) GetFeature() string {
@@ -2738,7 +2831,7 @@ type ApplyPolicy struct {
 
 func (x *ApplyPolicy) Reset() {
 	*x = ApplyPolicy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2750,7 +2843,7 @@ func (x *ApplyPolicy) String() string {
 func (*ApplyPolicy) ProtoMessage() {}
 
 func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[32]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2763,7 +2856,7 @@ func (x *ApplyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPolicy.ProtoReflect.Descriptor instead.
 func (*ApplyPolicy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ApplyPolicy) GetPolicy() *Policy {
@@ -2794,7 +2887,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2899,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[33]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2912,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Policy) GetTenant() string {
@@ -2869,7 +2962,7 @@ type PolicyGroup struct {
 
 func (x *PolicyGroup) Reset() {
 	*x = PolicyGroup{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2881,7 +2974,7 @@ func (x *PolicyGroup) String() string {
 func (*PolicyGroup) ProtoMessage() {}
 
 func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[34]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2894,7 +2987,7 @@ func (x *PolicyGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyGroup.ProtoReflect.Descriptor instead.
 func (*PolicyGroup) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PolicyGroup) GetName() string {
@@ -2942,7 +3035,7 @@ type PolicyRule struct {
 
 func (x *PolicyRule) Reset() {
 	*x = PolicyRule{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3047,7 @@ func (x *PolicyRule) String() string {
 func (*PolicyRule) ProtoMessage() {}
 
 func (x *PolicyRule) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[35]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3060,7 @@ func (x *PolicyRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyRule.ProtoReflect.Descriptor instead.
 func (*PolicyRule) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PolicyRule) GetKind() uint32 {
@@ -3030,7 +3123,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3042,7 +3135,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[36]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3055,7 +3148,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Leave) GetSession() *SessionRef {
@@ -3082,7 +3175,7 @@ type Dequeue struct {
 
 func (x *Dequeue) Reset() {
 	*x = Dequeue{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3187,7 @@ func (x *Dequeue) String() string {
 func (*Dequeue) ProtoMessage() {}
 
 func (x *Dequeue) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[37]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3200,7 @@ func (x *Dequeue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dequeue.ProtoReflect.Descriptor instead.
 func (*Dequeue) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Dequeue) GetSlot() uint32 {
@@ -3138,7 +3231,7 @@ type MakeBooking struct {
 
 func (x *MakeBooking) Reset() {
 	*x = MakeBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3150,7 +3243,7 @@ func (x *MakeBooking) String() string {
 func (*MakeBooking) ProtoMessage() {}
 
 func (x *MakeBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[38]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3163,7 +3256,7 @@ func (x *MakeBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeBooking.ProtoReflect.Descriptor instead.
 func (*MakeBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MakeBooking) GetTenant() string {
@@ -3219,7 +3312,7 @@ type CancelBooking struct {
 
 func (x *CancelBooking) Reset() {
 	*x = CancelBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3231,7 +3324,7 @@ func (x *CancelBooking) String() string {
 func (*CancelBooking) ProtoMessage() {}
 
 func (x *CancelBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[39]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3244,7 +3337,7 @@ func (x *CancelBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBooking.ProtoReflect.Descriptor instead.
 func (*CancelBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CancelBooking) GetTenant() string {
@@ -3278,7 +3371,7 @@ type ExpireBooking struct {
 
 func (x *ExpireBooking) Reset() {
 	*x = ExpireBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3383,7 @@ func (x *ExpireBooking) String() string {
 func (*ExpireBooking) ProtoMessage() {}
 
 func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3396,7 @@ func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireBooking.ProtoReflect.Descriptor instead.
 func (*ExpireBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExpireBooking) GetSlot() uint32 {
@@ -3334,7 +3427,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3346,7 +3439,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3359,7 +3452,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3400,7 +3493,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3505,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3518,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -3459,7 +3552,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3564,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3577,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Token) GetId() string {
@@ -3556,7 +3649,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3661,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3674,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -3609,7 +3702,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3714,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3727,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -3675,7 +3768,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\x82\x10\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xb9\x10\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -3709,7 +3802,8 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x0eexpire_booking\x18@ \x01(\v2 .seatkeeper.log.v1.ExpireBookingH\x00R\rexpireBooking\x12C\n" +
 	"\fcreate_token\x18d \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\vcreateToken\x12C\n" +
 	"\frevoke_token\x18e \x01(\v2\x1e.seatkeeper.log.v1.RevokeTokenH\x00R\vrevokeToken\x12G\n" +
-	"\rraise_version\x18\x82\x01 \x01(\v2\x1f.seatkeeper.log.v1.RaiseVersionH\x00R\fraiseVersionB\x06\n" +
+	"\rraise_version\x18\x82\x01 \x01(\v2\x1f.seatkeeper.log.v1.RaiseVersionH\x00R\fraiseVersion\x125\n" +
+	"\bset_note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\asetNoteB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -3796,7 +3890,13 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06public\x18\x02 \x01(\fR\x06public\x12\x12\n" +
 	"\x04seed\x18\x03 \x01(\fR\x04seed\x12\x17\n" +
 	"\aif_none\x18\x04 \x01(\bR\x06ifNone\x12\x0e\n" +
-	"\x02by\x18\x05 \x01(\tR\x02by\" \n" +
+	"\x02by\x18\x05 \x01(\tR\x02by\"p\n" +
+	"\x04Note\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x16\n" +
+	"\x06author\x18\x04 \x01(\tR\x06author\x12\x12\n" +
+	"\x04time\x18\x05 \x01(\x03R\x04time\" \n" +
 	"\n" +
 	"ClusterKey\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\fR\x04seed\"\a\n" +
@@ -3954,7 +4054,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),           // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),            // 1: seatkeeper.log.v1.Lead
@@ -3978,30 +4078,31 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*ReturnEarly)(nil),     // 19: seatkeeper.log.v1.ReturnEarly
 	(*RevokeBorrow)(nil),    // 20: seatkeeper.log.v1.RevokeBorrow
 	(*RotateBorrowKey)(nil), // 21: seatkeeper.log.v1.RotateBorrowKey
-	(*ClusterKey)(nil),      // 22: seatkeeper.log.v1.ClusterKey
-	(*Fence)(nil),           // 23: seatkeeper.log.v1.Fence
-	(*Tick)(nil),            // 24: seatkeeper.log.v1.Tick
-	(*RestorePart)(nil),     // 25: seatkeeper.log.v1.RestorePart
-	(*Restore)(nil),         // 26: seatkeeper.log.v1.Restore
-	(*Licence)(nil),         // 27: seatkeeper.log.v1.Licence
-	(*Entitlement)(nil),     // 28: seatkeeper.log.v1.Entitlement
-	(*Terms)(nil),           // 29: seatkeeper.log.v1.Terms
-	(*Draw)(nil),            // 30: seatkeeper.log.v1.Draw
-	(*Component)(nil),       // 31: seatkeeper.log.v1.Component
-	(*ApplyPolicy)(nil),     // 32: seatkeeper.log.v1.ApplyPolicy
-	(*Policy)(nil),          // 33: seatkeeper.log.v1.Policy
-	(*PolicyGroup)(nil),     // 34: seatkeeper.log.v1.PolicyGroup
-	(*PolicyRule)(nil),      // 35: seatkeeper.log.v1.PolicyRule
-	(*Leave)(nil),           // 36: seatkeeper.log.v1.Leave
-	(*Dequeue)(nil),         // 37: seatkeeper.log.v1.Dequeue
-	(*MakeBooking)(nil),     // 38: seatkeeper.log.v1.MakeBooking
-	(*CancelBooking)(nil),   // 39: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),   // 40: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),     // 41: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),     // 42: seatkeeper.log.v1.RevokeToken
-	(*Token)(nil),           // 43: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),    // 44: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),     // 45: seatkeeper.log.v1.ToldVersion
+	(*Note)(nil),            // 22: seatkeeper.log.v1.Note
+	(*ClusterKey)(nil),      // 23: seatkeeper.log.v1.ClusterKey
+	(*Fence)(nil),           // 24: seatkeeper.log.v1.Fence
+	(*Tick)(nil),            // 25: seatkeeper.log.v1.Tick
+	(*RestorePart)(nil),     // 26: seatkeeper.log.v1.RestorePart
+	(*Restore)(nil),         // 27: seatkeeper.log.v1.Restore
+	(*Licence)(nil),         // 28: seatkeeper.log.v1.Licence
+	(*Entitlement)(nil),     // 29: seatkeeper.log.v1.Entitlement
+	(*Terms)(nil),           // 30: seatkeeper.log.v1.Terms
+	(*Draw)(nil),            // 31: seatkeeper.log.v1.Draw
+	(*Component)(nil),       // 32: seatkeeper.log.v1.Component
+	(*ApplyPolicy)(nil),     // 33: seatkeeper.log.v1.ApplyPolicy
+	(*Policy)(nil),          // 34: seatkeeper.log.v1.Policy
+	(*PolicyGroup)(nil),     // 35: seatkeeper.log.v1.PolicyGroup
+	(*PolicyRule)(nil),      // 36: seatkeeper.log.v1.PolicyRule
+	(*Leave)(nil),           // 37: seatkeeper.log.v1.Leave
+	(*Dequeue)(nil),         // 38: seatkeeper.log.v1.Dequeue
+	(*MakeBooking)(nil),     // 39: seatkeeper.log.v1.MakeBooking
+	(*CancelBooking)(nil),   // 40: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),   // 41: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),     // 42: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),     // 43: seatkeeper.log.v1.RevokeToken
+	(*Token)(nil),           // 44: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),    // 45: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),     // 46: seatkeeper.log.v1.ToldVersion
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -4014,61 +4115,62 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	14, // 7: seatkeeper.log.v1.Command.kill:type_name -> seatkeeper.log.v1.Kill
 	15, // 8: seatkeeper.log.v1.Command.install_licence:type_name -> seatkeeper.log.v1.InstallLicence
 	16, // 9: seatkeeper.log.v1.Command.remove_licence:type_name -> seatkeeper.log.v1.RemoveLicence
-	23, // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
-	24, // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
-	25, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
-	26, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
+	24, // 10: seatkeeper.log.v1.Command.fence:type_name -> seatkeeper.log.v1.Fence
+	25, // 11: seatkeeper.log.v1.Command.tick:type_name -> seatkeeper.log.v1.Tick
+	26, // 12: seatkeeper.log.v1.Command.restore_part:type_name -> seatkeeper.log.v1.RestorePart
+	27, // 13: seatkeeper.log.v1.Command.restore:type_name -> seatkeeper.log.v1.Restore
 	9,  // 14: seatkeeper.log.v1.Command.renew_many:type_name -> seatkeeper.log.v1.RenewMany
 	10, // 15: seatkeeper.log.v1.Command.renew_at:type_name -> seatkeeper.log.v1.RenewAt
 	15, // 16: seatkeeper.log.v1.Command.install_licence_v2:type_name -> seatkeeper.log.v1.InstallLicence
 	15, // 17: seatkeeper.log.v1.Command.install_licence_v3:type_name -> seatkeeper.log.v1.InstallLicence
-	22, // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
-	32, // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
+	23, // 18: seatkeeper.log.v1.Command.set_cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	33, // 19: seatkeeper.log.v1.Command.apply_policy:type_name -> seatkeeper.log.v1.ApplyPolicy
 	17, // 20: seatkeeper.log.v1.Command.borrow:type_name -> seatkeeper.log.v1.Borrow
 	18, // 21: seatkeeper.log.v1.Command.renew_borrow:type_name -> seatkeeper.log.v1.RenewBorrow
 	19, // 22: seatkeeper.log.v1.Command.return_early:type_name -> seatkeeper.log.v1.ReturnEarly
 	20, // 23: seatkeeper.log.v1.Command.revoke_borrow:type_name -> seatkeeper.log.v1.RevokeBorrow
 	21, // 24: seatkeeper.log.v1.Command.rotate_borrow_key:type_name -> seatkeeper.log.v1.RotateBorrowKey
-	36, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
-	37, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
-	38, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	39, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	40, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	41, // 30: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	42, // 31: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
-	44, // 32: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
-	3,  // 33: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 34: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 35: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 36: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 37: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 38: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 39: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 40: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 41: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	27, // 42: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 43: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 44: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 45: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 46: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 47: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	28, // 48: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	29, // 49: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	31, // 50: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	30, // 51: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	33, // 52: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	34, // 53: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	35, // 54: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 55: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 56: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 57: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	43, // 58: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	45, // 59: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	60, // [60:60] is the sub-list for method output_type
-	60, // [60:60] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	37, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
+	38, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
+	39, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
+	40, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	41, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	42, // 30: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	43, // 31: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	45, // 32: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	22, // 33: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
+	3,  // 34: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 35: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 36: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 37: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 38: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 39: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 40: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 41: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 42: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 43: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 44: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 45: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 46: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 47: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 48: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 49: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 50: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 51: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 52: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 53: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 54: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 55: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 56: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 57: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 58: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	44, // 59: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	46, // 60: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -4108,6 +4210,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_CreateToken)(nil),
 		(*Command_RevokeToken)(nil),
 		(*Command_RaiseVersion)(nil),
+		(*Command_SetNote)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4115,7 +4218,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -23,7 +23,7 @@ const (
 
 // SnapshotRecord is one record of a snapshot: a stream of these, each after its length
 // as a varint, behind an eight-byte magic and before a closing checksum. Order: header,
-// licences, policies, pools (each before its seats), sessions, charges, leases, pins, keys
+// licences, policies, notes, pools (each before its seats), sessions, charges, leases, pins, keys
 // of borrowing (the one that signs last), overdrawn seats, draws, access tokens, staged pieces of a
 // backup that is being restored, end.
 type SnapshotRecord struct {
@@ -50,6 +50,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_BorrowKey
 	//	*SnapshotRecord_Overdrawn
 	//	*SnapshotRecord_Token
+	//	*SnapshotRecord_Note
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -272,6 +273,15 @@ func (x *SnapshotRecord) GetToken() *Token {
 	return nil
 }
 
+func (x *SnapshotRecord) GetNote() *Note {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Note); ok {
+			return x.Note
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -356,6 +366,10 @@ type SnapshotRecord_Token struct {
 	Token *Token `protobuf:"bytes,100,opt,name=token,proto3,oneof"`
 }
 
+type SnapshotRecord_Note struct {
+	Note *Note `protobuf:"bytes,140,opt,name=note,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -395,6 +409,8 @@ func (*SnapshotRecord_BorrowKey) isSnapshotRecord_Kind() {}
 func (*SnapshotRecord_Overdrawn) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
+
+func (*SnapshotRecord_Note) isSnapshotRecord_Kind() {}
 
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1409,6 +1425,8 @@ type LeaseRecord struct {
 	Granted int64                  `protobuf:"varint,9,opt,name=granted,proto3" json:"granted,omitempty"`
 	Since   int64                  `protobuf:"varint,10,opt,name=since,proto3" json:"since,omitempty"`
 	Handle  uint32                 `protobuf:"varint,11,opt,name=handle,proto3" json:"handle,omitempty"`
+	// From log version 4 on.
+	RequestedVersion string `protobuf:"bytes,12,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
 	// Of a lease whose profile is not that of its pool.
 	Lifespan      int64 `protobuf:"varint,50,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
 	Grace         int64 `protobuf:"varint,51,opt,name=grace,proto3" json:"grace,omitempty"`
@@ -1521,6 +1539,13 @@ func (x *LeaseRecord) GetHandle() uint32 {
 		return x.Handle
 	}
 	return 0
+}
+
+func (x *LeaseRecord) GetRequestedVersion() string {
+	if x != nil {
+		return x.RequestedVersion
+	}
+	return ""
 }
 
 func (x *LeaseRecord) GetLifespan() int64 {
@@ -2427,7 +2452,7 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xae\t\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xde\t\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -2451,7 +2476,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"borrow_key\x18G \x01(\v2\".seatkeeper.log.v1.BorrowKeyRecordH\x00R\tborrowKey\x12B\n" +
 	"\toverdrawn\x18H \x01(\v2\".seatkeeper.log.v1.OverdrawnRecordH\x00R\toverdrawn\x120\n" +
-	"\x05token\x18d \x01(\v2\x18.seatkeeper.log.v1.TokenH\x00R\x05tokenB\x06\n" +
+	"\x05token\x18d \x01(\v2\x18.seatkeeper.log.v1.TokenH\x00R\x05token\x12.\n" +
+	"\x04note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"\xac\x05\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -2565,7 +2591,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x04pool\x18\x02 \x01(\rR\x04pool\x12\x14\n" +
 	"\x05seats\x18\x03 \x03(\rR\x05seats\x12\x18\n" +
 	"\amembers\x18\x04 \x03(\rR\amembers\x12\x16\n" +
-	"\x06shared\x18\x05 \x01(\bR\x06shared\"\xaf\x02\n" +
+	"\x06shared\x18\x05 \x01(\bR\x06shared\"\xdc\x02\n" +
 	"\vLeaseRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
@@ -2578,7 +2604,8 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\agranted\x18\t \x01(\x03R\agranted\x12\x14\n" +
 	"\x05since\x18\n" +
 	" \x01(\x03R\x05since\x12\x16\n" +
-	"\x06handle\x18\v \x01(\rR\x06handle\x12\x1a\n" +
+	"\x06handle\x18\v \x01(\rR\x06handle\x12+\n" +
+	"\x11requested_version\x18\f \x01(\tR\x10requestedVersion\x12\x1a\n" +
 	"\blifespan\x182 \x01(\x03R\blifespan\x12\x14\n" +
 	"\x05grace\x183 \x01(\x03R\x05grace\"u\n" +
 	"\tPinRecord\x12\x12\n" +
@@ -2698,10 +2725,11 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*ClusterKey)(nil),        // 24: seatkeeper.log.v1.ClusterKey
 	(*Policy)(nil),            // 25: seatkeeper.log.v1.Policy
 	(*Token)(nil),             // 26: seatkeeper.log.v1.Token
-	(*Terms)(nil),             // 27: seatkeeper.log.v1.Terms
-	(*Ref)(nil),               // 28: seatkeeper.log.v1.Ref
-	(*Principal)(nil),         // 29: seatkeeper.log.v1.Principal
-	(*Item)(nil),              // 30: seatkeeper.log.v1.Item
+	(*Note)(nil),              // 27: seatkeeper.log.v1.Note
+	(*Terms)(nil),             // 28: seatkeeper.log.v1.Terms
+	(*Ref)(nil),               // 29: seatkeeper.log.v1.Ref
+	(*Principal)(nil),         // 30: seatkeeper.log.v1.Principal
+	(*Item)(nil),              // 31: seatkeeper.log.v1.Item
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
@@ -2724,30 +2752,31 @@ var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	12, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
 	13, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
 	26, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	27, // 20: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	28, // 21: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	28, // 22: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 23: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	28, // 24: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 25: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 26: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 27: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	29, // 28: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 29: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 30: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	28, // 31: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 32: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	30, // 33: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 34: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	30, // 35: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	29, // 36: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 37: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	30, // 38: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	27, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	28, // 21: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	29, // 22: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 23: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	4,  // 24: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	29, // 25: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	6,  // 26: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	5,  // 27: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	15, // 28: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	30, // 29: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	7,  // 30: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	5,  // 31: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	29, // 32: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	30, // 33: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	31, // 34: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	4,  // 35: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	31, // 36: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	30, // 37: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 38: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	31, // 39: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -2777,6 +2806,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_BorrowKey)(nil),
 		(*SnapshotRecord_Overdrawn)(nil),
 		(*SnapshotRecord_Token)(nil),
+		(*SnapshotRecord_Note)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

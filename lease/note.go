@@ -1,0 +1,123 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+	"time"
+	"unicode/utf8"
+)
+
+// Limits of notes. They are in every snapshot, so all together stay below 40 MiB.
+const (
+	MaxNoteKey  = 256
+	MaxNoteText = 2048
+	// MaxNotes is for one tenant, MaxAllNotes for all but the cluster's own: tenants cannot crowd
+	// those out.
+	MaxNotes    = 1024
+	MaxAllNotes = 12 * MaxNotes
+	// MaxNoteTime outlasts a licence that is renewed each year.
+	MaxNoteTime = 400 * 24 * time.Hour
+)
+
+// Note is a small text that all nodes have to agree on and that no rule reads: a finding that was
+// put aside, a notice that was sent.
+type Note struct {
+	// Tenant is "" for the cluster's own.
+	Tenant, Key, Text, Author string
+}
+
+// SetNote stores a note in place of the one with its tenant and key. With Keep 0 it removes that one.
+type SetNote struct {
+	Note
+	Keep time.Duration
+}
+
+func (SetNote) isCommand() {}
+
+// NoteRecord is a note and the time at which it is forgotten.
+type NoteRecord struct {
+	Note
+	Until Time
+}
+
+func compareNotes(x *NoteRecord, y Note) int {
+	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Key, y.Key))
+}
+
+// Check refuses a note that is beyond the limits.
+func (c SetNote) Check() *Refusal {
+	switch {
+	case c.Key == "" || len(c.Key) > MaxNoteKey:
+		return refuse(Invalid, "give the note a key of 1 to %d bytes", MaxNoteKey)
+	case len(c.Text) > MaxNoteText:
+		return refuse(Invalid, "the note has %d bytes: shorten it to %d", len(c.Text), MaxNoteText)
+	case c.Keep < 0 || c.Keep > MaxNoteTime:
+		return refuse(Invalid, "a note is kept for %d days at most", MaxNoteTime/(24*time.Hour))
+	case !utf8.ValidString(c.Key) || !utf8.ValidString(c.Text):
+		return refuse(Invalid, "write the note in UTF-8")
+	}
+	return checkName("tenant", c.Tenant, true)
+}
+
+// setNote also drops the notes whose time is over, which readers pass over until then.
+func (b *Book) setNote(c SetNote) Reply {
+	if refusal := c.Check(); refusal != nil {
+		return Reply{Refusal: refusal}
+	}
+	var kept []*NoteRecord
+	ofTenant := 0
+	for _, n := range b.notes {
+		if n.Until > b.Now() && compareNotes(n, c.Note) != 0 {
+			if kept = append(kept, n); n.Tenant == c.Tenant {
+				ofTenant++
+			}
+		}
+	}
+	if c.Keep > 0 {
+		if ofTenant >= MaxNotes || c.Tenant != "" && len(kept) >= MaxAllNotes {
+			return Reply{Refusal: refuse(Invalid, "a tenant has %d notes at most, a cluster %d: remove one first", MaxNotes, MaxAllNotes)}
+		}
+		at, _ := slices.BinarySearchFunc(kept, c.Note, compareNotes)
+		kept = slices.Insert(kept, at, &NoteRecord{c.Note, b.Now().Add(c.Keep)})
+	}
+	b.notes = kept
+	return Reply{}
+}
+
+// Notes lists the notes of a tenant by key.
+func (b *Book) Notes(tenant string) (list []NoteRecord) {
+	for _, n := range b.notes {
+		if n.Tenant == tenant && n.Until > b.Now() {
+			list = append(list, *n)
+		}
+	}
+	return list
+}
+
+// Note finds one note.
+func (b *Book) Note(tenant, key string) (Note, bool) {
+	at, found := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant, Key: key}, compareNotes)
+	if !found || b.notes[at].Until <= b.Now() {
+		return Note{}, false
+	}
+	return b.notes[at].Note, true
+}
+
+// moveNotes keeps the time that each note has left when the ledger takes over another cluster's clock.
+func (b *Book) moveNotes(by Time) {
+	b.notes = slices.Clone(b.notes)
+	for i, n := range b.notes {
+		b.notes[i] = &NoteRecord{n.Note, n.Until + by}
+	}
+}
+
+// Notes returns all notes, by tenant and key.
+func (f *Frozen) Notes() []*NoteRecord { return f.t.notes }
+
+// Note adds a note; they come in order.
+func (l *Loader) Note(n NoteRecord) {
+	if last := len(l.b.notes) - 1; last >= 0 && compareNotes(l.b.notes[last], n.Note) >= 0 {
+		l.fail("note %q is out of order", n.Key)
+	}
+	l.b.notes = append(l.b.notes, &n)
+}
