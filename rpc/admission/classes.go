@@ -85,4 +85,5 @@ var MethodClasses = map[string]Class{
 	pb.Membership_AutopilotState_FullMethodName:  Keeping,
 	pb.Membership_AddPeer_FullMethodName:         Keeping,
 	pb.Membership_ReplacePeer_FullMethodName:     Keeping,
+	pb.Membership_GossipKeys_FullMethodName:      Keeping,
 }

@@ -91,6 +91,7 @@ var Rules = map[string]Rule{
 	pb.Membership_AutopilotState_FullMethodName: {Roles: watchers, Wide: true},
 	pb.Membership_AddPeer_FullMethodName:        {Roles: adminsOnly, Wide: true},
 	pb.Membership_ReplacePeer_FullMethodName:    {Roles: adminsOnly, Wide: true},
+	pb.Membership_GossipKeys_FullMethodName:     {Roles: adminsOnly, Wide: true},
 
 	pb.Tenants_TenantList_FullMethodName: {Roles: lookers}, // a token of one tenant sees that one
 

@@ -67,7 +67,7 @@ type AutopilotStateResponse struct {
 	Leader  string          `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	Voters  []string        `protobuf:"bytes,4,rep,name=voters,proto3" json:"voters,omitempty"`
 	Servers []*ServerHealth `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
-	// Nodes that would join and cannot.
+	// Nodes that would join and cannot, and members without a vote.
 	Waiting       []*WaitingServer `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -288,7 +288,7 @@ type WaitingServer struct {
 	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Raft address.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// What keeps it out, and what to do.
+	// What keeps it out or from its vote, and what to do.
 	Why           string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -583,6 +583,114 @@ func (x *ReplacePeerResponse) GetStep() string {
 	return ""
 }
 
+type GossipKeysRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ids of all keys from now on; the first one encrypts. Empty: nothing changes.
+	KeyIds []string `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	// One of them that the node does not have yet: 32 bytes.
+	NewKey        []byte `protobuf:"bytes,2,opt,name=new_key,json=newKey,proto3" json:"new_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GossipKeysRequest) Reset() {
+	*x = GossipKeysRequest{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GossipKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GossipKeysRequest) ProtoMessage() {}
+
+func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
+func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *GossipKeysRequest) GetKeyIds() []string {
+	if x != nil {
+		return x.KeyIds
+	}
+	return nil
+}
+
+func (x *GossipKeysRequest) GetNewKey() []byte {
+	if x != nil {
+		return x.NewKey
+	}
+	return nil
+}
+
+type GossipKeysResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Server id of the node that answers.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The first one encrypts. An id does not reveal its key.
+	KeyIds        []string `protobuf:"bytes,2,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GossipKeysResponse) Reset() {
+	*x = GossipKeysResponse{}
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GossipKeysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GossipKeysResponse) ProtoMessage() {}
+
+func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_membership_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
+func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GossipKeysResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *GossipKeysResponse) GetKeyIds() []string {
+	if x != nil {
+		return x.KeyIds
+	}
+	return nil
+}
+
 var File_seatkeeper_v1_membership_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_membership_proto_rawDesc = "" +
@@ -630,12 +738,20 @@ const file_seatkeeper_v1_membership_proto_rawDesc = "" +
 	"\x03old\x18\x01 \x01(\tR\x03old\x12\x10\n" +
 	"\x03new\x18\x02 \x01(\tR\x03new\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\x12\x12\n" +
-	"\x04step\x18\x04 \x01(\tR\x04step2\x8b\x02\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\"E\n" +
+	"\x11GossipKeysRequest\x12\x17\n" +
+	"\akey_ids\x18\x01 \x03(\tR\x06keyIds\x12\x17\n" +
+	"\anew_key\x18\x02 \x01(\fR\x06newKey\"=\n" +
+	"\x12GossipKeysResponse\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\akey_ids\x18\x02 \x03(\tR\x06keyIds2\xde\x02\n" +
 	"\n" +
 	"Membership\x12]\n" +
 	"\x0eAutopilotState\x12$.seatkeeper.v1.AutopilotStateRequest\x1a%.seatkeeper.v1.AutopilotStateResponse\x12H\n" +
 	"\aAddPeer\x12\x1d.seatkeeper.v1.AddPeerRequest\x1a\x1e.seatkeeper.v1.AddPeerResponse\x12T\n" +
-	"\vReplacePeer\x12!.seatkeeper.v1.ReplacePeerRequest\x1a\".seatkeeper.v1.ReplacePeerResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\vReplacePeer\x12!.seatkeeper.v1.ReplacePeerRequest\x1a\".seatkeeper.v1.ReplacePeerResponse\x12Q\n" +
+	"\n" +
+	"GossipKeys\x12 .seatkeeper.v1.GossipKeysRequest\x1a!.seatkeeper.v1.GossipKeysResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_membership_proto_rawDescOnce sync.Once
@@ -649,7 +765,7 @@ func file_seatkeeper_v1_membership_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_membership_proto_rawDescData
 }
 
-var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_seatkeeper_v1_membership_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*AutopilotStateRequest)(nil),  // 0: seatkeeper.v1.AutopilotStateRequest
 	(*AutopilotStateResponse)(nil), // 1: seatkeeper.v1.AutopilotStateResponse
@@ -659,6 +775,8 @@ var file_seatkeeper_v1_membership_proto_goTypes = []any{
 	(*AddPeerResponse)(nil),        // 5: seatkeeper.v1.AddPeerResponse
 	(*ReplacePeerRequest)(nil),     // 6: seatkeeper.v1.ReplacePeerRequest
 	(*ReplacePeerResponse)(nil),    // 7: seatkeeper.v1.ReplacePeerResponse
+	(*GossipKeysRequest)(nil),      // 8: seatkeeper.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),     // 9: seatkeeper.v1.GossipKeysResponse
 }
 var file_seatkeeper_v1_membership_proto_depIdxs = []int32{
 	2, // 0: seatkeeper.v1.AutopilotStateResponse.servers:type_name -> seatkeeper.v1.ServerHealth
@@ -666,11 +784,13 @@ var file_seatkeeper_v1_membership_proto_depIdxs = []int32{
 	0, // 2: seatkeeper.v1.Membership.AutopilotState:input_type -> seatkeeper.v1.AutopilotStateRequest
 	4, // 3: seatkeeper.v1.Membership.AddPeer:input_type -> seatkeeper.v1.AddPeerRequest
 	6, // 4: seatkeeper.v1.Membership.ReplacePeer:input_type -> seatkeeper.v1.ReplacePeerRequest
-	1, // 5: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
-	5, // 6: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
-	7, // 7: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
-	5, // [5:8] is the sub-list for method output_type
-	2, // [2:5] is the sub-list for method input_type
+	8, // 5: seatkeeper.v1.Membership.GossipKeys:input_type -> seatkeeper.v1.GossipKeysRequest
+	1, // 6: seatkeeper.v1.Membership.AutopilotState:output_type -> seatkeeper.v1.AutopilotStateResponse
+	5, // 7: seatkeeper.v1.Membership.AddPeer:output_type -> seatkeeper.v1.AddPeerResponse
+	7, // 8: seatkeeper.v1.Membership.ReplacePeer:output_type -> seatkeeper.v1.ReplacePeerResponse
+	9, // 9: seatkeeper.v1.Membership.GossipKeys:output_type -> seatkeeper.v1.GossipKeysResponse
+	6, // [6:10] is the sub-list for method output_type
+	2, // [2:6] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -687,7 +807,7 @@ func file_seatkeeper_v1_membership_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_membership_proto_rawDesc), len(file_seatkeeper_v1_membership_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

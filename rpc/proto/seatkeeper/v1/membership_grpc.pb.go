@@ -22,14 +22,15 @@ const (
 	Membership_AutopilotState_FullMethodName = "/seatkeeper.v1.Membership/AutopilotState"
 	Membership_AddPeer_FullMethodName        = "/seatkeeper.v1.Membership/AddPeer"
 	Membership_ReplacePeer_FullMethodName    = "/seatkeeper.v1.Membership/ReplacePeer"
+	Membership_GossipKeys_FullMethodName     = "/seatkeeper.v1.Membership/GossipKeys"
 )
 
 // MembershipClient is the client API for Membership service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Membership is for those who look after the members of the cluster. Its calls are
-// answered by the leader only. A dead voter is never removed by itself.
+// Membership is for those who look after the members of the cluster. Its calls, but for
+// GossipKeys, are answered by the leader only. A dead voter is never removed by itself.
 type MembershipClient interface {
 	// AutopilotState says how healthy the members are and how many may be lost.
 	AutopilotState(ctx context.Context, in *AutopilotStateRequest, opts ...grpc.CallOption) (*AutopilotStateResponse, error)
@@ -39,6 +40,9 @@ type MembershipClient interface {
 	// ReplacePeer does the next step of putting a new server in the place of a dead member.
 	// Call it again until "done"; after each step a majority of voters answers.
 	ReplacePeer(ctx context.Context, in *ReplacePeerRequest, opts ...grpc.CallOption) (*ReplacePeerResponse, error)
+	// GossipKeys lists or changes the gossip keys of the node that is asked. It keeps a change in its
+	// data directory, until the keys in its config change.
+	GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error)
 }
 
 type membershipClient struct {
@@ -79,12 +83,22 @@ func (c *membershipClient) ReplacePeer(ctx context.Context, in *ReplacePeerReque
 	return out, nil
 }
 
+func (c *membershipClient) GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GossipKeysResponse)
+	err := c.cc.Invoke(ctx, Membership_GossipKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MembershipServer is the server API for Membership service.
 // All implementations must embed UnimplementedMembershipServer
 // for forward compatibility.
 //
-// Membership is for those who look after the members of the cluster. Its calls are
-// answered by the leader only. A dead voter is never removed by itself.
+// Membership is for those who look after the members of the cluster. Its calls, but for
+// GossipKeys, are answered by the leader only. A dead voter is never removed by itself.
 type MembershipServer interface {
 	// AutopilotState says how healthy the members are and how many may be lost.
 	AutopilotState(context.Context, *AutopilotStateRequest) (*AutopilotStateResponse, error)
@@ -94,6 +108,9 @@ type MembershipServer interface {
 	// ReplacePeer does the next step of putting a new server in the place of a dead member.
 	// Call it again until "done"; after each step a majority of voters answers.
 	ReplacePeer(context.Context, *ReplacePeerRequest) (*ReplacePeerResponse, error)
+	// GossipKeys lists or changes the gossip keys of the node that is asked. It keeps a change in its
+	// data directory, until the keys in its config change.
+	GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error)
 	mustEmbedUnimplementedMembershipServer()
 }
 
@@ -112,6 +129,9 @@ func (UnimplementedMembershipServer) AddPeer(context.Context, *AddPeerRequest) (
 }
 func (UnimplementedMembershipServer) ReplacePeer(context.Context, *ReplacePeerRequest) (*ReplacePeerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReplacePeer not implemented")
+}
+func (UnimplementedMembershipServer) GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GossipKeys not implemented")
 }
 func (UnimplementedMembershipServer) mustEmbedUnimplementedMembershipServer() {}
 func (UnimplementedMembershipServer) testEmbeddedByValue()                    {}
@@ -188,6 +208,24 @@ func _Membership_ReplacePeer_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Membership_GossipKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GossipKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MembershipServer).GossipKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Membership_GossipKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MembershipServer).GossipKeys(ctx, req.(*GossipKeysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Membership_ServiceDesc is the grpc.ServiceDesc for Membership service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -206,6 +244,10 @@ var Membership_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReplacePeer",
 			Handler:    _Membership_ReplacePeer_Handler,
+		},
+		{
+			MethodName: "GossipKeys",
+			Handler:    _Membership_GossipKeys_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
