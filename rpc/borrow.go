@@ -188,6 +188,9 @@ func (h *borrowing) shown(ctx context.Context, token string) (c offline.Claims, 
 	c, err = offline.Read(token, jwks(keys))
 	switch offline.CodeOf(err) {
 	case "":
+		if who := callerOf(ctx); who.Tenant() != "" && who.Tenant() != c.Tenant {
+			return c, who.NotOwn("borrowed seat")
+		}
 		return c, err
 	case offline.Malformed:
 		return c, apierror.Invalid(err.Error())

@@ -168,6 +168,9 @@ func (s *Server) serve(ctx context.Context, req any, method string, next grpc.Un
 		return nil, err
 	}
 	defer t.Leave()
+	if err := s.auth.CheckSessions(who, req); err != nil {
+		return nil, err
+	}
 	resp, err := next(a, req)
 	if errors.As(err, &notLeader) && auth.AsksForward(ctx) {
 		t.Leave() // the leader has its own door

@@ -76,6 +76,9 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 	if err == nil {
 		_, err = decode.Tenant(req)
 	}
+	if err == nil {
+		err = p.s.auth.CheckSessions(who, req)
+	}
 	if err != nil {
 		x.err = err
 		return

@@ -26,6 +26,7 @@ type Node interface {
 	Access() (*access.Table, lease.Calendar)
 	Leader() (fsm.Epoch, bool)
 	Leading() bool
+	ReadStale(fn func(*lease.Book)) fsm.Status
 	Peers() []cluster.Peer
 	ID() string
 }

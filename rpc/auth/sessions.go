@@ -1,0 +1,56 @@
+package auth
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// CheckSessions refuses a request of one tenant's token that acts for another tenant's session: a
+// secret that has leaked does not cross that line.
+func (a *Authenticator) CheckSessions(who Caller, req any) error {
+	if who.Tenant() == "" {
+		return nil
+	}
+	ids := sessionsOf(req)
+	if len(ids) == 0 {
+		return nil
+	}
+	var foreign bool
+	a.Node.ReadStale(func(b *lease.Book) {
+		foreign = slices.ContainsFunc(ids, func(id lease.SessionID) bool {
+			tenant := b.TenantOf(id)
+			return tenant != "" && tenant != who.Tenant()
+		})
+	})
+	if foreign {
+		return who.NotOwn("session")
+	}
+	return nil
+}
+
+// NotOwn is the refusal of what belongs to another tenant, which it does not name.
+func (c Caller) NotOwn(what string) error {
+	return apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this %s is another tenant's", c.Tenant(), what))
+}
+
+// sessionsOf lists the sessions that a request acts for. Its handler refuses ids that are malformed.
+func sessionsOf(req any) (ids []lease.SessionID) {
+	switch r := req.(type) {
+	case *pb.RenewBatchRequest:
+		for rest := r.GetSessionIds(); len(rest) >= len(lease.SessionID{}); rest = rest[len(lease.SessionID{}):] {
+			ids = append(ids, lease.SessionID(rest))
+		}
+	case interface {
+		GetSessionId() string
+		GetSessionSecret() string
+	}:
+		if id, err := lease.ParseSessionID(r.GetSessionId()); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
