@@ -65,6 +65,7 @@ type poolState struct {
 	graceEnd  Calendar // when the first of these end
 	most      int      // with a draw: the largest that one payer could pay
 	packages  []string // that bring seats now
+	ends      []End
 	// origin and sources are made anew by each recount, because answers share them.
 	origin  *Origin
 	sources []Source

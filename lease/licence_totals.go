@@ -43,6 +43,7 @@ func (b *Book) recount() {
 		})
 	}
 	b.recountDraws()
+	b.countEnds(before)
 	b.countPackages()
 	b.compilePools()
 	b.groupSiblings()

@@ -122,7 +122,7 @@ func (b *Book) dealOverdraft(pools []uint32) {
 }
 
 // softAlarms lists the soft limits that are passed.
-func (b *Book) softAlarms(tenant string) (list []string) {
+func (b *Book) softAlarms(tenant string) (list []Alarm) {
 	for _, p := range b.policies {
 		if tenant != "" && p.Tenant != tenant {
 			continue
@@ -140,7 +140,8 @@ func (b *Book) softAlarms(tenant string) (list []string) {
 				}
 			}
 			if used > r.Seats {
-				list = append(list, fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", r.Feature, p.Tenant, seatsText(used), r.Seats))
+				list = append(list, Alarm{AlarmSoftLimit, p.Tenant + "/" + r.Feature,
+					fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", r.Feature, p.Tenant, seatsText(used), r.Seats)})
 			}
 		}
 	}

@@ -2,11 +2,9 @@ package lease
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
@@ -44,6 +42,9 @@ type PoolStatus struct {
 	LicensedOverdraft int
 	// Packages are those that bring seats of the pool.
 	Packages []string
+	// Ends are the next dates at which seats end that are not renewed, the soonest first. One in the
+	// past is of seats in grace, or of the last that served this version.
+	Ends []End
 }
 
 // Filter narrows a listing; empty fields match everything.
@@ -74,7 +75,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 			st := &b.state[i]
 			out = append(out, PoolStatus{
 				Terms: p.Terms, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
-				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages,
+				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
 				Total: st.total, InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,
 			})
@@ -244,34 +245,6 @@ func (b *Book) Licences(tenant string) []Licence {
 		if tenant == "" || tenant == x.Tenant {
 			out = append(out, *x)
 		}
-	}
-	return out
-}
-
-// Alarms lists what an operator should look at, one line each: what is about the cluster, and of
-// features those of a tenant ("" = all).
-func (b *Book) Alarms(tenant string) []string {
-	var out []string
-	if b.HeldSince != 0 {
-		out = append(out, "the leader's wall clock runs ahead of what is believable; licence dates follow cluster time until it is checked")
-	}
-	if b.FenceUntil > b.Now() {
-		out = append(out, "restored from a backup, or recovered without its majority: checkouts wait for "+b.FenceUntil.Sub(b.Now()).Round(1e9).String())
-	}
-	out = append(out, b.softAlarms(tenant)...)
-	reported := map[*siblings]int{}
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature == "" || tenant != "" && p.Tenant != tenant { // "": a slot of the page that was never used
-			return true
-		}
-		out = append(out, b.oversoldAlarms(i, p, reported)...)
-		if st := &b.state[i]; st.graceEnd != 0 {
-			out = append(out, st.graceAlarm(p))
-		}
-		return true
-	})
-	for _, o := range b.Overdrawn(tenant) {
-		out = append(out, fmt.Sprintf("feature %s: %s of lease %d taken from their borrower at once; until %s two may use the same", o.Feature, seatsText(o.Count), o.ID, o.Until.Time().Format(time.DateTime)))
 	}
 	return out
 }

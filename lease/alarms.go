@@ -1,0 +1,65 @@
+package lease
+
+import (
+	"fmt"
+	"time"
+)
+
+// Alarm is something that an operator should look at. Kind and Subject identify it while it lasts;
+// the numbers in Text may change meanwhile.
+type Alarm struct {
+	Kind string
+	// Subject is a server id, or begins with TENANT/FEATURE; empty means the cluster.
+	Subject string
+	Text    string
+}
+
+// The kinds of alarms that follow from the ledger.
+const (
+	AlarmCalendar  = "calendar"
+	AlarmRestored  = "restored"
+	AlarmSoftLimit = "soft_limit"
+	AlarmOverUse   = "over_use"
+	AlarmGrace     = "grace"
+	AlarmRevoked   = "revoked"
+)
+
+// AlarmTexts returns the line of each alarm.
+func AlarmTexts(alarms []Alarm) (texts []string) {
+	for _, a := range alarms {
+		texts = append(texts, a.Text)
+	}
+	return texts
+}
+
+// Alarms lists the texts of Raised.
+func (b *Book) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenant)) }
+
+// Raised lists the alarms about the cluster, and about the features of a tenant ("" = all).
+func (b *Book) Raised(tenant string) (out []Alarm) {
+	if b.HeldSince != 0 {
+		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock runs ahead of what is believable; licence dates follow cluster time until it is checked"})
+	}
+	if b.FenceUntil > b.Now() {
+		out = append(out, Alarm{AlarmRestored, "", "restored from a backup, or recovered without its majority: checkouts wait for " + b.FenceUntil.Sub(b.Now()).Round(time.Second).String()})
+	}
+	out = append(out, b.softAlarms(tenant)...)
+	reported := map[*siblings]int{}
+	b.pools.All(func(i uint32, p *PoolRecord) bool {
+		if p.Feature == "" || tenant != "" && p.Tenant != tenant { // "": a slot of the page that was never used
+			return true
+		}
+		for _, text := range b.oversoldAlarms(i, p, reported) {
+			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
+		}
+		if st := &b.state[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= b.Header.Calendar { // else it is renewed
+			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
+		}
+		return true
+	})
+	for _, o := range b.Overdrawn(tenant) {
+		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
+			fmt.Sprintf("feature %s: %s of lease %d taken from their borrower at once; until %s two may use the same", o.Feature, seatsText(o.Count), o.ID, o.Until.Time().Format(time.DateTime))})
+	}
+	return out
+}

@@ -1,0 +1,166 @@
+package lease
+
+import (
+	"cmp"
+	"slices"
+)
+
+const (
+	// RenewalOverlapDays is how long before the end of a line its renewal may begin. Files do not
+	// say what renews what; a line that began earlier counts as a purchase of its own.
+	RenewalOverlapDays = 60
+	// maxEnds bounds the dates shown for one pool: later ones move up as time passes.
+	maxEnds = 8
+)
+
+// End is a date at which a pool loses seats that no other line renews.
+type End struct {
+	Seats int
+	// At is the first instant after their last day, which is a day of Zone.
+	At   Calendar
+	Zone int
+	// GraceEnd is until when they can still be used after At; 0: they have no days of grace.
+	GraceEnd Calendar
+}
+
+// term is what the lines of one pool with the same dates have in common.
+type term struct {
+	pool          uint32
+	start, issued Calendar
+	end, graceEnd Calendar // 0: never
+	zone          int
+	standing      Standing
+}
+
+func (t *term) begins() Calendar { return cmp.Or(t.start, t.issued) }
+
+// termSeats are the seats of a term; spare of them have not renewed others yet.
+type termSeats struct {
+	term
+	key          *PoolKey
+	seats, spare int
+}
+
+// continues reports whether t serves the programs of old when that ends, without a gap.
+func (t *termSeats) continues(old *termSeats) bool {
+	return t.start <= old.graceEnd && (t.end == 0 || t.end > old.end) && t.serves(old)
+}
+
+func (t *termSeats) serves(old *termSeats) bool {
+	return CompareVersions(t.key.Version, old.key.Version) >= 0
+}
+
+// renews reports whether t came in the place of old, and not in addition to it.
+func (t *termSeats) renews(old *termSeats) bool {
+	newer := t.start > old.start || t.issued > old.issued || !old.serves(t)
+	return newer && t.begins() >= old.end-RenewalOverlapDays*msPerDay
+}
+
+// countEnds derives the Ends of all pools. It is the one rule for every warning of licence dates.
+func (b *Book) countEnds(before map[vendorFeature]Calendar) {
+	for _, terms := range b.termsByFeature(before) { // each has its own pools, so the order does not matter
+		slices.SortStableFunc(terms, func(x, y *termSeats) int {
+			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
+		})
+		ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
+		slices.SortStableFunc(ending, func(x, y *termSeats) int {
+			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
+		})
+		for _, old := range ending {
+			// Lines that are over take their renewals too, or these would count a second time.
+			if seats := takeRenewals(old, terms); seats > 0 && missed(old, terms) {
+				b.state[old.pool].addEnd(old, seats)
+			}
+		}
+	}
+}
+
+// takeRenewals uses up the seats that renew those of old, and returns how many are left without.
+func takeRenewals(old *termSeats, terms []*termSeats) (left int) {
+	left = old.seats
+	for _, t := range terms {
+		switch {
+		case t.spare == 0 || !t.continues(old):
+		case t.key.Uncounted && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of):
+			return 0
+		case t.renews(old):
+			n := min(left, t.spare)
+			if left, t.spare = left-n, t.spare-n; left == 0 {
+				return 0
+			}
+		}
+	}
+	return left
+}
+
+// missed reports whether an end still matters: it is to come, or it was the last of its feature.
+func missed(old *termSeats, terms []*termSeats) bool {
+	if old.standing != Expired {
+		return old.standing != Superseded
+	}
+	return !slices.ContainsFunc(terms, func(t *termSeats) bool {
+		return t.serves(old) && (t.standing == Valid || t.standing == InGrace || t.standing == Expired && t.end > old.end)
+	})
+}
+
+func (st *poolState) addEnd(t *termSeats, seats int) {
+	most := MaxSeats
+	if t.standing == Valid || t.standing == InGrace {
+		most = cmp.Or(st.total, most) // what pays for the seats may bound them
+	}
+	end := End{Seats: min(seats, most), At: t.end, Zone: t.zone}
+	if t.graceEnd > t.end {
+		end.GraceEnd = t.graceEnd
+	}
+	switch n := len(st.ends); {
+	case n > 0 && st.ends[n-1].At == end.At:
+		last := &st.ends[n-1]
+		last.Seats, last.GraceEnd = min(last.Seats+seats, most), max(last.GraceEnd, end.GraceEnd)
+	case n < maxEnds:
+		st.ends = append(st.ends, end)
+	}
+}
+
+func (b *Book) termsByFeature(before map[vendorFeature]Calendar) map[vendorFeature][]*termSeats {
+	superseding := b.supersedingTerms()
+	byFeature, known := map[vendorFeature][]*termSeats{}, map[term]*termSeats{}
+	for _, x := range b.licences {
+		x.eachLine(func(e *Entitlement, pkg string) {
+			named := *e
+			named.Feature = cmp.Or(pkg, e.Feature)
+			t := term{pool: b.findPool(x.poolKey(e)), start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(),
+				zone: e.Zone, standing: standing(x, &named, before, b.Header.Calendar)}
+			for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, named.Feature}] {
+				if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
+					t.end, t.graceEnd, t.zone = s.begins(), s.begins(), s.zone
+				}
+			}
+			sum := known[t]
+			if sum == nil {
+				sum = &termSeats{term: t, key: &b.pools.At(t.pool).PoolKey}
+				k := vendorFeature{x.Tenant, x.Vendor, e.Feature}
+				known[t], byFeature[k] = sum, append(byFeature[k], sum)
+			}
+			if sum.seats = min(sum.seats+e.Count, MaxSeats); e.Uncounted {
+				sum.seats = MaxSeats
+			}
+			sum.spare = sum.seats
+		})
+	}
+	return byFeature
+}
+
+// supersedingTerms lists for each feature the dates of the lines that supersede it, now or later.
+func (b *Book) supersedingTerms() map[vendorFeature][]term {
+	terms := map[vendorFeature][]term{}
+	for _, x := range b.licences {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			for _, name := range e.Supersedes {
+				k := vendorFeature{x.Tenant, x.Vendor, name}
+				terms[k] = append(terms[k], term{start: e.Start, issued: x.issued(e), zone: e.Zone})
+			}
+		}
+	}
+	return terms
+}

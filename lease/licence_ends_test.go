@@ -1,0 +1,76 @@
+package lease_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func TestSeatsEndUnlessTheyAreRenewed(t *testing.T) {
+	type lines = []lease.Entitlement
+	on := func(days int) lease.Calendar { // from today; 0 is no date
+		if days == 0 {
+			return 0
+		}
+		return lease.CalendarOf(launch.Time().Add(time.Duration(days) * day))
+	}
+	cad := func(version string, count, start, expiry int, changes ...func(*lease.Entitlement)) lease.Entitlement {
+		e := lease.Entitlement{Feature: "cad", Version: version, Count: count, Terms: lease.Terms{Uncounted: count == 0}, Start: on(start), Expiry: on(expiry), Issued: on(-400)}
+		for _, change := range changes {
+			change(&e)
+		}
+		return e
+	}
+	fresh := func(e *lease.Entitlement) { e.Issued = on(-1) }
+	grace := func(e *lease.Entitlement) { e.GraceDays = 14 }
+	supersedes := func(e *lease.Entitlement) { e.Supersedes = []string{"cad"} }
+	packaged := func(e *lease.Entitlement) {
+		e.Feature, e.Package.Components = "office", []lease.Component{part("cad", 2)}
+	}
+	for _, c := range []struct {
+		name  string
+		lines lines
+		want  string // VERSION:SEATS@DAY, and the kinds of alarms
+	}{
+		{"permanent", lines{cad("1", 5, 0, 0)}, ""},
+		{"two purchases", lines{cad("1", 5, -362, 3), cad("1", 5, -100, 265)}, "1:5@3 1:5@265"},
+		{"two purchases in one new file", lines{cad("1", 5, 0, 3, fresh), cad("1", 5, 0, 368, fresh)}, "1:5@3 1:5@368"},
+		{"two lines of one day", lines{cad("1", 5, -9, 3), cad("1", 2, -5, 3)}, "1:7@3"},
+		{"renewed from the next day", lines{cad("1", 5, 0, 3), cad("1", 5, 3, 368)}, "1:5@368"},
+		{"renewed with overlap", lines{cad("1", 5, 0, 3), cad("1", 5, -20, 368)}, "1:5@368"},
+		{"renewed without a start", lines{cad("1", 5, 0, 3), cad("1", 5, 0, 0, fresh)}, ""},
+		{"renewed in part", lines{cad("1", 5, 0, 3), cad("1", 3, 3, 0)}, "1:2@3"},
+		{"renewed after a gap", lines{cad("1", 5, 0, 3), cad("1", 5, 4, 0)}, "1:5@3"},
+		{"renewed by a higher version", lines{cad("1", 5, 0, 3), cad("2", 5, -5, 368)}, "2:5@368"},
+		{"followed by a lower version", lines{cad("2", 5, 0, 3), cad("1", 5, 3, 0)}, "2:5@3"},
+		{"renewed by a package", lines{cad("1", 5, 0, 3), cad("1", 2, 3, 0, packaged)}, "1:1@3"},
+		{"one renewal for two lines", lines{cad("1", 5, 0, -10), cad("1", 5, 0, 20), cad("1", 5, -10, 0)}, "1:5@20"},
+		{"an uncounted line stays", lines{cad("1", 5, 0, 3), cad("1", 0, 0, 0)}, ""},
+		{"over", lines{cad("1", 9, 0, -300), cad("1", 5, 0, -3)}, "1:5@-3"},
+		{"over, and a higher version serves", lines{cad("1", 5, 0, -300), cad("2", 1, -100, 0)}, ""},
+		{"in grace", lines{cad("1", 5, 0, -3, grace)}, "1:5@-3 grace"},
+		{"renewed within its grace", lines{cad("1", 5, 0, -3, grace), cad("1", 5, 2, 0)}, ""},
+		{"superseded", lines{cad("1", 5, 0, 3), cad("1", 2, 0, 0, fresh, supersedes)}, ""},
+		{"to be superseded by fewer", lines{cad("1", 5, 0, 0), cad("1", 2, 9, 0, fresh, supersedes)}, "1:3@9"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t)
+			for i, e := range c.lines {
+				w.must(lease.InstallLicence{Licence: licence(fmt.Sprint("L-", i), e)})
+			}
+			var got []string
+			for _, p := range w.Pools("") {
+				for _, e := range p.Ends {
+					got = append(got, fmt.Sprintf("%s:%d@%d", p.Version, e.Seats, e.At.Time().Sub(launch.Time())/day))
+				}
+			}
+			for _, a := range w.Raised("") {
+				got = append(got, a.Kind)
+			}
+			w.equal("ends", strings.Join(got, " "), c.want)
+		})
+	}
+}
