@@ -125,27 +125,3 @@ func (n *Node) Reach(ctx context.Context) []transport.Reached {
 	}
 	return transport.Dialer{TLS: n.cfg.RaftTLS}.Reach(ctx, n.configuration().Servers, n.gossip, n.cfg.Join)
 }
-
-// Alarms lists what an operator should look at on this node and, where gossip knows of
-// it, on others; one line each, in the order of the members.
-func (n *Node) Alarms() []string {
-	var out []string
-	disks := n.disks()
-	for _, s := range n.configuration().Servers {
-		if disks[string(s.ID)] != hasSpace {
-			out = append(out, fmt.Sprintf("node %s: its disk is nearly full", s.ID))
-		}
-	}
-	if why := n.full.Load(); why != nil {
-		out = append(out, why.Error())
-	}
-	if waiting := n.joinAlarms.Load(); waiting != nil {
-		out = append(out, *waiting...)
-	}
-	out = append(out, n.versionAlarms()...)
-	out = append(out, n.disputed().alarms()...)
-	if wrong := n.dates.wrong.Load(); wrong != nil {
-		out = append(out, *wrong...)
-	}
-	return out
-}

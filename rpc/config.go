@@ -13,6 +13,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 )
 
 // Limits of the API, each with its reason. Those an operator may want to change
@@ -98,7 +99,7 @@ type Config struct {
 	ConfirmReset func(tokenID string, digest []byte) error
 
 	// Diagnosis is what those who look for trouble are told beside what the node knows.
-	Diagnosis Diagnosis
+	Diagnosis diagnosis.Process
 
 	// Tracer makes spans of calls; nil: none.
 	Tracer trace.Tracer

@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/console"
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -26,7 +27,7 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	mux.Handle("/readyz", gateway.ReadOnly(http.HandlerFunc(s.readyz)))
 	mux.Handle("/v1/sys/health", gateway.ReadOnly(http.HandlerFunc(s.sysHealth)))
 	mux.Handle("/metrics", gateway.ReadOnly(s.withRole(auth.MetricsMethod, promhttp.HandlerFor(s.cfg.Gatherer, promhttp.HandlerOpts{}))))
-	mux.Handle(profilePath+"{name}", gateway.ReadOnly(s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.serveProfile))))
+	mux.Handle(diagnosis.ProfilePath+"{name}", gateway.ReadOnly(s.withRole(pb.Diagnosis_Collect_FullMethodName, http.HandlerFunc(s.diagnosis.ServeProfile))))
 	mux.Handle("/.well-known/jwks.json", gateway.ReadOnly(http.HandlerFunc(s.serveJWKS)))
 	mux.Handle("/v1/snapshot", withBearer(saveOnly(s.operator.serveHTTP)))
 	s.handleNext(mux)

@@ -17,10 +17,12 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
@@ -45,7 +47,7 @@ type Server struct {
 	grpc      *grpc.Server
 	http      *http.Server
 	operator  *operatorService
-	diagnosis *diagnosisService
+	diagnosis *diagnosis.Service
 	trusted   atomic.Pointer[[]string] // vendors' verifier keys
 	signer    *proof.Signer
 
@@ -66,7 +68,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []string { return nodeAlarms(cfg.Node) })); err != nil {
+	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []string { return lease.AlarmTexts(nodeAlarms(cfg.Node)) })); err != nil {
 		return nil, err
 	}
 	if read := cfg.Diagnosis.Certificates; read != nil {
@@ -92,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 	s.grpc = s.newGRPC()
 	s.operator = newOperatorService(s)
 	pb.RegisterOperatorServer(s.grpc, s.operator) // its calls are streams
-	s.diagnosis = newDiagnosisService(s)
+	s.diagnosis = s.newDiagnosis()
 	if book := cfg.Diagnosis.Log; book != nil {
 		for _, c := range book.Metrics() {
 			if err := cfg.Registerer.Register(c); err != nil {
@@ -127,6 +129,15 @@ func New(cfg Config) (*Server, error) {
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),
 	}
 	return s, nil
+}
+
+func (s *Server) newDiagnosis() *diagnosis.Service {
+	node, _ := s.cfg.Node.(diagnosis.Node) // every real one is
+	return diagnosis.New(node, s.cfg.Diagnosis, diagnosis.API{
+		Version: s.cfg.Version, Connections: s.cfg.Connections, TLS: s.cfg.TLS != nil, TokensRequired: s.cfg.TokensRequired,
+		TrustedKeys: func() []string { return *s.trusted.Load() }, Gatherer: s.cfg.Gatherer,
+		Dial: s.peers.dial, Peer: s.peers.to, Within: s.operator.within, Recheck: s.auth.Recheck, Status: s.errorStatus, Stopping: s.stopping,
+	})
 }
 
 // httpLog keeps what net/http says of bad clients out of the log, and a panic in it.

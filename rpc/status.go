@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -33,11 +34,11 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		return &pb.StatusResponse{ClusterId: st.ClusterID, Nodes: []*pb.NodeStatus{h.self(st)}}, nil // another node gathers
 	}
 	var pools []lease.PoolStatus
-	var alarms []string
+	var alarms []lease.Alarm
 	var sessions, leases int
 	var key string
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
-		pools, alarms = b.Pools(r.GetTenant()), b.Alarms(r.GetTenant())
+		pools, alarms = b.Pools(r.GetTenant()), b.Raised(r.GetTenant())
 		sessions, leases = b.CountsOf(r.GetTenant())
 		key = proof.KeyOf(b)
 	})
@@ -53,7 +54,8 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 		Pools:         poolsPB(pools),
 		ClusterTimeMs: uint64(max(int64(st.Now)/1e6, 0)),
 		Calendar:      date(st.Calendar),
-		Alarms:        alarms,
+		Alarms:        lease.AlarmTexts(alarms),
+		Raised:        diagnosis.AlarmMessages(alarms),
 		RaftIndex:     st.AppliedIndex,
 		Term:          st.AppliedTerm,
 		Sessions:      uint32(sessions),
@@ -68,9 +70,9 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 }
 
 // nodeAlarms are those of disks, clocks and versions: what the ledger cannot know.
-func nodeAlarms(n Node) []string {
-	if n, ok := n.(interface{ Alarms() []string }); ok {
-		return n.Alarms()
+func nodeAlarms(n Node) []lease.Alarm {
+	if n, ok := n.(interface{ Raised() []lease.Alarm }); ok {
+		return n.Raised()
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 )
 
 // Config is the whole config file: what a server needs, and under client what the
@@ -515,14 +516,14 @@ const (
 
 // Settings are the values of the config and their sources; secrets only say that they are
 // there.
-func (l *Loaded) Settings() []rpc.Setting {
-	var list []rpc.Setting
+func (l *Loaded) Settings() []diagnosis.Setting {
+	var list []diagnosis.Setting
 	for _, f := range l.Fields() {
 		source := l.Origin[f.Key]
 		if source == "" {
 			source = "default"
 		}
-		list = append(list, rpc.Setting{Key: f.Key, Value: f.Text(), Source: source})
+		list = append(list, diagnosis.Setting{Key: f.Key, Value: f.Text(), Source: source})
 	}
 	return list
 }

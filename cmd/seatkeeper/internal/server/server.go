@@ -28,6 +28,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
+	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 	"github.com/seatkeeper/seatkeeper/rpc/logbook"
 )
 
@@ -112,7 +113,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Limits: inFlight(&l.Limits), Connections: l.Limits.Connections, Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
 		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // four exchanges on a new connection
 		TokensRequired: l.ACL.Required, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
-		Diagnosis: rpc.Diagnosis{APIBind: l.API.Bind, Settings: func() []rpc.Setting { return running.Load().Settings() }, Log: book},
+		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: book},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
 	if keys != nil {

@@ -99,7 +99,13 @@ type ExamineResponse struct {
 	LogVersionUnderstood uint32 `protobuf:"varint,151,opt,name=log_version_understood,json=logVersionUnderstood,proto3" json:"log_version_understood,omitempty"`
 	// Access tokens that end within 30 days, the soonest first, at most 20 of them; those that
 	// ended longer than a week ago are left out.
-	TokensEnding  []*TokenEnd `protobuf:"bytes,152,rep,name=tokens_ending,json=tokensEnding,proto3" json:"tokens_ending,omitempty"`
+	TokensEnding []*TokenEnd `protobuf:"bytes,152,rep,name=tokens_ending,json=tokensEnding,proto3" json:"tokens_ending,omitempty"`
+	// The alarms again, each with what identifies it.
+	Raised []*Alarm `protobuf:"bytes,21,rep,name=raised,proto3" json:"raised,omitempty"`
+	// The error behind each alarm that this node raised about itself, by kind.
+	Faults map[string]string `protobuf:"bytes,22,rep,name=faults,proto3" json:"faults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The vendors' public keys in its config.
+	TrustedKeys   []string `protobuf:"bytes,23,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +301,89 @@ func (x *ExamineResponse) GetTokensEnding() []*TokenEnd {
 	return nil
 }
 
+func (x *ExamineResponse) GetRaised() []*Alarm {
+	if x != nil {
+		return x.Raised
+	}
+	return nil
+}
+
+func (x *ExamineResponse) GetFaults() map[string]string {
+	if x != nil {
+		return x.Faults
+	}
+	return nil
+}
+
+func (x *ExamineResponse) GetTrustedKeys() []string {
+	if x != nil {
+		return x.TrustedKeys
+	}
+	return nil
+}
+
+// Alarm is something that an operator should look at. Kind and subject stay the same while it lasts.
+type Alarm struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// A server id, or it begins with TENANT/FEATURE; empty: the cluster.
+	Subject       string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Alarm) Reset() {
+	*x = Alarm{}
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Alarm) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Alarm) ProtoMessage() {}
+
+func (x *Alarm) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Alarm.ProtoReflect.Descriptor instead.
+func (*Alarm) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Alarm) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Alarm) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *Alarm) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 // TokenEnd is the end of an access token. Nothing here opens a door.
 type TokenEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -308,7 +397,7 @@ type TokenEnd struct {
 
 func (x *TokenEnd) Reset() {
 	*x = TokenEnd{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -320,7 +409,7 @@ func (x *TokenEnd) String() string {
 func (*TokenEnd) ProtoMessage() {}
 
 func (x *TokenEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[2]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -333,7 +422,7 @@ func (x *TokenEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenEnd.ProtoReflect.Descriptor instead.
 func (*TokenEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{2}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TokenEnd) GetId() string {
@@ -367,7 +456,7 @@ type NodeEndpoint struct {
 
 func (x *NodeEndpoint) Reset() {
 	*x = NodeEndpoint{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -379,7 +468,7 @@ func (x *NodeEndpoint) String() string {
 func (*NodeEndpoint) ProtoMessage() {}
 
 func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -392,7 +481,7 @@ func (x *NodeEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeEndpoint.ProtoReflect.Descriptor instead.
 func (*NodeEndpoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeEndpoint) GetBind() string {
@@ -432,7 +521,7 @@ type RaftState struct {
 
 func (x *RaftState) Reset() {
 	*x = RaftState{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +533,7 @@ func (x *RaftState) String() string {
 func (*RaftState) ProtoMessage() {}
 
 func (x *RaftState) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +546,7 @@ func (x *RaftState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftState.ProtoReflect.Descriptor instead.
 func (*RaftState) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RaftState) GetState() string {
@@ -553,7 +642,7 @@ type RaftMember struct {
 
 func (x *RaftMember) Reset() {
 	*x = RaftMember{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +654,7 @@ func (x *RaftMember) String() string {
 func (*RaftMember) ProtoMessage() {}
 
 func (x *RaftMember) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +667,7 @@ func (x *RaftMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftMember.ProtoReflect.Descriptor instead.
 func (*RaftMember) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RaftMember) GetId() string {
@@ -637,15 +726,17 @@ type PeerProbe struct {
 	// What its name was resolved to, where it has one.
 	Resolved []string `protobuf:"bytes,6,rep,name=resolved,proto3" json:"resolved,omitempty"`
 	// What answered at the API of another node.
-	ClusterId     string `protobuf:"bytes,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	AnsweredId    string `protobuf:"bytes,8,opt,name=answered_id,json=answeredId,proto3" json:"answered_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterId  string `protobuf:"bytes,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	AnsweredId string `protobuf:"bytes,8,opt,name=answered_id,json=answeredId,proto3" json:"answered_id,omitempty"`
+	// Of the Raft port: small packets arrive there, and full ones do not.
+	DropsLargePackets bool `protobuf:"varint,9,opt,name=drops_large_packets,json=dropsLargePackets,proto3" json:"drops_large_packets,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *PeerProbe) Reset() {
 	*x = PeerProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -657,7 +748,7 @@ func (x *PeerProbe) String() string {
 func (*PeerProbe) ProtoMessage() {}
 
 func (x *PeerProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -670,7 +761,7 @@ func (x *PeerProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerProbe.ProtoReflect.Descriptor instead.
 func (*PeerProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PeerProbe) GetId() string {
@@ -729,6 +820,13 @@ func (x *PeerProbe) GetAnsweredId() string {
 	return ""
 }
 
+func (x *PeerProbe) GetDropsLargePackets() bool {
+	if x != nil {
+		return x.DropsLargePackets
+	}
+	return false
+}
+
 type DiskProbe struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Dir        string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
@@ -747,7 +845,7 @@ type DiskProbe struct {
 
 func (x *DiskProbe) Reset() {
 	*x = DiskProbe{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +857,7 @@ func (x *DiskProbe) String() string {
 func (*DiskProbe) ProtoMessage() {}
 
 func (x *DiskProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +870,7 @@ func (x *DiskProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskProbe.ProtoReflect.Descriptor instead.
 func (*DiskProbe) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DiskProbe) GetDir() string {
@@ -845,7 +943,7 @@ type ProcessLimits struct {
 
 func (x *ProcessLimits) Reset() {
 	*x = ProcessLimits{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +955,7 @@ func (x *ProcessLimits) String() string {
 func (*ProcessLimits) ProtoMessage() {}
 
 func (x *ProcessLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +968,7 @@ func (x *ProcessLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessLimits.ProtoReflect.Descriptor instead.
 func (*ProcessLimits) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProcessLimits) GetOpenFiles() uint64 {
@@ -926,7 +1024,7 @@ type Certificate struct {
 
 func (x *Certificate) Reset() {
 	*x = Certificate{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1036,7 @@ func (x *Certificate) String() string {
 func (*Certificate) ProtoMessage() {}
 
 func (x *Certificate) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1049,7 @@ func (x *Certificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificate.ProtoReflect.Descriptor instead.
 func (*Certificate) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Certificate) GetUse() string {
@@ -1011,7 +1109,7 @@ type ClockRequest struct {
 
 func (x *ClockRequest) Reset() {
 	*x = ClockRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1121,7 @@ func (x *ClockRequest) String() string {
 func (*ClockRequest) ProtoMessage() {}
 
 func (x *ClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1134,7 @@ func (x *ClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockRequest.ProtoReflect.Descriptor instead.
 func (*ClockRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
 }
 
 type ClockResponse struct {
@@ -1052,7 +1150,7 @@ type ClockResponse struct {
 
 func (x *ClockResponse) Reset() {
 	*x = ClockResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1162,7 @@ func (x *ClockResponse) String() string {
 func (*ClockResponse) ProtoMessage() {}
 
 func (x *ClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1175,7 @@ func (x *ClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockResponse.ProtoReflect.Descriptor instead.
 func (*ClockResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ClockResponse) GetId() string {
@@ -1115,7 +1213,7 @@ type MonitorRequest struct {
 
 func (x *MonitorRequest) Reset() {
 	*x = MonitorRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1225,7 @@ func (x *MonitorRequest) String() string {
 func (*MonitorRequest) ProtoMessage() {}
 
 func (x *MonitorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1238,7 @@ func (x *MonitorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MonitorRequest.ProtoReflect.Descriptor instead.
 func (*MonitorRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MonitorRequest) GetLevel() string {
@@ -1175,7 +1273,7 @@ type MonitorResponse struct {
 
 func (x *MonitorResponse) Reset() {
 	*x = MonitorResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1285,7 @@ func (x *MonitorResponse) String() string {
 func (*MonitorResponse) ProtoMessage() {}
 
 func (x *MonitorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1298,7 @@ func (x *MonitorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MonitorResponse.ProtoReflect.Descriptor instead.
 func (*MonitorResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MonitorResponse) GetLine() string {
@@ -1229,7 +1327,7 @@ type CollectRequest struct {
 
 func (x *CollectRequest) Reset() {
 	*x = CollectRequest{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1339,7 @@ func (x *CollectRequest) String() string {
 func (*CollectRequest) ProtoMessage() {}
 
 func (x *CollectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1352,7 @@ func (x *CollectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectRequest.ProtoReflect.Descriptor instead.
 func (*CollectRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CollectRequest) GetPart() string {
@@ -1280,7 +1378,7 @@ type CollectResponse struct {
 
 func (x *CollectResponse) Reset() {
 	*x = CollectResponse{}
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1390,7 @@ func (x *CollectResponse) String() string {
 func (*CollectResponse) ProtoMessage() {}
 
 func (x *CollectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[15]
+	mi := &file_seatkeeper_v1_diagnosis_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1403,7 @@ func (x *CollectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CollectResponse.ProtoReflect.Descriptor instead.
 func (*CollectResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{15}
+	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CollectResponse) GetData() []byte {
@@ -1321,7 +1419,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\n" +
 	"\x1dseatkeeper/v1/diagnosis.proto\x12\rseatkeeper.v1\"&\n" +
 	"\x0eExamineRequest\x12\x14\n" +
-	"\x05probe\x18\x01 \x01(\bR\x05probe\"\xb1\a\n" +
+	"\x05probe\x18\x01 \x01(\bR\x05probe\"\x81\t\n" +
 	"\x0fExamineResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1349,7 +1447,17 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\vlog_version\x18\x96\x01 \x01(\rR\n" +
 	"logVersion\x125\n" +
 	"\x16log_version_understood\x18\x97\x01 \x01(\rR\x14logVersionUnderstood\x12=\n" +
-	"\rtokens_ending\x18\x98\x01 \x03(\v2\x17.seatkeeper.v1.TokenEndR\ftokensEnding\"H\n" +
+	"\rtokens_ending\x18\x98\x01 \x03(\v2\x17.seatkeeper.v1.TokenEndR\ftokensEnding\x12,\n" +
+	"\x06raised\x18\x15 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\x12B\n" +
+	"\x06faults\x18\x16 \x03(\v2*.seatkeeper.v1.ExamineResponse.FaultsEntryR\x06faults\x12!\n" +
+	"\ftrusted_keys\x18\x17 \x03(\tR\vtrustedKeys\x1a9\n" +
+	"\vFaultsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"I\n" +
+	"\x05Alarm\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\"H\n" +
 	"\bTokenEnd\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
@@ -1380,7 +1488,7 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"apiAddress\x12\x16\n" +
 	"\x06health\x18\x05 \x01(\tR\x06health\x12\x1f\n" +
 	"\vmatch_index\x18\x06 \x01(\x04R\n" +
-	"matchIndex\"\xd4\x01\n" +
+	"matchIndex\"\x84\x02\n" +
 	"\tPeerProbe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
@@ -1391,7 +1499,8 @@ const file_seatkeeper_v1_diagnosis_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\a \x01(\tR\tclusterId\x12\x1f\n" +
 	"\vanswered_id\x18\b \x01(\tR\n" +
-	"answeredId\"\x8b\x02\n" +
+	"answeredId\x12.\n" +
+	"\x13drops_large_packets\x18\t \x01(\bR\x11dropsLargePackets\"\x8b\x02\n" +
 	"\tDiskProbe\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x1d\n" +
 	"\n" +
@@ -1457,49 +1566,53 @@ func file_seatkeeper_v1_diagnosis_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_diagnosis_proto_rawDescData
 }
 
-var file_seatkeeper_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_seatkeeper_v1_diagnosis_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_seatkeeper_v1_diagnosis_proto_goTypes = []any{
 	(*ExamineRequest)(nil),  // 0: seatkeeper.v1.ExamineRequest
 	(*ExamineResponse)(nil), // 1: seatkeeper.v1.ExamineResponse
-	(*TokenEnd)(nil),        // 2: seatkeeper.v1.TokenEnd
-	(*NodeEndpoint)(nil),    // 3: seatkeeper.v1.NodeEndpoint
-	(*RaftState)(nil),       // 4: seatkeeper.v1.RaftState
-	(*RaftMember)(nil),      // 5: seatkeeper.v1.RaftMember
-	(*PeerProbe)(nil),       // 6: seatkeeper.v1.PeerProbe
-	(*DiskProbe)(nil),       // 7: seatkeeper.v1.DiskProbe
-	(*ProcessLimits)(nil),   // 8: seatkeeper.v1.ProcessLimits
-	(*Certificate)(nil),     // 9: seatkeeper.v1.Certificate
-	(*ClockRequest)(nil),    // 10: seatkeeper.v1.ClockRequest
-	(*ClockResponse)(nil),   // 11: seatkeeper.v1.ClockResponse
-	(*MonitorRequest)(nil),  // 12: seatkeeper.v1.MonitorRequest
-	(*MonitorResponse)(nil), // 13: seatkeeper.v1.MonitorResponse
-	(*CollectRequest)(nil),  // 14: seatkeeper.v1.CollectRequest
-	(*CollectResponse)(nil), // 15: seatkeeper.v1.CollectResponse
+	(*Alarm)(nil),           // 2: seatkeeper.v1.Alarm
+	(*TokenEnd)(nil),        // 3: seatkeeper.v1.TokenEnd
+	(*NodeEndpoint)(nil),    // 4: seatkeeper.v1.NodeEndpoint
+	(*RaftState)(nil),       // 5: seatkeeper.v1.RaftState
+	(*RaftMember)(nil),      // 6: seatkeeper.v1.RaftMember
+	(*PeerProbe)(nil),       // 7: seatkeeper.v1.PeerProbe
+	(*DiskProbe)(nil),       // 8: seatkeeper.v1.DiskProbe
+	(*ProcessLimits)(nil),   // 9: seatkeeper.v1.ProcessLimits
+	(*Certificate)(nil),     // 10: seatkeeper.v1.Certificate
+	(*ClockRequest)(nil),    // 11: seatkeeper.v1.ClockRequest
+	(*ClockResponse)(nil),   // 12: seatkeeper.v1.ClockResponse
+	(*MonitorRequest)(nil),  // 13: seatkeeper.v1.MonitorRequest
+	(*MonitorResponse)(nil), // 14: seatkeeper.v1.MonitorResponse
+	(*CollectRequest)(nil),  // 15: seatkeeper.v1.CollectRequest
+	(*CollectResponse)(nil), // 16: seatkeeper.v1.CollectResponse
+	nil,                     // 17: seatkeeper.v1.ExamineResponse.FaultsEntry
 }
 var file_seatkeeper_v1_diagnosis_proto_depIdxs = []int32{
-	3,  // 0: seatkeeper.v1.ExamineResponse.api:type_name -> seatkeeper.v1.NodeEndpoint
-	3,  // 1: seatkeeper.v1.ExamineResponse.raft:type_name -> seatkeeper.v1.NodeEndpoint
-	3,  // 2: seatkeeper.v1.ExamineResponse.gossip:type_name -> seatkeeper.v1.NodeEndpoint
-	4,  // 3: seatkeeper.v1.ExamineResponse.raft_state:type_name -> seatkeeper.v1.RaftState
-	6,  // 4: seatkeeper.v1.ExamineResponse.probes:type_name -> seatkeeper.v1.PeerProbe
-	7,  // 5: seatkeeper.v1.ExamineResponse.disk:type_name -> seatkeeper.v1.DiskProbe
-	8,  // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
-	9,  // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
-	2,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
-	5,  // 9: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
-	0,  // 10: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
-	10, // 11: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
-	12, // 12: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
-	14, // 13: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
-	1,  // 14: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
-	11, // 15: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
-	13, // 16: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
-	15, // 17: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
-	14, // [14:18] is the sub-list for method output_type
-	10, // [10:14] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	4,  // 0: seatkeeper.v1.ExamineResponse.api:type_name -> seatkeeper.v1.NodeEndpoint
+	4,  // 1: seatkeeper.v1.ExamineResponse.raft:type_name -> seatkeeper.v1.NodeEndpoint
+	4,  // 2: seatkeeper.v1.ExamineResponse.gossip:type_name -> seatkeeper.v1.NodeEndpoint
+	5,  // 3: seatkeeper.v1.ExamineResponse.raft_state:type_name -> seatkeeper.v1.RaftState
+	7,  // 4: seatkeeper.v1.ExamineResponse.probes:type_name -> seatkeeper.v1.PeerProbe
+	8,  // 5: seatkeeper.v1.ExamineResponse.disk:type_name -> seatkeeper.v1.DiskProbe
+	9,  // 6: seatkeeper.v1.ExamineResponse.limits:type_name -> seatkeeper.v1.ProcessLimits
+	10, // 7: seatkeeper.v1.ExamineResponse.certificates:type_name -> seatkeeper.v1.Certificate
+	3,  // 8: seatkeeper.v1.ExamineResponse.tokens_ending:type_name -> seatkeeper.v1.TokenEnd
+	2,  // 9: seatkeeper.v1.ExamineResponse.raised:type_name -> seatkeeper.v1.Alarm
+	17, // 10: seatkeeper.v1.ExamineResponse.faults:type_name -> seatkeeper.v1.ExamineResponse.FaultsEntry
+	6,  // 11: seatkeeper.v1.RaftState.members:type_name -> seatkeeper.v1.RaftMember
+	0,  // 12: seatkeeper.v1.Diagnosis.Examine:input_type -> seatkeeper.v1.ExamineRequest
+	11, // 13: seatkeeper.v1.Diagnosis.Clock:input_type -> seatkeeper.v1.ClockRequest
+	13, // 14: seatkeeper.v1.Diagnosis.Monitor:input_type -> seatkeeper.v1.MonitorRequest
+	15, // 15: seatkeeper.v1.Diagnosis.Collect:input_type -> seatkeeper.v1.CollectRequest
+	1,  // 16: seatkeeper.v1.Diagnosis.Examine:output_type -> seatkeeper.v1.ExamineResponse
+	12, // 17: seatkeeper.v1.Diagnosis.Clock:output_type -> seatkeeper.v1.ClockResponse
+	14, // 18: seatkeeper.v1.Diagnosis.Monitor:output_type -> seatkeeper.v1.MonitorResponse
+	16, // 19: seatkeeper.v1.Diagnosis.Collect:output_type -> seatkeeper.v1.CollectResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_diagnosis_proto_init() }
@@ -1507,14 +1620,14 @@ func file_seatkeeper_v1_diagnosis_proto_init() {
 	if File_seatkeeper_v1_diagnosis_proto != nil {
 		return
 	}
-	file_seatkeeper_v1_diagnosis_proto_msgTypes[7].OneofWrappers = []any{}
+	file_seatkeeper_v1_diagnosis_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_diagnosis_proto_rawDesc), len(file_seatkeeper_v1_diagnosis_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -421,6 +421,78 @@ func (x *PoolTerms) GetSuite() bool {
 	return false
 }
 
+// PoolEnd is a date at which a pool loses seats.
+type PoolEnd struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Seats int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	// RFC 3339: the first instant after their last day.
+	At string `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	// Offset from UTC of that day, +05:30; empty: UTC.
+	Tz string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
+	// RFC 3339: end of the days of grace; empty: there are none.
+	GraceEnd      string `protobuf:"bytes,4,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PoolEnd) Reset() {
+	*x = PoolEnd{}
+	mi := &file_seatkeeper_v1_entitlements_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PoolEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PoolEnd) ProtoMessage() {}
+
+func (x *PoolEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_entitlements_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PoolEnd.ProtoReflect.Descriptor instead.
+func (*PoolEnd) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_entitlements_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PoolEnd) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *PoolEnd) GetAt() string {
+	if x != nil {
+		return x.At
+	}
+	return ""
+}
+
+func (x *PoolEnd) GetTz() string {
+	if x != nil {
+		return x.Tz
+	}
+	return ""
+}
+
+func (x *PoolEnd) GetGraceEnd() string {
+	if x != nil {
+		return x.GraceEnd
+	}
+	return ""
+}
+
 var File_seatkeeper_v1_entitlements_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
@@ -456,7 +528,12 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\tlinger_ms\x18\x02 \x01(\rR\blingerMs\x12\"\n" +
 	"\ridle_floor_ms\x18\x03 \x01(\rR\vidleFloorMs\x12&\n" +
 	"\x0fmin_checkout_ms\x18\x04 \x01(\rR\rminCheckoutMs\x12\x14\n" +
-	"\x05suite\x18\x05 \x01(\bR\x05suiteBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\x05suite\x18\x05 \x01(\bR\x05suite\"\\\n" +
+	"\aPoolEnd\x12\x14\n" +
+	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x0e\n" +
+	"\x02at\x18\x02 \x01(\tR\x02at\x12\x0e\n" +
+	"\x02tz\x18\x03 \x01(\tR\x02tz\x12\x1b\n" +
+	"\tgrace_end\x18\x04 \x01(\tR\bgraceEndBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_entitlements_proto_rawDescOnce sync.Once
@@ -470,7 +547,7 @@ func file_seatkeeper_v1_entitlements_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_entitlements_proto_rawDescData
 }
 
-var file_seatkeeper_v1_entitlements_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_seatkeeper_v1_entitlements_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_seatkeeper_v1_entitlements_proto_goTypes = []any{
 	(*LicenseTokens)(nil),    // 0: seatkeeper.v1.LicenseTokens
 	(*LicensePackage)(nil),   // 1: seatkeeper.v1.LicensePackage
@@ -478,6 +555,7 @@ var file_seatkeeper_v1_entitlements_proto_goTypes = []any{
 	(*LicenseLineage)(nil),   // 3: seatkeeper.v1.LicenseLineage
 	(*PoolDraw)(nil),         // 4: seatkeeper.v1.PoolDraw
 	(*PoolTerms)(nil),        // 5: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),          // 6: seatkeeper.v1.PoolEnd
 }
 var file_seatkeeper_v1_entitlements_proto_depIdxs = []int32{
 	2, // 0: seatkeeper.v1.LicensePackage.components:type_name -> seatkeeper.v1.LicenseComponent
@@ -499,7 +577,7 @@ func file_seatkeeper_v1_entitlements_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_entitlements_proto_rawDesc), len(file_seatkeeper_v1_entitlements_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -537,7 +537,9 @@ type StatusResponse struct {
 	// Version of the log that the cluster is at: every member understands it.
 	LogVersion uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	// The public half of the cluster key, as a licence names it; empty before log version 3.
-	ClusterKey    string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	ClusterKey string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	// The alarms again, each with what identifies it.
+	Raised        []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -668,6 +670,13 @@ func (x *StatusResponse) GetClusterKey() string {
 		return x.ClusterKey
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetRaised() []*Alarm {
+	if x != nil {
+		return x.Raised
+	}
+	return nil
 }
 
 type NodeStatus struct {
@@ -803,7 +812,10 @@ type PoolStatus struct {
 	// feature have, of an earlier version or file.
 	HeldBack int32 `protobuf:"varint,180,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
 	// Offset from UTC of the days that expiry and grace_end are, +05:30; empty: UTC.
-	Tz            string `protobuf:"bytes,182,opt,name=tz,proto3" json:"tz,omitempty"`
+	Tz string `protobuf:"bytes,182,opt,name=tz,proto3" json:"tz,omitempty"`
+	// When seats end that no other line renews, the soonest first, at most 8. A date in the past is
+	// of seats in grace, or of the last that served this version.
+	Ends          []*PoolEnd `protobuf:"bytes,190,rep,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1004,6 +1016,13 @@ func (x *PoolStatus) GetTz() string {
 		return x.Tz
 	}
 	return ""
+}
+
+func (x *PoolStatus) GetEnds() []*PoolEnd {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
 }
 
 type StatusLeaderRequest struct {
@@ -3082,7 +3101,7 @@ var File_seatkeeper_v1_seatkeeper_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\n" +
-	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\"\xe8\x02\n" +
+	"\x1eseatkeeper/v1/seatkeeper.proto\x12\rseatkeeper.v1\x1a\x1dseatkeeper/v1/diagnosis.proto\x1a\x1aseatkeeper/v1/policy.proto\x1a seatkeeper/v1/entitlements.proto\x1a\x19seatkeeper/v1/seats.proto\"\xe8\x02\n" +
 	"\x0ePreviewRequest\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x19\n" +
@@ -3127,7 +3146,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\"=\n" +
 	"\rStatusRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
-	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xc5\x03\n" +
+	"\x05stale\x18\x02 \x01(\bR\x05stale\"\xf4\x03\n" +
 	"\x0eStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
@@ -3147,7 +3166,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
 	"logVersion\x12\x1f\n" +
 	"\vcluster_key\x18\r \x01(\tR\n" +
-	"clusterKey\"\xca\x01\n" +
+	"clusterKey\x12-\n" +
+	"\x06raised\x18\xbe\x01 \x03(\v2\x14.seatkeeper.v1.AlarmR\x06raised\"\xca\x01\n" +
 	"\n" +
 	"NodeStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3158,7 +3178,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\tR\tstateHash\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
-	"logVersion\"\xf6\x05\n" +
+	"logVersion\"\xa3\x06\n" +
 	"\n" +
 	"PoolStatus\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -3185,7 +3205,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\fborrow_hours\x180 \x01(\rR\vborrowHours\x12.\n" +
 	"\x05terms\x181 \x01(\v2\x18.seatkeeper.v1.PoolTermsR\x05terms\x12\x1c\n" +
 	"\theld_back\x18\xb4\x01 \x01(\x05R\bheldBack\x12\x0f\n" +
-	"\x02tz\x18\xb6\x01 \x01(\tR\x02tz\"\x15\n" +
+	"\x02tz\x18\xb6\x01 \x01(\tR\x02tz\x12+\n" +
+	"\x04ends\x18\xbe\x01 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\"\x15\n" +
 	"\x13StatusLeaderRequest\"j\n" +
 	"\x14StatusLeaderResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3452,22 +3473,24 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*RemovePeerResponse)(nil),         // 33: seatkeeper.v1.RemovePeerResponse
 	(*Item)(nil),                       // 34: seatkeeper.v1.Item
 	(*Lease)(nil),                      // 35: seatkeeper.v1.Lease
-	(*PoolReservation)(nil),            // 36: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 37: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 38: seatkeeper.v1.PoolTerms
-	(*LicenseTokens)(nil),              // 39: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 40: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 41: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 42: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 43: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 44: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 45: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 46: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 47: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 48: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 49: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 50: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 51: seatkeeper.v1.CheckinResponse
+	(*Alarm)(nil),                      // 36: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 37: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 38: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 39: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 40: seatkeeper.v1.PoolEnd
+	(*LicenseTokens)(nil),              // 41: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 42: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 43: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 44: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 45: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 46: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 47: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 48: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 49: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 50: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 51: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 52: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 53: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	34, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
@@ -3475,60 +3498,62 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	35, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	7,  // 3: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	8,  // 4: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	36, // 5: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	37, // 6: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	38, // 7: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	13, // 8: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	15, // 9: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	18, // 10: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	15, // 11: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	24, // 12: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	25, // 13: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	39, // 14: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	40, // 15: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	41, // 16: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	24, // 17: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	42, // 18: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	43, // 19: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	44, // 20: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	45, // 21: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	46, // 22: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 23: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 24: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 25: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 26: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 27: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 28: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	17, // 29: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	20, // 30: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	22, // 31: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	26, // 32: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	28, // 33: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	30, // 34: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	32, // 35: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	47, // 36: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	48, // 37: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	49, // 38: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	50, // 39: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	51, // 40: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 41: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 42: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 43: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 44: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 45: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 46: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	19, // 47: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	21, // 48: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	23, // 49: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	27, // 50: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	29, // 51: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	31, // 52: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	33, // 53: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	36, // [36:54] is the sub-list for method output_type
-	18, // [18:36] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	36, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	37, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	38, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	39, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	40, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	13, // 10: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
+	15, // 11: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	18, // 12: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	15, // 13: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	24, // 14: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	25, // 15: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	41, // 16: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	42, // 17: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	43, // 18: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	24, // 19: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	44, // 20: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	45, // 21: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	46, // 22: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	47, // 23: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	48, // 24: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 25: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 26: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 27: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 28: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 29: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 30: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	17, // 31: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	20, // 32: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	22, // 33: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	26, // 34: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	28, // 35: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	30, // 36: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	32, // 37: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	49, // 38: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	50, // 39: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	51, // 40: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	52, // 41: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	53, // 42: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 43: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 44: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 45: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 46: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 47: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 48: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	19, // 49: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	21, // 50: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	23, // 51: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	27, // 52: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	29, // 53: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	31, // 54: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	33, // 55: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	38, // [38:56] is the sub-list for method output_type
+	20, // [20:38] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -3536,6 +3561,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	if File_seatkeeper_v1_seatkeeper_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_diagnosis_proto_init()
 	file_seatkeeper_v1_policy_proto_init()
 	file_seatkeeper_v1_entitlements_proto_init()
 	file_seatkeeper_v1_seats_proto_init()

@@ -1,4 +1,4 @@
-package rpc
+package diagnosis
 
 import (
 	"context"
@@ -40,25 +40,25 @@ var profiles = map[string]struct {
 }{"goroutines": {"goroutine", 1}, "heap": {"heap", 0}, "allocs": {"allocs", 0}, "mutex": {"mutex", 0}, "block": {"block", 0}}
 
 // Collect implements pb.DiagnosisServer.
-func (d *diagnosisService) Collect(r *pb.CollectRequest, stream grpc.ServerStreamingServer[pb.CollectResponse]) error {
-	w := writerFunc(func(p []byte) (int, error) {
+func (d *Service) Collect(r *pb.CollectRequest, stream grpc.ServerStreamingServer[pb.CollectResponse]) error {
+	write := func(p []byte) (int, error) {
 		m := &pb.CollectResponse{Data: append([]byte(nil), p...)}
-		if err := d.s.operator.within(gateway.WriteTimeout, func() error { return stream.Send(m) }); err != nil {
+		if err := d.api.Within(gateway.WriteTimeout, func() error { return stream.Send(m) }); err != nil {
 			return 0, err
 		}
 		return len(p), nil
-	})
-	return d.collect(stream.Context(), r, w)
+	}
+	return d.collect(stream.Context(), r, write)
 }
 
-func (d *diagnosisService) collect(ctx context.Context, r *pb.CollectRequest, out io.Writer) error {
+func (d *Service) collect(ctx context.Context, r *pb.CollectRequest, write func([]byte) (int, error)) error {
 	select {
 	case d.collecting <- struct{}{}:
 		defer func() { <-d.collecting }()
 	default:
 		return apierror.Overloaded(fmt.Sprintf("%d profiles or other parts are being sent already", maxCollects))
 	}
-	w := &boundedWriter{w: out, left: maxCollected}
+	w := &boundedWriter{write: write, left: maxCollected}
 	if p, ok := profiles[r.GetPart()]; ok {
 		return pprof.Lookup(p.name).WriteTo(w, p.debug)
 	}
@@ -68,21 +68,20 @@ func (d *diagnosisService) collect(ctx context.Context, r *pb.CollectRequest, ou
 	case "metrics":
 		return d.writeMetrics(w)
 	case "settings":
-		if d.s.cfg.Diagnosis.Settings == nil {
+		if d.process.Settings == nil {
 			return apierror.Invalid("this node does not tell its settings")
 		}
-		return json.NewEncoder(w).Encode(d.s.cfg.Diagnosis.Settings())
+		return json.NewEncoder(w).Encode(d.process.Settings())
 	case "raft":
-		n, err := d.node()
-		if err != nil {
-			return err
+		if d.node == nil {
+			return errNoNode
 		}
-		return json.NewEncoder(w).Encode(n.RaftStats())
+		return json.NewEncoder(w).Encode(d.node.RaftStats())
 	}
 	return apierror.Invalid(fmt.Sprintf("part %.40q: want goroutines, heap, allocs, cpu, mutex, block, metrics, settings or raft", r.GetPart()))
 }
 
-func (d *diagnosisService) profileCPU(ctx context.Context, w io.Writer, seconds uint32) error {
+func (d *Service) profileCPU(ctx context.Context, w io.Writer, seconds uint32) error {
 	if seconds < 1 || seconds > maxCollectSeconds {
 		return apierror.Invalid(fmt.Sprintf("seconds %d: want 1 to %d", seconds, maxCollectSeconds))
 	}
@@ -94,14 +93,14 @@ func (d *diagnosisService) profileCPU(ctx context.Context, w io.Writer, seconds 
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
-	case <-d.s.stopping:
+	case <-d.api.Stopping:
 	}
 	pprof.StopCPUProfile() // writes it
 	return ctx.Err()
 }
 
-func (d *diagnosisService) writeMetrics(w io.Writer) error {
-	families, err := d.s.cfg.Gatherer.Gather()
+func (d *Service) writeMetrics(w io.Writer) error {
+	families, err := d.api.Gatherer.Gather()
 	if err != nil {
 		return err
 	}
@@ -116,8 +115,8 @@ func (d *diagnosisService) writeMetrics(w io.Writer) error {
 
 // boundedWriter passes on so many bytes in pieces and refuses more.
 type boundedWriter struct {
-	w    io.Writer
-	left int
+	write func([]byte) (int, error)
+	left  int
 }
 
 func (b *boundedWriter) Write(p []byte) (n int, err error) {
@@ -127,17 +126,17 @@ func (b *boundedWriter) Write(p []byte) (n int, err error) {
 	b.left -= len(p)
 	for len(p) > 0 && err == nil {
 		var k int
-		k, err = b.w.Write(p[:min(len(p), collectChunk)])
+		k, err = b.write(p[:min(len(p), collectChunk)])
 		n, p = n+k, p[k:]
 	}
 	return n, err
 }
 
 // Monitor implements pb.DiagnosisServer.
-func (d *diagnosisService) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServer[pb.MonitorResponse]) error {
-	book := d.s.cfg.Diagnosis.Log
+func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServer[pb.MonitorResponse]) error {
+	book := d.process.Log
 	if book == nil {
-		return apierror.Invalid(errNoLog.Error())
+		return apierror.Invalid("this node keeps no log for readers")
 	}
 	level := hclog.Info
 	if r.GetLevel() != "" {
@@ -150,7 +149,7 @@ func (d *diagnosisService) Monitor(r *pb.MonitorRequest, stream grpc.ServerStrea
 		return apierror.Overloaded(fmt.Sprintf("%d readers follow this log already", logbook.Readers))
 	}
 	send := func(m *pb.MonitorResponse) error {
-		return d.s.operator.within(gateway.WriteTimeout, func() error { return stream.Send(m) })
+		return d.api.Within(gateway.WriteTimeout, func() error { return stream.Send(m) })
 	}
 	err := func() error {
 		for _, l := range lines {
@@ -178,7 +177,7 @@ func (d *diagnosisService) Monitor(r *pb.MonitorRequest, stream grpc.ServerStrea
 const standingEvery = 5 * time.Second
 
 // follow sends lines until the reader leaves, is cut, or the node stops.
-func (d *diagnosisService) follow(ctx context.Context, w *logbook.Watcher, send func(*pb.MonitorResponse) error) error {
+func (d *Service) follow(ctx context.Context, w *logbook.Watcher, send func(*pb.MonitorResponse) error) error {
 	if w == nil {
 		return nil
 	}
@@ -187,7 +186,7 @@ func (d *diagnosisService) follow(ctx context.Context, w *logbook.Watcher, send 
 	for {
 		select {
 		case <-again.C:
-			if err := d.s.auth.Recheck(ctx); err != nil {
+			if err := d.api.Recheck(ctx); err != nil {
 				return err
 			}
 		case l := <-w.Lines:
@@ -207,18 +206,18 @@ func (d *diagnosisService) follow(ctx context.Context, w *logbook.Watcher, send 
 			}
 		case <-ctx.Done():
 			return nil
-		case <-d.s.stopping:
+		case <-d.api.Stopping:
 			return nil
 		}
 	}
 }
 
-// profilePath is where go tool pprof finds the profiles, for who may Collect.
-const profilePath = "/debug/pprof/"
+// ProfilePath is where go tool pprof finds the profiles, for who may Collect.
+const ProfilePath = "/debug/pprof/"
 
-// serveProfile answers GET /debug/pprof/NAME as net/http/pprof does, without the parts that
+// ServeProfile answers GET /debug/pprof/NAME as net/http/pprof does, without the parts that
 // show the command line or run for as long as anybody likes.
-func (d *diagnosisService) serveProfile(w http.ResponseWriter, r *http.Request) {
+func (d *Service) ServeProfile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	req := &pb.CollectRequest{Part: name, Seconds: 10}
 	switch name {
@@ -240,14 +239,14 @@ func (d *diagnosisService) serveProfile(w http.ResponseWriter, r *http.Request) 
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	began := false
-	err := d.collect(r.Context(), req, writerFunc(func(p []byte) (int, error) {
+	err := d.collect(r.Context(), req, func(p []byte) (int, error) {
 		if !began {
 			began = true
 			w.Header().Set("Content-Type", "application/octet-stream")
 		}
 		return w.Write(p)
-	}))
+	})
 	if err != nil && !began {
-		gateway.WriteError(w, r, d.s.errorStatus(err).Err())
+		gateway.WriteError(w, r, d.api.Status(err).Err())
 	}
 }

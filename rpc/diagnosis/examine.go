@@ -1,4 +1,4 @@
-package rpc
+package diagnosis
 
 import (
 	"cmp"
@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
-	"errors"
 	"net"
 	"runtime"
 	"slices"
@@ -19,94 +18,45 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
-	"github.com/seatkeeper/seatkeeper/rpc/logbook"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // apiProbeBound bounds trying the API of one other node: a person waits for the answer.
 const apiProbeBound = 2 * time.Second
 
-// Diagnosis is what only the program around a node knows of it, for those who look for
-// what is wrong. Every field may be left empty.
-type Diagnosis struct {
-	// APIBind is where the API listens.
-	APIBind string
-	// Settings are the effective settings, without secrets.
-	Settings func() []Setting
-	// Certificates are the node's own, first, and those of its CA.
-	Certificates func() []*x509.Certificate
-	// Log is what Monitor reads.
-	Log *logbook.Book
-}
-
-// Setting is one value of a node's config, and where it comes from.
-type Setting struct {
-	Key    string `json:"key"`
-	Value  string `json:"value"`
-	Source string `json:"source"`
-}
-
-// diagnosed is a node that can be examined: every real one.
-type diagnosed interface {
-	Facts() cluster.Facts
-	RaftStats() map[string]string
-	Clocks() (wall time.Time, mono time.Duration)
-	Reach(ctx context.Context) []transport.Reached
-	TryDisk(ctx context.Context) cluster.DiskTried
-}
-
-// diagnosisService serves Diagnosis. Its answers are of this node, whoever leads.
-type diagnosisService struct {
-	pb.UnimplementedDiagnosisServer
-	s          *Server
-	collecting chan struct{} // one slot per part that is being sent
-}
-
-func newDiagnosisService(s *Server) *diagnosisService {
-	return &diagnosisService{s: s, collecting: make(chan struct{}, maxCollects)}
-}
-
-// node is the node as it can be examined; a test's may not be.
-func (d *diagnosisService) node() (diagnosed, error) {
-	if n, ok := d.s.cfg.Node.(diagnosed); ok {
-		return n, nil
+// Clock implements pb.DiagnosisServer.
+func (d *Service) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse, error) {
+	if d.node == nil {
+		return nil, errNoNode
 	}
-	return nil, apierror.Invalid("this node cannot be examined")
+	wall, mono := d.node.Clocks()
+	return &pb.ClockResponse{Id: d.node.ID(), WallNs: wall.UnixNano(), MonoNs: uint64(mono)}, nil
 }
 
-func (d *diagnosisService) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse, error) {
-	n, err := d.node()
-	if err != nil {
-		return nil, err
+// Examine implements pb.DiagnosisServer.
+func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.ExamineResponse, error) {
+	if d.node == nil {
+		return nil, errNoNode
 	}
-	wall, mono := n.Clocks()
-	return &pb.ClockResponse{Id: d.s.cfg.Node.ID(), WallNs: wall.UnixNano(), MonoNs: uint64(mono)}, nil
-}
-
-func (d *diagnosisService) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.ExamineResponse, error) {
-	n, err := d.node()
-	if err != nil {
-		return nil, err
-	}
-	node := d.s.cfg.Node
-	var alarms []string
-	st := node.ReadStale(func(b *lease.Book) { alarms = b.Alarms("") })
-	alarms = append(alarms, nodeAlarms(node)...)
-	f := n.Facts()
-	_, mono := n.Clocks()
+	node := d.node
+	var alarms []lease.Alarm
+	st := node.ReadStale(func(b *lease.Book) { alarms = b.Raised("") })
+	alarms = append(alarms, node.Raised()...)
+	f := d.node.Facts()
+	_, mono := d.node.Clocks()
 	answer := &pb.ExamineResponse{
-		Id: node.ID(), Name: node.Name(), Version: d.s.cfg.Version, ClusterId: st.ClusterID, ClusterName: f.ClusterName,
-		Api:    &pb.NodeEndpoint{Bind: d.s.cfg.Diagnosis.APIBind},
+		Id: node.ID(), Name: node.Name(), Version: d.api.Version, ClusterId: st.ClusterID, ClusterName: f.ClusterName,
+		Api:    &pb.NodeEndpoint{Bind: d.process.APIBind},
 		Raft:   &pb.NodeEndpoint{Bind: f.RaftBind, Advertise: f.RaftAdvertise},
 		Gossip: &pb.NodeEndpoint{Bind: f.GossipBind, Advertise: f.GossipAdvertise},
 		RaftState: &pb.RaftState{State: f.State, Term: f.Term, Leader: f.Leader, LastLogIndex: f.LastLog, CommitIndex: f.Commit,
 			AppliedIndex: f.Applied, SnapshotIndex: f.Snap, Heard: f.Heard, LastContactMs: uint64(f.LastContact.Milliseconds()), TimeoutMs: uint32(f.RaftTimeout.Milliseconds())},
-		Limits: processLimits(d.s.cfg.Connections), Certificates: certificatesPB(d.s.cfg.Diagnosis.Certificates),
-		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, Alarms: alarms, HistoryTrouble: f.HistoryTrouble,
-		UptimeMs: uint64(mono.Milliseconds()), Tls: d.s.cfg.TLS != nil, TokensRequired: d.s.cfg.TokensRequired,
-		LogVersion: st.LogVersion, LogVersionUnderstood: understood(node), TokensEnding: tokensEnding(node.Access()),
+		Limits: processLimits(d.api.Connections), Certificates: certificatesPB(d.process.Certificates),
+		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, HistoryTrouble: f.HistoryTrouble,
+		Alarms: lease.AlarmTexts(alarms), Raised: AlarmMessages(alarms), TrustedKeys: d.api.TrustedKeys(),
+		UptimeMs: uint64(mono.Milliseconds()), Tls: d.api.TLS, TokensRequired: d.api.TokensRequired,
+		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: tokensEnding(node.Access()),
 	}
 	peers := node.Peers()
 	for _, p := range peers {
@@ -117,20 +67,20 @@ func (d *diagnosisService) Examine(ctx context.Context, r *pb.ExamineRequest) (*
 			ApiAddress: p.APIAddress, Health: p.Health, MatchIndex: f.Match[p.ID]})
 	}
 	if r.GetProbe() {
-		d.probe(ctx, n, peers, answer)
+		d.probe(ctx, peers, answer)
 	}
 	return answer, nil
 }
 
 // probe tries everything at once; each try has its own bound.
-func (d *diagnosisService) probe(ctx context.Context, n diagnosed, peers []cluster.Peer, answer *pb.ExamineResponse) {
+func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.ExamineResponse) {
 	var wg sync.WaitGroup
 	var reached []transport.Reached
-	wg.Go(func() { reached = n.Reach(ctx) })
-	wg.Go(func() { answer.Disk = diskPB(n.TryDisk(ctx)) })
+	wg.Go(func() { reached = d.node.Reach(ctx) })
+	wg.Go(func() { answer.Disk = diskPB(d.node.TryDisk(ctx)) })
 	apis := make([]*pb.PeerProbe, len(peers))
 	for i, p := range peers {
-		if p.ID != d.s.cfg.Node.ID() && p.APIAddress != "" {
+		if p.ID != d.node.ID() && p.APIAddress != "" {
 			wg.Go(func() { apis[i] = d.tryAPI(ctx, p) })
 		}
 	}
@@ -150,7 +100,7 @@ func (d *diagnosisService) probe(ctx context.Context, n diagnosed, peers []clust
 }
 
 // tryAPI connects to the API of another node as a forwarded call would, and asks who it is.
-func (d *diagnosisService) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
+func (d *Service) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
 	out := auth.HopMetadata(ctx)
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, out), apiProbeBound)
 	defer cancel()
@@ -166,12 +116,12 @@ func (d *diagnosisService) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerP
 				return err
 			}
 		}
-		conn, err := d.s.peers.dial(ctx, p.APIAddress) // says why it fails, which grpc does not
+		conn, err := d.api.Dial(ctx, p.APIAddress) // says why it fails, which grpc does not
 		if err != nil {
 			return err
 		}
 		_ = conn.Close()
-		cc, err := d.s.peers.to(p.APIAddress)
+		cc, err := d.api.Peer(p.APIAddress)
 		if err != nil {
 			return err
 		}
@@ -248,10 +198,15 @@ func tokensEnding(table *access.Table, today lease.Calendar) (list []*pb.TokenEn
 	})
 	slices.SortFunc(near, func(a, b access.Token) int { return cmp.Compare(a.Expires, b.Expires) })
 	for _, x := range near[:min(len(near), maxTokenEnds)] {
-		list = append(list, &pb.TokenEnd{Id: x.ID, Role: x.Role.String(), Expires: date(x.Expires)})
+		list = append(list, &pb.TokenEnd{Id: x.ID, Role: x.Role.String(), Expires: x.Expires.Time().Format(time.RFC3339)})
 	}
 	return list
 }
 
-// errNoLog is returned where the program around keeps no log for readers.
-var errNoLog = errors.New("this node keeps no log for readers")
+// AlarmMessages encodes alarms.
+func AlarmMessages(alarms []lease.Alarm) (list []*pb.Alarm) {
+	for _, a := range alarms {
+		list = append(list, &pb.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})
+	}
+	return list
+}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package rpc
+package diagnosis
 
 import "golang.org/x/sys/unix"
 

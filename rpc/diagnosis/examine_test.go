@@ -1,0 +1,53 @@
+package diagnosis
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+)
+
+// A node tells an operator which tokens end soon, or have just ended, and nothing that opens a door.
+func TestExamineTellsOfTokensThatEnd(t *testing.T) {
+	now := time.Date(2030, 6, 1, 0, 0, 0, 0, time.UTC)
+	var table *access.Table
+	give := func(x access.Token) {
+		n := byte(len(table.List()) + 1)
+		x.ID, x.Digest, _ = access.Parse(access.Text([access.IDBytes]byte{n}, [access.SecretBytes]byte{n}))
+		var refusal *lease.Refusal
+		if table, refusal = table.Create(x, n == 1, 1); refusal != nil {
+			t.Fatal(refusal)
+		}
+	}
+	in := func(d time.Duration) lease.Calendar { return lease.CalendarOf(now.Add(d)) }
+	const day = 24 * time.Hour
+	for _, left := range []time.Duration{0, 400 * day, 31 * day, 29 * day, 2 * day, -day, -8 * day} {
+		x := access.Token{Role: access.Client, Description: "the build farm's", User: "ann", Expires: in(left)}
+		if left == 0 {
+			x = access.Token{Role: access.Admin} // for ever
+		}
+		give(x)
+	}
+	var got []string
+	for _, x := range tokensEnding(table, lease.CalendarOf(now)) {
+		got = append(got, x.Role+" "+x.Expires)
+		if text := x.String(); len(x.Id) != 2*access.IDBytes || strings.Contains(text, "farm") || strings.Contains(text, "ann") {
+			t.Errorf("it tells %s", text)
+		}
+	}
+	if want := []string{"client 2030-05-31T00:00:00Z", "client 2030-06-03T00:00:00Z", "client 2030-06-30T00:00:00Z"}; !slices.Equal(got, want) {
+		t.Errorf("tokens that end: %v, want %v", got, want)
+	}
+	for range 2 * maxTokenEnds {
+		give(access.Token{Role: access.Viewer, Expires: in(day)})
+	}
+	if n := len(tokensEnding(table, lease.CalendarOf(now))); n != maxTokenEnds {
+		t.Errorf("%d are told of, want at most %d", n, maxTokenEnds)
+	}
+	if tokensEnding(nil, 0) != nil {
+		t.Error("a cluster without tokens has some that end")
+	}
+}
