@@ -94,7 +94,7 @@ func TestAPIPageHasEveryCallWithItsRoles(t *testing.T) {
 	// What HTTP serves beside the calls of the gateway; all but these need no token.
 	guarded := map[string]string{"/metrics": auth.MetricsMethod, diagnosis.ProfilePath + "{name}": pb.Diagnosis_Collect_FullMethodName,
 		"/v1/snapshot": pb.Operator_SnapshotSave_FullMethodName}
-	named := strings.NewReplacer("diagnosis.ProfilePath+", profilePath, "console.Path", console.Path, `"`, "")
+	named := strings.NewReplacer("diagnosis.ProfilePath+", diagnosis.ProfilePath, "console.Path", console.Path, `"`, "")
 	for _, m := range regexp.MustCompile(`mux\.Handle\(([^,]+),`).FindAllStringSubmatch(readText(t, "http.go"), -1) {
 		path := named.Replace(m[1])
 		if path == "/" || path == "/{$}" {
