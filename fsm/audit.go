@@ -62,7 +62,7 @@ type AuditCommand struct {
 	Rev         uint64          `json:"rev,string,omitempty"`
 	Close       bool            `json:"close,omitempty"`
 	Reason      uint32          `json:"reason,omitempty"` // of a check-in
-	By          string          `json:"by,omitempty"`     // of a kill or restore
+	By          string          `json:"by,omitempty"`     // who asked for a change
 	Licence     *AuditLicence   `json:"licence,omitempty"`
 	Replace     bool            `json:"replace,omitempty"`
 	Renewals    []AuditRenewal  `json:"renewals,omitempty"` // of a renew_many
@@ -309,9 +309,9 @@ func auditCommand(cmd lease.Command) AuditCommand {
 	case lease.Kill:
 		return AuditCommand{Kind: "kill", Refs: auditRefs(c.Refs), By: c.By}
 	case lease.InstallLicence:
-		return AuditCommand{Kind: "install_licence", Tenant: c.Licence.Tenant, Licence: auditLicence(&c.Licence), Replace: c.Replace}
+		return AuditCommand{Kind: "install_licence", Tenant: c.Licence.Tenant, Licence: auditLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	case lease.RemoveLicence:
-		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, Licence: &AuditLicence{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}}
+		return AuditCommand{Kind: "remove_licence", Tenant: c.Tenant, Licence: &AuditLicence{ID: c.ID, Tenant: c.Tenant, Vendor: c.Vendor}, By: c.By}
 	case lease.SetNote:
 		return AuditCommand{Kind: "set_note", Tenant: c.Tenant, Note: c.Key, ForNS: int64(c.Keep), By: c.Author}
 	case lease.SetClusterKey:
@@ -344,7 +344,7 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return a
 	}
 	if c, ok := cmd.(lease.ApplyPolicy); ok {
-		return AuditCommand{Kind: "apply_policy", Tenant: c.Policy.Tenant, Policy: auditPolicy(&c.Policy)}
+		return AuditCommand{Kind: "apply_policy", By: c.By, Tenant: c.Policy.Tenant, Policy: auditPolicy(&c.Policy)}
 	}
 	if a, ok := auditAccess(cmd); ok {
 		return a

@@ -197,9 +197,17 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	case lease.SetClusterKey:
 		pb.Kind = &logv1.Command_SetClusterKey{SetClusterKey: toClusterKey(c.Seed)}
 	case lease.RemoveLicence:
-		pb.Kind = &logv1.Command_RemoveLicence{RemoveLicence: &logv1.RemoveLicence{Tenant: c.Tenant, Id: c.ID, Vendor: c.Vendor}}
+		x := &logv1.RemoveLicence{Tenant: c.Tenant, Id: c.ID, Vendor: c.Vendor, By: c.By}
+		pb.Kind = &logv1.Command_RemoveLicence{RemoveLicence: x}
+		if c.By != "" {
+			pb.Kind = &logv1.Command_RemoveLicenceBy{RemoveLicenceBy: x}
+		}
 	case lease.ApplyPolicy:
-		pb.Kind = &logv1.Command_ApplyPolicy{ApplyPolicy: &logv1.ApplyPolicy{Policy: toPolicy(&c.Policy), Expected: c.Expected}}
+		x := &logv1.ApplyPolicy{Policy: toPolicy(&c.Policy), Expected: c.Expected, By: c.By}
+		pb.Kind = &logv1.Command_ApplyPolicy{ApplyPolicy: x}
+		if c.By != "" {
+			pb.Kind = &logv1.Command_ApplyPolicyBy{ApplyPolicyBy: x}
+		}
 	case lease.Fence:
 		pb.Kind = &logv1.Command_Fence{Fence: &logv1.Fence{}}
 	case lease.Tick:
@@ -287,19 +295,25 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 	case *logv1.Command_Kill:
 		return lease.Kill{Refs: fromRefs(k.Kill.Refs), By: k.Kill.By}
 	case *logv1.Command_InstallLicence:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicence.Licence), Replace: k.InstallLicence.Replace}
+		return lease.InstallLicence{Licence: fromLicence(k.InstallLicence.Licence), Replace: k.InstallLicence.Replace, By: k.InstallLicence.By}
+	case *logv1.Command_InstallLicenceBy:
+		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceBy.Licence), Replace: k.InstallLicenceBy.Replace, By: k.InstallLicenceBy.By}
 	case *logv1.Command_InstallLicenceV2:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV2.Licence), Replace: k.InstallLicenceV2.Replace}
+		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV2.Licence), Replace: k.InstallLicenceV2.Replace, By: k.InstallLicenceV2.By}
 	case *logv1.Command_InstallLicenceV3:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV3.Licence), Replace: k.InstallLicenceV3.Replace}
+		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV3.Licence), Replace: k.InstallLicenceV3.Replace, By: k.InstallLicenceV3.By}
 	case *logv1.Command_SetNote:
 		return lease.SetNote{Note: fromNote(k.SetNote), Keep: time.Duration(k.SetNote.GetTime())}
 	case *logv1.Command_SetClusterKey:
 		return lease.SetClusterKey{Seed: fromClusterKey(k.SetClusterKey)}
 	case *logv1.Command_RemoveLicence:
-		return lease.RemoveLicence{Tenant: k.RemoveLicence.Tenant, ID: k.RemoveLicence.Id, Vendor: k.RemoveLicence.Vendor}
+		return lease.RemoveLicence{Tenant: k.RemoveLicence.Tenant, ID: k.RemoveLicence.Id, Vendor: k.RemoveLicence.Vendor, By: k.RemoveLicence.By}
+	case *logv1.Command_RemoveLicenceBy:
+		return lease.RemoveLicence{Tenant: k.RemoveLicenceBy.Tenant, ID: k.RemoveLicenceBy.Id, Vendor: k.RemoveLicenceBy.Vendor, By: k.RemoveLicenceBy.By}
 	case *logv1.Command_ApplyPolicy:
-		return lease.ApplyPolicy{Policy: fromPolicy(k.ApplyPolicy.Policy), Expected: k.ApplyPolicy.Expected}
+		return lease.ApplyPolicy{Policy: fromPolicy(k.ApplyPolicy.Policy), Expected: k.ApplyPolicy.Expected, By: k.ApplyPolicy.By}
+	case *logv1.Command_ApplyPolicyBy:
+		return lease.ApplyPolicy{Policy: fromPolicy(k.ApplyPolicyBy.Policy), Expected: k.ApplyPolicyBy.Expected, By: k.ApplyPolicyBy.By}
 	case *logv1.Command_Fence:
 		return lease.Fence{}
 	case *logv1.Command_Tick:

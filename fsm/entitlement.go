@@ -13,8 +13,10 @@ import (
 
 // toInstall picks the oldest kind of command of which no build would skip a part in silence.
 func toInstall(c lease.InstallLicence) *logv1.Command {
-	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace}
+	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
+	case c.By != "":
+		return &logv1.Command{Kind: &logv1.Command_InstallLicenceBy{InstallLicenceBy: x}}
 	case c.Licence.Customer != "":
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV3{InstallLicenceV3: x}}
 	case slices.ContainsFunc(c.Licence.Entitlements, func(e lease.Entitlement) bool { return e.Share.Total != 0 }):

@@ -63,6 +63,11 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher one would stop whoever applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
+		switch c.(type) {
+		case *lease.InstallLicence, *lease.RemoveLicence, *lease.ApplyPolicy: // and as before AuthorsVersion
+			v.FieldByName("By").SetZero()
+			out = append(out, v.Interface().(lease.Command))
+		}
 		if install, ok := out[len(out)-1].(lease.InstallLicence); ok { // and those that older builds read
 			install.Licence.Customer = ""
 			out = append(out, install)

@@ -53,6 +53,9 @@ var since = map[protowire.Number]uint32{
 	74:  1, // rotate_borrow_key
 	100: 1, // create_token
 	101: 1, // revoke_token
+	102: 4, // install_licence_by
+	103: 4, // remove_licence_by
+	104: 4, // apply_policy_by
 	130: 1, // raise_version
 	140: 4, // set_note
 }
@@ -167,6 +170,10 @@ func fromVersionCommand(pb *logv1.Command) lease.Command {
 	}
 	return c
 }
+
+// AuthorsVersion is the log version from which changes of licences and policies say who asked.
+// Earlier builds would leave the name out of their audit logs, which must agree.
+const AuthorsVersion = 4
 
 // clusterKeyVersion is the log version from which a cluster has a key.
 const clusterKeyVersion = 3

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,12 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 				want = 3
 			} else if c.Licence.Entitlements[0].Share.Total > 0 {
 				want = 2
+			}
+		}
+		switch cmd.(type) {
+		case lease.InstallLicence, lease.RemoveLicence, lease.ApplyPolicy:
+			if !reflect.ValueOf(cmd).FieldByName("By").IsZero() {
+				want = fsm.AuthorsVersion
 			}
 		}
 		if got := e.Needs(); got != want {

@@ -99,6 +99,7 @@ type Kill struct {
 type InstallLicence struct {
 	Licence Licence
 	Replace bool
+	By      string // who asked, for the audit trail
 }
 
 // RemoveLicence takes a licence away. Seats in use beyond what is left stay until
@@ -106,6 +107,7 @@ type InstallLicence struct {
 // empty if only one has a licence of this id.
 type RemoveLicence struct {
 	Tenant, ID, Vendor string
+	By                 string // who asked, for the audit trail
 }
 
 // Fence forbids checkouts until every lease that may have been granted after the

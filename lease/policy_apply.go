@@ -15,6 +15,7 @@ type ApplyPolicy struct {
 	Policy Policy
 	// Expected is the version in place that the sender saw (0: none), or AnyVersion.
 	Expected uint64
+	By       string // who asked, for the audit trail
 }
 
 func (ApplyPolicy) isCommand() {}

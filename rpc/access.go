@@ -182,3 +182,11 @@ func tokenPB(x access.Token, today lease.Calendar) *pb.AccessToken {
 	return &pb.AccessToken{Id: x.ID, Role: x.Role.String(), Tenant: x.Tenant, User: x.User, Description: x.Description,
 		Created: date(x.Created), Expires: date(x.Expires), Expired: x.Expired(today)}
 }
+
+// author is the caller's name for a change of licences or policies, once the log can hold it.
+func (s *Server) author(ctx context.Context) string {
+	if s.cfg.Node.ReadStale(func(*lease.Book) {}).LogVersion < fsm.AuthorsVersion {
+		return ""
+	}
+	return callerOf(ctx).Name
+}

@@ -32,7 +32,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	if err := license.CheckInstall(l, license.ClusterName(l.Cluster, st.ClusterID, key), st.Calendar, current); err != nil {
 		return nil, licenceRefusal(err)
 	}
-	applied, err := h.s.replicate(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace()})
+	applied, err := h.s.replicate(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 	if err != nil {
 		return nil, err
 	}
-	applied, err := h.s.replicate(ctx, lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor()})
+	applied, err := h.s.replicate(ctx, lease.RemoveLicence{Tenant: tenant, ID: r.GetId(), Vendor: r.GetVendor(), By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if err != nil {
 		return nil, err
 	}
-	cmd := lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion}
+	cmd := lease.ApplyPolicy{Policy: p, Expected: lease.AnyVersion, By: h.s.author(ctx)}
 	if r.ExpectedVersion != nil {
 		cmd.Expected = r.GetExpectedVersion()
 	}

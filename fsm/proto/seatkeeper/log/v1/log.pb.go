@@ -208,6 +208,9 @@ type Command struct {
 	//	*Command_ExpireBooking
 	//	*Command_CreateToken
 	//	*Command_RevokeToken
+	//	*Command_InstallLicenceBy
+	//	*Command_RemoveLicenceBy
+	//	*Command_ApplyPolicyBy
 	//	*Command_RaiseVersion
 	//	*Command_SetNote
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
@@ -522,6 +525,33 @@ func (x *Command) GetRevokeToken() *RevokeToken {
 	return nil
 }
 
+func (x *Command) GetInstallLicenceBy() *InstallLicence {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_InstallLicenceBy); ok {
+			return x.InstallLicenceBy
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemoveLicenceBy() *RemoveLicence {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RemoveLicenceBy); ok {
+			return x.RemoveLicenceBy
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetApplyPolicyBy() *ApplyPolicy {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ApplyPolicyBy); ok {
+			return x.ApplyPolicyBy
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetRaiseVersion() *RaiseVersion {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_RaiseVersion); ok {
@@ -666,6 +696,19 @@ type Command_RevokeToken struct {
 	RevokeToken *RevokeToken `protobuf:"bytes,101,opt,name=revoke_token,json=revokeToken,proto3,oneof"`
 }
 
+type Command_InstallLicenceBy struct {
+	// As the kinds without _by, for commands that say who asked.
+	InstallLicenceBy *InstallLicence `protobuf:"bytes,102,opt,name=install_licence_by,json=installLicenceBy,proto3,oneof"`
+}
+
+type Command_RemoveLicenceBy struct {
+	RemoveLicenceBy *RemoveLicence `protobuf:"bytes,103,opt,name=remove_licence_by,json=removeLicenceBy,proto3,oneof"`
+}
+
+type Command_ApplyPolicyBy struct {
+	ApplyPolicyBy *ApplyPolicy `protobuf:"bytes,104,opt,name=apply_policy_by,json=applyPolicyBy,proto3,oneof"`
+}
+
 type Command_RaiseVersion struct {
 	RaiseVersion *RaiseVersion `protobuf:"bytes,130,opt,name=raise_version,json=raiseVersion,proto3,oneof"`
 }
@@ -733,6 +776,12 @@ func (*Command_ExpireBooking) isCommand_Kind() {}
 func (*Command_CreateToken) isCommand_Kind() {}
 
 func (*Command_RevokeToken) isCommand_Kind() {}
+
+func (*Command_InstallLicenceBy) isCommand_Kind() {}
+
+func (*Command_RemoveLicenceBy) isCommand_Kind() {}
+
+func (*Command_ApplyPolicyBy) isCommand_Kind() {}
 
 func (*Command_RaiseVersion) isCommand_Kind() {}
 
@@ -1496,9 +1545,11 @@ func (x *Kill) GetBy() string {
 }
 
 type InstallLicence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Licence       *Licence               `protobuf:"bytes,1,opt,name=licence,proto3" json:"licence,omitempty"`
-	Replace       bool                   `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Licence *Licence               `protobuf:"bytes,1,opt,name=licence,proto3" json:"licence,omitempty"`
+	Replace bool                   `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
+	// For the audit log only, from log version 4 on.
+	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,11 +1598,20 @@ func (x *InstallLicence) GetReplace() bool {
 	return false
 }
 
+func (x *InstallLicence) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 type RemoveLicence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Vendor        string                 `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Vendor string                 `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// For the audit log only, from log version 4 on.
+	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1603,6 +1663,13 @@ func (x *RemoveLicence) GetId() string {
 func (x *RemoveLicence) GetVendor() string {
 	if x != nil {
 		return x.Vendor
+	}
+	return ""
+}
+
+func (x *RemoveLicence) GetBy() string {
+	if x != nil {
+		return x.By
 	}
 	return ""
 }
@@ -2822,9 +2889,11 @@ func (x *Component) GetCount() int64 {
 
 // ApplyPolicy puts a policy in the place of the tenant's.
 type ApplyPolicy struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	Expected      uint64                 `protobuf:"varint,2,opt,name=expected,proto3" json:"expected,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Policy   *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	Expected uint64                 `protobuf:"varint,2,opt,name=expected,proto3" json:"expected,omitempty"`
+	// For the audit log only, from log version 4 on.
+	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2871,6 +2940,13 @@ func (x *ApplyPolicy) GetExpected() uint64 {
 		return x.Expected
 	}
 	return 0
+}
+
+func (x *ApplyPolicy) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 // Policy is the rules of one tenant about who may use how much.
@@ -3768,7 +3844,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xb9\x10\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xa6\x12\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -3801,7 +3877,10 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x0ecancel_booking\x18? \x01(\v2 .seatkeeper.log.v1.CancelBookingH\x00R\rcancelBooking\x12I\n" +
 	"\x0eexpire_booking\x18@ \x01(\v2 .seatkeeper.log.v1.ExpireBookingH\x00R\rexpireBooking\x12C\n" +
 	"\fcreate_token\x18d \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\vcreateToken\x12C\n" +
-	"\frevoke_token\x18e \x01(\v2\x1e.seatkeeper.log.v1.RevokeTokenH\x00R\vrevokeToken\x12G\n" +
+	"\frevoke_token\x18e \x01(\v2\x1e.seatkeeper.log.v1.RevokeTokenH\x00R\vrevokeToken\x12Q\n" +
+	"\x12install_licence_by\x18f \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceBy\x12N\n" +
+	"\x11remove_licence_by\x18g \x01(\v2 .seatkeeper.log.v1.RemoveLicenceH\x00R\x0fremoveLicenceBy\x12H\n" +
+	"\x0fapply_policy_by\x18h \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\rapplyPolicyBy\x12G\n" +
 	"\rraise_version\x18\x82\x01 \x01(\v2\x1f.seatkeeper.log.v1.RaiseVersionH\x00R\fraiseVersion\x125\n" +
 	"\bset_note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\asetNoteB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
@@ -3858,14 +3937,16 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x03rev\x18\x02 \x01(\x04R\x03rev\"B\n" +
 	"\x04Kill\x12*\n" +
 	"\x04refs\x18\x01 \x03(\v2\x16.seatkeeper.log.v1.RefR\x04refs\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"`\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"p\n" +
 	"\x0eInstallLicence\x124\n" +
 	"\alicence\x18\x01 \x01(\v2\x1a.seatkeeper.log.v1.LicenceR\alicence\x12\x18\n" +
-	"\areplace\x18\x02 \x01(\bR\areplace\"O\n" +
+	"\areplace\x18\x02 \x01(\bR\areplace\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"_\n" +
 	"\rRemoveLicence\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06vendor\x18\x03 \x01(\tR\x06vendor\"\x95\x02\n" +
+	"\x06vendor\x18\x03 \x01(\tR\x06vendor\x12\x0e\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\"\x95\x02\n" +
 	"\x06Borrow\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x127\n" +
 	"\asession\x18\x02 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12:\n" +
@@ -3972,10 +4053,11 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\tComponent\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x03R\x05count\"\\\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\"l\n" +
 	"\vApplyPolicy\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.seatkeeper.log.v1.PolicyR\x06policy\x12\x1a\n" +
-	"\bexpected\x18\x02 \x01(\x04R\bexpected\"\xc4\x01\n" +
+	"\bexpected\x18\x02 \x01(\x04R\bexpected\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xc4\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1b\n" +
@@ -4137,40 +4219,43 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	41, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
 	42, // 30: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
 	43, // 31: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
-	45, // 32: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
-	22, // 33: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
-	3,  // 34: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 35: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 36: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 37: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 38: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 39: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 40: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 41: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 42: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 43: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 44: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 45: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 46: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 47: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 48: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 49: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 50: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 51: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 52: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 53: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 54: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 55: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 56: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 57: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 58: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	44, // 59: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	46, // 60: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	15, // 32: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
+	16, // 33: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
+	33, // 34: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
+	45, // 35: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	22, // 36: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
+	3,  // 37: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 38: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 39: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 40: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 41: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 42: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 43: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 44: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 45: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 46: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 47: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 48: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 49: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 50: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 51: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 52: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 53: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 54: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 55: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 56: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 57: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 58: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 59: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 60: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 61: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	44, // 62: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	46, // 63: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -4209,6 +4294,9 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ExpireBooking)(nil),
 		(*Command_CreateToken)(nil),
 		(*Command_RevokeToken)(nil),
+		(*Command_InstallLicenceBy)(nil),
+		(*Command_RemoveLicenceBy)(nil),
+		(*Command_ApplyPolicyBy)(nil),
 		(*Command_RaiseVersion)(nil),
 		(*Command_SetNote)(nil),
 	}
