@@ -24,6 +24,7 @@ type PoolStatus struct {
 	// Zone is that of the licence whose end Expiry is, as Entitlement.Zone.
 	Zone int
 	Terms
+	Share ShareRule
 	// Uncounted: the feature has no number of seats, nor has what pays for it. Total is then
 	// only how many the ledger could number.
 	Uncounted bool
@@ -74,7 +75,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 		if p.Feature != "" && (tenant == "" || tenant == p.Tenant) && !b.obsolete(i) {
 			st := &b.state[i]
 			out = append(out, PoolStatus{
-				Terms: p.Terms, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
+				Terms: p.Terms, Share: p.Share, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
 				Total: st.total, InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,

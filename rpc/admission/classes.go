@@ -45,8 +45,15 @@ var MethodClasses = map[string]Class{
 	pb.Queue_BookingList_FullMethodName:   Reading,
 	pb.Queue_BookingCreate_FullMethodName: Asking,
 	pb.Tenants_TenantList_FullMethodName:  Reading,
-	pb.Notes_NoteList_FullMethodName:      Reading,
-	pb.Notes_NoteSet_FullMethodName:       Asking,
+
+	pb.History_Heatmap_FullMethodName:      Reading,
+	pb.History_Plan_FullMethodName:         Reading,
+	pb.SignIn_SignInOptions_FullMethodName: Reading,
+	pb.SignIn_SignInStart_FullMethodName:   Reading,
+	pb.SignIn_SignInFinish_FullMethodName:  Reading,
+	pb.SignIn_SignOut_FullMethodName:       Keeping,
+	pb.Notes_NoteList_FullMethodName:       Reading,
+	pb.Notes_NoteSet_FullMethodName:        Asking,
 
 	pb.Seats_Renew_FullMethodName:                Keeping,
 	pb.Seats_RenewBatch_FullMethodName:           Keeping,

@@ -71,6 +71,13 @@ var Rules = map[string]Rule{
 	pb.History_Denials_FullMethodName:     {Roles: lookers},
 	pb.History_UsageSums_FullMethodName:   {Roles: lookers},
 	pb.History_Concurrency_FullMethodName: {Roles: lookers},
+	pb.History_Heatmap_FullMethodName:     {Roles: lookers},
+	pb.History_Plan_FullMethodName:        {Roles: watchers},
+
+	pb.SignIn_SignInOptions_FullMethodName: {Open: true},
+	pb.SignIn_SignInStart_FullMethodName:   {Open: true},
+	pb.SignIn_SignInFinish_FullMethodName:  {Open: true},
+	pb.SignIn_SignOut_FullMethodName:       {Roles: everybody},
 
 	pb.Queue_QueueList_FullMethodName:     {Roles: watchers},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: holders},

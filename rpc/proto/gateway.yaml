@@ -16,6 +16,12 @@ http:
     - {selector: seatkeeper.v1.History.Denials, get: /v1/denials}
     - {selector: seatkeeper.v1.History.UsageSums, get: /v1/usage/sums}
     - {selector: seatkeeper.v1.History.Concurrency, get: /v1/usage/concurrency}
+    - {selector: seatkeeper.v1.History.Heatmap, get: /v1/usage/heatmap}
+    - {selector: seatkeeper.v1.History.Plan, post: /v1/plan, body: "*"}
+    - {selector: seatkeeper.v1.SignIn.SignInOptions, get: /v1/signin}
+    - {selector: seatkeeper.v1.SignIn.SignInStart, post: /v1/signin/start, body: "*"}
+    - {selector: seatkeeper.v1.SignIn.SignInFinish, post: /v1/signin/finish, body: "*"}
+    - {selector: seatkeeper.v1.SignIn.SignOut, post: /v1/signout, body: "*"}
     - {selector: seatkeeper.v1.Cluster.Kill, post: /v1/kill, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseApply, post: /v1/licenses, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseList, get: /v1/licenses}

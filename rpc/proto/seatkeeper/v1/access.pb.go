@@ -685,6 +685,370 @@ func (x *WhoAmIResponse) GetExpires() string {
 	return ""
 }
 
+type SignInOptionsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInOptionsRequest) Reset() {
+	*x = SignInOptionsRequest{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInOptionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInOptionsRequest) ProtoMessage() {}
+
+func (x *SignInOptionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInOptionsRequest.ProtoReflect.Descriptor instead.
+func (*SignInOptionsRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{11}
+}
+
+type SignInOptionsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The provider's host name; empty: there are only tokens.
+	Provider      string `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInOptionsResponse) Reset() {
+	*x = SignInOptionsResponse{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInOptionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInOptionsResponse) ProtoMessage() {}
+
+func (x *SignInOptionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInOptionsResponse.ProtoReflect.Descriptor instead.
+func (*SignInOptionsResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SignInOptionsResponse) GetProvider() string {
+	if x != nil {
+		return x.Provider
+	}
+	return ""
+}
+
+type SignInStartRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The address of the dashboard, as it is registered with the provider.
+	RedirectUri   string `protobuf:"bytes,1,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInStartRequest) Reset() {
+	*x = SignInStartRequest{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInStartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInStartRequest) ProtoMessage() {}
+
+func (x *SignInStartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInStartRequest.ProtoReflect.Descriptor instead.
+func (*SignInStartRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *SignInStartRequest) GetRedirectUri() string {
+	if x != nil {
+		return x.RedirectUri
+	}
+	return ""
+}
+
+type SignInStartResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// The caller keeps both, and goes on only if the provider returns this state.
+	State         string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Verifier      string `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInStartResponse) Reset() {
+	*x = SignInStartResponse{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInStartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInStartResponse) ProtoMessage() {}
+
+func (x *SignInStartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInStartResponse.ProtoReflect.Descriptor instead.
+func (*SignInStartResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SignInStartResponse) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *SignInStartResponse) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SignInStartResponse) GetVerifier() string {
+	if x != nil {
+		return x.Verifier
+	}
+	return ""
+}
+
+type SignInFinishRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RedirectUri   string                 `protobuf:"bytes,1,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
+	Code          string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	Verifier      string                 `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInFinishRequest) Reset() {
+	*x = SignInFinishRequest{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInFinishRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInFinishRequest) ProtoMessage() {}
+
+func (x *SignInFinishRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInFinishRequest.ProtoReflect.Descriptor instead.
+func (*SignInFinishRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SignInFinishRequest) GetRedirectUri() string {
+	if x != nil {
+		return x.RedirectUri
+	}
+	return ""
+}
+
+func (x *SignInFinishRequest) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *SignInFinishRequest) GetVerifier() string {
+	if x != nil {
+		return x.Verifier
+	}
+	return ""
+}
+
+type SignInFinishResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The token.
+	Secret        string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignInFinishResponse) Reset() {
+	*x = SignInFinishResponse{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignInFinishResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignInFinishResponse) ProtoMessage() {}
+
+func (x *SignInFinishResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignInFinishResponse.ProtoReflect.Descriptor instead.
+func (*SignInFinishResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *SignInFinishResponse) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+type SignOutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignOutRequest) Reset() {
+	*x = SignOutRequest{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignOutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignOutRequest) ProtoMessage() {}
+
+func (x *SignOutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignOutRequest.ProtoReflect.Descriptor instead.
+func (*SignOutRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{17}
+}
+
+type SignOutResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignOutResponse) Reset() {
+	*x = SignOutResponse{}
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignOutResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignOutResponse) ProtoMessage() {}
+
+func (x *SignOutResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_access_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignOutResponse.ProtoReflect.Descriptor instead.
+func (*SignOutResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{18}
+}
+
 var File_seatkeeper_v1_access_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_access_proto_rawDesc = "" +
@@ -733,13 +1097,35 @@ const file_seatkeeper_v1_access_proto_rawDesc = "" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04user\x18\x04 \x01(\tR\x04user\x12\x1a\n" +
 	"\benforced\x18\x05 \x01(\bR\benforced\x12\x18\n" +
-	"\aexpires\x18\x06 \x01(\tR\aexpires2\xa4\x03\n" +
+	"\aexpires\x18\x06 \x01(\tR\aexpires\"\x16\n" +
+	"\x14SignInOptionsRequest\"3\n" +
+	"\x15SignInOptionsResponse\x12\x1a\n" +
+	"\bprovider\x18\x01 \x01(\tR\bprovider\"7\n" +
+	"\x12SignInStartRequest\x12!\n" +
+	"\fredirect_uri\x18\x01 \x01(\tR\vredirectUri\"Y\n" +
+	"\x13SignInStartResponse\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
+	"\bverifier\x18\x03 \x01(\tR\bverifier\"h\n" +
+	"\x13SignInFinishRequest\x12!\n" +
+	"\fredirect_uri\x18\x01 \x01(\tR\vredirectUri\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +
+	"\bverifier\x18\x03 \x01(\tR\bverifier\".\n" +
+	"\x14SignInFinishResponse\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\tR\x06secret\"\x10\n" +
+	"\x0eSignOutRequest\"\x11\n" +
+	"\x0fSignOutResponse2\xa4\x03\n" +
 	"\x06Access\x12W\n" +
 	"\fAclBootstrap\x12\".seatkeeper.v1.AclBootstrapRequest\x1a#.seatkeeper.v1.AclBootstrapResponse\x12T\n" +
 	"\vTokenCreate\x12!.seatkeeper.v1.TokenCreateRequest\x1a\".seatkeeper.v1.TokenCreateResponse\x12N\n" +
 	"\tTokenList\x12\x1f.seatkeeper.v1.TokenListRequest\x1a .seatkeeper.v1.TokenListResponse\x12T\n" +
 	"\vTokenRevoke\x12!.seatkeeper.v1.TokenRevokeRequest\x1a\".seatkeeper.v1.TokenRevokeResponse\x12E\n" +
-	"\x06WhoAmI\x12\x1c.seatkeeper.v1.WhoAmIRequest\x1a\x1d.seatkeeper.v1.WhoAmIResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\x06WhoAmI\x12\x1c.seatkeeper.v1.WhoAmIRequest\x1a\x1d.seatkeeper.v1.WhoAmIResponse2\xdd\x02\n" +
+	"\x06SignIn\x12Z\n" +
+	"\rSignInOptions\x12#.seatkeeper.v1.SignInOptionsRequest\x1a$.seatkeeper.v1.SignInOptionsResponse\x12T\n" +
+	"\vSignInStart\x12!.seatkeeper.v1.SignInStartRequest\x1a\".seatkeeper.v1.SignInStartResponse\x12W\n" +
+	"\fSignInFinish\x12\".seatkeeper.v1.SignInFinishRequest\x1a#.seatkeeper.v1.SignInFinishResponse\x12H\n" +
+	"\aSignOut\x12\x1d.seatkeeper.v1.SignOutRequest\x1a\x1e.seatkeeper.v1.SignOutResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_access_proto_rawDescOnce sync.Once
@@ -753,19 +1139,27 @@ func file_seatkeeper_v1_access_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_access_proto_rawDescData
 }
 
-var file_seatkeeper_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_seatkeeper_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_seatkeeper_v1_access_proto_goTypes = []any{
-	(*AccessToken)(nil),          // 0: seatkeeper.v1.AccessToken
-	(*AclBootstrapRequest)(nil),  // 1: seatkeeper.v1.AclBootstrapRequest
-	(*AclBootstrapResponse)(nil), // 2: seatkeeper.v1.AclBootstrapResponse
-	(*TokenCreateRequest)(nil),   // 3: seatkeeper.v1.TokenCreateRequest
-	(*TokenCreateResponse)(nil),  // 4: seatkeeper.v1.TokenCreateResponse
-	(*TokenListRequest)(nil),     // 5: seatkeeper.v1.TokenListRequest
-	(*TokenListResponse)(nil),    // 6: seatkeeper.v1.TokenListResponse
-	(*TokenRevokeRequest)(nil),   // 7: seatkeeper.v1.TokenRevokeRequest
-	(*TokenRevokeResponse)(nil),  // 8: seatkeeper.v1.TokenRevokeResponse
-	(*WhoAmIRequest)(nil),        // 9: seatkeeper.v1.WhoAmIRequest
-	(*WhoAmIResponse)(nil),       // 10: seatkeeper.v1.WhoAmIResponse
+	(*AccessToken)(nil),           // 0: seatkeeper.v1.AccessToken
+	(*AclBootstrapRequest)(nil),   // 1: seatkeeper.v1.AclBootstrapRequest
+	(*AclBootstrapResponse)(nil),  // 2: seatkeeper.v1.AclBootstrapResponse
+	(*TokenCreateRequest)(nil),    // 3: seatkeeper.v1.TokenCreateRequest
+	(*TokenCreateResponse)(nil),   // 4: seatkeeper.v1.TokenCreateResponse
+	(*TokenListRequest)(nil),      // 5: seatkeeper.v1.TokenListRequest
+	(*TokenListResponse)(nil),     // 6: seatkeeper.v1.TokenListResponse
+	(*TokenRevokeRequest)(nil),    // 7: seatkeeper.v1.TokenRevokeRequest
+	(*TokenRevokeResponse)(nil),   // 8: seatkeeper.v1.TokenRevokeResponse
+	(*WhoAmIRequest)(nil),         // 9: seatkeeper.v1.WhoAmIRequest
+	(*WhoAmIResponse)(nil),        // 10: seatkeeper.v1.WhoAmIResponse
+	(*SignInOptionsRequest)(nil),  // 11: seatkeeper.v1.SignInOptionsRequest
+	(*SignInOptionsResponse)(nil), // 12: seatkeeper.v1.SignInOptionsResponse
+	(*SignInStartRequest)(nil),    // 13: seatkeeper.v1.SignInStartRequest
+	(*SignInStartResponse)(nil),   // 14: seatkeeper.v1.SignInStartResponse
+	(*SignInFinishRequest)(nil),   // 15: seatkeeper.v1.SignInFinishRequest
+	(*SignInFinishResponse)(nil),  // 16: seatkeeper.v1.SignInFinishResponse
+	(*SignOutRequest)(nil),        // 17: seatkeeper.v1.SignOutRequest
+	(*SignOutResponse)(nil),       // 18: seatkeeper.v1.SignOutResponse
 }
 var file_seatkeeper_v1_access_proto_depIdxs = []int32{
 	0,  // 0: seatkeeper.v1.AclBootstrapResponse.token:type_name -> seatkeeper.v1.AccessToken
@@ -776,13 +1170,21 @@ var file_seatkeeper_v1_access_proto_depIdxs = []int32{
 	5,  // 5: seatkeeper.v1.Access.TokenList:input_type -> seatkeeper.v1.TokenListRequest
 	7,  // 6: seatkeeper.v1.Access.TokenRevoke:input_type -> seatkeeper.v1.TokenRevokeRequest
 	9,  // 7: seatkeeper.v1.Access.WhoAmI:input_type -> seatkeeper.v1.WhoAmIRequest
-	2,  // 8: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
-	4,  // 9: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
-	6,  // 10: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
-	8,  // 11: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
-	10, // 12: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
+	11, // 8: seatkeeper.v1.SignIn.SignInOptions:input_type -> seatkeeper.v1.SignInOptionsRequest
+	13, // 9: seatkeeper.v1.SignIn.SignInStart:input_type -> seatkeeper.v1.SignInStartRequest
+	15, // 10: seatkeeper.v1.SignIn.SignInFinish:input_type -> seatkeeper.v1.SignInFinishRequest
+	17, // 11: seatkeeper.v1.SignIn.SignOut:input_type -> seatkeeper.v1.SignOutRequest
+	2,  // 12: seatkeeper.v1.Access.AclBootstrap:output_type -> seatkeeper.v1.AclBootstrapResponse
+	4,  // 13: seatkeeper.v1.Access.TokenCreate:output_type -> seatkeeper.v1.TokenCreateResponse
+	6,  // 14: seatkeeper.v1.Access.TokenList:output_type -> seatkeeper.v1.TokenListResponse
+	8,  // 15: seatkeeper.v1.Access.TokenRevoke:output_type -> seatkeeper.v1.TokenRevokeResponse
+	10, // 16: seatkeeper.v1.Access.WhoAmI:output_type -> seatkeeper.v1.WhoAmIResponse
+	12, // 17: seatkeeper.v1.SignIn.SignInOptions:output_type -> seatkeeper.v1.SignInOptionsResponse
+	14, // 18: seatkeeper.v1.SignIn.SignInStart:output_type -> seatkeeper.v1.SignInStartResponse
+	16, // 19: seatkeeper.v1.SignIn.SignInFinish:output_type -> seatkeeper.v1.SignInFinishResponse
+	18, // 20: seatkeeper.v1.SignIn.SignOut:output_type -> seatkeeper.v1.SignOutResponse
+	12, // [12:21] is the sub-list for method output_type
+	3,  // [3:12] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
 	3,  // [3:3] is the sub-list for extension extendee
 	0,  // [0:3] is the sub-list for field type_name
@@ -799,9 +1201,9 @@ func file_seatkeeper_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_access_proto_rawDesc), len(file_seatkeeper_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   19,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_seatkeeper_v1_access_proto_goTypes,
 		DependencyIndexes: file_seatkeeper_v1_access_proto_depIdxs,

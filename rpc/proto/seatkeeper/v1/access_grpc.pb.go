@@ -281,3 +281,229 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "seatkeeper/v1/access.proto",
 }
+
+const (
+	SignIn_SignInOptions_FullMethodName = "/seatkeeper.v1.SignIn/SignInOptions"
+	SignIn_SignInStart_FullMethodName   = "/seatkeeper.v1.SignIn/SignInStart"
+	SignIn_SignInFinish_FullMethodName  = "/seatkeeper.v1.SignIn/SignInFinish"
+	SignIn_SignOut_FullMethodName       = "/seatkeeper.v1.SignIn/SignOut"
+)
+
+// SignInClient is the client API for SignIn service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// SignIn gives people a token for their identity at an OpenID Connect provider.
+type SignInClient interface {
+	SignInOptions(ctx context.Context, in *SignInOptionsRequest, opts ...grpc.CallOption) (*SignInOptionsResponse, error)
+	// SignInStart says where to send the browser. The node remembers nothing of it.
+	SignInStart(ctx context.Context, in *SignInStartRequest, opts ...grpc.CallOption) (*SignInStartResponse, error)
+	// SignInFinish trades the provider's code for a token.
+	SignInFinish(ctx context.Context, in *SignInFinishRequest, opts ...grpc.CallOption) (*SignInFinishResponse, error)
+	// SignOut revokes the caller's token if a sign-in made it.
+	SignOut(ctx context.Context, in *SignOutRequest, opts ...grpc.CallOption) (*SignOutResponse, error)
+}
+
+type signInClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSignInClient(cc grpc.ClientConnInterface) SignInClient {
+	return &signInClient{cc}
+}
+
+func (c *signInClient) SignInOptions(ctx context.Context, in *SignInOptionsRequest, opts ...grpc.CallOption) (*SignInOptionsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignInOptionsResponse)
+	err := c.cc.Invoke(ctx, SignIn_SignInOptions_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *signInClient) SignInStart(ctx context.Context, in *SignInStartRequest, opts ...grpc.CallOption) (*SignInStartResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignInStartResponse)
+	err := c.cc.Invoke(ctx, SignIn_SignInStart_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *signInClient) SignInFinish(ctx context.Context, in *SignInFinishRequest, opts ...grpc.CallOption) (*SignInFinishResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignInFinishResponse)
+	err := c.cc.Invoke(ctx, SignIn_SignInFinish_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *signInClient) SignOut(ctx context.Context, in *SignOutRequest, opts ...grpc.CallOption) (*SignOutResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SignOutResponse)
+	err := c.cc.Invoke(ctx, SignIn_SignOut_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SignInServer is the server API for SignIn service.
+// All implementations must embed UnimplementedSignInServer
+// for forward compatibility.
+//
+// SignIn gives people a token for their identity at an OpenID Connect provider.
+type SignInServer interface {
+	SignInOptions(context.Context, *SignInOptionsRequest) (*SignInOptionsResponse, error)
+	// SignInStart says where to send the browser. The node remembers nothing of it.
+	SignInStart(context.Context, *SignInStartRequest) (*SignInStartResponse, error)
+	// SignInFinish trades the provider's code for a token.
+	SignInFinish(context.Context, *SignInFinishRequest) (*SignInFinishResponse, error)
+	// SignOut revokes the caller's token if a sign-in made it.
+	SignOut(context.Context, *SignOutRequest) (*SignOutResponse, error)
+	mustEmbedUnimplementedSignInServer()
+}
+
+// UnimplementedSignInServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSignInServer struct{}
+
+func (UnimplementedSignInServer) SignInOptions(context.Context, *SignInOptionsRequest) (*SignInOptionsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignInOptions not implemented")
+}
+func (UnimplementedSignInServer) SignInStart(context.Context, *SignInStartRequest) (*SignInStartResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignInStart not implemented")
+}
+func (UnimplementedSignInServer) SignInFinish(context.Context, *SignInFinishRequest) (*SignInFinishResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignInFinish not implemented")
+}
+func (UnimplementedSignInServer) SignOut(context.Context, *SignOutRequest) (*SignOutResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SignOut not implemented")
+}
+func (UnimplementedSignInServer) mustEmbedUnimplementedSignInServer() {}
+func (UnimplementedSignInServer) testEmbeddedByValue()                {}
+
+// UnsafeSignInServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SignInServer will
+// result in compilation errors.
+type UnsafeSignInServer interface {
+	mustEmbedUnimplementedSignInServer()
+}
+
+func RegisterSignInServer(s grpc.ServiceRegistrar, srv SignInServer) {
+	// If the following call panics, it indicates UnimplementedSignInServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SignIn_ServiceDesc, srv)
+}
+
+func _SignIn_SignInOptions_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignInOptionsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SignInServer).SignInOptions(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SignIn_SignInOptions_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SignInServer).SignInOptions(ctx, req.(*SignInOptionsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SignIn_SignInStart_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignInStartRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SignInServer).SignInStart(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SignIn_SignInStart_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SignInServer).SignInStart(ctx, req.(*SignInStartRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SignIn_SignInFinish_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignInFinishRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SignInServer).SignInFinish(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SignIn_SignInFinish_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SignInServer).SignInFinish(ctx, req.(*SignInFinishRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SignIn_SignOut_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SignOutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SignInServer).SignOut(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SignIn_SignOut_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SignInServer).SignOut(ctx, req.(*SignOutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// SignIn_ServiceDesc is the grpc.ServiceDesc for SignIn service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SignIn_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "seatkeeper.v1.SignIn",
+	HandlerType: (*SignInServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "SignInOptions",
+			Handler:    _SignIn_SignInOptions_Handler,
+		},
+		{
+			MethodName: "SignInStart",
+			Handler:    _SignIn_SignInStart_Handler,
+		},
+		{
+			MethodName: "SignInFinish",
+			Handler:    _SignIn_SignInFinish_Handler,
+		},
+		{
+			MethodName: "SignOut",
+			Handler:    _SignIn_SignOut_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "seatkeeper/v1/access.proto",
+}

@@ -1347,9 +1347,15 @@ type LeasesRequest struct {
 	// From the previous answer; empty starts at the beginning.
 	PageToken string `protobuf:"bytes,10,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	Stale     bool   `protobuf:"varint,11,opt,name=stale,proto3" json:"stale,omitempty"`
-	// Only leases with this text in user, host, display, instance_id, feature or handle,
-	// in whatever case; at most 128 bytes.
-	Search        string `protobuf:"bytes,110,opt,name=search,proto3" json:"search,omitempty"`
+	// Words that must all be in user, host, display, project, instance_id or feature, or be the
+	// handle; case and accents are ignored. At most 128 bytes.
+	Search string `protobuf:"bytes,110,opt,name=search,proto3" json:"search,omitempty"`
+	// Orders all that match: handle, feature, version, count, user, host, display, tenant, state,
+	// since or remaining. A - before it reverses the order.
+	Sort string `protobuf:"bytes,111,opt,name=sort,proto3" json:"sort,omitempty"`
+	// How many leases to skip.
+	Offset        uint32 `protobuf:"varint,112,opt,name=offset,proto3" json:"offset,omitempty"`
+	Totals        bool   `protobuf:"varint,113,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1466,6 +1472,27 @@ func (x *LeasesRequest) GetSearch() string {
 		return x.Search
 	}
 	return ""
+}
+
+func (x *LeasesRequest) GetSort() string {
+	if x != nil {
+		return x.Sort
+	}
+	return ""
+}
+
+func (x *LeasesRequest) GetOffset() uint32 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *LeasesRequest) GetTotals() bool {
+	if x != nil {
+		return x.Totals
+	}
+	return false
 }
 
 type LeaseEntry struct {
@@ -1733,6 +1760,8 @@ type LeasesResponse struct {
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	RaftIndex     uint64                 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	Term          uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// Only if asked for.
+	Totals        *LeaseTotals `protobuf:"bytes,5,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1795,6 +1824,75 @@ func (x *LeasesResponse) GetTerm() uint64 {
 	return 0
 }
 
+func (x *LeasesResponse) GetTotals() *LeaseTotals {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+// LeaseTotals counts all leases that match, on whichever page.
+type LeaseTotals struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Leases uint32                 `protobuf:"varint,1,opt,name=leases,proto3" json:"leases,omitempty"`
+	// A shared seat counts once.
+	Seats         uint32 `protobuf:"varint,2,opt,name=seats,proto3" json:"seats,omitempty"`
+	Users         uint32 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseTotals) Reset() {
+	*x = LeaseTotals{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseTotals) ProtoMessage() {}
+
+func (x *LeaseTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseTotals.ProtoReflect.Descriptor instead.
+func (*LeaseTotals) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *LeaseTotals) GetLeases() uint32 {
+	if x != nil {
+		return x.Leases
+	}
+	return 0
+}
+
+func (x *LeaseTotals) GetSeats() uint32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *LeaseTotals) GetUsers() uint32 {
+	if x != nil {
+		return x.Users
+	}
+	return 0
+}
+
 type UsageRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -1804,17 +1902,19 @@ type UsageRequest struct {
 	To       string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
 	PageSize uint32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// From the previous answer: older records.
-	PageToken     string `protobuf:"bytes,80,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	User          string `protobuf:"bytes,81,opt,name=user,proto3" json:"user,omitempty"`
-	Host          string `protobuf:"bytes,82,opt,name=host,proto3" json:"host,omitempty"`
-	Project       string `protobuf:"bytes,83,opt,name=project,proto3" json:"project,omitempty"`
+	PageToken string `protobuf:"bytes,80,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	User      string `protobuf:"bytes,81,opt,name=user,proto3" json:"user,omitempty"`
+	Host      string `protobuf:"bytes,82,opt,name=host,proto3" json:"host,omitempty"`
+	Project   string `protobuf:"bytes,83,opt,name=project,proto3" json:"project,omitempty"`
+	// The licensed version of the seats.
+	Version       string `protobuf:"bytes,84,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UsageRequest) Reset() {
 	*x = UsageRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1926,7 @@ func (x *UsageRequest) String() string {
 func (*UsageRequest) ProtoMessage() {}
 
 func (x *UsageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[17]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1939,7 @@ func (x *UsageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRequest.ProtoReflect.Descriptor instead.
 func (*UsageRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{17}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UsageRequest) GetTenant() string {
@@ -1905,6 +2005,13 @@ func (x *UsageRequest) GetProject() string {
 	return ""
 }
 
+func (x *UsageRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 type UsageRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	LeaseId   uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
@@ -1929,7 +2036,7 @@ type UsageRecord struct {
 
 func (x *UsageRecord) Reset() {
 	*x = UsageRecord{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1941,7 +2048,7 @@ func (x *UsageRecord) String() string {
 func (*UsageRecord) ProtoMessage() {}
 
 func (x *UsageRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[18]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1954,7 +2061,7 @@ func (x *UsageRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageRecord.ProtoReflect.Descriptor instead.
 func (*UsageRecord) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{18}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *UsageRecord) GetLeaseId() uint64 {
@@ -2075,7 +2182,7 @@ type UsageResponse struct {
 
 func (x *UsageResponse) Reset() {
 	*x = UsageResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2194,7 @@ func (x *UsageResponse) String() string {
 func (*UsageResponse) ProtoMessage() {}
 
 func (x *UsageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[19]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2207,7 @@ func (x *UsageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageResponse.ProtoReflect.Descriptor instead.
 func (*UsageResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{19}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *UsageResponse) GetRecords() []*UsageRecord {
@@ -2142,7 +2249,7 @@ type KillRequest struct {
 
 func (x *KillRequest) Reset() {
 	*x = KillRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2261,7 @@ func (x *KillRequest) String() string {
 func (*KillRequest) ProtoMessage() {}
 
 func (x *KillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[20]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2274,7 @@ func (x *KillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillRequest.ProtoReflect.Descriptor instead.
 func (*KillRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{20}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KillRequest) GetTenant() string {
@@ -2238,7 +2345,7 @@ type KillResponse struct {
 
 func (x *KillResponse) Reset() {
 	*x = KillResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2357,7 @@ func (x *KillResponse) String() string {
 func (*KillResponse) ProtoMessage() {}
 
 func (x *KillResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[21]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2370,7 @@ func (x *KillResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillResponse.ProtoReflect.Descriptor instead.
 func (*KillResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *KillResponse) GetKilled() []*LeaseEntry {
@@ -2299,7 +2406,7 @@ type LicenseApplyRequest struct {
 
 func (x *LicenseApplyRequest) Reset() {
 	*x = LicenseApplyRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2418,7 @@ func (x *LicenseApplyRequest) String() string {
 func (*LicenseApplyRequest) ProtoMessage() {}
 
 func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[22]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2431,7 @@ func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyRequest.ProtoReflect.Descriptor instead.
 func (*LicenseApplyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{22}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LicenseApplyRequest) GetFile() []byte {
@@ -2352,7 +2459,7 @@ type LicenseApplyResponse struct {
 
 func (x *LicenseApplyResponse) Reset() {
 	*x = LicenseApplyResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2471,7 @@ func (x *LicenseApplyResponse) String() string {
 func (*LicenseApplyResponse) ProtoMessage() {}
 
 func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2484,7 @@ func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyResponse.ProtoReflect.Descriptor instead.
 func (*LicenseApplyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LicenseApplyResponse) GetLicense() *License {
@@ -2418,7 +2525,7 @@ type License struct {
 
 func (x *License) Reset() {
 	*x = License{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2537,7 @@ func (x *License) String() string {
 func (*License) ProtoMessage() {}
 
 func (x *License) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2550,7 @@ func (x *License) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use License.ProtoReflect.Descriptor instead.
 func (*License) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *License) GetId() string {
@@ -2533,7 +2640,7 @@ type LicenseFeature struct {
 
 func (x *LicenseFeature) Reset() {
 	*x = LicenseFeature{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2652,7 @@ func (x *LicenseFeature) String() string {
 func (*LicenseFeature) ProtoMessage() {}
 
 func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2665,7 @@ func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseFeature.ProtoReflect.Descriptor instead.
 func (*LicenseFeature) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LicenseFeature) GetFeature() string {
@@ -2713,7 +2820,7 @@ type LicenseListRequest struct {
 
 func (x *LicenseListRequest) Reset() {
 	*x = LicenseListRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2725,7 +2832,7 @@ func (x *LicenseListRequest) String() string {
 func (*LicenseListRequest) ProtoMessage() {}
 
 func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2738,7 +2845,7 @@ func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListRequest.ProtoReflect.Descriptor instead.
 func (*LicenseListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LicenseListRequest) GetTenant() string {
@@ -2771,7 +2878,7 @@ type LicenseListResponse struct {
 
 func (x *LicenseListResponse) Reset() {
 	*x = LicenseListResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2890,7 @@ func (x *LicenseListResponse) String() string {
 func (*LicenseListResponse) ProtoMessage() {}
 
 func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2903,7 @@ func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListResponse.ProtoReflect.Descriptor instead.
 func (*LicenseListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LicenseListResponse) GetLicenses() []*License {
@@ -2818,7 +2925,7 @@ type LicenseRemoveRequest struct {
 
 func (x *LicenseRemoveRequest) Reset() {
 	*x = LicenseRemoveRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2937,7 @@ func (x *LicenseRemoveRequest) String() string {
 func (*LicenseRemoveRequest) ProtoMessage() {}
 
 func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2950,7 @@ func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveRequest.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LicenseRemoveRequest) GetTenant() string {
@@ -2877,7 +2984,7 @@ type LicenseRemoveResponse struct {
 
 func (x *LicenseRemoveResponse) Reset() {
 	*x = LicenseRemoveResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2889,7 +2996,7 @@ func (x *LicenseRemoveResponse) String() string {
 func (*LicenseRemoveResponse) ProtoMessage() {}
 
 func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2902,7 +3009,7 @@ func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveResponse.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LicenseRemoveResponse) GetRaftIndex() uint64 {
@@ -2929,7 +3036,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3048,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3061,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -2973,7 +3080,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3092,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3105,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TransferLeadershipResponse) GetLeader() string {
@@ -3018,7 +3125,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3137,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3150,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -3062,7 +3169,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3181,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3194,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RemovePeerResponse) GetId() string {
@@ -3228,7 +3335,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x19\n" +
 	"\aversion\x18\x82\x01 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x83\x01 \x01(\rR\n" +
-	"logVersion\"\xb0\x02\n" +
+	"logVersion\"\xf4\x02\n" +
 	"\rLeasesRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3244,7 +3351,10 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"page_token\x18\n" +
 	" \x01(\tR\tpageToken\x12\x14\n" +
 	"\x05stale\x18\v \x01(\bR\x05stale\x12\x16\n" +
-	"\x06search\x18n \x01(\tR\x06search\"\x81\x06\n" +
+	"\x06search\x18n \x01(\tR\x06search\x12\x12\n" +
+	"\x04sort\x18o \x01(\tR\x04sort\x12\x16\n" +
+	"\x06offset\x18p \x01(\rR\x06offset\x12\x16\n" +
+	"\x06totals\x18q \x01(\bR\x06totals\"\x81\x06\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3281,13 +3391,19 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"licenseEndB\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
-	"_overdraft\"\x9e\x01\n" +
+	"_overdraft\"\xe2\x01\n" +
 	"\x0eLeasesResponse\x121\n" +
 	"\x06leases\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06leases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xe2\x01\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x127\n" +
+	"\x06totals\x18\x05 \x01(\v2\x1a.seatkeeper.v1.LeaseTotalsH\x00R\x06totals\x88\x01\x01B\t\n" +
+	"\a_totals\"Q\n" +
+	"\vLeaseTotals\x12\x16\n" +
+	"\x06leases\x18\x01 \x01(\rR\x06leases\x12\x14\n" +
+	"\x05seats\x18\x02 \x01(\rR\x05seats\x12\x14\n" +
+	"\x05users\x18\x03 \x01(\rR\x05users\"\xfc\x01\n" +
 	"\fUsageRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -3298,7 +3414,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"page_token\x18P \x01(\tR\tpageToken\x12\x12\n" +
 	"\x04user\x18Q \x01(\tR\x04user\x12\x12\n" +
 	"\x04host\x18R \x01(\tR\x04host\x12\x18\n" +
-	"\aproject\x18S \x01(\tR\aproject\"\xfe\x02\n" +
+	"\aproject\x18S \x01(\tR\aproject\x12\x18\n" +
+	"\aversion\x18T \x01(\tR\aversion\"\xfe\x02\n" +
 	"\vUsageRecord\x12\x19\n" +
 	"\blease_id\x18\x01 \x01(\x04R\aleaseId\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -3435,7 +3552,7 @@ func file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescData
 }
 
-var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PreviewRequest)(nil),             // 0: seatkeeper.v1.PreviewRequest
 	(*PreviewResponse)(nil),            // 1: seatkeeper.v1.PreviewResponse
@@ -3454,106 +3571,108 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*LeasesRequest)(nil),              // 14: seatkeeper.v1.LeasesRequest
 	(*LeaseEntry)(nil),                 // 15: seatkeeper.v1.LeaseEntry
 	(*LeasesResponse)(nil),             // 16: seatkeeper.v1.LeasesResponse
-	(*UsageRequest)(nil),               // 17: seatkeeper.v1.UsageRequest
-	(*UsageRecord)(nil),                // 18: seatkeeper.v1.UsageRecord
-	(*UsageResponse)(nil),              // 19: seatkeeper.v1.UsageResponse
-	(*KillRequest)(nil),                // 20: seatkeeper.v1.KillRequest
-	(*KillResponse)(nil),               // 21: seatkeeper.v1.KillResponse
-	(*LicenseApplyRequest)(nil),        // 22: seatkeeper.v1.LicenseApplyRequest
-	(*LicenseApplyResponse)(nil),       // 23: seatkeeper.v1.LicenseApplyResponse
-	(*License)(nil),                    // 24: seatkeeper.v1.License
-	(*LicenseFeature)(nil),             // 25: seatkeeper.v1.LicenseFeature
-	(*LicenseListRequest)(nil),         // 26: seatkeeper.v1.LicenseListRequest
-	(*LicenseListResponse)(nil),        // 27: seatkeeper.v1.LicenseListResponse
-	(*LicenseRemoveRequest)(nil),       // 28: seatkeeper.v1.LicenseRemoveRequest
-	(*LicenseRemoveResponse)(nil),      // 29: seatkeeper.v1.LicenseRemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 30: seatkeeper.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 31: seatkeeper.v1.TransferLeadershipResponse
-	(*RemovePeerRequest)(nil),          // 32: seatkeeper.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),         // 33: seatkeeper.v1.RemovePeerResponse
-	(*Item)(nil),                       // 34: seatkeeper.v1.Item
-	(*Lease)(nil),                      // 35: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 36: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 37: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 38: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 39: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 40: seatkeeper.v1.PoolEnd
-	(*LicenseTokens)(nil),              // 41: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 42: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 43: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 44: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 45: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 46: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 47: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 48: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 49: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 50: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 51: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 52: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 53: seatkeeper.v1.CheckinResponse
+	(*LeaseTotals)(nil),                // 17: seatkeeper.v1.LeaseTotals
+	(*UsageRequest)(nil),               // 18: seatkeeper.v1.UsageRequest
+	(*UsageRecord)(nil),                // 19: seatkeeper.v1.UsageRecord
+	(*UsageResponse)(nil),              // 20: seatkeeper.v1.UsageResponse
+	(*KillRequest)(nil),                // 21: seatkeeper.v1.KillRequest
+	(*KillResponse)(nil),               // 22: seatkeeper.v1.KillResponse
+	(*LicenseApplyRequest)(nil),        // 23: seatkeeper.v1.LicenseApplyRequest
+	(*LicenseApplyResponse)(nil),       // 24: seatkeeper.v1.LicenseApplyResponse
+	(*License)(nil),                    // 25: seatkeeper.v1.License
+	(*LicenseFeature)(nil),             // 26: seatkeeper.v1.LicenseFeature
+	(*LicenseListRequest)(nil),         // 27: seatkeeper.v1.LicenseListRequest
+	(*LicenseListResponse)(nil),        // 28: seatkeeper.v1.LicenseListResponse
+	(*LicenseRemoveRequest)(nil),       // 29: seatkeeper.v1.LicenseRemoveRequest
+	(*LicenseRemoveResponse)(nil),      // 30: seatkeeper.v1.LicenseRemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 31: seatkeeper.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 32: seatkeeper.v1.TransferLeadershipResponse
+	(*RemovePeerRequest)(nil),          // 33: seatkeeper.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),         // 34: seatkeeper.v1.RemovePeerResponse
+	(*Item)(nil),                       // 35: seatkeeper.v1.Item
+	(*Lease)(nil),                      // 36: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 37: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 38: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 39: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 40: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 41: seatkeeper.v1.PoolEnd
+	(*LicenseTokens)(nil),              // 42: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 43: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 44: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 45: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 46: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 47: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 48: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 49: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 50: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 51: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 52: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 53: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 54: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
-	34, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
+	35, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
 	2,  // 1: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	35, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	36, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	7,  // 3: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	8,  // 4: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	36, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	37, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	38, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	39, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	40, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	37, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	38, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	39, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	40, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	41, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
 	13, // 10: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
 	15, // 11: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	18, // 12: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	15, // 13: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	24, // 14: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	25, // 15: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	41, // 16: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	42, // 17: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	43, // 18: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	24, // 19: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	44, // 20: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	45, // 21: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	46, // 22: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	47, // 23: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	48, // 24: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 25: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 26: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 27: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 28: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 29: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 30: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	17, // 31: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	20, // 32: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	22, // 33: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	26, // 34: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	28, // 35: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	30, // 36: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	32, // 37: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	49, // 38: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	50, // 39: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	51, // 40: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	52, // 41: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	53, // 42: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 43: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 44: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 45: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 46: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 47: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 48: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	19, // 49: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	21, // 50: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	23, // 51: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	27, // 52: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	29, // 53: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	31, // 54: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	33, // 55: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	38, // [38:56] is the sub-list for method output_type
-	20, // [20:38] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	17, // 12: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	19, // 13: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	15, // 14: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	25, // 15: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	26, // 16: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	42, // 17: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	43, // 18: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	44, // 19: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	25, // 20: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	45, // 21: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	46, // 22: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	47, // 23: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	48, // 24: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	49, // 25: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 26: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 27: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 28: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 29: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 30: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 31: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 32: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 33: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 34: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	27, // 35: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	29, // 36: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	31, // 37: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	33, // 38: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	50, // 39: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	51, // 40: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	52, // 41: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	53, // 42: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	54, // 43: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 44: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 45: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 46: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 47: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 48: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 49: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 50: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 51: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 52: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	28, // 53: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	30, // 54: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	32, // 55: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	34, // 56: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	39, // [39:57] is the sub-list for method output_type
+	21, // [21:39] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -3567,13 +3686,14 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_seats_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[0].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seatkeeper_proto_rawDesc), len(file_seatkeeper_v1_seatkeeper_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

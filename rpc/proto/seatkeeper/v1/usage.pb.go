@@ -32,8 +32,14 @@ type DenialsRequest struct {
 	To       string `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
 	PageSize uint32 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// From the previous answer: older denials.
-	PageToken     string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	Project       string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	Project   string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	Reason    string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Words that must all be in user, host, display, project or feature; case and accents are ignored.
+	Search string `protobuf:"bytes,11,opt,name=search,proto3" json:"search,omitempty"`
+	// Leaves out those that were served.
+	OnlyTrue      bool `protobuf:"varint,12,opt,name=only_true,json=onlyTrue,proto3" json:"only_true,omitempty"`
+	Totals        bool `protobuf:"varint,13,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +135,34 @@ func (x *DenialsRequest) GetProject() string {
 		return x.Project
 	}
 	return ""
+}
+
+func (x *DenialsRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *DenialsRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *DenialsRequest) GetOnlyTrue() bool {
+	if x != nil {
+		return x.OnlyTrue
+	}
+	return false
+}
+
+func (x *DenialsRequest) GetTotals() bool {
+	if x != nil {
+		return x.Totals
+	}
+	return false
 }
 
 type Denial struct {
@@ -299,6 +333,8 @@ type DenialsResponse struct {
 	// Denials that match were left out.
 	Truncated     bool   `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// Only if asked for.
+	Totals        *DenialTotals `protobuf:"bytes,4,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,6 +390,168 @@ func (x *DenialsResponse) GetNextPageToken() string {
 	return ""
 }
 
+func (x *DenialsResponse) GetTotals() *DenialTotals {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+// DenialTotals counts all denials that match, on whichever page.
+type DenialTotals struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Denials     uint32                 `protobuf:"varint,1,opt,name=denials,proto3" json:"denials,omitempty"`
+	TrueDenials uint32                 `protobuf:"varint,2,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	Users       uint32                 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
+	// The 100 largest of each, largest first.
+	ByFeature []*DenialCount `protobuf:"bytes,4,rep,name=by_feature,json=byFeature,proto3" json:"by_feature,omitempty"`
+	ByReason  []*DenialCount `protobuf:"bytes,5,rep,name=by_reason,json=byReason,proto3" json:"by_reason,omitempty"`
+	ByUser    []*DenialCount `protobuf:"bytes,6,rep,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
+	// This node lacks records of the span.
+	Truncated     bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DenialTotals) Reset() {
+	*x = DenialTotals{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DenialTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DenialTotals) ProtoMessage() {}
+
+func (x *DenialTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DenialTotals.ProtoReflect.Descriptor instead.
+func (*DenialTotals) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DenialTotals) GetDenials() uint32 {
+	if x != nil {
+		return x.Denials
+	}
+	return 0
+}
+
+func (x *DenialTotals) GetTrueDenials() uint32 {
+	if x != nil {
+		return x.TrueDenials
+	}
+	return 0
+}
+
+func (x *DenialTotals) GetUsers() uint32 {
+	if x != nil {
+		return x.Users
+	}
+	return 0
+}
+
+func (x *DenialTotals) GetByFeature() []*DenialCount {
+	if x != nil {
+		return x.ByFeature
+	}
+	return nil
+}
+
+func (x *DenialTotals) GetByReason() []*DenialCount {
+	if x != nil {
+		return x.ByReason
+	}
+	return nil
+}
+
+func (x *DenialTotals) GetByUser() []*DenialCount {
+	if x != nil {
+		return x.ByUser
+	}
+	return nil
+}
+
+func (x *DenialTotals) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+type DenialCount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Denials       uint32                 `protobuf:"varint,2,opt,name=denials,proto3" json:"denials,omitempty"`
+	TrueDenials   uint32                 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DenialCount) Reset() {
+	*x = DenialCount{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DenialCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DenialCount) ProtoMessage() {}
+
+func (x *DenialCount) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DenialCount.ProtoReflect.Descriptor instead.
+func (*DenialCount) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DenialCount) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *DenialCount) GetDenials() uint32 {
+	if x != nil {
+		return x.Denials
+	}
+	return 0
+}
+
+func (x *DenialCount) GetTrueDenials() uint32 {
+	if x != nil {
+		return x.TrueDenials
+	}
+	return 0
+}
+
 type UsageSumsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -364,16 +562,18 @@ type UsageSumsRequest struct {
 	// RFC 3339; empty means open.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	To   string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
-	// feature (the default), user, host, project, group or host_group: the groups of the policy
+	// feature (the default), version, user, host, project, group or host_group: the groups of the policy
 	// in place now; who is in several counts in each, who is in none under an empty key.
-	By            string `protobuf:"bytes,8,opt,name=by,proto3" json:"by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	By string `protobuf:"bytes,8,opt,name=by,proto3" json:"by,omitempty"`
+	// One sum for each key, over all features.
+	AcrossFeatures bool `protobuf:"varint,9,opt,name=across_features,json=acrossFeatures,proto3" json:"across_features,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UsageSumsRequest) Reset() {
 	*x = UsageSumsRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -385,7 +585,7 @@ func (x *UsageSumsRequest) String() string {
 func (*UsageSumsRequest) ProtoMessage() {}
 
 func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[3]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -398,7 +598,7 @@ func (x *UsageSumsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsRequest.ProtoReflect.Descriptor instead.
 func (*UsageSumsRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{3}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UsageSumsRequest) GetTenant() string {
@@ -457,10 +657,17 @@ func (x *UsageSumsRequest) GetBy() string {
 	return ""
 }
 
+func (x *UsageSumsRequest) GetAcrossFeatures() bool {
+	if x != nil {
+		return x.AcrossFeatures
+	}
+	return false
+}
+
 type UsageSum struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// The user, host, project or group; empty by feature.
+	// The version, user, host, project or group; empty by feature.
 	Key       string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Checkouts uint32 `protobuf:"varint,3,opt,name=checkouts,proto3" json:"checkouts,omitempty"`
 	// Seats × seconds, within the span.
@@ -468,15 +675,17 @@ type UsageSum struct {
 	// Most seats charged at one time; a share group counts once.
 	Peak int32 `protobuf:"varint,5,opt,name=peak,proto3" json:"peak,omitempty"`
 	// True denials: not final ones served within an hour are left out.
-	Denials       uint32 `protobuf:"varint,6,opt,name=denials,proto3" json:"denials,omitempty"`
-	Tenant        string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Denials uint32 `protobuf:"varint,6,opt,name=denials,proto3" json:"denials,omitempty"`
+	Tenant  string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// As seat_seconds, but a shared seat counts once.
+	ChargedSeconds float64 `protobuf:"fixed64,8,opt,name=charged_seconds,json=chargedSeconds,proto3" json:"charged_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UsageSum) Reset() {
 	*x = UsageSum{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +697,7 @@ func (x *UsageSum) String() string {
 func (*UsageSum) ProtoMessage() {}
 
 func (x *UsageSum) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[4]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +710,7 @@ func (x *UsageSum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSum.ProtoReflect.Descriptor instead.
 func (*UsageSum) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{4}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UsageSum) GetFeature() string {
@@ -553,6 +762,13 @@ func (x *UsageSum) GetTenant() string {
 	return ""
 }
 
+func (x *UsageSum) GetChargedSeconds() float64 {
+	if x != nil {
+		return x.ChargedSeconds
+	}
+	return 0
+}
+
 type UsageSumsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Sums  []*UsageSum            `protobuf:"bytes,1,rep,name=sums,proto3" json:"sums,omitempty"`
@@ -564,7 +780,7 @@ type UsageSumsResponse struct {
 
 func (x *UsageSumsResponse) Reset() {
 	*x = UsageSumsResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +792,7 @@ func (x *UsageSumsResponse) String() string {
 func (*UsageSumsResponse) ProtoMessage() {}
 
 func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +805,7 @@ func (x *UsageSumsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageSumsResponse.ProtoReflect.Descriptor instead.
 func (*UsageSumsResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UsageSumsResponse) GetSums() []*UsageSum {
@@ -617,14 +833,16 @@ type ConcurrencyRequest struct {
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	To   string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
 	// Length of a step in milliseconds; 0 means 15 minutes.
-	StepMs        uint64 `protobuf:"varint,8,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
+	StepMs uint64 `protobuf:"varint,8,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
+	// Points for each licensed version of a feature.
+	ByVersion     bool `protobuf:"varint,9,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConcurrencyRequest) Reset() {
 	*x = ConcurrencyRequest{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +854,7 @@ func (x *ConcurrencyRequest) String() string {
 func (*ConcurrencyRequest) ProtoMessage() {}
 
 func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +867,7 @@ func (x *ConcurrencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyRequest.ProtoReflect.Descriptor instead.
 func (*ConcurrencyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ConcurrencyRequest) GetTenant() string {
@@ -708,21 +926,30 @@ func (x *ConcurrencyRequest) GetStepMs() uint64 {
 	return 0
 }
 
+func (x *ConcurrencyRequest) GetByVersion() bool {
+	if x != nil {
+		return x.ByVersion
+	}
+	return false
+}
+
 type ConcurrencyPoint struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
 	// Begin of the step, RFC 3339.
-	Start         string  `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
-	Peak          int32   `protobuf:"varint,3,opt,name=peak,proto3" json:"peak,omitempty"`
-	Mean          float64 `protobuf:"fixed64,4,opt,name=mean,proto3" json:"mean,omitempty"`
-	Tenant        string  `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Start  string  `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	Peak   int32   `protobuf:"varint,3,opt,name=peak,proto3" json:"peak,omitempty"`
+	Mean   float64 `protobuf:"fixed64,4,opt,name=mean,proto3" json:"mean,omitempty"`
+	Tenant string  `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only with by_version.
+	Version       string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConcurrencyPoint) Reset() {
 	*x = ConcurrencyPoint{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +961,7 @@ func (x *ConcurrencyPoint) String() string {
 func (*ConcurrencyPoint) ProtoMessage() {}
 
 func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +974,7 @@ func (x *ConcurrencyPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyPoint.ProtoReflect.Descriptor instead.
 func (*ConcurrencyPoint) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConcurrencyPoint) GetFeature() string {
@@ -785,6 +1012,13 @@ func (x *ConcurrencyPoint) GetTenant() string {
 	return ""
 }
 
+func (x *ConcurrencyPoint) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 type ConcurrencyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Points        []*ConcurrencyPoint    `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
@@ -795,7 +1029,7 @@ type ConcurrencyResponse struct {
 
 func (x *ConcurrencyResponse) Reset() {
 	*x = ConcurrencyResponse{}
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +1041,7 @@ func (x *ConcurrencyResponse) String() string {
 func (*ConcurrencyResponse) ProtoMessage() {}
 
 func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_usage_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +1054,7 @@ func (x *ConcurrencyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyResponse.ProtoReflect.Descriptor instead.
 func (*ConcurrencyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConcurrencyResponse) GetPoints() []*ConcurrencyPoint {
@@ -837,11 +1071,609 @@ func (x *ConcurrencyResponse) GetTruncated() bool {
 	return false
 }
 
+type HeatmapRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	Project string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
+	// RFC 3339; empty means open.
+	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
+	To   string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
+	// An IANA name such as Europe/Berlin; empty means UTC.
+	Zone          string `protobuf:"bytes,8,opt,name=zone,proto3" json:"zone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeatmapRequest) Reset() {
+	*x = HeatmapRequest{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeatmapRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeatmapRequest) ProtoMessage() {}
+
+func (x *HeatmapRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeatmapRequest.ProtoReflect.Descriptor instead.
+func (*HeatmapRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *HeatmapRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *HeatmapRequest) GetZone() string {
+	if x != nil {
+		return x.Zone
+	}
+	return ""
+}
+
+type HeatmapCell struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 is Monday, 7 Sunday.
+	Weekday uint32 `protobuf:"varint,1,opt,name=weekday,proto3" json:"weekday,omitempty"`
+	Hour    uint32 `protobuf:"varint,2,opt,name=hour,proto3" json:"hour,omitempty"`
+	// Seats in use in these hours.
+	Mean float64 `protobuf:"fixed64,3,opt,name=mean,proto3" json:"mean,omitempty"`
+	Peak int32   `protobuf:"varint,4,opt,name=peak,proto3" json:"peak,omitempty"`
+	// True denials.
+	Denials       uint32 `protobuf:"varint,5,opt,name=denials,proto3" json:"denials,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeatmapCell) Reset() {
+	*x = HeatmapCell{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeatmapCell) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeatmapCell) ProtoMessage() {}
+
+func (x *HeatmapCell) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeatmapCell.ProtoReflect.Descriptor instead.
+func (*HeatmapCell) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *HeatmapCell) GetWeekday() uint32 {
+	if x != nil {
+		return x.Weekday
+	}
+	return 0
+}
+
+func (x *HeatmapCell) GetHour() uint32 {
+	if x != nil {
+		return x.Hour
+	}
+	return 0
+}
+
+func (x *HeatmapCell) GetMean() float64 {
+	if x != nil {
+		return x.Mean
+	}
+	return 0
+}
+
+func (x *HeatmapCell) GetPeak() int32 {
+	if x != nil {
+		return x.Peak
+	}
+	return 0
+}
+
+func (x *HeatmapCell) GetDenials() uint32 {
+	if x != nil {
+		return x.Denials
+	}
+	return 0
+}
+
+type HeatmapResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All 168, from Monday 00:00 on.
+	Cells         []*HeatmapCell `protobuf:"bytes,1,rep,name=cells,proto3" json:"cells,omitempty"`
+	Truncated     bool           `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HeatmapResponse) Reset() {
+	*x = HeatmapResponse{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HeatmapResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HeatmapResponse) ProtoMessage() {}
+
+func (x *HeatmapResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HeatmapResponse.ProtoReflect.Descriptor instead.
+func (*HeatmapResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HeatmapResponse) GetCells() []*HeatmapCell {
+	if x != nil {
+		return x.Cells
+	}
+	return nil
+}
+
+func (x *HeatmapResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+type PlanRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// RFC 3339; empty means open.
+	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	To   string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	// At most 32 counts; none: some around the licensed count.
+	Seats []int32 `protobuf:"varint,5,rep,packed,name=seats,proto3" json:"seats,omitempty"`
+	// Is tried instead of the policy in place.
+	Policy *Policy `protobuf:"bytes,6,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Of one seat, in any currency.
+	Price         float64 `protobuf:"fixed64,7,opt,name=price,proto3" json:"price,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanRequest) Reset() {
+	*x = PlanRequest{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanRequest) ProtoMessage() {}
+
+func (x *PlanRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
+func (*PlanRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PlanRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *PlanRequest) GetSeats() []int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
+func (x *PlanRequest) GetPolicy() *Policy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *PlanRequest) GetPrice() float64 {
+	if x != nil {
+		return x.Price
+	}
+	return 0
+}
+
+// PlanOutcome is what the demand comes to with one number of seats.
+type PlanOutcome struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Seats int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	// Requests that found no seat when they first asked.
+	Refused        uint32  `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	RefusedPercent float64 `protobuf:"fixed64,3,opt,name=refused_percent,json=refusedPercent,proto3" json:"refused_percent,omitempty"`
+	// Those of refused that never got one.
+	GaveUp        uint32 `protobuf:"varint,4,opt,name=gave_up,json=gaveUp,proto3" json:"gave_up,omitempty"`
+	PeopleRefused uint32 `protobuf:"varint,5,opt,name=people_refused,json=peopleRefused,proto3" json:"people_refused,omitempty"`
+	// Requests that met an exclusion or a cap; they are not in refused.
+	RefusedByPolicy uint32  `protobuf:"varint,6,opt,name=refused_by_policy,json=refusedByPolicy,proto3" json:"refused_by_policy,omitempty"`
+	HoursWaited     float64 `protobuf:"fixed64,7,opt,name=hours_waited,json=hoursWaited,proto3" json:"hours_waited,omitempty"`
+	SeatHoursUnused float64 `protobuf:"fixed64,8,opt,name=seat_hours_unused,json=seatHoursUnused,proto3" json:"seat_hours_unused,omitempty"`
+	Peak            int32   `protobuf:"varint,9,opt,name=peak,proto3" json:"peak,omitempty"`
+	Cost            float64 `protobuf:"fixed64,10,opt,name=cost,proto3" json:"cost,omitempty"`
+	// Compared with the licensed count.
+	CostChange    float64 `protobuf:"fixed64,11,opt,name=cost_change,json=costChange,proto3" json:"cost_change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanOutcome) Reset() {
+	*x = PlanOutcome{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanOutcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanOutcome) ProtoMessage() {}
+
+func (x *PlanOutcome) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanOutcome.ProtoReflect.Descriptor instead.
+func (*PlanOutcome) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PlanOutcome) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetRefused() uint32 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetRefusedPercent() float64 {
+	if x != nil {
+		return x.RefusedPercent
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetGaveUp() uint32 {
+	if x != nil {
+		return x.GaveUp
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetPeopleRefused() uint32 {
+	if x != nil {
+		return x.PeopleRefused
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetRefusedByPolicy() uint32 {
+	if x != nil {
+		return x.RefusedByPolicy
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetHoursWaited() float64 {
+	if x != nil {
+		return x.HoursWaited
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetSeatHoursUnused() float64 {
+	if x != nil {
+		return x.SeatHoursUnused
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetPeak() int32 {
+	if x != nil {
+		return x.Peak
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetCost() float64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
+func (x *PlanOutcome) GetCostChange() float64 {
+	if x != nil {
+		return x.CostChange
+	}
+	return 0
+}
+
+type PlanResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// While it is false, only replayed is set: how many counts are finished.
+	Done     bool   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	Replayed uint32 `protobuf:"varint,2,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	// The part of the span that has records, RFC 3339.
+	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	To   string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	// A request and its retries count once.
+	Requests uint32 `protobuf:"varint,5,opt,name=requests,proto3" json:"requests,omitempty"`
+	People   uint32 `protobuf:"varint,6,opt,name=people,proto3" json:"people,omitempty"`
+	Licensed int32  `protobuf:"varint,7,opt,name=licensed,proto3" json:"licensed,omitempty"`
+	// The smallest count that refuses under 1 % of the requests; 0: none does.
+	Recommended int32 `protobuf:"varint,8,opt,name=recommended,proto3" json:"recommended,omitempty"`
+	// The refusals and waits that really happened.
+	Recorded *PlanOutcome `protobuf:"bytes,9,opt,name=recorded,proto3" json:"recorded,omitempty"`
+	// The counts asked for and the recommended one, lowest first.
+	Outcomes []*PlanOutcome `protobuf:"bytes,10,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	// What limits the answer, in sentences.
+	Notes         []string `protobuf:"bytes,11,rep,name=notes,proto3" json:"notes,omitempty"`
+	Truncated     bool     `protobuf:"varint,12,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanResponse) Reset() {
+	*x = PlanResponse{}
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanResponse) ProtoMessage() {}
+
+func (x *PlanResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_usage_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
+func (*PlanResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_usage_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PlanResponse) GetDone() bool {
+	if x != nil {
+		return x.Done
+	}
+	return false
+}
+
+func (x *PlanResponse) GetReplayed() uint32 {
+	if x != nil {
+		return x.Replayed
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PlanResponse) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *PlanResponse) GetRequests() uint32 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetPeople() uint32 {
+	if x != nil {
+		return x.People
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetLicensed() int32 {
+	if x != nil {
+		return x.Licensed
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetRecommended() int32 {
+	if x != nil {
+		return x.Recommended
+	}
+	return 0
+}
+
+func (x *PlanResponse) GetRecorded() *PlanOutcome {
+	if x != nil {
+		return x.Recorded
+	}
+	return nil
+}
+
+func (x *PlanResponse) GetOutcomes() []*PlanOutcome {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
+func (x *PlanResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *PlanResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
 var File_seatkeeper_v1_usage_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\"\xe4\x01\n" +
+	"\x19seatkeeper/v1/usage.proto\x12\rseatkeeper.v1\x1a\x1aseatkeeper/v1/policy.proto\"\xc9\x02\n" +
 	"\x0eDenialsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -852,7 +1684,12 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12\x18\n" +
-	"\aproject\x18\t \x01(\tR\aproject\"\xf1\x02\n" +
+	"\aproject\x18\t \x01(\tR\aproject\x12\x16\n" +
+	"\x06reason\x18\n" +
+	" \x01(\tR\x06reason\x12\x16\n" +
+	"\x06search\x18\v \x01(\tR\x06search\x12\x1b\n" +
+	"\tonly_true\x18\f \x01(\bR\bonlyTrue\x12\x16\n" +
+	"\x06totals\x18\r \x01(\bR\x06totals\"\xf1\x02\n" +
 	"\x06Denial\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\tR\x04time\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
@@ -870,11 +1707,26 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\x06served\x18\f \x01(\tR\x06served\x12\x16\n" +
 	"\x06tenant\x18\r \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x0e \x01(\tR\x06vendor\x12\x18\n" +
-	"\aflexnet\x18\x0f \x01(\x05R\aflexnet\"\x88\x01\n" +
+	"\aflexnet\x18\x0f \x01(\x05R\aflexnet\"\xcd\x01\n" +
 	"\x0fDenialsResponse\x12/\n" +
 	"\adenials\x18\x01 \x03(\v2\x15.seatkeeper.v1.DenialR\adenials\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xba\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x128\n" +
+	"\x06totals\x18\x04 \x01(\v2\x1b.seatkeeper.v1.DenialTotalsH\x00R\x06totals\x88\x01\x01B\t\n" +
+	"\a_totals\"\xa8\x02\n" +
+	"\fDenialTotals\x12\x18\n" +
+	"\adenials\x18\x01 \x01(\rR\adenials\x12!\n" +
+	"\ftrue_denials\x18\x02 \x01(\rR\vtrueDenials\x12\x14\n" +
+	"\x05users\x18\x03 \x01(\rR\x05users\x129\n" +
+	"\n" +
+	"by_feature\x18\x04 \x03(\v2\x1a.seatkeeper.v1.DenialCountR\tbyFeature\x127\n" +
+	"\tby_reason\x18\x05 \x03(\v2\x1a.seatkeeper.v1.DenialCountR\bbyReason\x123\n" +
+	"\aby_user\x18\x06 \x03(\v2\x1a.seatkeeper.v1.DenialCountR\x06byUser\x12\x1c\n" +
+	"\ttruncated\x18\a \x01(\bR\ttruncated\"\\\n" +
+	"\vDenialCount\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
+	"\adenials\x18\x02 \x01(\rR\adenials\x12!\n" +
+	"\ftrue_denials\x18\x03 \x01(\rR\vtrueDenials\"\xe3\x01\n" +
 	"\x10UsageSumsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -883,7 +1735,8 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\aproject\x18\x05 \x01(\tR\aproject\x12\x12\n" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x0e\n" +
-	"\x02by\x18\b \x01(\tR\x02by\"\xbd\x01\n" +
+	"\x02by\x18\b \x01(\tR\x02by\x12'\n" +
+	"\x0facross_features\x18\t \x01(\bR\x0eacrossFeatures\"\xe6\x01\n" +
 	"\bUsageSum\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
@@ -891,10 +1744,11 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\fseat_seconds\x18\x04 \x01(\x01R\vseatSeconds\x12\x12\n" +
 	"\x04peak\x18\x05 \x01(\x05R\x04peak\x12\x18\n" +
 	"\adenials\x18\x06 \x01(\rR\adenials\x12\x16\n" +
-	"\x06tenant\x18\a \x01(\tR\x06tenant\"^\n" +
+	"\x06tenant\x18\a \x01(\tR\x06tenant\x12'\n" +
+	"\x0fcharged_seconds\x18\b \x01(\x01R\x0echargedSeconds\"^\n" +
 	"\x11UsageSumsResponse\x12+\n" +
 	"\x04sums\x18\x01 \x03(\v2\x17.seatkeeper.v1.UsageSumR\x04sums\x12\x1c\n" +
-	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xc5\x01\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xe4\x01\n" +
 	"\x12ConcurrencyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
@@ -903,20 +1757,79 @@ const file_seatkeeper_v1_usage_proto_rawDesc = "" +
 	"\aproject\x18\x05 \x01(\tR\aproject\x12\x12\n" +
 	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\a \x01(\tR\x02to\x12\x17\n" +
-	"\astep_ms\x18\b \x01(\x04R\x06stepMs\"\x82\x01\n" +
+	"\astep_ms\x18\b \x01(\x04R\x06stepMs\x12\x1d\n" +
+	"\n" +
+	"by_version\x18\t \x01(\bR\tbyVersion\"\x9c\x01\n" +
 	"\x10ConcurrencyPoint\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\tR\x05start\x12\x12\n" +
 	"\x04peak\x18\x03 \x01(\x05R\x04peak\x12\x12\n" +
 	"\x04mean\x18\x04 \x01(\x01R\x04mean\x12\x16\n" +
-	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"l\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\tR\aversion\"l\n" +
 	"\x13ConcurrencyResponse\x127\n" +
 	"\x06points\x18\x01 \x03(\v2\x1f.seatkeeper.v1.ConcurrencyPointR\x06points\x12\x1c\n" +
-	"\ttruncated\x18\x02 \x01(\bR\ttruncated2\xf9\x01\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xbc\x01\n" +
+	"\x0eHeatmapRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
+	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x12\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\x12\x18\n" +
+	"\aproject\x18\x05 \x01(\tR\aproject\x12\x12\n" +
+	"\x04from\x18\x06 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\a \x01(\tR\x02to\x12\x12\n" +
+	"\x04zone\x18\b \x01(\tR\x04zone\"}\n" +
+	"\vHeatmapCell\x12\x18\n" +
+	"\aweekday\x18\x01 \x01(\rR\aweekday\x12\x12\n" +
+	"\x04hour\x18\x02 \x01(\rR\x04hour\x12\x12\n" +
+	"\x04mean\x18\x03 \x01(\x01R\x04mean\x12\x12\n" +
+	"\x04peak\x18\x04 \x01(\x05R\x04peak\x12\x18\n" +
+	"\adenials\x18\x05 \x01(\rR\adenials\"a\n" +
+	"\x0fHeatmapResponse\x120\n" +
+	"\x05cells\x18\x01 \x03(\v2\x1a.seatkeeper.v1.HeatmapCellR\x05cells\x12\x1c\n" +
+	"\ttruncated\x18\x02 \x01(\bR\ttruncated\"\xbe\x01\n" +
+	"\vPlanRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
+	"\afeature\x18\x02 \x01(\tR\afeature\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x14\n" +
+	"\x05seats\x18\x05 \x03(\x05R\x05seats\x12-\n" +
+	"\x06policy\x18\x06 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x14\n" +
+	"\x05price\x18\a \x01(\x01R\x05price\"\xea\x02\n" +
+	"\vPlanOutcome\x12\x14\n" +
+	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x18\n" +
+	"\arefused\x18\x02 \x01(\rR\arefused\x12'\n" +
+	"\x0frefused_percent\x18\x03 \x01(\x01R\x0erefusedPercent\x12\x17\n" +
+	"\agave_up\x18\x04 \x01(\rR\x06gaveUp\x12%\n" +
+	"\x0epeople_refused\x18\x05 \x01(\rR\rpeopleRefused\x12*\n" +
+	"\x11refused_by_policy\x18\x06 \x01(\rR\x0frefusedByPolicy\x12!\n" +
+	"\fhours_waited\x18\a \x01(\x01R\vhoursWaited\x12*\n" +
+	"\x11seat_hours_unused\x18\b \x01(\x01R\x0fseatHoursUnused\x12\x12\n" +
+	"\x04peak\x18\t \x01(\x05R\x04peak\x12\x12\n" +
+	"\x04cost\x18\n" +
+	" \x01(\x01R\x04cost\x12\x1f\n" +
+	"\vcost_change\x18\v \x01(\x01R\n" +
+	"costChange\"\xf8\x02\n" +
+	"\fPlanResponse\x12\x12\n" +
+	"\x04done\x18\x01 \x01(\bR\x04done\x12\x1a\n" +
+	"\breplayed\x18\x02 \x01(\rR\breplayed\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x1a\n" +
+	"\brequests\x18\x05 \x01(\rR\brequests\x12\x16\n" +
+	"\x06people\x18\x06 \x01(\rR\x06people\x12\x1a\n" +
+	"\blicensed\x18\a \x01(\x05R\blicensed\x12 \n" +
+	"\vrecommended\x18\b \x01(\x05R\vrecommended\x126\n" +
+	"\brecorded\x18\t \x01(\v2\x1a.seatkeeper.v1.PlanOutcomeR\brecorded\x126\n" +
+	"\boutcomes\x18\n" +
+	" \x03(\v2\x1a.seatkeeper.v1.PlanOutcomeR\boutcomes\x12\x14\n" +
+	"\x05notes\x18\v \x03(\tR\x05notes\x12\x1c\n" +
+	"\ttruncated\x18\f \x01(\bR\ttruncated2\x84\x03\n" +
 	"\aHistory\x12H\n" +
 	"\aDenials\x12\x1d.seatkeeper.v1.DenialsRequest\x1a\x1e.seatkeeper.v1.DenialsResponse\x12N\n" +
 	"\tUsageSums\x12\x1f.seatkeeper.v1.UsageSumsRequest\x1a .seatkeeper.v1.UsageSumsResponse\x12T\n" +
-	"\vConcurrency\x12!.seatkeeper.v1.ConcurrencyRequest\x1a\".seatkeeper.v1.ConcurrencyResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\vConcurrency\x12!.seatkeeper.v1.ConcurrencyRequest\x1a\".seatkeeper.v1.ConcurrencyResponse\x12H\n" +
+	"\aHeatmap\x12\x1d.seatkeeper.v1.HeatmapRequest\x1a\x1e.seatkeeper.v1.HeatmapResponse\x12?\n" +
+	"\x04Plan\x12\x1a.seatkeeper.v1.PlanRequest\x1a\x1b.seatkeeper.v1.PlanResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_usage_proto_rawDescOnce sync.Once
@@ -930,33 +1843,54 @@ func file_seatkeeper_v1_usage_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_usage_proto_rawDescData
 }
 
-var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_seatkeeper_v1_usage_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_seatkeeper_v1_usage_proto_goTypes = []any{
 	(*DenialsRequest)(nil),      // 0: seatkeeper.v1.DenialsRequest
 	(*Denial)(nil),              // 1: seatkeeper.v1.Denial
 	(*DenialsResponse)(nil),     // 2: seatkeeper.v1.DenialsResponse
-	(*UsageSumsRequest)(nil),    // 3: seatkeeper.v1.UsageSumsRequest
-	(*UsageSum)(nil),            // 4: seatkeeper.v1.UsageSum
-	(*UsageSumsResponse)(nil),   // 5: seatkeeper.v1.UsageSumsResponse
-	(*ConcurrencyRequest)(nil),  // 6: seatkeeper.v1.ConcurrencyRequest
-	(*ConcurrencyPoint)(nil),    // 7: seatkeeper.v1.ConcurrencyPoint
-	(*ConcurrencyResponse)(nil), // 8: seatkeeper.v1.ConcurrencyResponse
+	(*DenialTotals)(nil),        // 3: seatkeeper.v1.DenialTotals
+	(*DenialCount)(nil),         // 4: seatkeeper.v1.DenialCount
+	(*UsageSumsRequest)(nil),    // 5: seatkeeper.v1.UsageSumsRequest
+	(*UsageSum)(nil),            // 6: seatkeeper.v1.UsageSum
+	(*UsageSumsResponse)(nil),   // 7: seatkeeper.v1.UsageSumsResponse
+	(*ConcurrencyRequest)(nil),  // 8: seatkeeper.v1.ConcurrencyRequest
+	(*ConcurrencyPoint)(nil),    // 9: seatkeeper.v1.ConcurrencyPoint
+	(*ConcurrencyResponse)(nil), // 10: seatkeeper.v1.ConcurrencyResponse
+	(*HeatmapRequest)(nil),      // 11: seatkeeper.v1.HeatmapRequest
+	(*HeatmapCell)(nil),         // 12: seatkeeper.v1.HeatmapCell
+	(*HeatmapResponse)(nil),     // 13: seatkeeper.v1.HeatmapResponse
+	(*PlanRequest)(nil),         // 14: seatkeeper.v1.PlanRequest
+	(*PlanOutcome)(nil),         // 15: seatkeeper.v1.PlanOutcome
+	(*PlanResponse)(nil),        // 16: seatkeeper.v1.PlanResponse
+	(*Policy)(nil),              // 17: seatkeeper.v1.Policy
 }
 var file_seatkeeper_v1_usage_proto_depIdxs = []int32{
-	1, // 0: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
-	4, // 1: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
-	7, // 2: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
-	0, // 3: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
-	3, // 4: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
-	6, // 5: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
-	2, // 6: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
-	5, // 7: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
-	8, // 8: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	1,  // 0: seatkeeper.v1.DenialsResponse.denials:type_name -> seatkeeper.v1.Denial
+	3,  // 1: seatkeeper.v1.DenialsResponse.totals:type_name -> seatkeeper.v1.DenialTotals
+	4,  // 2: seatkeeper.v1.DenialTotals.by_feature:type_name -> seatkeeper.v1.DenialCount
+	4,  // 3: seatkeeper.v1.DenialTotals.by_reason:type_name -> seatkeeper.v1.DenialCount
+	4,  // 4: seatkeeper.v1.DenialTotals.by_user:type_name -> seatkeeper.v1.DenialCount
+	6,  // 5: seatkeeper.v1.UsageSumsResponse.sums:type_name -> seatkeeper.v1.UsageSum
+	9,  // 6: seatkeeper.v1.ConcurrencyResponse.points:type_name -> seatkeeper.v1.ConcurrencyPoint
+	12, // 7: seatkeeper.v1.HeatmapResponse.cells:type_name -> seatkeeper.v1.HeatmapCell
+	17, // 8: seatkeeper.v1.PlanRequest.policy:type_name -> seatkeeper.v1.Policy
+	15, // 9: seatkeeper.v1.PlanResponse.recorded:type_name -> seatkeeper.v1.PlanOutcome
+	15, // 10: seatkeeper.v1.PlanResponse.outcomes:type_name -> seatkeeper.v1.PlanOutcome
+	0,  // 11: seatkeeper.v1.History.Denials:input_type -> seatkeeper.v1.DenialsRequest
+	5,  // 12: seatkeeper.v1.History.UsageSums:input_type -> seatkeeper.v1.UsageSumsRequest
+	8,  // 13: seatkeeper.v1.History.Concurrency:input_type -> seatkeeper.v1.ConcurrencyRequest
+	11, // 14: seatkeeper.v1.History.Heatmap:input_type -> seatkeeper.v1.HeatmapRequest
+	14, // 15: seatkeeper.v1.History.Plan:input_type -> seatkeeper.v1.PlanRequest
+	2,  // 16: seatkeeper.v1.History.Denials:output_type -> seatkeeper.v1.DenialsResponse
+	7,  // 17: seatkeeper.v1.History.UsageSums:output_type -> seatkeeper.v1.UsageSumsResponse
+	10, // 18: seatkeeper.v1.History.Concurrency:output_type -> seatkeeper.v1.ConcurrencyResponse
+	13, // 19: seatkeeper.v1.History.Heatmap:output_type -> seatkeeper.v1.HeatmapResponse
+	16, // 20: seatkeeper.v1.History.Plan:output_type -> seatkeeper.v1.PlanResponse
+	16, // [16:21] is the sub-list for method output_type
+	11, // [11:16] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_usage_proto_init() }
@@ -964,13 +1898,15 @@ func file_seatkeeper_v1_usage_proto_init() {
 	if File_seatkeeper_v1_usage_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_policy_proto_init()
+	file_seatkeeper_v1_usage_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_usage_proto_rawDesc), len(file_seatkeeper_v1_usage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

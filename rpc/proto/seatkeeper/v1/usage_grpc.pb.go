@@ -22,6 +22,8 @@ const (
 	History_Denials_FullMethodName     = "/seatkeeper.v1.History/Denials"
 	History_UsageSums_FullMethodName   = "/seatkeeper.v1.History/UsageSums"
 	History_Concurrency_FullMethodName = "/seatkeeper.v1.History/Concurrency"
+	History_Heatmap_FullMethodName     = "/seatkeeper.v1.History/Heatmap"
+	History_Plan_FullMethodName        = "/seatkeeper.v1.History/Plan"
 )
 
 // HistoryClient is the client API for History service.
@@ -38,6 +40,11 @@ type HistoryClient interface {
 	UsageSums(ctx context.Context, in *UsageSumsRequest, opts ...grpc.CallOption) (*UsageSumsResponse, error)
 	// Concurrency tells how many seats were in use over time.
 	Concurrency(ctx context.Context, in *ConcurrencyRequest, opts ...grpc.CallOption) (*ConcurrencyResponse, error)
+	// Heatmap folds the use of a span into the hours of a week.
+	Heatmap(ctx context.Context, in *HeatmapRequest, opts ...grpc.CallOption) (*HeatmapResponse, error)
+	// Plan replays the recorded demand for a feature with other numbers of seats. It answers within
+	// about a second; until the answer is done, send the same request to the same node again.
+	Plan(ctx context.Context, in *PlanRequest, opts ...grpc.CallOption) (*PlanResponse, error)
 }
 
 type historyClient struct {
@@ -78,6 +85,26 @@ func (c *historyClient) Concurrency(ctx context.Context, in *ConcurrencyRequest,
 	return out, nil
 }
 
+func (c *historyClient) Heatmap(ctx context.Context, in *HeatmapRequest, opts ...grpc.CallOption) (*HeatmapResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HeatmapResponse)
+	err := c.cc.Invoke(ctx, History_Heatmap_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *historyClient) Plan(ctx context.Context, in *PlanRequest, opts ...grpc.CallOption) (*PlanResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanResponse)
+	err := c.cc.Invoke(ctx, History_Plan_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // HistoryServer is the server API for History service.
 // All implementations must embed UnimplementedHistoryServer
 // for forward compatibility.
@@ -92,6 +119,11 @@ type HistoryServer interface {
 	UsageSums(context.Context, *UsageSumsRequest) (*UsageSumsResponse, error)
 	// Concurrency tells how many seats were in use over time.
 	Concurrency(context.Context, *ConcurrencyRequest) (*ConcurrencyResponse, error)
+	// Heatmap folds the use of a span into the hours of a week.
+	Heatmap(context.Context, *HeatmapRequest) (*HeatmapResponse, error)
+	// Plan replays the recorded demand for a feature with other numbers of seats. It answers within
+	// about a second; until the answer is done, send the same request to the same node again.
+	Plan(context.Context, *PlanRequest) (*PlanResponse, error)
 	mustEmbedUnimplementedHistoryServer()
 }
 
@@ -110,6 +142,12 @@ func (UnimplementedHistoryServer) UsageSums(context.Context, *UsageSumsRequest) 
 }
 func (UnimplementedHistoryServer) Concurrency(context.Context, *ConcurrencyRequest) (*ConcurrencyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Concurrency not implemented")
+}
+func (UnimplementedHistoryServer) Heatmap(context.Context, *HeatmapRequest) (*HeatmapResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Heatmap not implemented")
+}
+func (UnimplementedHistoryServer) Plan(context.Context, *PlanRequest) (*PlanResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Plan not implemented")
 }
 func (UnimplementedHistoryServer) mustEmbedUnimplementedHistoryServer() {}
 func (UnimplementedHistoryServer) testEmbeddedByValue()                 {}
@@ -186,6 +224,42 @@ func _History_Concurrency_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _History_Heatmap_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HeatmapRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServer).Heatmap(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: History_Heatmap_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServer).Heatmap(ctx, req.(*HeatmapRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _History_Plan_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServer).Plan(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: History_Plan_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServer).Plan(ctx, req.(*PlanRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // History_ServiceDesc is the grpc.ServiceDesc for History service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -204,6 +278,14 @@ var History_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Concurrency",
 			Handler:    _History_Concurrency_Handler,
+		},
+		{
+			MethodName: "Heatmap",
+			Handler:    _History_Heatmap_Handler,
+		},
+		{
+			MethodName: "Plan",
+			Handler:    _History_Plan_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

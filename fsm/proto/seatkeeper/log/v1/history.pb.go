@@ -37,6 +37,7 @@ type HistoryRecord struct {
 	//	*HistoryRecord_Served
 	//	*HistoryRecord_Mark
 	//	*HistoryRecord_Gap
+	//	*HistoryRecord_Wait
 	Kind          isHistoryRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -145,6 +146,15 @@ func (x *HistoryRecord) GetGap() bool {
 	return false
 }
 
+func (x *HistoryRecord) GetWait() *HistoryDenial {
+	if x != nil {
+		if x, ok := x.Kind.(*HistoryRecord_Wait); ok {
+			return x.Wait
+		}
+	}
+	return nil
+}
+
 type isHistoryRecord_Kind interface {
 	isHistoryRecord_Kind()
 }
@@ -171,6 +181,11 @@ type HistoryRecord_Gap struct {
 	Gap bool `protobuf:"varint,8,opt,name=gap,proto3,oneof"`
 }
 
+type HistoryRecord_Wait struct {
+	// A place in the queue has ended; without a reason it was served.
+	Wait *HistoryDenial `protobuf:"bytes,9,opt,name=wait,proto3,oneof"`
+}
+
 func (*HistoryRecord_Usage) isHistoryRecord_Kind() {}
 
 func (*HistoryRecord_Denial) isHistoryRecord_Kind() {}
@@ -180,6 +195,8 @@ func (*HistoryRecord_Served) isHistoryRecord_Kind() {}
 func (*HistoryRecord_Mark) isHistoryRecord_Kind() {}
 
 func (*HistoryRecord_Gap) isHistoryRecord_Kind() {}
+
+func (*HistoryRecord_Wait) isHistoryRecord_Kind() {}
 
 // HistoryUsage is an ended lease.
 type HistoryUsage struct {
@@ -324,17 +341,19 @@ func (x *HistoryUsage) GetCharge() uint32 {
 
 // HistoryDenial is a refused request.
 type HistoryDenial struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Vendor        string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Feature       string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
-	Count         int64                  `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
-	Session       []byte                 `protobuf:"bytes,6,opt,name=session,proto3" json:"session,omitempty"`
-	Principal     *Principal             `protobuf:"bytes,7,opt,name=principal,proto3" json:"principal,omitempty"`
-	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	Final         bool                   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`
-	At            int64                  `protobuf:"varint,10,opt,name=at,proto3" json:"at,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Tenant    string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Vendor    string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Feature   string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	Version   string                 `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
+	Count     int64                  `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	Session   []byte                 `protobuf:"bytes,6,opt,name=session,proto3" json:"session,omitempty"`
+	Principal *Principal             `protobuf:"bytes,7,opt,name=principal,proto3" json:"principal,omitempty"`
+	Reason    string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	Final     bool                   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`
+	At        int64                  `protobuf:"varint,10,opt,name=at,proto3" json:"at,omitempty"`
+	// Of a wait: the date on which it began.
+	StartDate     int64 `protobuf:"varint,11,opt,name=start_date,json=startDate,proto3" json:"start_date,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -439,6 +458,13 @@ func (x *HistoryDenial) GetAt() int64 {
 	return 0
 }
 
+func (x *HistoryDenial) GetStartDate() int64 {
+	if x != nil {
+		return x.StartDate
+	}
+	return 0
+}
+
 // HistoryServed says that an earlier denial's asker got the seat after all.
 type HistoryServed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -496,7 +522,7 @@ var File_seatkeeper_log_v1_history_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_history_proto_rawDesc = "" +
 	"\n" +
-	"\x1fseatkeeper/log/v1/history.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xb2\x02\n" +
+	"\x1fseatkeeper/log/v1/history.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xea\x02\n" +
 	"\rHistoryRecord\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05place\x18\x02 \x01(\rR\x05place\x12\x12\n" +
@@ -505,7 +531,8 @@ const file_seatkeeper_log_v1_history_proto_rawDesc = "" +
 	"\x06denial\x18\x05 \x01(\v2 .seatkeeper.log.v1.HistoryDenialH\x00R\x06denial\x12:\n" +
 	"\x06served\x18\x06 \x01(\v2 .seatkeeper.log.v1.HistoryServedH\x00R\x06served\x12\x14\n" +
 	"\x04mark\x18\a \x01(\bH\x00R\x04mark\x12\x12\n" +
-	"\x03gap\x18\b \x01(\bH\x00R\x03gapB\x06\n" +
+	"\x03gap\x18\b \x01(\bH\x00R\x03gap\x126\n" +
+	"\x04wait\x18\t \x01(\v2 .seatkeeper.log.v1.HistoryDenialH\x00R\x04waitB\x06\n" +
 	"\x04kind\"\xeb\x02\n" +
 	"\fHistoryUsage\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x16\n" +
@@ -522,7 +549,7 @@ const file_seatkeeper_log_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"start_date\x18\v \x01(\x03R\tstartDate\x12\x16\n" +
 	"\x06reason\x18\f \x01(\rR\x06reason\x12\x16\n" +
-	"\x06charge\x18\r \x01(\rR\x06charge\"\x9d\x02\n" +
+	"\x06charge\x18\r \x01(\rR\x06charge\"\xbc\x02\n" +
 	"\rHistoryDenial\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x18\n" +
@@ -534,7 +561,9 @@ const file_seatkeeper_log_v1_history_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x14\n" +
 	"\x05final\x18\t \x01(\bR\x05final\x12\x0e\n" +
 	"\x02at\x18\n" +
-	" \x01(\x03R\x02at\";\n" +
+	" \x01(\x03R\x02at\x12\x1d\n" +
+	"\n" +
+	"start_date\x18\v \x01(\x03R\tstartDate\";\n" +
 	"\rHistoryServed\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05place\x18\x02 \x01(\rR\x05placeBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
@@ -563,13 +592,14 @@ var file_seatkeeper_log_v1_history_proto_depIdxs = []int32{
 	1, // 0: seatkeeper.log.v1.HistoryRecord.usage:type_name -> seatkeeper.log.v1.HistoryUsage
 	2, // 1: seatkeeper.log.v1.HistoryRecord.denial:type_name -> seatkeeper.log.v1.HistoryDenial
 	3, // 2: seatkeeper.log.v1.HistoryRecord.served:type_name -> seatkeeper.log.v1.HistoryServed
-	4, // 3: seatkeeper.log.v1.HistoryUsage.principal:type_name -> seatkeeper.log.v1.Principal
-	4, // 4: seatkeeper.log.v1.HistoryDenial.principal:type_name -> seatkeeper.log.v1.Principal
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	2, // 3: seatkeeper.log.v1.HistoryRecord.wait:type_name -> seatkeeper.log.v1.HistoryDenial
+	4, // 4: seatkeeper.log.v1.HistoryUsage.principal:type_name -> seatkeeper.log.v1.Principal
+	4, // 5: seatkeeper.log.v1.HistoryDenial.principal:type_name -> seatkeeper.log.v1.Principal
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_history_proto_init() }
@@ -584,6 +614,7 @@ func file_seatkeeper_log_v1_history_proto_init() {
 		(*HistoryRecord_Served)(nil),
 		(*HistoryRecord_Mark)(nil),
 		(*HistoryRecord_Gap)(nil),
+		(*HistoryRecord_Wait)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
