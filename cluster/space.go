@@ -243,9 +243,11 @@ func (n *Node) leaveForSpace(ctx context.Context, to string) {
 
 // takesSeats reports whether a command must wait for disk space.
 func takesSeats(cmd lease.Command) bool {
-	switch cmd.(type) {
+	switch c := cmd.(type) {
 	case lease.Checkout, lease.Borrow, lease.MakeBooking:
 		return true
+	case lease.HoldBooking:
+		return len(c.Items) > 0 // without them it is the heartbeat of a job
 	}
 	return false
 }

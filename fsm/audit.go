@@ -323,11 +323,9 @@ func auditCommand(cmd lease.Command) AuditCommand {
 	case lease.Dequeue:
 		return AuditCommand{Kind: "dequeue", Ticket: c.Ticket}
 	case lease.MakeBooking:
-		a := AuditCommand{Kind: "make_booking", Tenant: c.Tenant, Booking: c.ID, ForNS: int64(c.For), By: c.By, Principal: auditPrincipal(c.Only)}
-		for _, it := range c.Items {
-			a.Items = append(a.Items, AuditItem{it.Feature, it.Version, int64(it.Count)})
-		}
-		return a
+		return auditBooking("make_booking", lease.HoldBooking{MakeBooking: c})
+	case lease.HoldBooking:
+		return auditBooking("hold_booking", c)
 	case lease.CancelBooking:
 		return AuditCommand{Kind: "cancel_booking", Tenant: c.Tenant, Booking: c.ID, By: c.By}
 	case lease.ExpireBooking:
@@ -407,6 +405,14 @@ func auditLicence(x *lease.Licence) *AuditLicence {
 			LifespanNS: int64(e.Profile.Lifespan), GraceNS: int64(e.Profile.Grace),
 			ShareBy: uint32(e.Share.By), ShareMaxSessions: int64(e.Share.MaxSessions), ShareTotal: int64(e.Share.Total),
 		})
+	}
+	return a
+}
+
+func auditBooking(kind string, c lease.HoldBooking) AuditCommand {
+	a := AuditCommand{Kind: kind, Tenant: c.Tenant, Booking: c.ID, ForNS: int64(c.For), WaitNS: int64(c.Wait), By: c.By, Principal: auditPrincipal(c.Only)}
+	for _, it := range c.Items {
+		a.Items = append(a.Items, AuditItem{it.Feature, it.Version, int64(it.Count)})
 	}
 	return a
 }

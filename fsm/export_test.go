@@ -54,7 +54,7 @@ func EveryCommand() []lease.Command {
 		&lease.Checkout{}, &lease.Renew{}, &lease.CheckIn{}, &lease.Expire{}, &lease.ExpireSession{}, &lease.Kill{},
 		&lease.InstallLicence{}, &lease.RemoveLicence{}, &lease.Fence{}, &lease.Tick{}, &RestorePart{}, &Restore{}, &lease.RenewMany{}, &lease.RenewAt{}, &lease.ApplyPolicy{},
 		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{}, &lease.SetClusterKey{},
-		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
+		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
 		&CreateToken{}, &RevokeToken{}, &RaiseVersion{}, &lease.SetNote{},
 	} {
 		v := reflect.ValueOf(c).Elem()

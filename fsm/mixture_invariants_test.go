@@ -121,6 +121,9 @@ func (j *judge) saw(cmd lease.Command, r lease.Reply, b *lease.Book, events []le
 	j.believe(cmd, r, was)
 	j.granted(events)
 	j.served(b)
+	if c, ok := cmd.(lease.HoldBooking); ok {
+		cmd = c.MakeBooking
+	}
 	if c, ok := cmd.(lease.MakeBooking); ok && r.Refusal == nil && !r.Replayed {
 		j.booked(c, b)
 	}
@@ -339,7 +342,7 @@ func (j *judge) believe(cmd lease.Command, r lease.Reply, was view) {
 // booked wants the job of a booking that was just made to get its seats, as far as it is known
 // whose it is.
 func (j *judge) booked(c lease.MakeBooking, b *lease.Book) {
-	if c.Only.User == "" || c.Only.Host == "" {
+	if c.Only.User == "" || c.Only.Host == "" || len(c.Items) == 0 {
 		return
 	}
 	if said, ok := b.Preview(lease.Checkout{Tenant: c.Tenant, Principal: c.Only, Items: c.Items, Booking: c.ID}); !ok && !slices.ContainsFunc(said, func(x lease.PreviewItem) bool {
@@ -361,13 +364,27 @@ func (j *judge) served(b *lease.Book) {
 		}
 	}
 	for _, p := range b.Queue("", "", lease.MaxPlaces) {
-		if due[p.Ticket] || j.silent(p) {
+		if due[p.Ticket] || j.silent(p) || p.Books != "" && j.onlyCheckoutsServed(p, b) {
 			continue
 		}
 		if _, ok := b.Preview(lease.Checkout{Tenant: p.Tenant, Session: lease.SessionRef{ID: p.Session}, Items: p.Items, Booking: p.Booking}); ok {
 			j.fail("Q2: place %+v waits for what it could have", p)
 		}
 	}
+}
+
+// onlyCheckoutsServed says whether a checkout might get what the booking at a place cannot: seats of
+// a suite, or seats that its user shares or left lingering.
+func (j *judge) onlyCheckoutsServed(p lease.Place, b *lease.Book) bool {
+	wants := func(feature string) bool {
+		return slices.ContainsFunc(p.Items, func(it lease.Item) bool { return it.Feature == feature })
+	}
+	for _, l := range j.is.leases {
+		if wants(l.Feature) && (l.Principal.User == p.Principal.User || l.Principal.Host == p.Principal.Host) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(b.Pools(p.Tenant), func(x lease.PoolStatus) bool { return x.Draw.Suite && wants(x.Feature) })
 }
 
 // silent says whether somebody with whom a place's client may share was not heard: it gets that place when it

@@ -412,6 +412,10 @@ func (m *mixture) booking() lease.Command {
 		who, _ := mixturePerson(m.rnd.IntN(mixtureSessions))
 		c.Only = among(m, lease.Principal{User: who.User}, lease.Principal{User: who.User, Host: who.Host}, lease.Principal{Host: who.Host})
 	}
+	if m.whole.LogVersion() == fsm.LatestVersion && m.chance(2) {
+		c.Items = among(m, c.Items, c.Items, c.Items, nil)
+		return lease.HoldBooking{MakeBooking: c, Wait: among(m, m.upTo(60), time.Hour, time.Hour, 0)}
+	}
 	return c
 }
 

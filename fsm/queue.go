@@ -27,6 +27,16 @@ func fromItems(list []*logv1.Item) (out []lease.Item) {
 	return out
 }
 
+func toMakeBooking(c lease.MakeBooking) *logv1.MakeBooking {
+	return &logv1.MakeBooking{Tenant: c.Tenant, Id: c.ID, Items: toItems(c.Items), For: int64(c.For), Only: toPrincipal(c.Only), By: c.By}
+}
+
+func fromMakeBooking(x *logv1.MakeBooking) lease.MakeBooking {
+	return lease.MakeBooking{
+		Tenant: x.GetTenant(), ID: x.GetId(), Items: fromItems(x.GetItems()), For: time.Duration(x.GetFor()), Only: FromPrincipal(x.GetOnly()), By: x.GetBy(),
+	}
+}
+
 // toQueueCommand gives nil for a command that is not of the queue or the bookings.
 func toQueueCommand(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
@@ -35,9 +45,9 @@ func toQueueCommand(cmd lease.Command) *logv1.Command {
 	case lease.Dequeue:
 		return &logv1.Command{Kind: &logv1.Command_Dequeue{Dequeue: &logv1.Dequeue{Slot: c.Slot, Ticket: c.Ticket}}}
 	case lease.MakeBooking:
-		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: &logv1.MakeBooking{
-			Tenant: c.Tenant, Id: c.ID, Items: toItems(c.Items), For: int64(c.For), Only: toPrincipal(c.Only), By: c.By,
-		}}}
+		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
+	case lease.HoldBooking:
+		return &logv1.Command{Kind: &logv1.Command_HoldBooking{HoldBooking: &logv1.HoldBooking{Booking: toMakeBooking(c.MakeBooking), Wait: int64(c.Wait)}}}
 	case lease.CancelBooking:
 		return &logv1.Command{Kind: &logv1.Command_CancelBooking{CancelBooking: &logv1.CancelBooking{Tenant: c.Tenant, Id: c.ID, By: c.By}}}
 	case lease.ExpireBooking:
@@ -53,8 +63,9 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 	case *logv1.Command_Dequeue:
 		return lease.Dequeue{Slot: k.Dequeue.Slot, Ticket: k.Dequeue.Ticket}
 	case *logv1.Command_MakeBooking:
-		c := k.MakeBooking
-		return lease.MakeBooking{Tenant: c.Tenant, ID: c.Id, Items: fromItems(c.Items), For: time.Duration(c.For), Only: FromPrincipal(c.Only), By: c.By}
+		return fromMakeBooking(k.MakeBooking)
+	case *logv1.Command_HoldBooking:
+		return lease.HoldBooking{MakeBooking: fromMakeBooking(k.HoldBooking.Booking), Wait: time.Duration(k.HoldBooking.Wait)}
 	case *logv1.Command_CancelBooking:
 		return lease.CancelBooking{Tenant: k.CancelBooking.Tenant, ID: k.CancelBooking.Id, By: k.CancelBooking.By}
 	case *logv1.Command_ExpireBooking:
@@ -106,6 +117,7 @@ func placeRecord(slot uint32, p *lease.PlaceRecord) *logv1.SnapshotRecord {
 		Slot: slot, Ticket: p.Ticket, Handle: uint32(p.Handle), Session: p.Session, Items: toItems(p.Items), Booking: p.Booking, Priority: int64(p.Priority),
 		Joined: int64(p.Joined), JoinedDate: int64(p.JoinedDate), Until: int64(p.Until),
 		Lifespan: int64(p.Profile.Lifespan), Grace: int64(p.Profile.Grace), Short: int64(p.Short), Aside: p.Aside,
+		Books: p.Books, By: p.By,
 	}}}
 }
 
@@ -114,6 +126,7 @@ func fromPlace(x *logv1.PlaceRecord) lease.PlaceRecord {
 		Ticket: x.Ticket, Handle: lease.Handle(x.Handle), Session: x.Session, Items: fromItems(x.Items), Booking: x.Booking, Priority: int(x.Priority),
 		Joined: lease.Time(x.Joined), JoinedDate: lease.Calendar(x.JoinedDate), Until: lease.Time(x.Until),
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)}, Short: int(x.Short), Aside: x.Aside,
+		Books: x.Books, By: x.By,
 	}
 }
 

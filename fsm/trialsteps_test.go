@@ -216,6 +216,11 @@ func (r *trial) step(op operation) {
 			who := programPerson(d.n(programSessions))
 			c.Only = pick(d, lease.Principal{User: who.User}, lease.Principal{User: who.User, Host: who.Host})
 		}
+		if r.raised && d.n(2) == 1 {
+			c.Items = pick(d, c.Items, c.Items, nil)
+			r.add(false, lease.HoldBooking{MakeBooking: c, Wait: pick(d, time.Hour, time.Minute, 0)})
+			break
+		}
 		r.add(false, c)
 	case "cancel":
 		r.add(false, lease.CancelBooking{ID: pick(d, "j1", "j2")})

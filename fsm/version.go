@@ -46,6 +46,7 @@ var since = map[protowire.Number]uint32{
 	62:  1, // make_booking
 	63:  1, // cancel_booking
 	64:  1, // expire_booking
+	65:  4, // hold_booking
 	70:  1, // borrow
 	71:  1, // renew_borrow
 	72:  1, // return_early

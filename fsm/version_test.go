@@ -40,7 +40,7 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 		}
 		want := uint32(fsm.FirstVersion)
 		switch c := cmd.(type) {
-		case lease.SetNote:
+		case lease.HoldBooking, lease.SetNote:
 			want = 4
 		case lease.SetClusterKey:
 			want = 3

@@ -134,6 +134,8 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.dequeue(c)
 	case MakeBooking:
 		return b.makeBooking(c)
+	case HoldBooking:
+		return b.holdBooking(c)
 	case CancelBooking:
 		return b.cancelBooking(c)
 	case ExpireBooking:

@@ -40,7 +40,7 @@ type MakeBooking struct {
 	By   string // who asked, for the audit trail
 }
 
-// CancelBooking ends a booking before its time.
+// CancelBooking ends a booking before its time, or its wait.
 type CancelBooking struct {
 	Tenant, ID string
 	By         string
@@ -134,34 +134,59 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 	if r := checkBooking(&c); r != nil {
 		return Reply{Refusal: r}
 	}
-	slot := b.booking.byID[featureKey{c.Tenant, c.ID}]
-	if slot != 0 && b.bookingAt(slot).Until <= b.Now() { // it is over, and must not block its successor
-		b.endBooking(slot)
-		slot = 0
-	}
-	if slot != 0 {
+	if slot := b.liveBooking(c.key()); slot != 0 {
 		if !b.sameBooking(slot, &c) {
-			return Reply{Refusal: refuse(Invalid, "booking %s exists already with other seats; cancel it first, or choose another name", c.ID)}
+			return Reply{Refusal: otherBooking(c.ID)}
 		}
 		x := b.showBooking(slot)
 		return Reply{Booking: &x, Replayed: true}
 	}
-	if len(b.booking.byID) >= MaxBookings {
-		return Reply{Refusal: refuse(Overloaded, "the cluster holds %d bookings, the most it takes; cancel some", MaxBookings)}
+	if place := b.queue.ofBooking[c.key()]; place != 0 {
+		return b.bookOrWait(&HoldBooking{MakeBooking: c}, place)
+	}
+	if r := b.bookingsFull(); r != nil {
+		return Reply{Refusal: r}
 	}
 	// It finds its seats as a checkout by somebody new would.
 	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}, 0)
-	lines, refusal := b.planBooking(&req)
-	short := func() bool { return refusal != nil && reclaimHelps(refusal) }
-	if short() && !b.reclaimFor(&req, func() bool {
-		lines, refusal = b.planBooking(&req)
-		return !short()
-	}) {
-		return Reply{Refusal: stillDue()}
-	}
+	lines, refusal := b.planBookingReclaiming(&req)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
+	x := b.showBooking(b.addBooking(&c, lines))
+	return Reply{Booking: &x}
+}
+
+func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
+
+// liveBooking finds a booking; 0: none. It ends one that is over, which must not block its successor.
+func (b *Book) liveBooking(k featureKey) uint32 {
+	slot := b.booking.byID[k]
+	if slot != 0 && b.bookingAt(slot).Until <= b.Now() {
+		b.endBooking(slot)
+		return 0
+	}
+	return slot
+}
+
+// bookingsFull refuses one booking too many. Those that wait count, so that each can be served.
+func (b *Book) bookingsFull() *Refusal {
+	if len(b.booking.byID)+len(b.queue.ofBooking) < MaxBookings {
+		return nil
+	}
+	return refuse(Overloaded, "the cluster holds %d bookings, the most it takes; cancel some", MaxBookings)
+}
+
+func otherBooking(id string) *Refusal {
+	return refuse(Invalid, "booking %s exists already with other seats; cancel it first, or choose another name", id)
+}
+
+func unknownBooking(id string) *Refusal {
+	return refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", id)
+}
+
+// addBooking keeps the seats that were planned.
+func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	slot = b.booking.slots.Take()
 	b.Bookings++
 	*b.bookings.Edit(b.gen, slot) = &BookingRecord{
@@ -169,8 +194,7 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 		Made: b.Now(), MadeDate: b.Calendar(), Until: b.Now().Add(c.For), Lines: lines,
 	}
 	b.indexBooking(slot)
-	x := b.showBooking(slot)
-	return Reply{Booking: &x}
+	return slot
 }
 
 func checkBooking(c *MakeBooking) *Refusal {
@@ -238,7 +262,15 @@ func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 
 func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
 	x := b.bookingAt(slot)
-	return x.Only == c.Only && slices.EqualFunc(x.Lines, c.Items, func(l BookedLine, it Item) bool { return l.Item == it })
+	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
+}
+
+// items is what was asked for.
+func (r *BookingRecord) items() (items []Item) {
+	for _, l := range r.Lines {
+		items = append(items, l.Item)
+	}
+	return items
 }
 
 // indexBooking makes a booking findable and its seats kept.
@@ -261,9 +293,12 @@ func (b *Book) cancelBooking(c CancelBooking) Reply {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
 	}
+	if place := b.queue.ofBooking[featureKey{c.Tenant, c.ID}]; place != 0 {
+		return b.cancelWaitingBooking(place)
+	}
 	slot := b.booking.byID[featureKey{c.Tenant, c.ID}]
 	if slot == 0 {
-		return Reply{Refusal: refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", c.ID)}
+		return Reply{Refusal: unknownBooking(c.ID)}
 	}
 	x := b.showBooking(slot)
 	b.endBooking(slot)
@@ -321,80 +356,6 @@ func (b *Book) booked(pool uint32) int {
 		return 0
 	}
 	return b.booking.kept[pool]
-}
-
-// bookingOf finds the booking that a checkout names, if its principal may use it.
-func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
-	if req.Booking == "" {
-		return 0, nil
-	}
-	slot = b.booking.byID[featureKey{req.Tenant, req.Booking}]
-	if slot == 0 || b.bookingAt(slot).Until <= b.Now() {
-		return 0, refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", req.Booking)
-	}
-	only := b.bookingAt(slot).Only
-	for _, f := range [...]struct{ what, want, have string }{
-		{"user", only.User, req.who.User}, {"host", only.Host, req.who.Host}, {"project", only.Project, req.who.Project},
-	} {
-		if f.want != "" && f.want != f.have {
-			return 0, refuse(Forbidden, "booking %s is for %s %s, not for %q", req.Booking, f.what, f.want, f.have)
-		}
-	}
-	return slot, nil
-}
-
-// ownBooked is what the booking that a checkout names keeps in a pool for it.
-func (b *Book) ownBooked(pool uint32, req *request) (x BookedLease) {
-	slot, _ := b.bookingOf(req)
-	if slot == 0 {
-		return x
-	}
-	r := b.bookingAt(slot)
-	for n, l := range r.Lines {
-		if l.Pool == pool && l.Used < l.Item.Count {
-			return BookedLease{Booking: slot, Number: r.Number, Line: uint32(n), Seats: uint32(l.Item.Count - l.Used)}
-		}
-	}
-	return x
-}
-
-// bookedFirst puts the pools in which the checkout's booking keeps seats before others.
-func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
-	slices.SortStableFunc(pools, func(x, y uint32) int {
-		return int(min(1, b.ownBooked(y, req).Seats)) - int(min(1, b.ownBooked(x, req).Seats))
-	})
-	return pools
-}
-
-// useBooked records that a new lease has seats of a booking.
-func (b *Book) useBooked(lease uint32, x BookedLease) {
-	*b.bookedLeases.Edit(b.gen, lease) = x
-	b.moveBooked(x, int(x.Seats))
-}
-
-// returnBooked gives the booking back what a lease had of it, if it is not over.
-func (b *Book) returnBooked(lease uint32) {
-	p := b.bookedLeases.At(lease)
-	if p == nil || p.Number == 0 {
-		return
-	}
-	x := *p
-	*b.bookedLeases.Edit(b.gen, lease) = BookedLease{}
-	b.moveBooked(x, -int(x.Seats))
-}
-
-func (b *Book) moveBooked(x BookedLease, n int) {
-	r := b.bookingAt(x.Booking)
-	if r == nil || r.Number != x.Number {
-		return
-	}
-	own := *r
-	own.Lines = slices.Clone(r.Lines) // replaced, never written into
-	l := &own.Lines[x.Line]
-	b.countBookedItem(l, -1)
-	l.Used += n
-	b.countBookedItem(l, 1)
-	*b.bookings.Edit(b.gen, x.Booking) = &own
 }
 
 func (b *Book) showBooking(slot uint32) Booking {

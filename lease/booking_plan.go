@@ -6,17 +6,39 @@ import (
 	"time"
 )
 
-// planBooking finds the seats of each item in one pool.
+// bookingsFenced refuses new bookings while checkouts wait after a restore.
+func (b *Book) bookingsFenced() *Refusal {
+	left := b.FenceUntil.Sub(b.Now())
+	if left <= 0 {
+		return nil
+	}
+	r := refuse(Overloaded, "the cluster was restored from a backup; bookings resume in %v", left.Round(time.Second))
+	r.RetryAfter = left
+	return r
+}
+
+// planBookingReclaiming is planBooking that reclaims what is due before it refuses seats.
+func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
+	decided := func() bool {
+		lines, refusal = b.planBooking(req)
+		return refusal == nil || !reclaimHelps(refusal)
+	}
+	if !decided() && !b.reclaimFor(req, decided) {
+		return nil, stillDue()
+	}
+	return lines, refusal
+}
+
+// planBooking finds the seats of each item in one pool. With a refusal, lines are those of the items
+// before the refused one.
 func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
-	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
-		r := refuse(Overloaded, "the cluster was restored from a backup; bookings resume in %v", left.Round(time.Second))
-		r.RetryAfter = left
+	if r := b.bookingsFenced(); r != nil {
 		return nil, r
 	}
 	for _, it := range req.Items {
 		pools, r := b.bookable(req.Tenant, it)
 		if r != nil {
-			return nil, r
+			return lines, r
 		}
 		line, ok := BookedLine{Item: it}, false
 		var denied *Refusal
@@ -31,13 +53,13 @@ func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) 
 			denied = preferTemporary(denied, r)
 		}
 		if !ok && denied != nil {
-			return nil, denied
+			return lines, denied
 		}
 		if !ok {
-			return nil, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
+			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
 		}
 		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
-			return nil, refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
+			return lines, refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
 		}
 		lines = append(lines, line)
 	}

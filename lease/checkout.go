@@ -16,6 +16,8 @@ type request struct {
 	slot uint32      // of its session; 0: there is none yet
 	row  *sessionRow // of its session; nil: there is none yet
 	who  matched
+	// books is the booking that it is made for, if that may wait; nil for a checkout.
+	books *MakeBooking
 }
 
 // newRequest prepares a checkout for planning. A session keeps the principal that it was opened with.

@@ -135,6 +135,9 @@ func (b *Book) planInPool(req *request, it Item, pool uint32, earlier []plan, me
 		booked = int(p.booked.Seats) + b.bookedBefore(earlier, pool)
 		p.booked.Seats = min(p.booked.Seats, uint32(it.Count))
 	}
+	if p.lingers != 0 && b.corrects(lingeringStaysBooked) {
+		b.planBookedLingering(&p, req)
+	}
 	var tooManySessions *Refusal
 	if p.booked.Seats == 0 && shares(record.Share.By, who.Principal) {
 		tooManySessions = b.planSharing(&p, req, earlier)

@@ -21,6 +21,9 @@ const (
 	// nextSeat: a session whose shared seat is full replaces a silent one or begins the next seat.
 	// Before, it was refused.
 	nextSeat = 2
+	// lingeringStaysBooked: a booked seat that lingers is taken up by its job alone, as a booked seat.
+	// Before, the booking got it back although it was leased again, and kept a seat too many.
+	lingeringStaysBooked = 4
 	// requestedVersionIsKept: a lease has the version that was asked for. Before, only its pool's.
 	requestedVersionIsKept = 4
 )

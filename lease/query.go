@@ -12,6 +12,9 @@ import (
 type PoolStatus struct {
 	Tenant, Vendor, Feature, Version string
 	Total, InUse, Reserved, Queued   int
+	// Free is how many seats of Total anybody could have now: not in use, kept for somebody or claimed
+	// in the queue, and no more than free tokens or seats of a suite pay for.
+	Free int
 	// Expiring counts leases of the pool past their deadline.
 	Expiring int
 	// OverdraftAllowed is how many seats above Total the policy lets be used.
@@ -78,7 +81,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 				Terms: p.Terms, Share: p.Share, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,
+				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,
 			})
 		}
 		return true

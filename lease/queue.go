@@ -59,6 +59,9 @@ type PlaceRecord struct {
 	Short int
 	// Aside: a limit of its own holds it up, not a lack of seats. It claims nothing then.
 	Aside bool
+	// Books is the id of the booking that it becomes when it is served, By who asked for that; empty:
+	// it becomes leases.
+	Books, By string
 }
 
 // Place is a place in the queue as it is shown.
@@ -78,6 +81,8 @@ type Place struct {
 	// Aside: it waits for a limit of its own, and holds nobody up.
 	Aside   bool
 	Booking string
+	// Books is the id of the booking that waits here; empty: a checkout does.
+	Books string
 }
 
 // Leave gives up a place of the session, or with Ticket 0 all of them. Seats that were
@@ -109,6 +114,8 @@ type queueState struct {
 	waitlists map[uint32]*waitlist
 	// named are the places by handle.
 	named map[Handle]uint32
+	// ofBooking are the places of bookings, by tenant and id.
+	ofBooking map[featureKey]uint32
 	// unfit are the places that ask for more than any licence has, or that lack nothing any more.
 	unfit map[uint32]bool
 	// changed are the sessions that hold other leases than when their places were put on waitlists.
@@ -116,7 +123,10 @@ type queueState struct {
 }
 
 func newQueueState() queueState {
-	return queueState{of: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, named: map[Handle]uint32{}, unfit: map[uint32]bool{}, waitlists: map[uint32]*waitlist{}}
+	return queueState{
+		of: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, named: map[Handle]uint32{},
+		ofBooking: map[featureKey]uint32{}, unfit: map[uint32]bool{}, waitlists: map[uint32]*waitlist{},
+	}
 }
 
 func (t *tables) placeAt(slot uint32) *PlaceRecord {
@@ -156,14 +166,22 @@ func queueHelps(r *Refusal) bool {
 
 // enqueue gives a refused checkout its place in the queue, or keeps the one it has.
 func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
-	slot := req.slot
-	place := b.placeFor(slot, req)
 	all, decides := b.decidingRefusal(req, plans, refusal)
 	if decides.Final {
 		return b.deny(req, all, decides)
 	}
+	return b.takePlace(req, len(plans)-1, decides)
+}
+
+// takePlace queues a request whose item short was refused for now, or keeps the place that it has.
+func (b *Book) takePlace(req *request, short int, decides *Refusal) Reply {
+	slot := req.slot
+	place := b.placeFor(slot, req)
 	aside := !queueHelps(decides) || !b.everServable(req)
 	pools, profile := b.poolsToWaitFor(req)
+	if req.books != nil { // its scheduler knows no heartbeat, only the wait that it asked for
+		profile = DefaultProfile
+	}
 	if place == 0 {
 		if r := b.queueFull(slot, pools); r != nil {
 			return Reply{Refusal: r}
@@ -187,11 +205,15 @@ func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 		b.queue.name(p.Handle, place)
 		b.queue.of[slot] = append(b.queue.of[slot], place)
 		b.queue.n++
+		if c := req.books; c != nil {
+			p.Books, p.By = c.ID, c.By
+			b.queue.ofBooking[c.key()] = place
+		}
 	} else {
 		p = *b.placeAt(place)
 	}
 	passed := p.Aside
-	p.Until, p.Short, p.Aside = b.Now().Add(min(req.Wait, MaxWait)), len(plans)-1, aside
+	p.Until, p.Short, p.Aside = b.Now().Add(min(req.Wait, MaxWait)), short, aside
 	b.setPlace(place, p)
 	b.enterWaitlists(place)
 	if p.Aside && !passed && !fresh {
@@ -247,8 +269,7 @@ func (b *Book) everServable(req *request) bool {
 			continue
 		}
 		of, tokens, ways := "", 0, 0
-		fit, _ := b.fittingPools(req.Tenant, it)
-		for _, i := range fit {
+		for _, i := range b.poolsThatServe(req.Tenant, it, req.books != nil) {
 			cost, ok := b.price(i, req.who, it.Count)
 			if !ok {
 				continue
@@ -297,7 +318,7 @@ func (b *Book) price(pool uint32, who matched, n int) (tokens int, ok bool) {
 // profiles.
 func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	for _, it := range req.Items {
-		for i := range b.claimsOf(req.Tenant, it) {
+		for i := range b.claimsOf(req.Tenant, it, req.books != nil) {
 			pools = append(pools, i)
 			p := b.pools.At(i).Profile
 			longest.Lifespan, longest.Grace = max(longest.Lifespan, p.Lifespan), max(longest.Grace, p.Grace)
@@ -334,6 +355,7 @@ func (b *Book) endPlace(slot uint32, reason Reason) {
 	}
 	*b.places.Edit(b.gen, slot) = nil
 	delete(b.queue.named, p.Handle)
+	delete(b.queue.ofBooking, b.bookingKeyOf(&p))
 	b.queue.slots.Put(slot)
 	b.queue.n--
 }
@@ -418,7 +440,7 @@ func (b *Book) showPlace(slot uint32) Place {
 	return Place{
 		Ticket: p.Ticket, Handle: p.Handle, Tenant: own.tenant(), Items: p.Items, Session: b.sessions.At(p.Session).ID, Position: b.position(slot),
 		Priority: p.Priority, Principal: own.principal(), Since: p.JoinedDate, Remaining: max(0, p.Until.Sub(b.Now())), Aside: p.Aside,
-		Booking: p.Booking,
+		Booking: p.Booking, Books: p.Books,
 	}
 }
 

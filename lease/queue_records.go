@@ -21,6 +21,9 @@ func (b *Book) reindexQueue() {
 			b.queue.slots.MarkTaken(i)
 			b.queue.name((*p).Handle, i)
 			b.queue.of[(*p).Session] = append(b.queue.of[(*p).Session], i)
+			if (*p).Books != "" {
+				b.queue.ofBooking[b.bookingKeyOf(*p)] = i
+			}
 			b.queue.due.Push(i, b.placeDue(i))
 		}
 		return true
@@ -140,12 +143,21 @@ func (b *Book) checkQueue() (err error) {
 			err = fmt.Errorf("place %d would be found due too late", p.Ticket)
 		case len(b.queue.of[p.Session]) > MaxPlacesPerSession:
 			err = fmt.Errorf("session %s waits in %d places", s.ID, len(b.queue.of[p.Session]))
+		case p.Books != "" && (b.queue.ofBooking[b.bookingKeyOf(p)] != i || b.booking.byID[b.bookingKeyOf(p)] != 0):
+			err = fmt.Errorf("booking %s is not place %d alone", p.Books, p.Ticket)
+		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(b.queue.of[p.Session]) > 1):
+			err = fmt.Errorf("booking %s waits in the session of a client", p.Books)
 		default:
 			err = b.checkClaims(i, p, s)
 		}
 		claims += len(b.queue.poolsOf[i])
 		return err == nil
 	})
+	for k, slot := range b.queue.ofBooking {
+		if p := b.placeAt(slot); err == nil && (p == nil || b.bookingKeyOf(p) != k) {
+			err = fmt.Errorf("booking %s waits without a place", k.feature)
+		}
+	}
 	for _, l := range b.queue.waitlists {
 		claims -= len(l.claims)
 		if err == nil && (len(l.claims) == 0 || !slices.IsSortedFunc(l.claims, compareClaims)) {
@@ -172,7 +184,7 @@ func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
 			continue
 		}
 		none := true
-		for pool, need := range b.claimsOf(b.owner(p.Session).tenant(), it) {
+		for pool, need := range b.claimsOf(b.owner(p.Session).tenant(), it, p.Books != "") {
 			want[pool] += need
 			none = false
 		}

@@ -164,6 +164,9 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 		b.expirePlace(slot)
 		return true
 	}
+	if p.Books != "" {
+		return b.serveBooking(slot)
+	}
 	req := b.newRequest(&Checkout{
 		Tenant: b.owner(p.Session).tenant(), Session: SessionRef{ID: b.sessions.At(p.Session).ID},
 		Items: p.Items, Booking: p.Booking,
@@ -175,18 +178,25 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 		b.updateClaims()
 		return true
 	}
-	old := p
 	plans, refusal = b.decidingRefusal(&req, plans, refusal)
+	return b.refusePlace(slot, &req, len(plans)-1, refusal)
+}
+
+// refusePlace records that item short of a place cannot be had, and ends the place if that is final.
+// It says whether the place ended or moved.
+func (b *Book) refusePlace(slot uint32, req *request, short int, refusal *Refusal) bool {
+	old := *b.placeAt(slot)
+	p := old
 	if refusal.Final {
-		p.Short = max(0, len(plans)-1)
+		p.Short = max(0, short)
 		b.setPlace(slot, p) // what is denied is that item
 		b.denyPlace(slot, refusal.Reason)
 		b.dropEphemeral(p.Session)
 		return true
 	}
-	p.Aside = !queueHelps(refusal) || !b.everServable(&req)
+	p.Aside = !queueHelps(refusal) || !b.everServable(req)
 	if !p.Aside {
-		p.Short = len(plans) - 1
+		p.Short = short
 	}
 	if p.Short == old.Short && p.Aside == old.Aside {
 		return false

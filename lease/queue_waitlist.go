@@ -37,7 +37,7 @@ func (b *Book) enterWaitlists(slot uint32) {
 			continue
 		}
 		none := true
-		for pool, need := range b.claimsOf(tenant, it) {
+		for pool, need := range b.claimsOf(tenant, it, p.Books != "") {
 			none = false
 			x := claim{priority: p.Priority, ticket: p.Ticket, place: slot, need: need, retry: n == p.Short || p.Aside, aside: p.Aside}
 			l := b.queue.waitlists[pool]
@@ -61,12 +61,21 @@ func (b *Book) enterWaitlists(slot uint32) {
 	}
 }
 
+// poolsThatServe lists the pools that could ever serve an item of a checkout, or of a booking.
+func (b *Book) poolsThatServe(tenant string, it Item, books bool) (pools []uint32) {
+	if books {
+		pools, _ = b.bookable(tenant, it)
+	} else {
+		pools, _ = b.fittingPools(tenant, it)
+	}
+	return pools
+}
+
 // claimsOf yields the pools that could serve an item or pay for it, with the seats that this takes.
 // Pools that are too small are left out, so their free seats stay available to others.
-func (b *Book) claimsOf(tenant string, it Item) iter.Seq2[uint32, int] {
+func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
 	return func(yield func(pool uint32, need int) bool) {
-		fit, _ := b.fittingPools(tenant, it)
-		for _, i := range fit {
+		for _, i := range b.poolsThatServe(tenant, it, books) {
 			if it.Count > b.largestCheckout(i) {
 				continue
 			}

@@ -25,6 +25,26 @@ func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	return max(own, open-claimed)
 }
 
+// freeForAnybody is PoolStatus.Free.
+func (b *Book) freeForAnybody(pool uint32) int {
+	free := b.unbooked(pool) - b.keptByReservations(pool) - b.overdraft(pool)
+	if l := b.queue.waitlists[pool]; l != nil {
+		for _, x := range l.claims {
+			if !x.aside {
+				free -= x.need
+			}
+		}
+	}
+	if p := b.pools.At(pool); p.Draw.Of != "" {
+		paid := 0
+		for _, payer := range b.payers(p) {
+			paid += b.freeForAnybody(payer) / max(1, p.Draw.cost(1))
+		}
+		free = min(free, paid)
+	}
+	return max(0, free)
+}
+
 // unbooked is how many free seats of the pool no booking keeps.
 func (b *Book) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
 

@@ -129,6 +129,7 @@ func TestAJobsLingeringSeatLetsNobodyIntoAFullShareGroup(t *testing.T) {
 	w.must(as(checkout(2, "cad", 1), "ann", "ws"))
 	w.must(as(checkout(3, "cad", 1), "ann", "ws"))
 	w.must(lease.CheckIn{Session: session(1)})
+	w.must(lease.CancelBooking{ID: "job"})
 	w.must(as(checkout(4, "cad", 1), "ann", "ws"))
 	w.equal("charged", w.used("cad"), 2)
 }

@@ -216,11 +216,13 @@ func callerOf(ctx context.Context) auth.Caller {
 
 // waitOf is how long the request may wait for seats on top of its own work.
 func waitOf(req any) time.Duration {
-	r, ok := req.(*pb.CheckoutRequest)
-	if !ok {
-		return 0
+	switch r := req.(type) {
+	case *pb.CheckoutRequest:
+		return min(time.Duration(r.GetWaitMs())*time.Millisecond, MaxWait)
+	case *pb.BookingHoldRequest:
+		return min(time.Duration(r.GetWaitMs())*time.Millisecond, maxBookingPoll)
 	}
-	return min(time.Duration(r.GetWaitMs())*time.Millisecond, MaxWait)
+	return 0
 }
 
 // errorStatus is the error of a handler as it leaves this node.

@@ -40,7 +40,7 @@ func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, ke
 	}
 	tenant := ticketOf(ctx).Tenant
 	if !h.s.waiters.enter(tenant) {
-		return applied, h.stillQueued(x, applied, apierror.Overloaded("too many requests wait for seats at this node already"))
+		return applied, h.stillQueued(x, applied, tooManyWaiters())
 	}
 	defer h.s.waiters.leave(tenant)
 	h.s.metrics.Waiting.Inc()
@@ -114,6 +114,10 @@ type waitRoom struct {
 	mu  sync.Mutex
 	all int
 	of  map[string]int
+}
+
+func tooManyWaiters() error {
+	return apierror.Overloaded("too many requests wait for seats at this node already")
 }
 
 func newWaitRoom(most int) *waitRoom { return &waitRoom{most: most, of: map[string]int{}} }

@@ -82,6 +82,7 @@ var Rules = map[string]Rule{
 	pb.Queue_QueueList_FullMethodName:     {Roles: watchers},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: holders},
 	pb.Queue_BookingCreate_FullMethodName: {Roles: operators}, // of a job scheduler
+	pb.Queue_BookingHold_FullMethodName:   {Roles: operators},
 	pb.Queue_BookingList_FullMethodName:   {Roles: watchers},
 	pb.Queue_BookingCancel_FullMethodName: {Roles: operators},
 

@@ -240,8 +240,8 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 		p.laps = 1
 	}
 	switch r := args.(type) {
-	case *pb.CheckoutRequest:
-		p.attempt += time.Duration(r.WaitMs) * time.Millisecond
+	case interface{ GetWaitMs() uint32 }:
+		p.attempt += time.Duration(r.GetWaitMs()) * time.Millisecond
 	case *pb.StatusRequest: // small, and wanted soon: one hanging node is not to cost all the time there is
 		p.attempt = c.cfg.AttemptTimeout
 	}

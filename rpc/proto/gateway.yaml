@@ -40,6 +40,7 @@ http:
     - {selector: seatkeeper.v1.Queue.QueueList, get: /v1/queue}
     - {selector: seatkeeper.v1.Queue.QueueLeave, post: /v1/queue/leave, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingCreate, post: /v1/bookings, body: "*"}
+    - {selector: seatkeeper.v1.Queue.BookingHold, post: /v1/bookings/hold, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingList, get: /v1/bookings}
     - {selector: seatkeeper.v1.Queue.BookingCancel, delete: "/v1/bookings/{id=**}"}
     - {selector: seatkeeper.v1.Access.AclBootstrap, post: /v1/acl/bootstrap, body: "*"}

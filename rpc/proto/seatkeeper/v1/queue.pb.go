@@ -190,7 +190,9 @@ type QueuePlace struct {
 	Display string `protobuf:"bytes,180,opt,name=display,proto3" json:"display,omitempty"`
 	// It names the place for people, as that of a lease does; 0 until every node of the cluster
 	// has been upgraded.
-	Handle        uint32 `protobuf:"varint,13,opt,name=handle,proto3" json:"handle,omitempty"`
+	Handle uint32 `protobuf:"varint,13,opt,name=handle,proto3" json:"handle,omitempty"`
+	// The id of the booking that waits here; empty: a checkout does.
+	Books         string `protobuf:"bytes,14,opt,name=books,proto3" json:"books,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -321,6 +323,13 @@ func (x *QueuePlace) GetHandle() uint32 {
 		return x.Handle
 	}
 	return 0
+}
+
+func (x *QueuePlace) GetBooks() string {
+	if x != nil {
+		return x.Books
+	}
+	return ""
 }
 
 type QueueLeaveRequest struct {
@@ -649,6 +658,181 @@ func (x *BookingCreateResponse) GetReplayed() bool {
 	return false
 }
 
+type BookingHoldRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The scheduler's name for the job, one in its tenant.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// None: the booking must exist or wait already.
+	Items []*Item `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	// How long from the answer, in milliseconds: a second to a week.
+	ForMs uint64 `protobuf:"varint,3,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
+	// Who may use it; empty means anybody who names it.
+	User    string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	Host    string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
+	Project string `protobuf:"bytes,6,opt,name=project,proto3" json:"project,omitempty"`
+	Tenant  string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// How long this request waits for seats: a minute at most.
+	WaitMs uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// How long the place in the queue is kept after the answer "queued": 4 minutes at most. Seats
+	// that come meanwhile are booked until then; asking again sets the end by for_ms.
+	QueueMs       uint32 `protobuf:"varint,9,opt,name=queue_ms,json=queueMs,proto3" json:"queue_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BookingHoldRequest) Reset() {
+	*x = BookingHoldRequest{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BookingHoldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BookingHoldRequest) ProtoMessage() {}
+
+func (x *BookingHoldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BookingHoldRequest.ProtoReflect.Descriptor instead.
+func (*BookingHoldRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BookingHoldRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *BookingHoldRequest) GetItems() []*Item {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+func (x *BookingHoldRequest) GetForMs() uint64 {
+	if x != nil {
+		return x.ForMs
+	}
+	return 0
+}
+
+func (x *BookingHoldRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *BookingHoldRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *BookingHoldRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *BookingHoldRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *BookingHoldRequest) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *BookingHoldRequest) GetQueueMs() uint32 {
+	if x != nil {
+		return x.QueueMs
+	}
+	return 0
+}
+
+type BookingHoldResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Booking       *Booking               `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
+	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BookingHoldResponse) Reset() {
+	*x = BookingHoldResponse{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BookingHoldResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BookingHoldResponse) ProtoMessage() {}
+
+func (x *BookingHoldResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BookingHoldResponse.ProtoReflect.Descriptor instead.
+func (*BookingHoldResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *BookingHoldResponse) GetBooking() *Booking {
+	if x != nil {
+		return x.Booking
+	}
+	return nil
+}
+
+func (x *BookingHoldResponse) GetRaftIndex() uint64 {
+	if x != nil {
+		return x.RaftIndex
+	}
+	return 0
+}
+
+func (x *BookingHoldResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 type Booking struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -669,7 +853,7 @@ type Booking struct {
 
 func (x *Booking) Reset() {
 	*x = Booking{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -681,7 +865,7 @@ func (x *Booking) String() string {
 func (*Booking) ProtoMessage() {}
 
 func (x *Booking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -694,7 +878,7 @@ func (x *Booking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Booking.ProtoReflect.Descriptor instead.
 func (*Booking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Booking) GetId() string {
@@ -773,7 +957,7 @@ type BookedItem struct {
 
 func (x *BookedItem) Reset() {
 	*x = BookedItem{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +969,7 @@ func (x *BookedItem) String() string {
 func (*BookedItem) ProtoMessage() {}
 
 func (x *BookedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +982,7 @@ func (x *BookedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedItem.ProtoReflect.Descriptor instead.
 func (*BookedItem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BookedItem) GetFeature() string {
@@ -844,7 +1028,7 @@ type BookingListRequest struct {
 
 func (x *BookingListRequest) Reset() {
 	*x = BookingListRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +1040,7 @@ func (x *BookingListRequest) String() string {
 func (*BookingListRequest) ProtoMessage() {}
 
 func (x *BookingListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +1053,7 @@ func (x *BookingListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingListRequest.ProtoReflect.Descriptor instead.
 func (*BookingListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BookingListRequest) GetTenant() string {
@@ -913,7 +1097,7 @@ type BookingListResponse struct {
 
 func (x *BookingListResponse) Reset() {
 	*x = BookingListResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1109,7 @@ func (x *BookingListResponse) String() string {
 func (*BookingListResponse) ProtoMessage() {}
 
 func (x *BookingListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1122,7 @@ func (x *BookingListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingListResponse.ProtoReflect.Descriptor instead.
 func (*BookingListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BookingListResponse) GetBookings() []*Booking {
@@ -970,16 +1154,18 @@ func (x *BookingListResponse) GetNextPageToken() string {
 }
 
 type BookingCancelRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The job is over: leases that its programs have left on the booked seats are killed.
+	TakeBack      bool `protobuf:"varint,3,opt,name=take_back,json=takeBack,proto3" json:"take_back,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BookingCancelRequest) Reset() {
 	*x = BookingCancelRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1177,7 @@ func (x *BookingCancelRequest) String() string {
 func (*BookingCancelRequest) ProtoMessage() {}
 
 func (x *BookingCancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1190,7 @@ func (x *BookingCancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCancelRequest.ProtoReflect.Descriptor instead.
 func (*BookingCancelRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BookingCancelRequest) GetId() string {
@@ -1021,6 +1207,13 @@ func (x *BookingCancelRequest) GetTenant() string {
 	return ""
 }
 
+func (x *BookingCancelRequest) GetTakeBack() bool {
+	if x != nil {
+		return x.TakeBack
+	}
+	return false
+}
+
 type BookingCancelResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Booking       *Booking               `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
@@ -1032,7 +1225,7 @@ type BookingCancelResponse struct {
 
 func (x *BookingCancelResponse) Reset() {
 	*x = BookingCancelResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1237,7 @@ func (x *BookingCancelResponse) String() string {
 func (*BookingCancelResponse) ProtoMessage() {}
 
 func (x *BookingCancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1250,7 @@ func (x *BookingCancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCancelResponse.ProtoReflect.Descriptor instead.
 func (*BookingCancelResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BookingCancelResponse) GetBooking() *Booking {
@@ -1098,7 +1291,7 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x82\x03\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x98\x03\n" +
 	"\n" +
 	"QueuePlace\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\rR\bposition\x12\x16\n" +
@@ -1116,7 +1309,8 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\abooking\x18\v \x01(\tR\abooking\x12\x14\n" +
 	"\x05aside\x18\f \x01(\bR\x05aside\x12\x19\n" +
 	"\adisplay\x18\xb4\x01 \x01(\tR\adisplay\x12\x16\n" +
-	"\x06handle\x18\r \x01(\rR\x06handle\"\xab\x01\n" +
+	"\x06handle\x18\r \x01(\rR\x06handle\x12\x14\n" +
+	"\x05books\x18\x0e \x01(\tR\x05books\"\xab\x01\n" +
 	"\x11QueueLeaveRequest\x12\x1d\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tR\tsessionId\x12%\n" +
@@ -1147,7 +1341,22 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x1a\n" +
-	"\breplayed\x18\x04 \x01(\bR\breplayed\"\xed\x01\n" +
+	"\breplayed\x18\x04 \x01(\bR\breplayed\"\xf4\x01\n" +
+	"\x12BookingHoldRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
+	"\x05items\x18\x02 \x03(\v2\x13.seatkeeper.v1.ItemR\x05items\x12\x15\n" +
+	"\x06for_ms\x18\x03 \x01(\x04R\x05forMs\x12\x12\n" +
+	"\x04user\x18\x04 \x01(\tR\x04user\x12\x12\n" +
+	"\x04host\x18\x05 \x01(\tR\x04host\x12\x18\n" +
+	"\aproject\x18\x06 \x01(\tR\aproject\x12\x16\n" +
+	"\x06tenant\x18\a \x01(\tR\x06tenant\x12\x17\n" +
+	"\await_ms\x18\b \x01(\rR\x06waitMs\x12\x19\n" +
+	"\bqueue_ms\x18\t \x01(\rR\aqueueMs\"z\n" +
+	"\x13BookingHoldResponse\x120\n" +
+	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
+	"\n" +
+	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"\xed\x01\n" +
 	"\aBooking\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12/\n" +
 	"\x05items\x18\x02 \x03(\v2\x19.seatkeeper.v1.BookedItemR\x05items\x12\x12\n" +
@@ -1175,20 +1384,22 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\">\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"[\n" +
 	"\x14BookingCancelRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"|\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1b\n" +
+	"\ttake_back\x18\x03 \x01(\bR\btakeBack\"|\n" +
 	"\x15BookingCancelResponse\x120\n" +
 	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term2\xb8\x03\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term2\x8e\x04\n" +
 	"\x05Queue\x12N\n" +
 	"\tQueueList\x12\x1f.seatkeeper.v1.QueueListRequest\x1a .seatkeeper.v1.QueueListResponse\x12Q\n" +
 	"\n" +
 	"QueueLeave\x12 .seatkeeper.v1.QueueLeaveRequest\x1a!.seatkeeper.v1.QueueLeaveResponse\x12Z\n" +
 	"\rBookingCreate\x12#.seatkeeper.v1.BookingCreateRequest\x1a$.seatkeeper.v1.BookingCreateResponse\x12T\n" +
+	"\vBookingHold\x12!.seatkeeper.v1.BookingHoldRequest\x1a\".seatkeeper.v1.BookingHoldResponse\x12T\n" +
 	"\vBookingList\x12!.seatkeeper.v1.BookingListRequest\x1a\".seatkeeper.v1.BookingListResponse\x12Z\n" +
 	"\rBookingCancel\x12#.seatkeeper.v1.BookingCancelRequest\x1a$.seatkeeper.v1.BookingCancelResponseBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
@@ -1204,7 +1415,7 @@ func file_seatkeeper_v1_queue_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_queue_proto_rawDescData
 }
 
-var file_seatkeeper_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_seatkeeper_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*QueueListRequest)(nil),      // 0: seatkeeper.v1.QueueListRequest
 	(*QueueListResponse)(nil),     // 1: seatkeeper.v1.QueueListResponse
@@ -1213,39 +1424,45 @@ var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*QueueLeaveResponse)(nil),    // 4: seatkeeper.v1.QueueLeaveResponse
 	(*BookingCreateRequest)(nil),  // 5: seatkeeper.v1.BookingCreateRequest
 	(*BookingCreateResponse)(nil), // 6: seatkeeper.v1.BookingCreateResponse
-	(*Booking)(nil),               // 7: seatkeeper.v1.Booking
-	(*BookedItem)(nil),            // 8: seatkeeper.v1.BookedItem
-	(*BookingListRequest)(nil),    // 9: seatkeeper.v1.BookingListRequest
-	(*BookingListResponse)(nil),   // 10: seatkeeper.v1.BookingListResponse
-	(*BookingCancelRequest)(nil),  // 11: seatkeeper.v1.BookingCancelRequest
-	(*BookingCancelResponse)(nil), // 12: seatkeeper.v1.BookingCancelResponse
-	(*Item)(nil),                  // 13: seatkeeper.v1.Item
-	(*ReleasedLease)(nil),         // 14: seatkeeper.v1.ReleasedLease
+	(*BookingHoldRequest)(nil),    // 7: seatkeeper.v1.BookingHoldRequest
+	(*BookingHoldResponse)(nil),   // 8: seatkeeper.v1.BookingHoldResponse
+	(*Booking)(nil),               // 9: seatkeeper.v1.Booking
+	(*BookedItem)(nil),            // 10: seatkeeper.v1.BookedItem
+	(*BookingListRequest)(nil),    // 11: seatkeeper.v1.BookingListRequest
+	(*BookingListResponse)(nil),   // 12: seatkeeper.v1.BookingListResponse
+	(*BookingCancelRequest)(nil),  // 13: seatkeeper.v1.BookingCancelRequest
+	(*BookingCancelResponse)(nil), // 14: seatkeeper.v1.BookingCancelResponse
+	(*Item)(nil),                  // 15: seatkeeper.v1.Item
+	(*ReleasedLease)(nil),         // 16: seatkeeper.v1.ReleasedLease
 }
 var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.QueueListResponse.places:type_name -> seatkeeper.v1.QueuePlace
-	13, // 1: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
-	14, // 2: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	13, // 3: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
-	7,  // 4: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
-	8,  // 5: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
-	7,  // 6: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
-	7,  // 7: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
-	0,  // 8: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
-	3,  // 9: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
-	5,  // 10: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
-	9,  // 11: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
-	11, // 12: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
-	1,  // 13: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
-	4,  // 14: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
-	6,  // 15: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
-	10, // 16: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
-	12, // 17: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
-	13, // [13:18] is the sub-list for method output_type
-	8,  // [8:13] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	15, // 1: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
+	16, // 2: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	15, // 3: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
+	9,  // 4: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
+	15, // 5: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
+	9,  // 6: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
+	10, // 7: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
+	9,  // 8: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
+	9,  // 9: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
+	0,  // 10: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
+	3,  // 11: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
+	5,  // 12: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
+	7,  // 13: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
+	11, // 14: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
+	13, // 15: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
+	1,  // 16: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
+	4,  // 17: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
+	6,  // 18: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
+	8,  // 19: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
+	12, // 20: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
+	14, // 21: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_queue_proto_init() }
@@ -1261,7 +1478,7 @@ func file_seatkeeper_v1_queue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_queue_proto_rawDesc), len(file_seatkeeper_v1_queue_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	Queue_QueueList_FullMethodName     = "/seatkeeper.v1.Queue/QueueList"
 	Queue_QueueLeave_FullMethodName    = "/seatkeeper.v1.Queue/QueueLeave"
 	Queue_BookingCreate_FullMethodName = "/seatkeeper.v1.Queue/BookingCreate"
+	Queue_BookingHold_FullMethodName   = "/seatkeeper.v1.Queue/BookingHold"
 	Queue_BookingList_FullMethodName   = "/seatkeeper.v1.Queue/BookingList"
 	Queue_BookingCancel_FullMethodName = "/seatkeeper.v1.Queue/BookingCancel"
 )
@@ -40,8 +41,11 @@ type QueueClient interface {
 	// BookingCreate keeps seats for a job from now on. The same booking again is answered
 	// again and is not made longer.
 	BookingCreate(ctx context.Context, in *BookingCreateRequest, opts ...grpc.CallOption) (*BookingCreateResponse, error)
+	// BookingHold makes sure that a booking is there for so long from now: it makes it, waits
+	// for it in the queue, or sets the end of the one that exists. It may be repeated at any time.
+	BookingHold(ctx context.Context, in *BookingHoldRequest, opts ...grpc.CallOption) (*BookingHoldResponse, error)
 	BookingList(ctx context.Context, in *BookingListRequest, opts ...grpc.CallOption) (*BookingListResponse, error)
-	// BookingCancel lets go of the seats that are not leased.
+	// BookingCancel lets go of the seats that are not leased, or of the place in the queue.
 	BookingCancel(ctx context.Context, in *BookingCancelRequest, opts ...grpc.CallOption) (*BookingCancelResponse, error)
 }
 
@@ -83,6 +87,16 @@ func (c *queueClient) BookingCreate(ctx context.Context, in *BookingCreateReques
 	return out, nil
 }
 
+func (c *queueClient) BookingHold(ctx context.Context, in *BookingHoldRequest, opts ...grpc.CallOption) (*BookingHoldResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BookingHoldResponse)
+	err := c.cc.Invoke(ctx, Queue_BookingHold_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queueClient) BookingList(ctx context.Context, in *BookingListRequest, opts ...grpc.CallOption) (*BookingListResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(BookingListResponse)
@@ -117,8 +131,11 @@ type QueueServer interface {
 	// BookingCreate keeps seats for a job from now on. The same booking again is answered
 	// again and is not made longer.
 	BookingCreate(context.Context, *BookingCreateRequest) (*BookingCreateResponse, error)
+	// BookingHold makes sure that a booking is there for so long from now: it makes it, waits
+	// for it in the queue, or sets the end of the one that exists. It may be repeated at any time.
+	BookingHold(context.Context, *BookingHoldRequest) (*BookingHoldResponse, error)
 	BookingList(context.Context, *BookingListRequest) (*BookingListResponse, error)
-	// BookingCancel lets go of the seats that are not leased.
+	// BookingCancel lets go of the seats that are not leased, or of the place in the queue.
 	BookingCancel(context.Context, *BookingCancelRequest) (*BookingCancelResponse, error)
 	mustEmbedUnimplementedQueueServer()
 }
@@ -138,6 +155,9 @@ func (UnimplementedQueueServer) QueueLeave(context.Context, *QueueLeaveRequest) 
 }
 func (UnimplementedQueueServer) BookingCreate(context.Context, *BookingCreateRequest) (*BookingCreateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BookingCreate not implemented")
+}
+func (UnimplementedQueueServer) BookingHold(context.Context, *BookingHoldRequest) (*BookingHoldResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BookingHold not implemented")
 }
 func (UnimplementedQueueServer) BookingList(context.Context, *BookingListRequest) (*BookingListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BookingList not implemented")
@@ -220,6 +240,24 @@ func _Queue_BookingCreate_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Queue_BookingHold_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BookingHoldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServer).BookingHold(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Queue_BookingHold_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServer).BookingHold(ctx, req.(*BookingHoldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Queue_BookingList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(BookingListRequest)
 	if err := dec(in); err != nil {
@@ -274,6 +312,10 @@ var Queue_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "BookingCreate",
 			Handler:    _Queue_BookingCreate_Handler,
+		},
+		{
+			MethodName: "BookingHold",
+			Handler:    _Queue_BookingHold_Handler,
 		},
 		{
 			MethodName: "BookingList",

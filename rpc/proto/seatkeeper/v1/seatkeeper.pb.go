@@ -786,7 +786,10 @@ type PoolStatus struct {
 	// RFC 3339; empty means never.
 	Expiry   string `protobuf:"bytes,8,opt,name=expiry,proto3" json:"expiry,omitempty"`
 	Expiring int32  `protobuf:"varint,9,opt,name=expiring,proto3" json:"expiring,omitempty"`
-	Tenant   string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Seats of total that anybody could have now: not in use, kept for somebody or claimed in the
+	// queue, and no more than free tokens pay for. Older nodes leave it out.
+	Free   *int32 `protobuf:"varint,60,opt,name=free,proto3,oneof" json:"free,omitempty"`
+	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// For whom the reserved seats are kept.
 	ReservedFor []*PoolReservation `protobuf:"bytes,50,rep,name=reserved_for,json=reservedFor,proto3" json:"reserved_for,omitempty"`
 	// Seats above total that the policy lets be used.
@@ -909,6 +912,13 @@ func (x *PoolStatus) GetExpiry() string {
 func (x *PoolStatus) GetExpiring() int32 {
 	if x != nil {
 		return x.Expiring
+	}
+	return 0
+}
+
+func (x *PoolStatus) GetFree() int32 {
+	if x != nil && x.Free != nil {
+		return *x.Free
 	}
 	return 0
 }
@@ -3285,7 +3295,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"state_hash\x18\x05 \x01(\tR\tstateHash\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12 \n" +
 	"\vlog_version\x18\x82\x01 \x01(\rR\n" +
-	"logVersion\"\xa3\x06\n" +
+	"logVersion\"\xc5\x06\n" +
 	"\n" +
 	"PoolStatus\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -3296,7 +3306,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06queued\x18\x06 \x01(\x05R\x06queued\x12\x16\n" +
 	"\x06vendor\x18\a \x01(\tR\x06vendor\x12\x16\n" +
 	"\x06expiry\x18\b \x01(\tR\x06expiry\x12\x1a\n" +
-	"\bexpiring\x18\t \x01(\x05R\bexpiring\x12\x16\n" +
+	"\bexpiring\x18\t \x01(\x05R\bexpiring\x12\x17\n" +
+	"\x04free\x18< \x01(\x05H\x00R\x04free\x88\x01\x01\x12\x16\n" +
 	"\x06tenant\x18\n" +
 	" \x01(\tR\x06tenant\x12A\n" +
 	"\freserved_for\x182 \x03(\v2\x1e.seatkeeper.v1.PoolReservationR\vreservedFor\x12+\n" +
@@ -3313,7 +3324,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x05terms\x181 \x01(\v2\x18.seatkeeper.v1.PoolTermsR\x05terms\x12\x1c\n" +
 	"\theld_back\x18\xb4\x01 \x01(\x05R\bheldBack\x12\x0f\n" +
 	"\x02tz\x18\xb6\x01 \x01(\tR\x02tz\x12+\n" +
-	"\x04ends\x18\xbe\x01 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04ends\"\x15\n" +
+	"\x04ends\x18\xbe\x01 \x03(\v2\x16.seatkeeper.v1.PoolEndR\x04endsB\a\n" +
+	"\x05_free\"\x15\n" +
 	"\x13StatusLeaderRequest\"j\n" +
 	"\x14StatusLeaderResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -3685,6 +3697,7 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_entitlements_proto_init()
 	file_seatkeeper_v1_seats_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[0].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}

@@ -206,6 +206,7 @@ type Command struct {
 	//	*Command_MakeBooking
 	//	*Command_CancelBooking
 	//	*Command_ExpireBooking
+	//	*Command_HoldBooking
 	//	*Command_CreateToken
 	//	*Command_RevokeToken
 	//	*Command_InstallLicenceBy
@@ -507,6 +508,15 @@ func (x *Command) GetExpireBooking() *ExpireBooking {
 	return nil
 }
 
+func (x *Command) GetHoldBooking() *HoldBooking {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_HoldBooking); ok {
+			return x.HoldBooking
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCreateToken() *CreateToken {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_CreateToken); ok {
@@ -688,6 +698,10 @@ type Command_ExpireBooking struct {
 	ExpireBooking *ExpireBooking `protobuf:"bytes,64,opt,name=expire_booking,json=expireBooking,proto3,oneof"`
 }
 
+type Command_HoldBooking struct {
+	HoldBooking *HoldBooking `protobuf:"bytes,65,opt,name=hold_booking,json=holdBooking,proto3,oneof"`
+}
+
 type Command_CreateToken struct {
 	CreateToken *CreateToken `protobuf:"bytes,100,opt,name=create_token,json=createToken,proto3,oneof"`
 }
@@ -772,6 +786,8 @@ func (*Command_MakeBooking) isCommand_Kind() {}
 func (*Command_CancelBooking) isCommand_Kind() {}
 
 func (*Command_ExpireBooking) isCommand_Kind() {}
+
+func (*Command_HoldBooking) isCommand_Kind() {}
 
 func (*Command_CreateToken) isCommand_Kind() {}
 
@@ -3377,6 +3393,58 @@ func (x *MakeBooking) GetBy() string {
 	return ""
 }
 
+type HoldBooking struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Booking       *MakeBooking           `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
+	Wait          int64                  `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldBooking) Reset() {
+	*x = HoldBooking{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldBooking) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldBooking) ProtoMessage() {}
+
+func (x *HoldBooking) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldBooking.ProtoReflect.Descriptor instead.
+func (*HoldBooking) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *HoldBooking) GetBooking() *MakeBooking {
+	if x != nil {
+		return x.Booking
+	}
+	return nil
+}
+
+func (x *HoldBooking) GetWait() int64 {
+	if x != nil {
+		return x.Wait
+	}
+	return 0
+}
+
 type CancelBooking struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -3388,7 +3456,7 @@ type CancelBooking struct {
 
 func (x *CancelBooking) Reset() {
 	*x = CancelBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3468,7 @@ func (x *CancelBooking) String() string {
 func (*CancelBooking) ProtoMessage() {}
 
 func (x *CancelBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[40]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3481,7 @@ func (x *CancelBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelBooking.ProtoReflect.Descriptor instead.
 func (*CancelBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CancelBooking) GetTenant() string {
@@ -3447,7 +3515,7 @@ type ExpireBooking struct {
 
 func (x *ExpireBooking) Reset() {
 	*x = ExpireBooking{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3459,7 +3527,7 @@ func (x *ExpireBooking) String() string {
 func (*ExpireBooking) ProtoMessage() {}
 
 func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[41]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3472,7 +3540,7 @@ func (x *ExpireBooking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireBooking.ProtoReflect.Descriptor instead.
 func (*ExpireBooking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExpireBooking) GetSlot() uint32 {
@@ -3503,7 +3571,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3583,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[42]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3596,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -3569,7 +3637,7 @@ type RevokeToken struct {
 
 func (x *RevokeToken) Reset() {
 	*x = RevokeToken{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3649,7 @@ func (x *RevokeToken) String() string {
 func (*RevokeToken) ProtoMessage() {}
 
 func (x *RevokeToken) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[43]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3662,7 @@ func (x *RevokeToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeToken.ProtoReflect.Descriptor instead.
 func (*RevokeToken) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RevokeToken) GetId() string {
@@ -3628,7 +3696,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3708,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[44]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3721,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Token) GetId() string {
@@ -3725,7 +3793,7 @@ type RaiseVersion struct {
 
 func (x *RaiseVersion) Reset() {
 	*x = RaiseVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3805,7 @@ func (x *RaiseVersion) String() string {
 func (*RaiseVersion) ProtoMessage() {}
 
 func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[45]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3818,7 @@ func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
 func (*RaiseVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RaiseVersion) GetVersion() uint32 {
@@ -3778,7 +3846,7 @@ type ToldVersion struct {
 
 func (x *ToldVersion) Reset() {
 	*x = ToldVersion{}
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +3858,7 @@ func (x *ToldVersion) String() string {
 func (*ToldVersion) ProtoMessage() {}
 
 func (x *ToldVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[46]
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +3871,7 @@ func (x *ToldVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToldVersion.ProtoReflect.Descriptor instead.
 func (*ToldVersion) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ToldVersion) GetId() string {
@@ -3844,7 +3912,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xa6\x12\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xeb\x12\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -3876,6 +3944,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\fmake_booking\x18> \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingH\x00R\vmakeBooking\x12I\n" +
 	"\x0ecancel_booking\x18? \x01(\v2 .seatkeeper.log.v1.CancelBookingH\x00R\rcancelBooking\x12I\n" +
 	"\x0eexpire_booking\x18@ \x01(\v2 .seatkeeper.log.v1.ExpireBookingH\x00R\rexpireBooking\x12C\n" +
+	"\fhold_booking\x18A \x01(\v2\x1e.seatkeeper.log.v1.HoldBookingH\x00R\vholdBooking\x12C\n" +
 	"\fcreate_token\x18d \x01(\v2\x1e.seatkeeper.log.v1.CreateTokenH\x00R\vcreateToken\x12C\n" +
 	"\frevoke_token\x18e \x01(\v2\x1e.seatkeeper.log.v1.RevokeTokenH\x00R\vrevokeToken\x12Q\n" +
 	"\x12install_licence_by\x18f \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceBy\x12N\n" +
@@ -4090,7 +4159,10 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\x17.seatkeeper.log.v1.ItemR\x05items\x12\x10\n" +
 	"\x03for\x18\x04 \x01(\x03R\x03for\x120\n" +
 	"\x04only\x18\x05 \x01(\v2\x1c.seatkeeper.log.v1.PrincipalR\x04only\x12\x0e\n" +
-	"\x02by\x18\x06 \x01(\tR\x02by\"G\n" +
+	"\x02by\x18\x06 \x01(\tR\x02by\"[\n" +
+	"\vHoldBooking\x128\n" +
+	"\abooking\x18\x01 \x01(\v2\x1e.seatkeeper.log.v1.MakeBookingR\abooking\x12\x12\n" +
+	"\x04wait\x18\x02 \x01(\x03R\x04wait\"G\n" +
 	"\rCancelBooking\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x0e\n" +
@@ -4136,7 +4208,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),           // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),            // 1: seatkeeper.log.v1.Lead
@@ -4178,13 +4250,14 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Leave)(nil),           // 37: seatkeeper.log.v1.Leave
 	(*Dequeue)(nil),         // 38: seatkeeper.log.v1.Dequeue
 	(*MakeBooking)(nil),     // 39: seatkeeper.log.v1.MakeBooking
-	(*CancelBooking)(nil),   // 40: seatkeeper.log.v1.CancelBooking
-	(*ExpireBooking)(nil),   // 41: seatkeeper.log.v1.ExpireBooking
-	(*CreateToken)(nil),     // 42: seatkeeper.log.v1.CreateToken
-	(*RevokeToken)(nil),     // 43: seatkeeper.log.v1.RevokeToken
-	(*Token)(nil),           // 44: seatkeeper.log.v1.Token
-	(*RaiseVersion)(nil),    // 45: seatkeeper.log.v1.RaiseVersion
-	(*ToldVersion)(nil),     // 46: seatkeeper.log.v1.ToldVersion
+	(*HoldBooking)(nil),     // 40: seatkeeper.log.v1.HoldBooking
+	(*CancelBooking)(nil),   // 41: seatkeeper.log.v1.CancelBooking
+	(*ExpireBooking)(nil),   // 42: seatkeeper.log.v1.ExpireBooking
+	(*CreateToken)(nil),     // 43: seatkeeper.log.v1.CreateToken
+	(*RevokeToken)(nil),     // 44: seatkeeper.log.v1.RevokeToken
+	(*Token)(nil),           // 45: seatkeeper.log.v1.Token
+	(*RaiseVersion)(nil),    // 46: seatkeeper.log.v1.RaiseVersion
+	(*ToldVersion)(nil),     // 47: seatkeeper.log.v1.ToldVersion
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -4215,47 +4288,49 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	37, // 25: seatkeeper.log.v1.Command.leave:type_name -> seatkeeper.log.v1.Leave
 	38, // 26: seatkeeper.log.v1.Command.dequeue:type_name -> seatkeeper.log.v1.Dequeue
 	39, // 27: seatkeeper.log.v1.Command.make_booking:type_name -> seatkeeper.log.v1.MakeBooking
-	40, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
-	41, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
-	42, // 30: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
-	43, // 31: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
-	15, // 32: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
-	16, // 33: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
-	33, // 34: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
-	45, // 35: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
-	22, // 36: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
-	3,  // 37: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 38: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 39: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 40: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 41: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 42: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 43: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 44: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 45: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 46: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 47: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 48: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 49: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 50: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 51: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 52: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 53: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 54: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 55: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 56: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 57: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 58: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 59: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 60: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 61: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	44, // 62: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	46, // 63: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	64, // [64:64] is the sub-list for method output_type
-	64, // [64:64] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	41, // 28: seatkeeper.log.v1.Command.cancel_booking:type_name -> seatkeeper.log.v1.CancelBooking
+	42, // 29: seatkeeper.log.v1.Command.expire_booking:type_name -> seatkeeper.log.v1.ExpireBooking
+	40, // 30: seatkeeper.log.v1.Command.hold_booking:type_name -> seatkeeper.log.v1.HoldBooking
+	43, // 31: seatkeeper.log.v1.Command.create_token:type_name -> seatkeeper.log.v1.CreateToken
+	44, // 32: seatkeeper.log.v1.Command.revoke_token:type_name -> seatkeeper.log.v1.RevokeToken
+	15, // 33: seatkeeper.log.v1.Command.install_licence_by:type_name -> seatkeeper.log.v1.InstallLicence
+	16, // 34: seatkeeper.log.v1.Command.remove_licence_by:type_name -> seatkeeper.log.v1.RemoveLicence
+	33, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
+	46, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
+	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
+	3,  // 38: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 39: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 40: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 41: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 42: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 43: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 44: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 45: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 46: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 47: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 48: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 49: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 50: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 51: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 52: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 53: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 54: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 55: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 56: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 57: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 58: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 59: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 60: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 61: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 62: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	39, // 63: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	45, // 64: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	47, // 65: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	66, // [66:66] is the sub-list for method output_type
+	66, // [66:66] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -4292,6 +4367,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_MakeBooking)(nil),
 		(*Command_CancelBooking)(nil),
 		(*Command_ExpireBooking)(nil),
+		(*Command_HoldBooking)(nil),
 		(*Command_CreateToken)(nil),
 		(*Command_RevokeToken)(nil),
 		(*Command_InstallLicenceBy)(nil),
@@ -4306,7 +4382,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1964,6 +1964,8 @@ type PlaceRecord struct {
 	Short         int64                  `protobuf:"varint,12,opt,name=short,proto3" json:"short,omitempty"`
 	Aside         bool                   `protobuf:"varint,13,opt,name=aside,proto3" json:"aside,omitempty"`
 	Handle        uint32                 `protobuf:"varint,14,opt,name=handle,proto3" json:"handle,omitempty"`
+	Books         string                 `protobuf:"bytes,15,opt,name=books,proto3" json:"books,omitempty"`
+	By            string                 `protobuf:"bytes,16,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2094,6 +2096,20 @@ func (x *PlaceRecord) GetHandle() uint32 {
 		return x.Handle
 	}
 	return 0
+}
+
+func (x *PlaceRecord) GetBooks() string {
+	if x != nil {
+		return x.Books
+	}
+	return ""
+}
+
+func (x *PlaceRecord) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 // StirredRecord names the pools whose line is to be looked at with the next command.
@@ -2638,7 +2654,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\acharges\x18\x04 \x03(\rR\acharges\"r\n" +
 	"\rRefusedRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x124\n" +
-	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xfd\x02\n" +
+	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xa3\x03\n" +
 	"\vPlaceRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\x12\x18\n" +
@@ -2655,7 +2671,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05grace\x18\v \x01(\x03R\x05grace\x12\x14\n" +
 	"\x05short\x18\f \x01(\x03R\x05short\x12\x14\n" +
 	"\x05aside\x18\r \x01(\bR\x05aside\x12\x16\n" +
-	"\x06handle\x18\x0e \x01(\rR\x06handle\"%\n" +
+	"\x06handle\x18\x0e \x01(\rR\x06handle\x12\x14\n" +
+	"\x05books\x18\x0f \x01(\tR\x05books\x12\x0e\n" +
+	"\x02by\x18\x10 \x01(\tR\x02by\"%\n" +
 	"\rStirredRecord\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xa7\x02\n" +
 	"\rBookingRecord\x12\x12\n" +

@@ -1,0 +1,142 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// job asks for a seat of each feature for an hour, and waits for a minute.
+func job(id string, features ...string) lease.HoldBooking {
+	c := lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: id, For: time.Hour}, Wait: time.Minute}
+	for _, f := range features {
+		c.Items = append(c.Items, lease.Item{Feature: f, Count: 1})
+	}
+	return c
+}
+
+func inJob(id string, c lease.Checkout) lease.Checkout {
+	c.Booking = id
+	return c
+}
+
+// bookingsAre compares the ids of the bookings, written in a row.
+func (w *world) bookingsAre(want string) {
+	w.t.Helper()
+	got := ""
+	for _, b := range w.ListBookings("", 100) {
+		got += b.ID
+	}
+	w.equal("bookings", got, want)
+}
+
+func TestBookingsAndCheckoutsWaitInOneQueue(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(job("a", "cad"))
+	w.refused(lease.InQueue, job("b", "cad"))
+	w.queued(2, waiting(checkout(1, "cad", 1)))
+	w.equal("position", w.do(job("c", "cad")).Place.Position, 3)
+	w.equal("position when asked again", w.do(job("b", "cad")).Place.Position, 1)
+	w.must(lease.CancelBooking{ID: "a"})
+	w.bookingsAre("b")
+	w.must(lease.CancelBooking{ID: "b"})
+	w.hold("cad", 1)
+	w.must(lease.CheckIn{Session: session(1), Close: true})
+	w.bookingsAre("c")
+	sessions, _ := w.Counts()
+	w.equal("sessions left", sessions, 0)
+}
+
+func TestJobsThatWantTheSameFeaturesInOppositeOrderDoNotDeadlock(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
+	w.must(checkout(1, "cad", 1))
+	w.must(checkout(2, "mesh", 1))
+	w.refused(lease.InQueue, job("a", "cad", "mesh"))
+	w.refused(lease.InQueue, job("b", "mesh", "cad"))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.bookingsAre("")
+	w.equal("free seats of cad, which is claimed", w.Pools("")[0].Free, 0)
+	w.must(lease.CheckIn{Session: session(2)})
+	w.bookingsAre("a")
+	w.must(lease.CancelBooking{ID: "a"})
+	w.bookingsAre("b")
+}
+
+func TestAKilledWaiterKeepsSeatsNoLongerThanItsPlace(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(job("a", "cad"))
+	w.refused(lease.InQueue, job("killed", "cad"))
+	w.wait(30 * time.Second)
+	w.refused(lease.InQueue, job("c", "cad"))
+	w.must(lease.CancelBooking{ID: "a"})
+	w.bookingsAre("killed")
+	w.wait(30 * time.Second)
+	w.expireDue()
+	w.bookingsAre("c")
+	w.equal("remaining once it is collected", w.must(job("c", "cad")).Booking.Remaining, time.Hour)
+}
+
+func TestHoldingExtendsABookingAndRevivesNone(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
+	w.must(job("a", "cad"))
+	for range 3 {
+		w.wait(50 * time.Minute)
+		w.expireDue()
+		w.equal("remaining", w.must(job("a")).Booking.Remaining, time.Hour)
+	}
+	w.refused(lease.InQueue, job("b", "cad"))
+	for _, id := range []string{"b", "a"} { // one waits, one is booked
+		w.refused(lease.Invalid, job(id, "mesh"))
+		w.refused(lease.Invalid, job(id, "mesh").MakeBooking)
+		w.must(lease.CancelBooking{ID: id})
+		w.refused(lease.BookingUnknown, job(id))
+	}
+	w.equal("free", w.Pools("")[0].Free, 1)
+}
+
+func TestABookingDoesNotWaitForWhatSeatsWouldNotMend(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{
+		rule(lease.RuleExclude, "mesh", user("eve"), 0), rule(lease.RuleMax, "cad", user("ann"), 1),
+	}}, feature("cad", 2), feature("mesh", 1))
+	w.must(as(checkout(1, "cad", 1), "ann", "ws"))
+	capped := job("capped", "cad")
+	capped.Only.User = "ann"
+	w.equal("yields", w.do(capped).Place.Aside, true)
+	w.must(job("a", "cad"))
+	excluded := job("b", "cad", "mesh")
+	excluded.Only.User = "eve"
+	w.refused(lease.Excluded, excluded)
+	w.refused(lease.NoFeature, job("b", "cad", "nothing"))
+	w.refused(lease.Invalid, job("b", "cad", "cad"))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.bookingsAre("acapped")
+}
+
+func TestSeatsStayTheJobsBetweenItsPrograms(t *testing.T) {
+	for _, linger := range []time.Duration{0, time.Minute} {
+		cad := feature("cad", 1)
+		cad.LingerMin = linger
+		w := newWorld(t, cad, feature("mesh", 1))
+		w.must(job("a", "cad"))
+		w.refused(lease.InQueue, job("b", "cad"))
+		for n := byte(1); n <= 3; n++ {
+			w.must(inJob("a", and(as(checkout(n, "cad", 1), "ann", "ws"), "mesh", 1))) // mesh is not booked
+			w.equal("used", w.ListBookings("", 1)[0].Lines[0].Used, 1)
+			w.equal("leases to take back", len(w.LeasesToTakeBack("", "a")), 1)
+			w.must(lease.CheckIn{Session: session(n), Close: true})
+			w.equal("leases to take back", len(w.LeasesToTakeBack("", "a")), 0)
+			w.refused(lease.NoSeats, as(checkout(9, "cad", 1), "ann", "ws"))
+			w.bookingsAre("a")
+		}
+	}
+}
+
+func TestFreeSeatsAreThoseThatTokensPayFor(t *testing.T) {
+	draft := feature("draft", 0)
+	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 3, Per: 1}
+	w := newWorld(t, draft, feature("units", 10))
+	w.must(job("a", "draft"))
+	w.equal("draft", w.Pools("")[0].Free, 2)
+	w.equal("units", w.Pools("")[1].Free, 7)
+}

@@ -1,0 +1,146 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// maxBookingPoll bounds how long one request for a booking waits: well within the life of its place.
+const maxBookingPoll = lease.MaxBookingWait / 4
+
+func (h *queueService) BookingCreate(ctx context.Context, r *pb.BookingCreateRequest) (*pb.BookingCreateResponse, error) {
+	cmd, err := decode.MakeBooking(r)
+	if err != nil {
+		return nil, err
+	}
+	cmd.By = callerOf(ctx).Name
+	applied, err := h.s.replicate(ctx, cmd)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.BookingCreateResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term,
+		Replayed: applied.Reply.Replayed}, nil
+}
+
+func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest) (*pb.BookingHoldResponse, error) {
+	cmd, err := decode.HoldBooking(r)
+	if err != nil {
+		return nil, err
+	}
+	cmd.By = callerOf(ctx).Name
+	first, wait := cmd, waitOf(r)
+	if wait > 0 {
+		first.Wait = wait + max(cmd.Wait, h.s.cfg.RequestTimeout)
+	}
+	applied, err := h.s.replicate(ctx, first)
+	if wait > 0 && isQueued(err) {
+		applied, err = h.awaitBooking(ctx, cmd, applied.Reply.Place, wait)
+	}
+	if isQueued(err) {
+		return nil, &apierror.QueuedError{Refusal: applied.Reply.Refusal, Place: applied.Reply.Place}
+	} else if err != nil {
+		return nil, err
+	}
+	return &pb.BookingHoldResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
+}
+
+// awaitBooking sleeps until the place of a booking has ended or the wait is over, and asks again.
+func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.Place, wait time.Duration) (none cluster.Applied, err error) {
+	ticket := ticketOf(ctx)
+	if !h.s.waiters.enter(ticket.Tenant) {
+		return none, tooManyWaiters()
+	}
+	defer h.s.waiters.leave(ticket.Tenant)
+	h.s.metrics.Waiting.Inc()
+	defer h.s.metrics.Waiting.Dec()
+	woken := h.s.watch.add(place.Session)
+	defer h.s.watch.remove(place.Session, woken)
+	var waits bool // it may have been served before the watch began
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
+	if waits {
+		ticket.Leave()
+		if err = errors.Join(h.s.sleep(ctx, woken, wait, time.Now().Add(wait)), ctx.Err()); err != nil {
+			return none, err
+		}
+		if err = ticket.Enter(ctx); err != nil {
+			return none, err
+		}
+		if err = h.s.auth.Recheck(ctx); err != nil {
+			return none, err
+		}
+	}
+	cmd.Items = nil // a booking that was cancelled meanwhile stays so
+	return h.s.replicate(ctx, cmd)
+}
+
+// takeBackBooked ends the leases on the seats of a booking, as kill does.
+func (h *queueService) takeBackBooked(ctx context.Context, tenant, id string) error {
+	var refs []lease.Ref
+	if _, err := h.s.read(ctx, false, func(b *lease.Book) { refs = b.LeasesToTakeBack(tenant, id) }); err != nil {
+		return err
+	}
+	for some := range slices.Chunk(refs, MaxPage) {
+		if _, err := h.s.replicate(ctx, lease.Kill{Refs: some, By: callerOf(ctx).Name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func bookingPB(x *lease.Booking) *pb.Booking {
+	if x == nil {
+		return nil
+	}
+	out := &pb.Booking{Id: x.ID, User: x.Only.User, Host: x.Only.Host, Project: x.Only.Project, By: x.By, Since: date(x.Since),
+		RemainingMs: uint64(x.Remaining.Milliseconds()), Tenant: x.Tenant}
+	for _, l := range x.Lines {
+		out.Items = append(out.Items, &pb.BookedItem{Feature: l.Feature, Version: l.Version, Count: int32(l.Count), Used: int32(l.Used)})
+	}
+	return out
+}
+
+func (h *queueService) BookingList(ctx context.Context, r *pb.BookingListRequest) (*pb.BookingListResponse, error) {
+	after, err := cursorOf(r.GetPageToken())
+	if err != nil {
+		return nil, err
+	}
+	var list []lease.Booking
+	var last uint64
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) { list, last = b.BookingsAfter(r.GetTenant(), after, pageOf(r.GetLimit())) })
+	if err != nil {
+		return nil, err
+	}
+	answer := &pb.BookingListResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	if last != 0 {
+		answer.NextPageToken = strconv.FormatUint(last, 36)
+	}
+	for i := range list {
+		answer.Bookings = append(answer.Bookings, bookingPB(&list[i]))
+	}
+	return answer, nil
+}
+
+func (h *queueService) BookingCancel(ctx context.Context, r *pb.BookingCancelRequest) (*pb.BookingCancelResponse, error) {
+	if err := decode.CheckName("id", r.GetId()); err != nil {
+		return nil, err
+	}
+	if r.GetTakeBack() {
+		if err := h.takeBackBooked(ctx, r.GetTenant(), r.GetId()); err != nil {
+			return nil, err
+		}
+	}
+	applied, err := h.s.replicate(ctx, lease.CancelBooking{Tenant: r.GetTenant(), ID: r.GetId(), By: callerOf(ctx).Name})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.BookingCancelResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
+}
