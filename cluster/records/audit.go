@@ -2,10 +2,12 @@ package records
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -29,28 +31,70 @@ type auditLog struct {
 	log  hclog.Logger
 	out  *spool[[]byte]
 
+	reopening atomic.Bool
+
 	// Owned by write.
-	last   chain // of the last line
-	failed bool  // the last write
-	lost   int   // lines that are not in the file and not yet counted there
+	run    map[string]string // what the run line says
+	last   chain             // of the last line
+	failed bool              // the last write
+	lost   int               // lines that are not in the file and not yet counted there
 }
 
 func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)
-	var last chain
-	if err == nil {
-		err = cutTornLine(f)
-	}
-	if err == nil {
-		last, err = lastChain(f)
-	}
+	f, last, err := openChained(path)
 	if err != nil {
 		return nil, fmt.Errorf("audit log cannot be written: %w", err)
 	}
-	a := &auditLog{file: f, disk: f, log: log, last: last}
+	a := &auditLog{file: f, disk: f, log: log, last: last,
+		run: map[string]string{"node": id, "version": version, "started": time.Now().UTC().Format(time.RFC3339Nano)}}
 	a.out = startSpool(auditBuffer, 0, a.write) // no delay, so that a killed process loses little
-	a.addObject(map[string]any{"run": map[string]string{"node": id, "version": version, "started": time.Now().UTC().Format(time.RFC3339Nano)}})
+	a.addLine(a.runLine())
 	return a, nil
+}
+
+// openChained opens a file for more lines, and returns the chain of its last one.
+func openChained(path string) (f *os.File, last chain, err error) {
+	if f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
+		return nil, last, err
+	}
+	if err = cutTornLine(f); err == nil {
+		last, err = lastChain(f)
+	}
+	if err != nil {
+		f.Close()
+	}
+	return f, last, err
+}
+
+func (a *auditLog) runLine() []byte {
+	line, _ := json.Marshal(map[string]any{"run": a.run}) // strings never fail
+	return line
+}
+
+// reopen makes the writer look, before its next line, whether the file was moved away.
+func (a *auditLog) reopen() {
+	a.reopening.Store(true)
+	a.out.add(nil, 0) // wakes it
+}
+
+// followRotation continues in the file that is now at the path. That has a chain of its own, so it
+// can be verified alone; its run line names the chain at which the old file ended.
+func (a *auditLog) followRotation() {
+	path := a.file.Name()
+	held, _ := a.file.Stat()
+	if named, err := os.Stat(path); err == nil && os.SameFile(held, named) {
+		return
+	}
+	f, last, err := openChained(path)
+	if err != nil {
+		a.log.Error("audit log not reopened: it continues in the old file", "error", err)
+		return
+	}
+	_ = a.file.Close() // each write has reported its own error
+	a.run["after"] = hex.EncodeToString(a.last[:])
+	a.file, a.disk, a.last = f, f, last
+	a.store(append(a.runLine(), '\n'))
+	a.log.Info("audit log reopened", "file", path)
 }
 
 // cutTornLine takes off what a killed process left of its last line.
@@ -87,9 +131,14 @@ func (a *auditLog) addLine(line []byte) { a.out.add(line, len(line)+1) }
 
 // write is the spool's writer.
 func (a *auditLog) write(b batch[[]byte]) {
+	if a.reopening.Swap(false) {
+		a.followRotation()
+	}
 	lines := make([]byte, 0, b.size)
 	for _, line := range b.items {
-		lines = append(append(lines, line...), '\n')
+		if line != nil {
+			lines = append(append(lines, line...), '\n')
+		}
 	}
 	if b.dropped > 0 {
 		lines = fmt.Appendf(lines, droppedLine, b.dropped)

@@ -154,3 +154,33 @@ func TestAuditLogCountsWhatItLeavesOut(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
+
+func TestARotatedAuditLogLosesNoLineAndNamesItsPredecessor(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "applied.jsonl")
+	a, err := openAuditLog(path, "node-1", "v1", hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, prepare := range []func() error{
+		func() error { return nil },
+		func() error { return errors.Join(os.Rename(path, path+".1"), os.Mkdir(path, 0o700)) }, // cannot be opened
+		func() error { return os.Remove(path) },
+	} {
+		if err := prepare(); err != nil {
+			t.Fatal(err)
+		}
+		a.reopen()
+		a.addLine([]byte(auditEntry(i+1, "aa")))
+		a.out.flush(false)
+	}
+	a.close()
+	text, _ := os.ReadFile(path + ".1")
+	old, err := VerifyAudit(bytes.NewReader(text), nil)
+	if err != nil || old.Lines != 3 || old.Last != 2 {
+		t.Fatalf("the old file: %+v, %v", old, err)
+	}
+	text, _ = os.ReadFile(path)
+	if r, err := VerifyAudit(bytes.NewReader(text), nil); err != nil || r.First != 3 || !bytes.Contains(text, []byte(`"after":"`+old.Chain)) {
+		t.Errorf("the new file: %+v, %v\n%s", r, err, text)
+	}
+}

@@ -75,6 +75,13 @@ func (r *Recorder) Persist(s fsm.Status) {
 	}
 }
 
+// ReopenAudit continues the audit log in a new file, if the old one was moved away. It does not wait.
+func (r *Recorder) ReopenAudit() {
+	if r.audit != nil {
+		r.audit.reopen()
+	}
+}
+
 // Close writes what is queued and closes the files. It gives up on a disk that hangs.
 func (r *Recorder) Close() error {
 	err := r.History.close()
