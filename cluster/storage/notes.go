@@ -180,8 +180,11 @@ func LostVoters(dir string) (list []raft.Server, err error) {
 
 // ForgetLostVoters notes that a recovered node serves from now on. Old nodes that come back later have
 // to end.
-func ForgetLostVoters(dir string) error {
-	err := os.Remove(filepath.Join(dir, lostFile))
+func ForgetLostVoters(dir string) error { return removeSynced(dir, lostFile) }
+
+// removeSynced removes a file if it is there.
+func removeSynced(dir, name string) error {
+	err := os.Remove(filepath.Join(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -57,3 +57,9 @@ func DiskSpace(dir string) (free, total uint64, err error) {
 	size := uint64(st.Bsize)
 	return uint64(st.Bavail) * size, uint64(st.Blocks) * size, nil
 }
+
+// sameDevice reports false for two paths that are known to be on different file systems.
+func sameDevice(a, b string) bool {
+	var x, y syscall.Stat_t
+	return syscall.Stat(a, &x) != nil || syscall.Stat(b, &y) != nil || x.Dev == y.Dev
+}

@@ -33,3 +33,6 @@ func DiskSpace(dir string) (free, total uint64, err error) {
 	err = windows.GetDiskFreeSpaceEx(name, &free, &total, nil)
 	return free, total, err
 }
+
+// sameDevice knows of no mounts: a missing drive leaves no empty folder behind.
+func sameDevice(string, string) bool { return true }

@@ -1,0 +1,58 @@
+package storage
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// gossipKeysFile holds the keys of a rotation, because a node cannot write its config.
+const gossipKeysFile = "gossip-keys"
+
+type rotatedKeys struct {
+	Replace []byte   `json:"replace"` // digest of the config's keys at the time
+	Keys    [][]byte `json:"keys"`
+}
+
+func digestOfKeys(keys [][]byte) []byte {
+	sum := sha256.Sum256(slices.Concat(keys...))
+	return sum[:]
+}
+
+// GossipKeys returns the keys that a rotation has put in place of the configured ones, or else those.
+func GossipKeys(dir string, configured [][]byte) (keys [][]byte, rotated bool, err error) {
+	path := filepath.Join(dir, gossipKeysFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return configured, false, nil
+	}
+	if err != nil {
+		return nil, false, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
+	}
+	var saved rotatedKeys
+	if json.Unmarshal(text, &saved) != nil || len(saved.Keys) == 0 {
+		return nil, false, fmt.Errorf("%s is damaged: write the cluster's gossip key into the config, and delete the file", path)
+	}
+	if !bytes.Equal(saved.Replace, digestOfKeys(configured)) {
+		return configured, false, nil
+	}
+	return saved.Keys, true, nil
+}
+
+// WriteGossipKeys puts keys in place of the configured ones.
+func WriteGossipKeys(dir string, configured, keys [][]byte) error {
+	text, err := json.Marshal(rotatedKeys{Replace: digestOfKeys(configured), Keys: keys})
+	if err != nil {
+		return err
+	}
+	return writeSynced(filepath.Join(dir, gossipKeysFile), string(text)+"\n")
+}
+
+// ForgetGossipKeys undoes WriteGossipKeys.
+func ForgetGossipKeys(dir string) error { return removeSynced(dir, gossipKeysFile) }
