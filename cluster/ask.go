@@ -58,7 +58,7 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 	if string(s.ID) == n.id {
 		return report{Answer: n.fullAnswer(transport.Question{})}
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(askTimeout, askTrips*n.cfg.HeartbeatTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.askBound())
 	defer cancel()
 	q := questionFrom(n.self())
 	q.LogVersion, q.UpTo = n.fsm.LogVersion(), upTo
@@ -70,6 +70,8 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 	answer.ID = string(s.ID)
 	return report{answer, err}
 }
+
+func (n *Node) askBound() time.Duration { return max(askTimeout, askTrips*n.cfg.HeartbeatTimeout) }
 
 func questionFrom(self Member) transport.Question {
 	return transport.Question{From: self.ID, ClusterID: self.ClusterID, Recoveries: self.Recoveries}

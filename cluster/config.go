@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -72,6 +73,8 @@ const (
 	enqueueTimeout = 2 * time.Second
 	// maxNameLen keeps gossip metadata far below its 512 bytes.
 	maxNameLen = 63
+	// maxAddressLen holds the longest name of DNS, 255 bytes, and a port.
+	maxAddressLen = 255 + len(":65535")
 	// gossipKeyLen selects AES-256.
 	gossipKeyLen = 32
 )
@@ -95,8 +98,8 @@ type Config struct {
 	APIAddress string
 	// Join lists gossip addresses of other members. Any one that answers will do.
 	Join []string
-	// BootstrapExpect is how many empty nodes found a new cluster together, and how
-	// many voters the cluster then keeps; 0 means "only ever join".
+	// BootstrapExpect is how many empty nodes found a new cluster together; 0 means "only ever
+	// join". The highest among the members is how many voters the cluster keeps.
 	BootstrapExpect int
 	// GossipKeys are keys of 32 bytes shared by all members; the first one encrypts, all
 	// of them decrypt. They may be missing on loopback only, or with Insecure.
@@ -221,8 +224,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("cluster name %.80q: want 1 to %d letters, digits, '.', '_' or '-'", c.ClusterName, maxNameLen)
 	case c.APIAddress == "":
 		return errors.New("API address is missing: clients could not be sent to this node")
-	case len(c.APIAddress) > 2*maxNameLen:
-		return fmt.Errorf("API address %.80q is longer than %d bytes", c.APIAddress, 2*maxNameLen)
+	case len(c.APIAddress) > maxAddressLen:
+		return fmt.Errorf("API address %.80q is longer than %d bytes", c.APIAddress, maxAddressLen)
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > MaxBootstrapExpect:
 		return fmt.Errorf("bootstrap_expect %d: want 0 to %d (three or five is usual)", c.BootstrapExpect, MaxBootstrapExpect)
 	case c.BootstrapExpect == 1 && len(c.Join) > 0:
@@ -292,7 +295,7 @@ func (c Config) ValidateStart() error {
 	if host, _, _ := net.SplitHostPort(c.GossipAddr); len(c.GossipKeys) == 0 && !c.Insecure && !transport.IsLoopback(host) {
 		return fmt.Errorf("gossip on %s without a key would take in anybody: set a gossip key", c.GossipAddr)
 	}
-	return nil
+	return transport.CheckFits(c.Name, cmp.Or(c.RaftAdvertise, c.RaftAddr), c.APIAddress)
 }
 
 func checkAddr(what, addr string) (host string, err error) {

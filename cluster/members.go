@@ -128,12 +128,8 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 		}
 	}
 	n.updateJoinAlarms(members, servers)
-	want := n.cfg.BootstrapExpect
-	for _, m := range members {
-		if n.cfg.BootstrapExpect == 0 {
-			want = max(want, m.Expect)
-		}
-	}
+	want := n.wantedVoters(members)
+	changes = n.addressChanges()
 	for _, m := range members {
 		s, known := servers[m.ID]
 		switch {
@@ -141,14 +137,26 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 		case !known && n.whyCannotJoin(m, servers) != "":
 		case !known:
 			changes = append(changes, memberChange{"joins as non-voter", false, m})
-		case string(s.Address) != m.RaftAddress:
-			changes = append(changes, memberChange{"has a new address", s.Suffrage == raft.Voter, m})
+		case n.locator.MovedTo(s) != "": // its address first
 		case s.Suffrage != raft.Voter && voters < want && goal > 0 && n.acks.Index(s.ID, term) >= goal:
 			voters++
+			m.RaftAddress = string(s.Address) // what gossip says is not confirmed
 			changes = append(changes, memberChange{"has caught up: becomes voter", true, m})
 		}
 	}
 	return append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
+}
+
+// wantedVoters is the highest bootstrap_expect among the members, so a cluster grows without a
+// restart of its old nodes.
+func (n *Node) wantedVoters(members []Member) int {
+	want := n.cfg.BootstrapExpect
+	for _, m := range members {
+		if n.isMember(m.ID) {
+			want = max(want, min(m.Expect, MaxBootstrapExpect))
+		}
+	}
+	return want
 }
 
 // promotionsWithoutGossip gives a vote to non-voters that gossip does not know of (an operator
@@ -170,7 +178,7 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	clusterID := n.fsm.Status().ClusterID
 	switch {
 	case m.ClusterID != "" && m.ClusterID != clusterID:
-		return fmt.Sprintf("node %s is of another cluster (%s): not added; take it out of this one's gossip", m.ID, m.ClusterID)
+		return fmt.Sprintf("node %s is of another cluster (%s): not added; take it out of this one's gossip: correct join on all nodes, then seatkeeper operator gossip rotate-key", m.ID, m.ClusterID)
 	case m.Founded && m.ClusterID == "":
 		return fmt.Sprintf("node %s is of a cluster whose id it does not know: not added", m.ID)
 	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
@@ -258,7 +266,7 @@ func (n *Node) Peers() []Peer {
 	}
 	_, leader := n.raft.LeaderWithID()
 	var peers []Peer
-	for _, s := range n.configuration().Servers {
+	for _, s := range n.located() {
 		p := Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Leader: s.ID == leader, Health: "unknown"}
 		p.Name, _, _ = storage.SplitID(p.ID)
 		m, alive := known[p.ID]
@@ -276,15 +284,4 @@ func (n *Node) Peers() []Peer {
 		peers = append(peers, p)
 	}
 	return peers
-}
-
-// SetGossipKeys replaces the keys of gossip while it runs: the first one encrypts from
-// now on, all of them decrypt. To replace a key nobody may ever be without the one that
-// others encrypt with: add the new one everywhere, then put it first everywhere, then
-// take the old one away. Gossip without keys cannot be given any without a restart.
-func (n *Node) SetGossipKeys(keys [][]byte) error {
-	if n.gossip == nil {
-		return nil
-	}
-	return n.gossip.SetKeys(keys)
 }

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -28,7 +30,7 @@ type Autopilot struct {
 	Leader           string
 	Voters           []string
 	Servers          []ServerHealth // in raft's order
-	// Waiting are nodes that would join and cannot.
+	// Waiting are nodes that would join and cannot, and members without a vote.
 	Waiting []WaitingServer
 }
 
@@ -45,7 +47,7 @@ type ServerHealth struct {
 	StableSince time.Time
 }
 
-// WaitingServer is a node that would join and cannot, and why, with what to do.
+// WaitingServer is a node that cannot join or has no vote, and why, with what to do.
 type WaitingServer struct{ ID, Name, Address, Why string }
 
 // stability remembers when each member's health last changed.
@@ -105,7 +107,42 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	for _, w := range n.waitingNodes(n.gossiped(), n.servers()) {
 		a.Waiting = append(a.Waiting, WaitingServer{w.ID, w.Name, w.RaftAddress, w.Why})
 	}
+	a.Waiting = append(a.Waiting, n.refusedForVersion()...)
+	for _, h := range a.Servers {
+		if !h.Voter {
+			a.Waiting = append(a.Waiting, WaitingServer{h.ID, h.Name, h.Address, "node " + h.ID + " has no vote: " + n.whyNoVote(h, a)})
+		}
+	}
 	return a, nil
+}
+
+// refusedForVersion lists the nodes that withoutTooOld keeps out.
+func (n *Node) refusedForVersion() (list []WaitingServer) {
+	refused := n.tooOld.Load()
+	if refused == nil {
+		return nil
+	}
+	for _, m := range n.gossiped() {
+		if at := slices.IndexFunc(*refused, func(why string) bool { return strings.HasPrefix(why, "node "+m.ID+" ") }); at >= 0 {
+			list = append(list, WaitingServer{m.ID, m.Name, m.RaftAddress, (*refused)[at]})
+		}
+	}
+	return list
+}
+
+// whyNoVote says what keeps a member from its vote, and what to do.
+func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
+	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
+	switch want := n.wantedVoters(n.gossiped()); {
+	case !n.inContact(h.ID):
+		return fmt.Sprintf("it does not answer at %s; start it or open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
+	case len(a.Voters) < want:
+		return fmt.Sprintf("it catches up, with %d of %d entries so far, and votes then", h.LastIndex, n.raft.LastIndex())
+	case dead >= 0:
+		return fmt.Sprintf("%s keeps its own and does not answer; if that is lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)", a.Servers[dead].ID, h.ID)
+	default:
+		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; for more voters, set it to their number on this node and restart it", want)
+	}
 }
 
 // healthOf judges one member by what it answered to this leader, and by gossip where

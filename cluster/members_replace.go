@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -97,17 +98,19 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	if n.current.Load() == nil {
 		return Replacement{}, n.notLeader()
 	}
-	servers := n.servers()
-	gone, err := n.deadMember(old, begun)
+	gone, m, err := n.oldAndNew(old, next, begun)
+	if err != nil && !begun { // one may have been stopped, or the other started, a moment ago
+		select {
+		case <-time.After(contactLimit):
+			gone, m, err = n.oldAndNew(old, next, begun)
+		case <-ctx.Done():
+		}
+	}
 	if err != nil {
 		return Replacement{}, err
 	}
-	r := Replacement{Old: gone, New: next}
-	m, err := n.newcomer(next, gone)
-	if err != nil {
-		return r, err
-	}
-	r.New = m.ID
+	servers := n.servers()
+	r := Replacement{Old: gone, New: m.ID}
 	if !begun { // nothing is done before both ids are known: what follows may be asked for twice
 		r.Step = fmt.Sprintf("%s takes the place of %s", m.ID, gone)
 		return r, nil
@@ -115,6 +118,9 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	s, member := servers[m.ID]
 	_, there := servers[gone]
 	switch {
+	case there && n.aliveInGossip(gone):
+		r.Step = fmt.Sprintf("%s does not answer: waiting until gossip finds it dead too", gone)
+		return r, nil
 	case !member:
 		return r, n.addSuccessor(ctx, &r, m, servers)
 	case s.Suffrage != raft.Voter:
@@ -127,14 +133,22 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	return r, nil
 }
 
+// oldAndNew finds both servers of a replacement.
+func (n *Node) oldAndNew(old, next string, begun bool) (gone string, m Member, err error) {
+	if gone, err = n.deadMember(old, begun); err == nil {
+		m, err = n.newcomer(next, gone)
+	}
+	return gone, m, err
+}
+
 // deadMember finds the member to be replaced, by its id or by a name, and refuses one that
-// lives. One that is gone already is fine once the replacement has begun.
+// answers. One that is gone already is fine once the replacement has begun.
 func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	var dead, alive []string
 	for _, p := range n.Peers() {
 		switch {
 		case p.ID != ref && p.Name != ref:
-		case p.ID == n.id || p.Health == "alive" || n.inContact(p.ID):
+		case n.inContact(p.ID):
 			alive = append(alive, p.ID)
 		default:
 			dead = append(dead, p.ID)
@@ -148,7 +162,7 @@ func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	case len(alive) > 0 && alive[0] == n.id:
 		return "", fmt.Errorf("%s leads: only a dead member is replaced", n.id)
 	case len(alive) > 0:
-		return "", fmt.Errorf("%s is alive, or was some seconds ago: only a dead member is replaced; stop it first", alive[0])
+		return "", fmt.Errorf("%s is alive: only a dead member is replaced; stop it first", alive[0])
 	case !begun:
 		return "", fmt.Errorf("no member is called %.80q: seatkeeper operator raft list-peers shows them", ref)
 	}

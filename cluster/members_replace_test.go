@@ -17,8 +17,7 @@ func replaced(t *testing.T, living []*Node, old, next string) (steps []string) {
 		leader := leaderOf(t, living...)
 		r, err := leader.ReplacePeer(t.Context(), old, next, begun)
 		if err != nil {
-			t.Logf("%v", err) // gossip still takes the dead one for alive
-			return false
+			t.Fatal(err)
 		}
 		if e := leader.electorate(); leader.Leading() && e.live() < majority(len(e)) {
 			t.Errorf("after %q %d of %d voters answer", r.Step, e.live(), len(e))

@@ -1,15 +1,14 @@
 package cluster
 
 import (
-	"encoding/json"
+	"fmt"
+	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/memberlist"
-
-	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
 func TestFoundersAreChosenAlikeEverywhere(t *testing.T) {
@@ -69,19 +68,61 @@ func TestTwoNodesOfOneNameFoundNothingAndBothSaySo(t *testing.T) {
 	})
 }
 
-func TestGossipMetadataAlwaysFits(t *testing.T) {
-	long := strings.Repeat("x", maxNameLen)
-	m := Member{ID: long + "-01234567", Name: long, RaftAddress: strings.Repeat("r", maxNameLen) + ":65535",
-		APIAddress: strings.Repeat("a", 2*maxNameLen), Expect: 9, Founded: true, DiskLow: true, DiskFull: true,
-		ClusterID: randomID(), Founders: foundersDigest([]Member{{ID: "x"}}), Recoveries: 99, Lineage: "01234567", Run: "01234567"}
-	meta, err := json.Marshal(m)
-	if err != nil || len(meta) > memberlist.MetaMaxSize {
-		t.Errorf("%d bytes, error %v: %d would panic in memberlist", len(meta), err, memberlist.MetaMaxSize+1)
+func TestTheLongestNamesTravelByGossip(t *testing.T) {
+	const seed = 1
+	random := rand.New(rand.NewPCG(seed, seed))
+	name := func(length int) string {
+		const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
+		b := make([]byte, length)
+		for i := range b {
+			b[i] = letters[random.IntN(len(letters))]
+		}
+		return string(b)
 	}
-	m.RaftAddress = strings.Repeat("r", 300)
-	if err := (&transport.Gossip{}).Publish(m); err == nil {
-		t.Error("metadata that would panic in memberlist was taken")
-	}
+	onWires(t, func(t *testing.T) {
+		nodes := startThreeWith(t, func(c *Config) {
+			host := name(255)
+			c.Name, c.APIAddress, c.RaftAddr = name(maxNameLen), host+":65535", host+":7801"
+		})
+		for _, n := range nodes {
+			eventually(t, "its metadata as a member arrive", func() bool {
+				return slices.ContainsFunc(nodes[0].gossiped(), func(m Member) bool { return m.APIAddress == n.cfg.APIAddress && m.ClusterID != "" })
+			})
+		}
+		cfg := nodes[0].cfg
+		cfg.RaftAdvertise = name(255) + ":7801"
+		checkLine(t, cfg.ValidateStart(), "advertise the same host")
+		cfg.APIAddress = "x" + cfg.APIAddress
+		checkLine(t, cfg.ValidateStart(), "longer than 261 bytes")
+		if err := nodes[0].gossip.Publish(Member{RaftAddress: name(1000)}); err == nil {
+			t.Error("metadata that would panic in memberlist was taken")
+		}
+	})
+}
+
+func TestAClusterGrowsWithoutARestartAndSaysWhyANodeHasNoVote(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		first := leaderOf(t, start(t, testConfig(t, "n1", t.TempDir(), 1)))
+		var nodes []*Node
+		for i, step := range []struct{ expect, voters int }{{3, 2}, {3, 3}, {5, 4}, {5, 5}, {5, 5}} {
+			n := start(t, testConfig(t, fmt.Sprint("n", i+2), t.TempDir(), step.expect, gossipAddr(first)))
+			eventually(t, "it joins, and votes if a voter is missing", func() bool { return first.isMember(n.ID()) && voters(first) == step.voters })
+			nodes = append(nodes, n)
+		}
+		spare := nodes[4]
+		says := func(why string) {
+			t.Helper()
+			eventually(t, why, func() bool {
+				a, _ := first.Autopilot()
+				return len(a.Waiting) == 1 && a.Waiting[0].ID == spare.ID() && strings.Contains(a.Waiting[0].Why, why)
+			})
+		}
+		says("no member's bootstrap_expect is above 5")
+		crash(t, nodes[0])
+		says("replace-peer " + nodes[0].ID() + " " + spare.ID())
+		crash(t, spare)
+		says("it does not answer at " + spare.raftAddress)
+	})
 }
 
 func TestNodesOfAnotherClusterNameOrKeyStayOut(t *testing.T) {

@@ -34,6 +34,8 @@ type Parts struct {
 	gossip *transport.Gossip
 	// history is what the FSM's Observe feeds; it may be nil.
 	history *records.History
+	// recorder writes the history and the logs; it may be nil.
+	recorder *records.Recorder
 	// storedVersion is the log version that the data directory is marked with.
 	storedVersion uint32
 	// storedOrigin is what the data directory says of its cluster.
@@ -60,6 +62,9 @@ type Node struct {
 	raftLog      *storage.ParallelLog
 	acks         *transport.Acks
 	gossip       *transport.Gossip
+	locator      *transport.Raft // there whenever gossip is
+	configured   configuredKeys
+	recorder     *records.Recorder // nil: nothing is recorded
 	metrics      *metrics
 	closeAll     func() error
 	raftPort     raft.WithClose // raft's transport; nil: it cannot be closed
@@ -126,6 +131,8 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	if parts.Digest != nil {
 		n.asker = digestAsker(parts.Digest)
 	}
+	n.locator, _ = parts.Transport.(*transport.Raft)
+	n.configured.keys, n.recorder = cfg.GossipKeys, parts.recorder
 	n.raftPort, _ = parts.Transport.(raft.WithClose)
 	n.storedVersion = max(parts.storedVersion, fsm.FirstVersion)
 	n.SetLowSpace(cfg.LowSpace)
@@ -153,6 +160,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	}
 	if n.gossip != nil {
 		n.tasks.Go(func() { n.publishSelf(ctx) })
+		n.tasks.Go(func() { n.followMoves(ctx) })
 	}
 	return n, nil
 }
@@ -199,8 +207,27 @@ func (n *Node) raftConfig() *raft.Config {
 	rc.TrailingLogs = n.cfg.TrailingLogs
 	rc.BatchApplyCh = false // or ErrEnqueueTimeout would not mean "not applied"
 	rc.NoLegacyTelemetry = true
-	rc.Logger = n.cfg.Logger.Named("raft")
+	rc.Logger = raftLogger{n.cfg.Logger.Named("raft")}
 	return rc
+}
+
+// raftLogger spells out the node that raft names when its state changes; in JSON that would be {}.
+type raftLogger struct{ hclog.Logger }
+
+func (l raftLogger) Info(msg string, args ...any) {
+	for i, arg := range args {
+		if r, ok := arg.(*raft.Raft); ok {
+			args[i] = r.String()
+		}
+	}
+	l.Logger.Info(msg, args...)
+}
+
+// ReopenAuditLog continues the audit log in a new file, if the old one was moved away.
+func (n *Node) ReopenAuditLog() {
+	if n.recorder != nil {
+		n.recorder.ReopenAudit()
+	}
 }
 
 // ID returns the full server id, NAME-INCARNATION.

@@ -53,9 +53,10 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	if parts.storedVersion, err = dir.CheckVersion(cfg.Understands); err != nil {
 		return nil, err
 	}
-	if parts.FSM, parts.history, err = startMachine(cfg, dir, opened); err != nil {
+	if parts.FSM, parts.recorder, err = startMachine(cfg, dir, opened); err != nil {
 		return nil, err
 	}
+	parts.history = parts.recorder.History
 	if parts.storedOrigin, err = dir.Origin(); err != nil {
 		return nil, err
 	}
@@ -93,8 +94,12 @@ func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) 
 	opened.add(port.Close)
 	self.RaftAddress = string(port.LocalAddr())
 	port.SetResponder(startingResponder(cfg, self, members))
+	keys, err := gossipKeysAtStart(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
 	g, err := cfg.startGossip(transport.GossipConfig{ClusterName: cfg.ClusterName, Address: cfg.GossipAddr, Advertise: cfg.GossipAdvertise,
-		Join: cfg.Join, Keys: cfg.GossipKeys, Logger: cfg.Logger, Metrics: m}, self)
+		Join: cfg.Join, Keys: keys, Logger: cfg.Logger, Metrics: m}, self)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -119,7 +124,7 @@ func (c *closers) Close() error {
 // startMachine makes the state machine of a real node: it tells the log how far it has
 // applied, feeds the history and the logs that the config asks for, and ends the process
 // rather than go on after an entry that it cannot trust.
-func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.History, error) {
+func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.Recorder, error) {
 	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
 		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
 	if err != nil {
@@ -140,5 +145,5 @@ func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *rec
 		},
 		Restored:   recorder.Restored,
 		Persisting: recorder.Persist,
-	}), recorder.History, nil
+	}), recorder, nil
 }

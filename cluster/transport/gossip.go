@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,10 +25,6 @@ import (
 
 // Settings of gossip that differ from memberlist's own.
 const (
-	// rejoinAlone is how often an isolated node asks its join addresses; rejoin is how
-	// often any node does, so that two halves that forgot each other meet again.
-	rejoinAlone = time.Second
-	rejoin      = 30 * time.Second
 	// reclaimTime after which a member that moved may take its name along.
 	reclaimTime = 10 * time.Second
 	// gossipTimeout bounds one TCP exchange, and so how long stopping may take.
@@ -85,22 +81,23 @@ type GossipConfig struct {
 
 // Gossip finds other nodes with memberlist. A member's name there is its full server id.
 type Gossip struct {
-	list    *memberlist.Memberlist
-	log     hclog.Logger
-	changed chan struct{}
-	cancel  context.CancelFunc
-	done    sync.WaitGroup
+	list      atomic.Pointer[instance]
+	replacing sync.RWMutex // written while list is replaced
+	log       hclog.Logger
+	changed   chan struct{}
+	cancel    context.CancelFunc
+	done      sync.WaitGroup
 
-	name    string // the server id
-	label   string // of the cluster: others are not listened to
-	address string
+	name    string              // the server id
+	label   string              // of the cluster: others are not listened to
 	run     string              // names this process, to distinguish a restart from late news
 	keyring *memberlist.Keyring // nil: gossip is not encrypted
 
-	mu      sync.Mutex
-	meta    []byte
-	members map[string]neighbour // by memberlist name, kept up to date by its callbacks
-	left    map[string]string    // of members that went, by id, the run that said goodbye, or ""
+	mu       sync.Mutex
+	meta     []byte
+	expected map[string]string    // last gossip addresses by id; see Expect
+	members  map[string]neighbour // by memberlist name, kept up to date by its callbacks
+	left     map[string]string    // of members that went, by id, the run that said goodbye, or ""
 }
 
 // neighbour is a live member and where it gossips: copies, because the nodes that memberlist
@@ -116,30 +113,24 @@ func StartGossip(cfg GossipConfig, self Member) (*Gossip, error) {
 	if err := g.setMeta(self); err != nil {
 		return nil, err
 	}
-	mc, err := g.memberlistConfig(cfg, self.ID)
-	if err != nil {
+	g.label = "seatkeeper/" + cfg.ClusterName
+	if len(cfg.Keys) > 0 {
+		var err error
+		if g.keyring, err = memberlist.NewKeyring(cfg.Keys, cfg.Keys[0]); err != nil {
+			return nil, fmt.Errorf("gossip keys: %w", err)
+		}
+	}
+	if err := g.listen(cfg); err != nil {
 		return nil, err
 	}
-	if mc.Transport = cfg.Network; mc.Transport == nil {
-		if err := portFree("gossip address", cfg.Address); err != nil {
-			return nil, err
-		}
-		if mc.Transport, err = listenGossip(mc, cfg.Metrics); err != nil {
-			return nil, fmt.Errorf("gossip address %s: %w", cfg.Address, err)
-		}
-	}
-	if g.list, err = memberlist.Create(mc); err != nil {
-		_ = mc.Transport.Shutdown()
-		return nil, fmt.Errorf("gossip address %s: %w", cfg.Address, err)
-	}
-	g.address = g.list.LocalNode().Address()
 	ctx, cancel := context.WithCancel(context.Background())
 	g.cancel = cancel
 	g.done.Go(func() { g.keepJoining(ctx, cfg.Join) })
+	g.done.Go(func() { g.followOwnName(ctx, cfg) })
 	return g, nil
 }
 
-func (g *Gossip) memberlistConfig(cfg GossipConfig, name string) (*memberlist.Config, error) {
+func (g *Gossip) memberlistConfig(cfg GossipConfig) (*memberlist.Config, error) {
 	host, port, err := splitAddr("gossip address", cfg.Address)
 	if err != nil {
 		return nil, err
@@ -148,8 +139,7 @@ func (g *Gossip) memberlistConfig(cfg GossipConfig, name string) (*memberlist.Co
 	if IsLoopback(host) {
 		mc = memberlist.DefaultLocalConfig()
 	}
-	mc.Name = name
-	g.label = "seatkeeper/" + cfg.ClusterName
+	mc.Name = g.name
 	mc.Label = g.label
 	mc.BindAddr, mc.BindPort = host, port
 	mc.AdvertisePort = port
@@ -164,17 +154,11 @@ func (g *Gossip) memberlistConfig(cfg GossipConfig, name string) (*memberlist.Co
 		}
 		mc.AdvertiseAddr, mc.AdvertisePort = ip.String(), aport
 	}
-	if len(cfg.Keys) > 0 {
-		if mc.Keyring, err = memberlist.NewKeyring(cfg.Keys, cfg.Keys[0]); err != nil {
-			return nil, fmt.Errorf("gossip keys: %w", err)
-		}
-		g.keyring = mc.Keyring
-	}
+	mc.Keyring = g.keyring
 	mc.TCPTimeout = gossipTimeout
 	mc.DeadNodeReclaimTime = reclaimTime
 	mc.Logger = g.log.StandardLogger(&hclog.StandardLoggerOptions{InferLevels: true})
 	mc.LogOutput = nil
-	mc.Delegate, mc.Events = g, g
 	return mc, nil
 }
 
@@ -217,34 +201,8 @@ func listenError(what, addr string, err error) error {
 	return fmt.Errorf("%s %s: %w", what, addr, err)
 }
 
-// Join exchanges the members with the nodes at some addresses. It fails if none of them answers.
-func (g *Gossip) Join(addresses ...string) error {
-	_, err := g.list.Join(addresses)
-	return err
-}
-
-func (g *Gossip) keepJoining(ctx context.Context, addrs []string) {
-	if len(addrs) == 0 {
-		return
-	}
-	for {
-		if err := g.Join(addrs...); err != nil {
-			g.log.Debug("no join address answers", "error", err)
-		}
-		pause := rejoin
-		if g.list.NumMembers() < 2 {
-			pause = rejoinAlone
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // Address is where this node gossips, as others see it.
-func (g *Gossip) Address() string { return g.address }
+func (g *Gossip) Address() string { return g.list.Load().address }
 
 // Members returns the live members, this node among them, in the order of their ids.
 func (g *Gossip) Members() []Member {
@@ -267,21 +225,23 @@ func (g *Gossip) Publish(self Member) error {
 	if err := g.setMeta(self); err != nil {
 		return err
 	}
-	if err := g.list.UpdateNode(publishTimeout); err != nil {
+	g.replacing.RLock()
+	defer g.replacing.RUnlock()
+	list := g.list.Load()
+	if list.retired.Load() {
+		return nil // the next one begins with these metadata
+	}
+	if err := list.UpdateNode(publishTimeout); err != nil {
 		g.log.Debug("update is still on its way", "error", err)
 	}
 	return nil
 }
 
-// setMeta refuses what memberlist would panic on.
 func (g *Gossip) setMeta(self Member) error {
 	self.Run = g.run
-	meta, err := json.Marshal(self)
+	meta, err := encodeMeta(self)
 	if err != nil {
 		return err
-	}
-	if len(meta) > memberlist.MetaMaxSize {
-		return fmt.Errorf("gossip metadata has %d bytes, the limit is %d: shorten names and addresses", len(meta), memberlist.MetaMaxSize)
 	}
 	g.mu.Lock()
 	g.meta = meta
@@ -294,22 +254,31 @@ func (g *Gossip) Changed() <-chan struct{} { return g.changed }
 
 // Leave announces that this node goes away on purpose, waiting at most timeout.
 func (g *Gossip) Leave(timeout time.Duration) error {
+	g.cancel()
+	g.replacing.RLock()
+	defer g.replacing.RUnlock()
+	list := g.list.Load()
+	if list.retired.Load() {
+		return nil
+	}
 	goodbye := []byte(farewell + g.name + " " + g.run)
 	var sent sync.WaitGroup
 	defer sent.Wait()
 	for _, n := range g.neighbours() {
 		if n.ID != g.name {
 			// memberlist reports members that left and members that died alike.
-			sent.Go(func() { _ = g.list.SendReliable(&n.node, goodbye) })
+			sent.Go(func() { _ = list.SendReliable(&n.node, goodbye) })
 		}
 	}
-	return g.list.Leave(timeout)
+	return list.Leave(timeout)
 }
 
 // Close stops gossiping at once.
 func (g *Gossip) Close() error {
 	g.cancel()
-	err := g.list.Shutdown()
+	g.replacing.RLock()
+	err := g.list.Load().Shutdown()
+	g.replacing.RUnlock()
 	g.done.Wait()
 	return err
 }
@@ -342,8 +311,8 @@ func (g *Gossip) MergeRemoteState([]byte, bool)   {}
 
 // NotifyJoin is called by memberlist, which may hold its locks: it only takes note.
 func (g *Gossip) NotifyJoin(node *memberlist.Node) {
-	var m Member
-	if err := json.Unmarshal(node.Meta, &m); err != nil || m.ID != node.Name {
+	m, err := decodeMeta(node.Meta)
+	if err != nil || m.ID != node.Name {
 		g.log.Warn("member with unreadable metadata", "name", node.Name)
 		g.NotifyLeave(node)
 		return
@@ -411,7 +380,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	if err := g.keyring.UseKey(keys[0]); err != nil {
 		return err
 	}
-	for _, old := range slices.Clone(g.keyring.GetKeys()) {
+	for _, old := range slices.Backward(g.Keys()) { // memberlist shifts later keys under their readers
 		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, old) }) {
 			if err := g.keyring.RemoveKey(old); err != nil {
 				return err
@@ -420,6 +389,9 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	}
 	return nil
 }
+
+// Keys returns the keys of encrypted gossip; the first one encrypts.
+func (g *Gossip) Keys() [][]byte { return slices.Clone(g.keyring.GetKeys()) }
 
 // KeyID is the GossipKeyID of the key that encrypts, or empty.
 func (g *Gossip) KeyID() string {

@@ -83,7 +83,7 @@ func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, joi
 // others are the gossip addresses of other members, and those join addresses that are none
 // of them.
 func (g *Gossip) others(join []string) (list []Reached) {
-	known := []string{g.address}
+	known := []string{g.Address()}
 	for _, n := range g.neighbours() {
 		at := n.node.Address()
 		known = append(known, at)
@@ -174,7 +174,7 @@ func (g *Gossip) ping(ctx context.Context, name, address string) error {
 	go func() {
 		var err error
 		for range pings { // each times out within a second
-			if _, err = g.list.Ping(name, addr); err == nil || ctx.Err() != nil {
+			if _, err = g.list.Load().Ping(name, addr); err == nil || ctx.Err() != nil {
 				break
 			}
 		}

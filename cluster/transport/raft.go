@@ -53,6 +53,7 @@ type Raft struct {
 	*raft.NetworkTransport
 	Dialer
 	stream *stream
+	moves  moves
 }
 
 // RaftConfig describes the Raft port of a node.
@@ -89,32 +90,32 @@ func NewRaft(l net.Listener, cfg RaftConfig) *Raft {
 }
 
 // withID is the address that stream.Dial takes apart again.
-func withID(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
-	return target + "/" + raft.ServerAddress(id)
+func (r *Raft) withID(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
+	return r.Locate(raft.Server{ID: id, Address: target}).Address + "/" + raft.ServerAddress(id)
 }
 
 func (r *Raft) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	return r.NetworkTransport.AppendEntriesPipeline(id, withID(id, target))
+	return r.NetworkTransport.AppendEntriesPipeline(id, r.withID(id, target))
 }
 
 func (r *Raft) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return r.NetworkTransport.AppendEntries(id, withID(id, target), req, resp)
+	return r.NetworkTransport.AppendEntries(id, r.withID(id, target), req, resp)
 }
 
 func (r *Raft) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return r.NetworkTransport.RequestVote(id, withID(id, target), req, resp)
+	return r.NetworkTransport.RequestVote(id, r.withID(id, target), req, resp)
 }
 
 func (r *Raft) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return r.NetworkTransport.RequestPreVote(id, withID(id, target), req, resp)
+	return r.NetworkTransport.RequestPreVote(id, r.withID(id, target), req, resp)
 }
 
 func (r *Raft) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return r.NetworkTransport.InstallSnapshot(id, withID(id, target), req, resp, data)
+	return r.NetworkTransport.InstallSnapshot(id, r.withID(id, target), req, resp, data)
 }
 
 func (r *Raft) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return r.NetworkTransport.TimeoutNow(id, withID(id, target), req, resp)
+	return r.NetworkTransport.TimeoutNow(id, r.withID(id, target), req, resp)
 }
 
 // stream carries raft over TCP, with TLS if there are settings for it. Unlike raft's own

@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/seatkeeper/seatkeeper/cluster/storage"
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+)
+
+// maxGossipKeys allows for several rotations that were interrupted. A packet that fits no key is
+// tried with all of them.
+const maxGossipKeys = 8
+
+// configuredKeys are the gossip keys of the config; mu orders all changes of keys.
+type configuredKeys struct {
+	mu   sync.Mutex
+	keys [][]byte
+}
+
+// SetGossipKeys takes the keys of a config that was read again: the first one encrypts, all of them
+// decrypt. Keys from ChangeGossipKeys stay unless those of the config have changed. Gossip without keys
+// cannot be given any without a restart.
+func (n *Node) SetGossipKeys(configured [][]byte) error {
+	if n.gossip == nil {
+		return nil
+	}
+	n.configured.mu.Lock()
+	defer n.configured.mu.Unlock()
+	keys, rotated, err := storage.GossipKeys(n.cfg.DataDir, configured)
+	if err == nil {
+		err = n.gossip.SetKeys(keys)
+	}
+	if err != nil || rotated {
+		return err
+	}
+	n.configured.keys = configured
+	return storage.ForgetGossipKeys(n.cfg.DataDir)
+}
+
+// ChangeGossipKeys makes this node use the keys of these ids, also after a restart, and returns the
+// ids in use. fresh may be one that it does not have yet. Without ids nothing changes.
+func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error) {
+	n.configured.mu.Lock()
+	defer n.configured.mu.Unlock()
+	switch {
+	case n.gossip == nil || len(n.configured.keys) == 0:
+		return nil, errors.New("gossip is not encrypted: set gossip.key on all nodes and restart them")
+	case len(ids) > maxGossipKeys:
+		return nil, fmt.Errorf("%d gossip keys: a node takes %d at most", len(ids), maxGossipKeys)
+	case len(fresh) != 0 && len(fresh) != gossipKeyLen:
+		return nil, fmt.Errorf("gossip key has %d bytes: want %d", len(fresh), gossipKeyLen)
+	}
+	known := append(n.gossip.Keys(), fresh)
+	var keys [][]byte
+	for _, id := range ids {
+		at := slices.IndexFunc(known, func(key []byte) bool { return len(key) > 0 && transport.GossipKeyID(key) == id })
+		if at < 0 {
+			return nil, fmt.Errorf("%s has no gossip key %.20q: is another rotation under way?", n.id, id)
+		}
+		keys = append(keys, known[at])
+	}
+	if len(keys) > 0 {
+		if err := storage.WriteGossipKeys(n.cfg.DataDir, n.configured.keys, keys); err != nil {
+			return nil, err
+		}
+		if err := n.gossip.SetKeys(keys); err != nil {
+			return nil, err
+		}
+		n.log.Info("gossip keys changed", "ids", ids)
+	}
+	for _, key := range n.gossip.Keys() {
+		inUse = append(inUse, transport.GossipKeyID(key))
+	}
+	return inUse, nil
+}
+
+// gossipKeysAtStart returns the keys that gossip begins with.
+func gossipKeysAtStart(cfg Config) ([][]byte, error) {
+	keys, rotated, err := storage.GossipKeys(cfg.DataDir, cfg.GossipKeys)
+	if err != nil {
+		return nil, err
+	}
+	if !rotated {
+		return keys, storage.ForgetGossipKeys(cfg.DataDir)
+	}
+	cfg.Logger.Warn("gossip uses the rotated key in the data directory: write it into the config, or this node cannot join with an empty directory")
+	return keys, nil
+}

@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// followMoves keeps both ports informed of where the members are. It runs on every node.
+func (n *Node) followMoves(ctx context.Context) {
+	ticker := time.NewTicker(memberInterval)
+	defer ticker.Stop()
+	for {
+		servers := n.configuration().Servers
+		var ids []string
+		for _, s := range servers {
+			ids = append(ids, string(s.ID))
+		}
+		n.gossip.Expect(ids)
+		bounded, cancel := context.WithTimeout(ctx, n.askBound())
+		n.locator.FollowMoves(bounded, servers, n.gossiped())
+		cancel()
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// located returns the members with the addresses at which they are dialled.
+func (n *Node) located() []raft.Server {
+	servers := slices.Clone(n.configuration().Servers)
+	if n.locator != nil {
+		for i, s := range servers {
+			servers[i] = n.locator.Locate(s)
+		}
+	}
+	return servers
+}
+
+// addressChanges writes confirmed moves into the configuration, the leader's own too.
+func (n *Node) addressChanges() (changes []memberChange) {
+	servers := n.configuration().Servers
+	for _, s := range servers {
+		to := string(n.locator.MovedTo(s))
+		// Raft takes no two servers of one address, so two that have swapped theirs would wait for
+		// each other. Until it is free, the address is spelled with a zero before its port.
+		for slices.ContainsFunc(servers, func(o raft.Server) bool { return o.ID != s.ID && string(o.Address) == to }) {
+			host, port, _ := net.SplitHostPort(to)
+			to = net.JoinHostPort(host, "0"+port)
+		}
+		if to != "" && to != string(s.Address) {
+			changes = append(changes, memberChange{"has a new address", s.Suffrage == raft.Voter, Member{ID: string(s.ID), RaftAddress: to}})
+		}
+	}
+	return changes
+}

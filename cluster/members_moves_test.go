@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestAllNodesComeBackAtOtherAddresses(t *testing.T) {
+	for name, address := range map[string]func(old []*Node, i int) string{
+		"new":     func(_ []*Node, i int) string { return fmt.Sprintf("127.0.1.%d:7801", i+1) },
+		"swapped": func(old []*Node, i int) string { return old[(i+1)%3].raftAddress },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onWires(t, func(t *testing.T) {
+				old := startThree(t)
+				before := propose(t, leaderOf(t, old...))
+				for _, n := range old {
+					crash(t, n)
+				}
+				var nodes []*Node
+				for i, n := range old {
+					cfg := n.cfg
+					cfg.RaftAddr, cfg.GossipAddr, cfg.Join = address(old, i), fmt.Sprintf("127.0.1.%d:7802", i+1), []string{"127.0.1.1:7802"}
+					nodes = append(nodes, start(t, cfg))
+				}
+				for _, n := range nodes {
+					eventually(t, "the configuration has its new address", func() bool { return nodes[0].servers()[n.ID()] == serverOf(n.self()) })
+				}
+				if after := propose(t, leaderOf(t, nodes...)); after.Index <= before.Index {
+					t.Errorf("the log went from %d to %d", before.Index, after.Index)
+				}
+			})
+		})
+	}
+}
+
+func TestAFalseAddressInGossipIsNotFollowed(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		outsider := start(t, testConfig(t, "outsider", t.TempDir(), 1))
+		time.Sleep(3 * memberInterval) // all have published what they are
+		leader := leaderOf(t, nodes...)
+		subject, before := others(nodes, leader)[0], leader.located()
+		for _, address := range []string{"127.0.9.9:7801", outsider.raftAddress} {
+			claim := subject.self()
+			claim.RaftAddress = address
+			must(t, subject.gossip.Publish(claim))
+			time.Sleep(5 * memberInterval)
+			if !slices.ContainsFunc(leader.gossiped(), func(m Member) bool { return m.RaftAddress == address }) {
+				t.Fatal("the claim has not arrived")
+			}
+			for _, now := range [][]raft.Server{leader.located(), leader.configuration().Servers} {
+				if !slices.Equal(now, before) {
+					t.Errorf("members are at %v, want %v", now, before)
+				}
+			}
+		}
+	})
+}
+
+// The first node of a grown cluster has no join address, and the others may name nodes that are gone.
+func TestGossipFindsAMemberSoonAfterItIsBack(t *testing.T) {
+	onWires(t, func(t *testing.T) {
+		nodes := startThree(t)
+		time.Sleep(2 * memberInterval)
+		away := nodes[2]
+		crash(t, away)
+		time.Sleep(2 * time.Minute) // memberlist forgets it
+		cfg := away.cfg
+		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), nil
+		start(t, cfg)
+		time.Sleep(3 * time.Second)
+		if !nodes[0].aliveInGossip(away.ID()) {
+			t.Errorf("it is back, and still counts as failed: %+v", nodes[0].Peers())
+		}
+	})
+}
