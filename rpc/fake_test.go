@@ -257,6 +257,8 @@ func (n *fakeNode) AddPeer(_ context.Context, ref, address string) (string, erro
 	return ref + "@" + address, nil
 }
 
+func (n *fakeNode) ChangeGossipKeys(ids []string, _ []byte) ([]string, error) { return ids, nil }
+
 func (n *fakeNode) ReplacePeer(_ context.Context, old, next string, begun bool) (cluster.Replacement, error) {
 	if !n.Leading() {
 		return cluster.Replacement{}, &cluster.NotLeaderError{}

@@ -20,6 +20,8 @@ type membership interface {
 	AddPeer(ctx context.Context, ref, address string) (id string, err error)
 	// ReplacePeer does one step of a replacement.
 	ReplacePeer(ctx context.Context, old, next string, begun bool) (cluster.Replacement, error)
+	// ChangeGossipKeys is about this node alone, whether it leads or not.
+	ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error)
 }
 
 // membershipService serves Membership.
@@ -77,6 +79,15 @@ func (h *membershipService) ReplacePeer(ctx context.Context, r *pb.ReplacePeerRe
 		return nil, membershipError(err)
 	}
 	return &pb.ReplacePeerResponse{Old: x.Old, New: x.New, Done: x.Done, Step: x.Step}, nil
+}
+
+// GossipKeys implements pb.MembershipServer.
+func (h *membershipService) GossipKeys(_ context.Context, r *pb.GossipKeysRequest) (*pb.GossipKeysResponse, error) {
+	ids, err := h.s.cfg.Node.ChangeGossipKeys(r.GetKeyIds(), r.GetNewKey())
+	if err != nil {
+		return nil, membershipError(err)
+	}
+	return &pb.GossipKeysResponse{Id: h.s.cfg.Node.ID(), KeyIds: ids}, nil
 }
 
 // membershipError makes a refusal of what the node says no to.

@@ -13,8 +13,11 @@ import (
 
 // resetAdmin makes an admin's token in the place of lost ones.
 func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
+	if dir == "" && a.Cfg.File != "" {
+		dir = a.Cfg.DataDir
+	}
 	if dir == "" {
-		return cli.Usagef("--reset needs --data-dir: the data directory of the node that leads, on this machine (seatkeeper status says which leads)")
+		return cli.Usagef("--reset needs --data-dir or --config: the data directory of the node that leads, on this machine (seatkeeper status says which leads)")
 	}
 	text, id, digest := MintToken()
 	path, err := server.WriteReset(dir, id, digest)

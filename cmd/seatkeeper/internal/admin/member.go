@@ -74,6 +74,7 @@ was rebuilt with an empty data directory at its old address has a new id and, by
 may be OLD and NEW at once; OLD is then removed first, because raft takes no two servers of
 one address.
 
+It waits while gossip takes a silent OLD for alive, and refuses an OLD that answers.
 After each step a majority of voters answers, else it is refused. An interrupted
 replacement goes on when the command is given again.`,
 		Args: cobra.ExactArgs(2),
@@ -259,6 +260,7 @@ func peerIDs(ctx context.Context, a *cli.App) (ids []cobra.Completion, err error
 	if err != nil {
 		return nil, err
 	}
+	cfg.UseNodeTLS()
 	c, err := cli.DialCluster(cfg.Client, cli.CompletionTimeout)
 	if err != nil {
 		return nil, err

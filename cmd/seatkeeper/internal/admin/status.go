@@ -216,7 +216,7 @@ func OperatorCommand(a *cli.App) *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	raft.AddCommand(listPeersCommand(a), addPeerCommand(a), replacePeerCommand(a), removePeerCommand(a), transferLeaderCommand(a))
-	cmd.AddCommand(raft, autopilotCommand(a), upgradeStateCommand(a), recoverCommand(a))
+	cmd.AddCommand(raft, autopilotCommand(a), gossipCommand(a), upgradeStateCommand(a), recoverCommand(a))
 	return cmd
 }
 
@@ -292,10 +292,17 @@ refused: stop it first.`,
 func transferLeaderCommand(a *cli.App) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
-		Use:   "transfer-leader",
-		Short: "Hand leadership to another node (Consul's flag: --id)",
-		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use:               "transfer-leader [ID]",
+		Short:             "Hand leadership to another node, named by id or name (Consul's flag: --id)",
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: completePeers(a, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				if to != "" && to != args[0] {
+					return cli.Usagef("%s or %s? name one node", args[0], to)
+				}
+				to = args[0]
+			}
 			c, err := a.Dial(0)
 			if err != nil {
 				return err

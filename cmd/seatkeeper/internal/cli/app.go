@@ -39,6 +39,8 @@ type App struct {
 	// begun is true once a command's own code runs: an error before that is about
 	// how the command was typed.
 	begun bool
+	// status is the last line of NotifyStatus.
+	status string
 }
 
 // RunLine runs one command line and returns the exit code.
@@ -127,6 +129,7 @@ func (a *App) Prepare(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	cfg.UseNodeTLS()
 	a.Cfg = cfg
 	if cfg.Client.Format == "csv" && cmd.Annotations["csv"] != "" {
 		return nil

@@ -40,6 +40,21 @@ func notifyOf(c chan<- os.Signal, signals []os.Signal) {
 // NotifyReady reports to the supervisor that it serves and takes signals, by systemd's
 // protocol (Type=notify); where nobody wants to know it does nothing.
 func (a *App) NotifyReady() error {
+	err := a.notify("READY=1")
+	_ = a.NotifyStatus("") // takes back what it waited for; the supervisor may have stopped listening
+	return err
+}
+
+// NotifyStatus gives the supervisor a line for "systemctl status".
+func (a *App) NotifyStatus(text string) error {
+	if text == a.status {
+		return nil
+	}
+	a.status = text
+	return a.notify("STATUS=" + OneLine(text))
+}
+
+func (a *App) notify(state string) error {
 	socket, _ := a.LookupEnv("NOTIFY_SOCKET")
 	if socket == "" {
 		return nil
@@ -49,6 +64,6 @@ func (a *App) NotifyReady() error {
 		return err
 	}
 	defer conn.Close()
-	_, err = conn.Write([]byte("READY=1"))
+	_, err = conn.Write([]byte(state))
 	return err
 }

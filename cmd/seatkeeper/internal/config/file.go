@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"reflect"
 	"slices"
@@ -100,8 +101,8 @@ func (l *Loaded) refused(found []Problem) error {
 	for i := range found {
 		p := &found[i]
 		tk := l.places[p.Key]
-		if source := l.Origin[p.Key]; strings.HasPrefix(source, "env ") || source == "flag" {
-			p.Message += " (from " + source + ")"
+		if l.overridden(p.Key) {
+			p.Message += " (from " + l.Origin[p.Key] + ")"
 			continue
 		}
 		if tk == nil {
@@ -112,9 +113,17 @@ func (l *Loaded) refused(found []Problem) error {
 	return &Error{File: l.File, Problems: found}
 }
 
+// overridden reports whether a variable or a flag has set a key.
+func (l *Loaded) overridden(key string) bool {
+	return strings.HasPrefix(l.Origin[key], "env ") || l.Origin[key] == "flag"
+}
+
 func (l *Loaded) readFile() error {
 	fail := func(p Problem) error { return &Error{File: l.File, Problems: []Problem{p}} }
 	data, err := files.ReadLimited(l.File, maxConfigBytes)
+	if errors.Is(err, fs.ErrPermission) {
+		return fail(Problem{Message: files.Message(err) + ": run this as its owner, or give it to the server's user (chown seatkeeper: " + l.File + ")"})
+	}
 	if err != nil {
 		return fail(Problem{Message: files.Message(err) + ": write one with seatkeeper config init"})
 	}

@@ -135,6 +135,7 @@ func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, erro
 	if err != nil {
 		return nil, err
 	}
+	cfg.UseNodeTLS()
 	a.Cfg = cfg
 	return rest, nil
 }

@@ -1,0 +1,41 @@
+package config
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// UseNodeTLS completes the client's settings from those of a node with TLS, so that commands on its
+// machine need only --config: its address, https, its CA and, where clients must show a certificate,
+// its own.
+func (l *Loaded) UseNodeTLS() {
+	if l.TLS.Cert == "" {
+		return
+	}
+	c := &l.Client
+	derive := func(key string, setting *string, value string) {
+		if *setting != value {
+			*setting, l.Origin[key] = value, "tls"
+		}
+	}
+	addresses := SplitList(c.Addr)
+	if c.Addr == Default().Client.Addr && !l.overridden("client.addr") { // config init writes the default out
+		addresses = []string{Advertised(l.API.Bind, l.API.Advertise)}
+	}
+	for i, address := range addresses {
+		if hostPort, _, err := client.HostPort(address); err == nil && !strings.Contains(address, "://") {
+			addresses[i] = "https://" + hostPort
+		}
+	}
+	derive("client.addr", &c.Addr, strings.Join(addresses, ","))
+	if !strings.Contains(strings.ToLower(c.Addr), "https://") {
+		return
+	}
+	derive("client.cacert", &c.CACert, cmp.Or(c.CACert, l.TLS.CA))
+	if c.ClientCert == "" && l.TLS.ClientCerts == ClientCertsRequired {
+		derive("client.client_cert", &c.ClientCert, l.TLS.Cert)
+		derive("client.client_key", &c.ClientKey, l.TLS.Key)
+	}
+}
