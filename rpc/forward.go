@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
@@ -90,6 +91,31 @@ func (p *peerConns) to(address string) (*grpc.ClientConn, error) {
 	}
 	p.conns[address] = c
 	return c, nil
+}
+
+// drop closes a connection, so that the next call makes a new one.
+func (p *peerConns) drop(address string, c *grpc.ClientConn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.conns[address] == c {
+		delete(p.conns, address)
+		_ = c.Close()
+	}
+}
+
+// status asks a node for its own view of itself. A connection that stands and stays silent is given
+// up: after a cut, TCP waits for as long again before it repeats what was lost.
+func (p *peerConns) status(ctx context.Context, address string) (*pb.StatusResponse, error) {
+	conn, err := p.to(address)
+	if err != nil {
+		return nil, err
+	}
+	stood := conn.GetState() == connectivity.Ready
+	st, err := pb.NewClusterClient(conn).Status(ctx, &pb.StatusRequest{Stale: true})
+	if stood && status.Code(err) == codes.DeadlineExceeded {
+		p.drop(address, conn)
+	}
+	return st, err
 }
 
 func (p *peerConns) dropAll() {
@@ -210,11 +236,7 @@ func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[st
 			continue
 		}
 		wg.Go(func() {
-			conn, err := s.peers.to(p.APIAddress)
-			if err != nil {
-				return
-			}
-			st, err := pb.NewClusterClient(conn).Status(ctx, &pb.StatusRequest{Stale: true})
+			st, err := s.polled.status(ctx, p.APIAddress)
 			if err != nil {
 				return
 			}

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	grpchealth "google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 )
 
@@ -83,4 +85,29 @@ func TestAnotherNodeIsReachedAsSoonAsItIsBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A short cut is over before keepalive notices it.
+func TestStatusReachesANodeRightAfterAShortCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, node := bufconn.Listen(1<<16), grpc.NewServer()
+		go func() { _ = node.Serve(l) }()
+		defer node.Stop()
+		var cuts atomic.Int32
+		peers := newPeerConns(nil)
+		defer peers.close()
+		peers.reach = func(ctx context.Context, _ string) (net.Conn, error) {
+			c, err := l.DialContext(ctx)
+			return cutConn{c, &cuts, cuts.Load()}, err
+		}
+		const answered = codes.Unimplemented
+		for i, want := range []codes.Code{answered, codes.DeadlineExceeded, answered} {
+			ctx, cancel := context.WithTimeout(t.Context(), DefaultStatusWait)
+			if _, err := peers.status(ctx, "n2:7800"); status.Code(err) != want {
+				t.Errorf("call %d: %v, want %v", i+1, err, want)
+			}
+			cancel()
+			cuts.Store(1)
+		}
+	})
 }

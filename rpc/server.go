@@ -38,6 +38,7 @@ type Server struct {
 	auth      auth.Authenticator
 	known     knownTenants
 	peers     *peerConns
+	polled    *peerConns // for status alone, which closes those that are silent
 	waiters   *waitRoom
 	watch     *watch
 	pipelines atomic.Int64
@@ -83,6 +84,7 @@ func New(cfg Config) (*Server, error) {
 		auth:      auth.Authenticator{Node: cfg.Node, TokensRequired: cfg.TokensRequired, BindUser: cfg.BindUser, PeerName: cfg.PeerName},
 		known:     knownTenants{node: cfg.Node},
 		peers:     newPeerConns(cfg.PeerTLS),
+		polled:    newPeerConns(cfg.PeerTLS),
 		waiters:   newWaitRoom(cfg.Waiters),
 		watch:     newWatch(cfg.Node),
 		streamed:  semaphore.NewWeighted(streamedAtOnce),
@@ -247,6 +249,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.grpc.Stop()
 	_ = s.http.Close()
 	s.peers.close()
+	s.polled.close()
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
