@@ -17,6 +17,9 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 		return nil, apierror.Invalid("file is missing: send the signed licence file")
 	}
 	l, err := license.Verify(r.GetFile(), *h.s.trusted.Load())
+	if license.CodeOf(err) == license.UntrustedKey {
+		err = fmt.Errorf("%w (in the config of %s, and of every other node)", err, h.s.cfg.Node.ID())
+	}
 	if err != nil {
 		return nil, licenceRefusal(err)
 	}
