@@ -216,6 +216,23 @@ func TestUnitsAreHardened(t *testing.T) {
 
 // What the package installs must be there, and what a unit or an example starts must be in
 // the package or the image.
+func TestSupervisorsNeverGiveUpOnANode(t *testing.T) {
+	for file, lines := range map[string][]string{
+		"systemd/seatkeeper.service": {"StartLimitIntervalSec=0", "Restart=on-failure", "RestartSec=5", "CacheDirectory=seatkeeper"},
+		"compose/compose.yaml":       {"  restart: unless-stopped"},
+	} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range lines {
+			if !strings.Contains(string(text), "\n"+line+"\n") {
+				t.Errorf("%s lacks %q", file, line)
+			}
+		}
+	}
+}
+
 func TestPackageHasTheAgentsFiles(t *testing.T) {
 	text, err := os.ReadFile("nfpm.yaml")
 	if err != nil {

@@ -6,8 +6,9 @@ name: seatkeeper
 x-node: &node
   image: seatkeeper:${SEATKEEPER_VERSION:?set it in .env to the version of the image}
   command: [server, --config, /etc/seatkeeper/seatkeeper.yaml]
-  # A node ends itself when its disk or its log cannot be trusted.
-  restart: on-failure
+  # A node ends itself when its disk or its log cannot be trusted. on-failure would leave all
+  # nodes down after a restart of Docker, which stops them in order.
+  restart: unless-stopped
   # A stop hands leadership on and answers what is in flight; that takes up to nine seconds.
   stop_grace_period: 20s
   healthcheck:

@@ -180,12 +180,13 @@ gossip:
   bind: {{.Gossip.Bind}}
   # advertise: node-1.example.com:7802
   key: {{.Gossip.Key}}
-  # To replace the key without a stop: keys: [old, new] on all nodes and SIGHUP, then
-  # keys: [new, old] and SIGHUP, then key: new. The first one encrypts.
+  # seatkeeper operator gossip rotate-key replaces it. To do that by hand, use keys in place of
+  # key: the first one encrypts, all decrypt.
   # keys: [old, new]
 
 # How many nodes must see each other before the first one starts the cluster: 3 for
-# three nodes, the same on all of them. 0 only ever joins an existing cluster.
+# three nodes, the same on all of them. 0 only ever joins an existing cluster. The highest
+# value among the members is how many of them vote.
 bootstrap_expect: {{.BootstrapExpect}}
 
 # Gossip addresses of other nodes; one that answers is enough.
@@ -202,7 +203,7 @@ log:
   format: {{.Log.Format}}
 
 # A file for all that this node applies, one JSON object a line, to be read with
-# seatkeeper debug log. It grows without end and nobody waits for it.
+# seatkeeper debug log. Nobody waits for it. To rotate it, move it away and send SIGHUP.
 # audit:
 #   file: /var/log/seatkeeper/applied.jsonl
 

@@ -47,7 +47,10 @@ func ServerCommand(a *cli.App) *cobra.Command {
 		Long: `Runs one node until SIGINT or SIGTERM, then hands leadership on and stops. SIGHUP reads
 the config file and the certificates again: log.level, trusted_keys, limits.in_flight…, disk, the
 gossip keys and the files under tls change at once, all else at the next start; the log names what
-waits for it.`,
+waits for it. SIGHUP also reopens the audit log.
+
+A node waits at its start for its disk, its addresses, its name in DNS and a clock that is
+behind its certificate. Servers are supported on Linux only.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -75,6 +78,12 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	log := NewLogger(l.Log, a.Stderr)
 	book := logbook.New(log.GetLevel())
 	log.RegisterSink(book)
+	if runtime.GOOS != "linux" {
+		log.Warn("servers are supported on Linux only: use this one for trials")
+	}
+	if !awaitMachine(ctx, a, l, log, stopped) {
+		return nil
+	}
 	if err := storage.CheckSpent(l.DataDir); err != nil { // before any port is open
 		return startError(err)
 	}
@@ -105,6 +114,9 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	node, err := cluster.Start(tune(settings))
 	if err != nil {
 		return startError(err)
+	}
+	if err := storage.NoteMount(mountNote(a, l), l.DataDir); err != nil { // usual in containers, whose volumes are never late
+		log.Info("the disk of the data directory is not noted: mount it before each start", "error", err)
 	}
 	var running atomic.Pointer[config.Loaded]
 	running.Store(l)
@@ -148,6 +160,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		case <-ctx.Done():
 			return stopNode(context.WithoutCancel(ctx), node, api, log)
 		case <-reloads:
+			node.ReopenAuditLog()
 			running.Store(reload(a, running.Load(), log, api, node, keys))
 			book.SetLevel(log.GetLevel())
 		case err := <-ended:
