@@ -20,9 +20,9 @@ func rootCommand(a *cli.App) *cobra.Command {
 		Short: "Keeps floating licence seats on a cluster of three to five nodes",
 		Long: `Seatkeeper keeps floating licence seats on a cluster of three to five nodes.
 
-Try it:        seatkeeper dev
-Take a seat:   seatkeeper run cad -- CMD…
-Look:          seatkeeper status
+    Try it:        seatkeeper dev
+    Take a seat:   seatkeeper run cad -- CMD…
+    Look:          seatkeeper status
 
 Settings come from flags, then SEATKEEPER_* variables, then the config file, then
 defaults ("seatkeeper config show" says which). Exit codes: 0 ok, 1 error, 2 usage
