@@ -136,15 +136,24 @@ func TestComposeFileIsThatOfASafeCluster(t *testing.T) {
 // installBlocks are the shell blocks of a section of docs/install.md.
 func installBlocks(t *testing.T, title string) []string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/install.md")
+	return shellBlocks(sectionOf(t, "docs/install.md", title))
+}
+
+func sectionOf(t *testing.T, document, title string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../" + document)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, page, found := strings.Cut(string(text), "\n## "+title+"\n")
 	if !found {
-		t.Fatalf("docs/install.md has no section %q", title)
+		t.Fatalf("%s has no section %q", document, title)
 	}
 	page, _, _ = strings.Cut(page, "\n## ")
+	return page
+}
+
+func shellBlocks(page string) []string {
 	var blocks []string
 	for _, m := range regexp.MustCompile("(?s)\n( *)```sh\n(.*?)\n *```").FindAllStringSubmatch(page, -1) {
 		blocks = append(blocks, strings.ReplaceAll("\n"+m[2], "\n"+m[1], "\n")) // as it is shown

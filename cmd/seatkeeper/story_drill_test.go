@@ -251,12 +251,13 @@ func (d *drill) loseAndReplace() {
 		d.t.Fatal(err)
 	}
 	d.Nodes = append(d.Nodes, fresh)
-	eventually(d.t, "the new node votes in place of the lost one", func() error {
-		if code, _, stderr := run(d.t, d.admin, "operator", "raft", "replace-peer", lost.Name, fresh.Name); code != cli.ExitOK {
-			return errors.New(stderr)
+	eventually(d.t, "the new node to be ready, as systemctl waits for", func() error {
+		if !strings.Contains(d.logOf(fresh), "ready") {
+			return errors.New(fresh.LastLog())
 		}
 		return nil
 	})
+	d.cli(cli.ExitOK, d.admin, "operator", "raft", "replace-peer", lost.Name, fresh.Name)
 	d.Nodes = without(d.Nodes, lost)
 	for _, n := range d.Nodes { // who starts again finds those who are there
 		d.changeConfig(n, n, func(c *config.Config) {
