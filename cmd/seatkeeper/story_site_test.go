@@ -219,5 +219,18 @@ func TestSiteOnQuietDays(t *testing.T) {
 		s.sh(on("systemctl start seatkeeper", 3)) // with the old key in its config
 		s.healthy(3)
 		s.until("seatkeeper operator gossip list-keys", keys, 1)
+		s.until(on("SEATKEEPER_TOKEN_FILE=/root/admin.token seatkeeper doctor -q --config "+nodeConfig+" || true", 2), "WARN  gossip/key", 1)
+	})
+	s.step("another CA", func() {
+		trust := "\nfor i in 1 2 3; do scp pki/ca.pem node-$i:/etc/seatkeeper/ca.pem; done\n" + on("chown seatkeeper: /etc/seatkeeper/*; systemctl reload seatkeeper", 1, 2, 3)
+		s.sh("seatkeeper tls ca create --dir next; cat next/ca.pem >>pki/ca.pem" + trust)
+		s.sh("for i in 1 2 3; do seatkeeper tls cert create node-$i --dir next --host node-$i.example.com; " + copyPair("next/node-$i", "node-$i") + "; done")
+		s.sh("cp next/ca.pem pki" + trust)
+		s.healthy(3)
+	})
+	s.step("mistakes", func() {
+		s.sh(on(editConfig("/trusted_keys/d")+"; systemctl reload seatkeeper", 1, 2, 3))
+		s.until("! seatkeeper license apply floating.lic", "in the config of node-", 1)
+		s.until(on("chown root "+nodeConfig+"; ! systemctl restart seatkeeper", 3), "chown seatkeeper: "+nodeConfig, 1)
 	})
 }

@@ -304,7 +304,7 @@ func (d *Doctor) judgeGossipKeys(nodes []*Visit) {
 	}
 	if d.Server != nil {
 		if keys, err := d.Server.Gossip.GossipKeys(); err == nil && len(keys) > 0 {
-			id := transport.GossipKeyID(keys[0])
+			id := transport.GossipKeyID(d.gossipKeyInUse(keys))
 			by[id] = append(by[id], d.Server.File)
 		}
 	}

@@ -1,0 +1,15 @@
+package doctor
+
+import "github.com/seatkeeper/seatkeeper/cluster/storage"
+
+// gossipKeyInUse returns the key that this host's node encrypts with, and warns if its config is
+// behind a rotation.
+func (d *Doctor) gossipKeyInUse(configured [][]byte) []byte {
+	keys, rotated, _ := storage.GossipKeys(d.Server.DataDir, configured)
+	if !rotated {
+		return configured[0]
+	}
+	d.warn("gossip/key", "", d.Server.File+" has the gossip key from before a rotation: with an empty data directory this node could not join",
+		"set gossip.key to what seatkeeper operator gossip rotate-key printed, and reload")
+	return keys[0]
+}
