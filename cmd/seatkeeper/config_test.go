@@ -12,10 +12,11 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
+	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
 func noEnv(string) (string, bool) { return "", false }
@@ -153,7 +154,7 @@ func TestYAMLIsReadAsWindowsSavesIt(t *testing.T) {
 		if l, err := config.Load(write(t, "node.yaml", saved(settings)), noEnv, nil); err != nil || l.Name != "node-7" {
 			t.Errorf("%s: config %v", how, err)
 		}
-		if src, err := admin.ReadPolicyFile("p.yaml", []byte(saved(policy))); err != nil || len(src.Policy.Groups) != 1 || src.Policy.Groups[0].Members[0] != "jörg" {
+		if src, err := policyfile.Read("p.yaml", []byte(saved(policy))); err != nil || len(src.Policy.Groups) != 1 || src.Policy.Groups[0].Members[0] != "jörg" {
 			t.Errorf("%s: policy %v", how, err)
 		}
 	}
@@ -275,7 +276,7 @@ func TestExcerptShowsTheFaultyLine(t *testing.T) {
 
 func TestNearestKeyFindsWhatWasMeant(t *testing.T) {
 	for typed, want := range map[string]string{"dta_dir": "data_dir", "trusted_key": "trusted_keys", "jion": "join", "zzzzzz": ""} {
-		if got := config.NearestKey(typed, reflect.TypeFor[config.Config]()); got != want {
+		if got := strictyaml.NearestKey(typed, reflect.TypeFor[config.Config]()); got != want {
 			t.Errorf("%q: %q, want %q", typed, got, want)
 		}
 	}

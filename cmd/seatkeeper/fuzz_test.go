@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
 
 // Whatever people and scripts hand to the command line is read, or refused in words that
@@ -25,7 +25,7 @@ func FuzzPolicyFile(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		s, err := admin.ReadPolicyFile("f.yaml", text)
+		s, err := policyfile.Read("f.yaml", text)
 		if err != nil {
 			var e *config.Error
 			if !errors.As(err, &e) || strings.Contains(err.Error(), "\x00") {
@@ -39,11 +39,11 @@ func FuzzPolicyFile(f *testing.F) {
 		if s.Policy.Check() != nil {
 			return // the rules say why not
 		}
-		again, err := admin.WritePolicyFile(s.Policy)
+		again, err := policyfile.Write(s.Policy)
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := admin.ReadPolicyFile("again.yaml", again)
+		back, err := policyfile.Read("again.yaml", again)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, again)
 		}
@@ -66,7 +66,7 @@ func sortedKinds(p lease.Policy) lease.Policy {
 			}
 		}
 	}
-	for _, k := range admin.Kinds() {
+	for _, k := range policyfile.Kinds() {
 		for _, r := range p.Rules {
 			if r.Kind == k {
 				out.Rules = append(out.Rules, r)

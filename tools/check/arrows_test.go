@@ -29,6 +29,8 @@ var arrows = []struct {
 	{"lease/flexnet", nil, "a table of another product's numbers and words"},
 	{"lease/usage", []string{"lease"}, "reports add up the ledger's events and decide nothing"},
 	{"lease/license", []string{"lease"}, "licence files become the words of the rules and know nothing else"},
+	{"lease/policyfile", []string{"lease", "lease/strictyaml"}, "a policy's text means the same to the command line and to the API"},
+	{"lease/strictyaml", nil, "the form of a file is judged without its meaning"},
 	{"lease/offline", []string{"lease"}, "a token is verified where there is neither network nor server"},
 	{"lease/proof", []string{"lease", "lease/license", "lease/offline"}, "a proof is verified inside other people's programs, also without a network"},
 	{"lease/access", []string{"lease"}, "who may ask is judged beside the rules, with their words, and knows nothing else"},
@@ -154,7 +156,7 @@ var keepers = []struct {
 	{"go.opentelemetry.io/otel/sdk", []string{"cmd"}, "where traces go is decided at the top"},
 	{"go.opentelemetry.io/otel/exporters", []string{"cmd"}, "where traces go is decided at the top"},
 	{"go.opentelemetry.io/otel", []string{"cluster", "rpc", "cmd"}, "the rules and the state machine are timed by who calls them"},
-	{"github.com/goccy/go-yaml", []string{"cmd"}, "configuration is read at the top and handed down as values"},
+	{"github.com/goccy/go-yaml", []string{"cmd", "lease/policyfile", "lease/strictyaml"}, "configuration and policies are read once and handed down as values"},
 }
 
 func TestPackagesStayInTheirRooms(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -72,8 +73,8 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if found := src.Policy.Faults(); len(found) > 0 {
-				at := src.placeOf(&pb.PolicyFinding{Rule: int32(found[0].Rule), Group: int32(found[0].Group)})
-				return &config.Error{File: args[0], Problems: []config.Problem{at.problem(found[0].Message + "; nothing changed")}}
+				at := src.PlaceOf(found[0].Rule, found[0].Group)
+				return &config.Error{File: args[0], Problems: []config.Problem{at.Problem(found[0].Message + "; nothing changed")}}
 			}
 			req := &pb.PolicyApplyRequest{Policy: policyMessage(src.Policy), Tenant: tenantOfPolicy(a, src)}
 			if cmd.Flags().Changed("expect-version") {
@@ -95,8 +96,8 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				}
 			}
 			for _, w := range answer.Warnings {
-				at := src.placeOf(w)
-				fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.line, at.column, w.Means, w.Now)
+				at := placeOf(src, w)
+				fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
 			}
 			return a.Print(answer, func(t *cli.Table) {
 				if answer.Unchanged {
@@ -114,13 +115,13 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 
 // readPolicy reads a policy file, or with fromOptions a FlexNet options file with the
 // account of its lines.
-func readPolicy(a *cli.App, name string, fromOptions bool) (*policySource, []license.OptionsLine, error) {
-	data, err := readInput(a, name, maxPolicyInput)
+func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
+	data, err := readInput(a, name, policyfile.MaxBytes)
 	if err != nil {
 		return nil, nil, err
 	}
 	if !fromOptions {
-		src, err := ReadPolicyFile(name, data)
+		src, err := policyfile.Read(name, data)
 		return src, nil, err
 	}
 	o, err := license.ParseOptions(data)
@@ -131,9 +132,9 @@ func readPolicy(a *cli.App, name string, fromOptions bool) (*policySource, []lic
 		}
 		return nil, nil, cli.Exitf(cli.ExitConfig, "%s: %w", name, err)
 	}
-	src := &policySource{file: name, Policy: o.Policy}
-	at := func(line int) place {
-		return place{line: o.Lines[line].Line, column: o.Lines[line].Column, text: o.Lines[line].Text}
+	src := &policyfile.Source{Policy: o.Policy}
+	at := func(line int) policyfile.Place {
+		return policyfile.Place{Line: o.Lines[line].Line, Column: o.Lines[line].Column}
 	}
 	for _, l := range o.OfRule {
 		src.OfRule = append(src.OfRule, at(l))
@@ -165,21 +166,15 @@ func refuseWrongLines(name string, account []license.OptionsLine) error {
 }
 
 // tenantOfPolicy is the tenant a policy is for: what the file says, else the setting.
-func tenantOfPolicy(a *cli.App, src *policySource) string {
+func tenantOfPolicy(a *cli.App, src *policyfile.Source) string {
 	if src.Policy.Tenant != "" {
 		return src.Policy.Tenant
 	}
 	return a.Cfg.Client.Tenant
 }
 
-func (s *policySource) placeOf(f *pb.PolicyFinding) place {
-	switch {
-	case f.Rule >= 0 && int(f.Rule) < len(s.OfRule):
-		return s.OfRule[f.Rule]
-	case f.Group >= 0 && int(f.Group) < len(s.OfGroup):
-		return s.OfGroup[f.Group]
-	}
-	return place{line: 1, column: 1}
+func placeOf(s *policyfile.Source, f *pb.PolicyFinding) policyfile.Place {
+	return s.PlaceOf(int(f.Rule), int(f.Group))
 }
 
 func policyShowCommand(a *cli.App) *cobra.Command {
@@ -201,7 +196,7 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			text, err := WritePolicyFile(p)
+			text, err := policyfile.Write(p)
 			if err != nil {
 				return err
 			}
@@ -284,28 +279,28 @@ func drawChecked(t *cli.Table, name string, list []checked) {
 }
 
 // checkPolicy joins what the file says with what the cluster says of it, in file order.
-func checkPolicy(a *cli.App, command *cobra.Command, src *policySource, account []license.OptionsLine, offline bool) ([]checked, error) {
+func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, account []license.OptionsLine, offline bool) ([]checked, error) {
 	findings, err := findings(a, command, src, offline)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortStableFunc(findings, func(x, y *pb.PolicyFinding) int {
-		return cmp.Or(cmp.Compare(src.placeOf(x).line, src.placeOf(y).line), cmp.Compare(src.placeOf(x).column, src.placeOf(y).column))
+		return cmp.Or(cmp.Compare(placeOf(src, x).Line, placeOf(src, y).Line), cmp.Compare(placeOf(src, x).Column, placeOf(src, y).Column))
 	})
 	if account == nil {
 		var list []checked
 		for _, f := range findings {
-			at := src.placeOf(f)
-			list = append(list, checked{at.line, at.column, f.Severity, "", f.Means, f.Now})
+			at := placeOf(src, f)
+			list = append(list, checked{at.Line, at.Column, f.Severity, "", f.Means, f.Now})
 		}
 		return list, nil
 	}
 	type key struct{ line, column int }
 	said := map[key]*pb.PolicyFinding{}
 	for _, f := range findings {
-		at := src.placeOf(f)
-		if old := said[key{at.line, at.column}]; old == nil || old.Severity == string(lease.FindingOK) {
-			said[key{at.line, at.column}] = f
+		at := placeOf(src, f)
+		if old := said[key{at.Line, at.Column}]; old == nil || old.Severity == string(lease.FindingOK) {
+			said[key{at.Line, at.Column}] = f
 		}
 	}
 	var list []checked
@@ -326,7 +321,7 @@ func checkPolicy(a *cli.App, command *cobra.Command, src *policySource, account 
 	return list, nil
 }
 
-func findings(a *cli.App, cmd *cobra.Command, src *policySource, offline bool) ([]*pb.PolicyFinding, error) {
+func findings(a *cli.App, cmd *cobra.Command, src *policyfile.Source, offline bool) ([]*pb.PolicyFinding, error) {
 	if offline {
 		var list []*pb.PolicyFinding
 		for _, f := range src.Policy.Explain() {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
 
 // docs/policy.md has a row for each section and each field of a rule. Its examples make one policy.
@@ -24,7 +26,7 @@ func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
 		policy += row[1] + ": " + row[2] + "\n"
 	}
 	compareKeys(t, listed, reflect.TypeFor[policyFile]())
-	src, err := ReadPolicyFile("docs/policy.md", []byte(policy))
+	src, err := policyfile.Read("docs/policy.md", []byte(policy))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -251,23 +251,6 @@ var (
 	logStores  = []string{"bolt", "wal"}
 )
 
-// Problem is one thing wrong with a config, at a key, and in a file at a place.
-type Problem struct {
-	Key, Message string
-	Row, Col     int
-	Excerpt      string
-}
-
-func (p Problem) Line(file string) string {
-	if p.Row > 0 {
-		return fmt.Sprintf("%s:%d:%d: %s", file, p.Row, p.Col, p.Message)
-	}
-	if file != "" && p.Key == "" {
-		return fmt.Sprintf("%s: %s", file, p.Message)
-	}
-	return p.Message
-}
-
 // Validate returns what keeps a server from starting with c, in the order of the file.
 func (c *Config) Validate() []Problem {
 	var found []Problem

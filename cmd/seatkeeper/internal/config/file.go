@@ -1,8 +1,6 @@
 package config
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,14 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
 // maxConfigBytes bounds a config file: more is some other file.
@@ -35,13 +30,11 @@ type Loaded struct {
 	places map[string]*token.Token
 }
 
-// Error is returned when a config file or a setting is wrong.
-type Error struct {
-	File     string
-	Problems []Problem
-}
-
-func (e *Error) Error() string { return e.Problems[0].Line(e.File) }
+// A wrong setting is reported like a wrong line of the file, wherever it came from.
+type (
+	Error   = strictyaml.Error
+	Problem = strictyaml.Problem
+)
 
 // Load merges defaults, the file (none if empty), the environment and flags.
 // It checks the form of the values; Validate judges what a server needs.
@@ -108,7 +101,7 @@ func (l *Loaded) refused(found []Problem) error {
 		if tk == nil {
 			continue
 		}
-		p.Row, p.Col, p.Excerpt = tk.Position.Line, tk.Position.Column, Excerpt(tk, reflect.TypeFor[Config]())
+		p.Row, p.Col, p.Excerpt = tk.Position.Line, tk.Position.Column, strictyaml.Excerpt(tk, reflect.TypeFor[Config]())
 	}
 	return &Error{File: l.File, Problems: found}
 }
@@ -127,45 +120,12 @@ func (l *Loaded) readFile() error {
 	if err != nil {
 		return fail(Problem{Message: files.Message(err) + ": write one with seatkeeper config init"})
 	}
-	body, wrong := DecodeYAML(data, &l.Config)
+	body, wrong := strictyaml.Decode(data, &l.Config)
 	if wrong != nil {
 		return fail(*wrong)
 	}
 	l.notePlaces("", body)
 	return nil
-}
-
-// DecodeYAML decodes a file of one document into a struct and returns what it holds, for the places of
-// that; nil if there are only comments. Unknown keys are refused. Editors on Windows put a byte-order mark
-// before it, or save it in UTF-16.
-func DecodeYAML[T any](data []byte, into *T) (ast.Node, *Problem) {
-	wrong := func(err error) *Problem {
-		p := yamlProblem(err, reflect.TypeFor[T]())
-		return &p
-	}
-	data, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return nil, wrong(err)
-	}
-	tree, err := parser.ParseBytes(data, 0)
-	if err != nil {
-		return nil, wrong(err)
-	}
-	if len(tree.Docs) > 1 {
-		return nil, &Problem{Message: "holds more than one YAML document: keep one"}
-	}
-	if len(tree.Docs) == 0 || tree.Docs[0].Body == nil {
-		return nil, nil
-	}
-	body := tree.Docs[0].Body
-	switch body.(type) {
-	case ast.ScalarNode, *ast.SequenceNode:
-		return nil, &Problem{Message: "holds no keys with values: is it another file?"}
-	}
-	if err := yaml.NewDecoder(bytes.NewReader(data), yaml.Strict()).Decode(into); err != nil {
-		return nil, wrong(err)
-	}
-	return body, nil
 }
 
 // notePlaces remembers where each value stands.
@@ -191,51 +151,6 @@ func (l *Loaded) notePlaces(prefix string, node ast.Node) {
 			l.places[fmt.Sprintf("%s[%d]", prefix, i)] = v.GetToken()
 		}
 	}
-}
-
-// yamlProblem puts a decoder's error into our words; of is what was to be decoded.
-func yamlProblem(err error, of reflect.Type) Problem {
-	var ye yaml.Error
-	if !errors.As(err, &ye) || ye.GetToken() == nil {
-		return Problem{Message: strings.ReplaceAll(err.Error(), "\n", "; ")}
-	}
-	tk := ye.GetToken()
-	p := Problem{Message: ye.GetMessage(), Row: tk.Position.Line, Col: tk.Position.Column, Excerpt: Excerpt(tk, of)}
-	found := fmt.Sprintf("%q", tk.Value)
-	if openKeys(of) != nil && !keyForm.MatchString(tk.Value) {
-		found = hidden
-	}
-	var wrong *yaml.TypeError
-	if errors.As(err, &wrong) && wrong.DstType != nil {
-		p.Message = fmt.Sprintf("%s is not what stands here: want %s", found, kindText(wrong.DstType.Kind()))
-	}
-	var unknown *yaml.UnknownFieldError
-	if errors.As(err, &unknown) {
-		p.Message = fmt.Sprintf("unknown key %s", found)
-		if homes := homesOf(tk.Value, of); len(homes) > 0 {
-			p.Message = fmt.Sprintf("key %q does not belong here, but to %s", tk.Value, strings.Join(homes, " or "))
-		} else if near := NearestKey(tk.Value, of); near != "" {
-			p.Message += fmt.Sprintf(": did you mean %q?", near)
-		}
-	}
-	return p
-}
-
-// kindText names what a key takes.
-func kindText(k reflect.Kind) string {
-	switch k {
-	case reflect.Int:
-		return "a whole number"
-	case reflect.Float64:
-		return "a number"
-	case reflect.Bool:
-		return "true or false"
-	case reflect.Slice:
-		return "a list"
-	case reflect.Struct:
-		return "keys with values"
-	}
-	return "a text"
 }
 
 // field is one value of a Config.
@@ -357,61 +272,4 @@ func SplitList(s string) []string {
 		}
 	}
 	return list
-}
-
-// homesOf names the places of a key that is right in itself.
-func homesOf(key string, of reflect.Type) (homes []string) {
-	eachKey(of, "", func(_ reflect.StructField, name, at string) {
-		if name == key {
-			homes = append(homes, cmp.Or(at, "the top level"))
-		}
-	})
-	return homes
-}
-
-// NearestKey finds the key most like a mistyped one, if any is close.
-func NearestKey(typed string, of reflect.Type) string {
-	best, bestDistance := "", 3
-	eachKey(of, "", func(_ reflect.StructField, name, _ string) {
-		if d := editDistance(typed, name); d < bestDistance {
-			best, bestDistance = name, d
-		}
-	})
-	return best
-}
-
-// eachKey visits the keys of a part of the configuration and of those in it; at is the place
-// of the part.
-func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name, at string)) {
-	if of.Kind() == reflect.Slice {
-		of = of.Elem()
-	}
-	if of.Kind() != reflect.Struct {
-		return
-	}
-	for i := range of.NumField() {
-		name, _, _ := strings.Cut(of.Field(i).Tag.Get("yaml"), ",")
-		visit(of.Field(i), name, at)
-		eachKey(of.Field(i).Type, strings.TrimPrefix(at+"."+name, "."), visit)
-	}
-}
-
-// editDistance counts the letters to insert, drop or change (Levenshtein).
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
-			}
-			diagonal, row[j+1] = row[j+1], min(row[j+1]+1, row[j]+1, diagonal+cost)
-		}
-	}
-	return row[len(b)]
 }

@@ -1,6 +1,7 @@
-package admin
+package policyfile
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -10,12 +11,12 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
-// maxPolicyInput bounds a policy file: some times what the ledger takes.
-const maxPolicyInput = 2 << 20
+// MaxBytes bounds a policy file: some times what the ledger takes.
+const MaxBytes = 2 << 20
 
 // policyFile is a policy as people write it: strict YAML, one list for each kind of rule.
 // Where several rules of one kind that is a setting fit a request, one that names the
@@ -92,45 +93,45 @@ func Kinds() (list []lease.RuleKind) {
 	}
 }
 
-// policySource is a policy and where each of its parts stands in a file.
-type policySource struct {
-	file   string
+// Source is a policy and where each of its parts stands in a file.
+type Source struct {
 	Policy lease.Policy
 	// OfRule and OfGroup are the places of rules and groups.
-	OfRule, OfGroup []place
+	OfRule, OfGroup []Place
 }
 
-// place is where something stands, and how it was written.
-type place struct {
-	line, column int
-	text         string
+// Place is where something stands.
+type Place struct {
+	Line, Column int
 	token        *token.Token
 }
 
-// ReadPolicyFile decodes a policy file. Unknown keys and wrong values are refused with
-// line, column and caret.
-func ReadPolicyFile(name string, data []byte) (*policySource, error) {
-	fail := func(p config.Problem) error { return &config.Error{File: name, Problems: []config.Problem{p}} }
-	if len(data) > maxPolicyInput {
-		return nil, fail(config.Problem{Message: fmt.Sprintf("is larger than %d bytes: this is no policy", maxPolicyInput)})
+// Read decodes a policy file. Unknown keys and wrong values are refused with
+// line, column and caret, always as a *strictyaml.Error.
+func Read(name string, data []byte) (*Source, error) {
+	fail := func(p strictyaml.Problem) error {
+		return &strictyaml.Error{File: name, Problems: []strictyaml.Problem{p}}
+	}
+	if len(data) > MaxBytes {
+		return nil, fail(strictyaml.Problem{Message: fmt.Sprintf("is larger than %d bytes: this is no policy", MaxBytes)})
 	}
 	var doc policyFile
-	body, wrong := config.DecodeYAML(data, &doc)
+	body, wrong := strictyaml.Decode(data, &doc)
 	if wrong != nil {
 		return nil, fail(*wrong)
 	}
 	if body == nil { // most likely the command that was to write it failed
-		return nil, fail(config.Problem{Message: "holds no policy: write {} to take all rules away"})
+		return nil, fail(strictyaml.Problem{Message: "holds no policy: write {} to take all rules away"})
 	}
 	places := map[string]*token.Token{}
 	noteTokens("", body, places)
-	s := &policySource{file: name, Policy: lease.Policy{Tenant: doc.Tenant, FoldCase: doc.IgnoreCase}}
-	at := func(path string) place {
+	s := &Source{Policy: lease.Policy{Tenant: doc.Tenant, FoldCase: doc.IgnoreCase}}
+	at := func(path string) Place {
 		tk := places[path]
 		if tk == nil {
-			return place{}
+			return Place{}
 		}
-		return place{line: tk.Position.Line, column: tk.Position.Column, token: tk}
+		return Place{Line: tk.Position.Line, Column: tk.Position.Column, token: tk}
 	}
 	for _, list := range []struct {
 		key    string
@@ -150,7 +151,7 @@ func ReadPolicyFile(name string, data []byte) (*policySource, error) {
 				if key == "" || where.token == nil {
 					where = at(path)
 				}
-				return nil, fail(where.problem(err.Error()))
+				return nil, fail(where.Problem(err.Error()))
 			}
 			s.Policy.Rules = append(s.Policy.Rules, r)
 			s.OfRule = append(s.OfRule, at(path))
@@ -159,11 +160,35 @@ func ReadPolicyFile(name string, data []byte) (*policySource, error) {
 	return s, nil
 }
 
-// problem is what is wrong at a place.
-func (p place) problem(message string) config.Problem {
-	x := config.Problem{Message: message, Row: p.line, Col: p.column}
+// PlaceOf is where the rule or else the group with this index stands; -1 means none.
+func (s *Source) PlaceOf(rule, group int) Place {
+	switch {
+	case rule >= 0 && rule < len(s.OfRule):
+		return s.OfRule[rule]
+	case group >= 0 && group < len(s.OfGroup):
+		return s.OfGroup[group]
+	}
+	return Place{Line: 1, Column: 1}
+}
+
+// ReadUntrusted is Read for a text that came over the network.
+func ReadUntrusted(text string) (*Source, *strictyaml.Problem) {
+	if wrong := strictyaml.CheckPlain(text); wrong != nil {
+		return nil, wrong
+	}
+	s, err := Read("", []byte(text))
+	var wrong *strictyaml.Error
+	if errors.As(err, &wrong) {
+		return nil, &wrong.Problems[0]
+	}
+	return s, nil
+}
+
+// Problem is what is wrong at a place.
+func (p Place) Problem(message string) strictyaml.Problem {
+	x := strictyaml.Problem{Message: message, Row: p.Line, Col: p.Column}
 	if p.token != nil {
-		x.Excerpt = config.Excerpt(p.token, reflect.TypeFor[policyFile]())
+		x.Excerpt = strictyaml.Excerpt(p.token, reflect.TypeFor[policyFile]())
 	}
 	return x
 }
@@ -301,8 +326,8 @@ func spanText(d time.Duration) string {
 	return s
 }
 
-// WritePolicyFile writes a policy as ReadPolicyFile reads it.
-func WritePolicyFile(p lease.Policy) ([]byte, error) {
+// Write writes a policy as Read reads it.
+func Write(p lease.Policy) ([]byte, error) {
 	doc := policyFile{Tenant: p.Tenant, IgnoreCase: p.FoldCase}
 	for _, g := range p.Groups {
 		x := policyGroup{Name: g.Name, Members: g.Members, Priority: g.Priority}

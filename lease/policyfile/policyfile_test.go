@@ -1,4 +1,4 @@
-package admin
+package policyfile
 
 import (
 	"os"
@@ -42,17 +42,17 @@ borrow_low_water: [{feature: cad, seats: 3}]
 // A pipe whose first command failed is empty, and is not to take all rules away.
 func TestOnlyAnExplicitPolicyIsEmpty(t *testing.T) {
 	for _, text := range []string{"", "# nothing\n", "---\n"} {
-		if _, err := ReadPolicyFile("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "write {} to take all rules away") {
+		if _, err := Read("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "write {} to take all rules away") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	if src, err := ReadPolicyFile("p.yaml", []byte("{}\n")); err != nil || len(src.Policy.Rules) > 0 {
+	if src, err := Read("p.yaml", []byte("{}\n")); err != nil || len(src.Policy.Rules) > 0 {
 		t.Errorf("{} gives %+v, %v", src, err)
 	}
 }
 
 func TestAPolicyFileIsReadAndWrittenWhole(t *testing.T) {
-	src, err := ReadPolicyFile("p.yaml", []byte(everyRule))
+	src, err := Read("p.yaml", []byte(everyRule))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,15 +66,15 @@ func TestAPolicyFileIsReadAndWrittenWhole(t *testing.T) {
 	if len(seen) != len(Kinds()) {
 		t.Errorf("%d kinds of rules, want %d: each needs a section", len(seen), len(Kinds()))
 	}
-	text, err := WritePolicyFile(src.Policy)
+	text, err := Write(src.Policy)
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := ReadPolicyFile("again.yaml", text)
+	again, err := Read("again.yaml", text)
 	if err != nil || !reflect.DeepEqual(again.Policy, src.Policy) {
 		t.Errorf("read again: %v\n%s\n%+v\n%+v", err, text, again, src.Policy)
 	}
-	file, err := os.ReadFile("../../../../lease/license/testdata/options.opt")
+	file, err := os.ReadFile("../license/testdata/options.opt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,10 +82,10 @@ func TestAPolicyFileIsReadAndWrittenWhole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, err = WritePolicyFile(o.Policy); err != nil {
+	if text, err = Write(o.Policy); err != nil {
 		t.Fatal(err)
 	}
-	if again, err = ReadPolicyFile("options.yaml", text); err != nil || len(again.Policy.Rules) != len(o.Policy.Rules) {
+	if again, err = Read("options.yaml", text); err != nil || len(again.Policy.Rules) != len(o.Policy.Rules) {
 		t.Errorf("an options file as a policy file: %v", err)
 	}
 }
@@ -104,9 +104,26 @@ func TestAWrongPolicyFileIsRefusedWithItsPlace(t *testing.T) {
 		{"max: []\n---\nmax: []\n", "more than one YAML document"},
 		{"max: [\n", "p.yaml:"},
 	} {
-		_, err := ReadPolicyFile("p.yaml", []byte(c.text))
+		_, err := Read("p.yaml", []byte(c.text))
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%q:\n got %v\nwant %s", c.text, err, c.want)
+		}
+	}
+}
+
+func TestATextFromTheNetworkIsBounded(t *testing.T) {
+	if _, wrong := ReadUntrusted(everyRule); wrong != nil {
+		t.Error(wrong.Message)
+	}
+	for text, want := range map[string]string{
+		"max: " + strings.Repeat("[", 100):   "nested too deeply",
+		"max:\n" + strings.Repeat("- ", 100): "nested too deeply",
+		"max: &a []\nreserve: *a":            "aliases",
+		strings.Repeat("k", 100) + ": []":    "too long for a key",
+		strings.Repeat("#", 300<<10):         "up to 256 KiB",
+	} {
+		if _, wrong := ReadUntrusted(text); wrong == nil || !strings.Contains(wrong.Message, want) {
+			t.Errorf("%.20q: %v, want %s", text, wrong, want)
 		}
 	}
 }

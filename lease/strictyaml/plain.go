@@ -1,0 +1,53 @@
+package strictyaml
+
+import (
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/lexer"
+	"github.com/goccy/go-yaml/token"
+)
+
+// The parser keeps the whole path of each value and the decoder expands aliases, so a small
+// text can take gigabytes. No document of ours comes near these bounds.
+const (
+	maxPlainBytes = 256 << 10
+	maxBrackets   = 8
+	maxIndent     = 64
+	maxKeyBytes   = 64
+)
+
+// CheckPlain refuses a text that would be costly to decode. A server calls it before Decode.
+func CheckPlain(text string) *Problem {
+	if len(text) > maxPlainBytes || !utf8.ValidString(text) {
+		return &Problem{Message: fmt.Sprintf("only UTF-8 of up to %d KiB is read here", maxPlainBytes>>10)}
+	}
+	brackets := 0
+	for _, t := range lexer.Tokenize(text) {
+		wrong, indent := "", 0
+		switch t.Type {
+		case token.SequenceStartType, token.MappingStartType:
+			brackets++
+		case token.SequenceEndType, token.MappingEndType:
+			brackets = max(0, brackets-1)
+		case token.AnchorType, token.AliasType, token.TagType, token.MappingKeyType:
+			wrong = "anchors, aliases and tags are not read here: put a name that begins with &, *, ! or ? in quotes"
+		case token.SequenceEntryType:
+			indent = t.Position.Column
+		case token.MappingValueType:
+			if brackets == 0 {
+				indent = t.Position.Column
+			}
+			if t.Prev != nil && len(t.Prev.Value) > maxKeyBytes {
+				wrong = "this is too long for a key"
+			}
+		}
+		if wrong == "" && (brackets > maxBrackets || indent > maxIndent) {
+			wrong = "this is nested too deeply"
+		}
+		if wrong != "" {
+			return &Problem{Message: wrong, Row: t.Position.Line, Col: t.Position.Column}
+		}
+	}
+	return nil
+}
