@@ -5,7 +5,8 @@
 //
 // One port serves everything. The first bytes of a connection decide: the HTTP/2
 // preface is native gRPC, an HTTP/1 method is JSON (and health, metrics), and
-// anything else closes that connection only. A JSON call is turned into the same
+// anything else closes that connection only. Over TLS, browsers get JSON by HTTP/2 too.
+// A JSON call is turned into the same
 // message that gRPC carries and passes the same interceptor, in this process and
 // without a socket between, so no check can be passed by choosing the other door.
 //

@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// newHandler builds everything that HTTP/1.1 serves; calls go to conn.
+// newHandler builds everything that is not gRPC; calls go to conn.
 func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 	api, err := gateway.NewRoutes(conn)
 	if err != nil {

@@ -129,7 +129,11 @@ func New(cfg Config) (*Server, error) {
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       listener.WithPeer,
 		ErrorLog:          log.New(httpLog{cfg.Logger}, "", 0),
+		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: MaxStreams, WriteByteTimeout: gateway.WriteTimeout},
+		Protocols:         new(http.Protocols),
 	}
+	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetUnencryptedHTTP2(true) // the listener has taken TLS off
 	return s, nil
 }
 

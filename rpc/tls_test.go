@@ -86,7 +86,7 @@ func (p *pki) serve(auth tls.ClientAuthType) func(*Config) {
 	node := p.sign("n1", true)
 	return func(c *Config) {
 		c.PeerName = testPeerName
-		c.TLS = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{node}, ClientCAs: p.roots, ClientAuth: auth, NextProtos: []string{"http/1.1", "h2"}}
+		c.TLS = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{node}, ClientCAs: p.roots, ClientAuth: auth, NextProtos: []string{"h2", "http/1.1"}}
 		c.PeerTLS = func() *tls.Config {
 			return &tls.Config{Certificates: []tls.Certificate{node}, RootCAs: p.roots, ServerName: testPeerName}
 		}
@@ -125,11 +125,19 @@ func TestOnePortServesGRPCAndJSONOverTLS(t *testing.T) {
 	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
 		t.Errorf("JSON over TLS: %d %s", resp.StatusCode, text)
 	}
+	if resp.ProtoMajor != 2 {
+		t.Errorf("a client that offers both is served %s, want HTTP/2", resp.Proto)
+	}
 	if resp.TLS.Version != tls.VersionTLS13 {
 		t.Errorf("TLS version %x, want 1.3", resp.TLS.Version)
 	}
 	if _, err := pb.NewSeatsClient(a.dialTLS(t, p.client())).Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob"}); err != nil {
 		t.Errorf("gRPC over TLS: %v", err)
+	}
+	both := p.client() // as in a program that shares its settings with net/http
+	both.NextProtos = []string{"h2", "http/1.1"}
+	if _, err := pb.NewClusterClient(a.dialTLS(t, both)).Status(t.Context(), &pb.StatusRequest{}); err != nil {
+		t.Errorf("gRPC that also offers HTTP/1.1: %v", err)
 	}
 	old := p.client()
 	old.MaxVersion = tls.VersionTLS12

@@ -1,5 +1,5 @@
 // Package listener is the one port of the API: it bounds connections, completes TLS, and hands
-// each connection to gRPC or HTTP by its first bytes.
+// each connection to gRPC or HTTP by its TLS hello and its first bytes.
 package listener
 
 import (
@@ -35,7 +35,7 @@ type Listener struct {
 
 // New takes over l; tls may be nil.
 func New(l net.Listener, max int, tls *tls.Config, m *metrics.API) *Listener {
-	return &Listener{socket: l, max: max, tls: tls, metrics: m, open: make(map[*capConn]struct{})}
+	return &Listener{socket: l, max: max, tls: notingOffers(tls), metrics: m, open: make(map[*capConn]struct{})}
 }
 
 // accept returns the next connection within the cap. It only fails when the
@@ -130,6 +130,8 @@ type capConn struct {
 	place  *list.Element // in fresh; nil: it left
 	secure *tls.Conn     // nil: plain text
 	unread []byte        // the first bytes, which were read to learn the protocol
+	// offersHTTP1: its TLS hello offered HTTP/1.1, as those of browsers and curl do and those of gRPC seldom.
+	offersHTTP1 bool
 }
 
 func (c *capConn) Read(p []byte) (int, error) {

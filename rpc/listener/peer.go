@@ -22,7 +22,7 @@ type Peer struct {
 	Cert   *x509.Certificate // that the other end has shown and that was verified; may be nil
 }
 
-// WithPeer gives the calls of an HTTP/1 connection its address.
+// WithPeer gives the calls of an HTTP connection its address.
 func WithPeer(ctx context.Context, c net.Conn) context.Context {
 	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()})
 }

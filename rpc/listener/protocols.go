@@ -15,10 +15,11 @@ const (
 	sniffTimeout = 10 * time.Second
 	// sniffBytes tell the HTTP/2 preface from every method of HTTP/1. The headers after them do not
 	// matter, so a client that connects early and calls late is not cut off.
-	sniffBytes = 4
+	sniffBytes   = 4
+	http2Preface = "PRI "
 )
 
-// Serve hands connections that speak HTTP/2 to serveGRPC and those that speak HTTP/1 to serveHTTP,
+// Serve hands connections that speak gRPC to serveGRPC and those that speak other HTTP to serveHTTP,
 // and closes all others. It returns when the listener is closed and both have returned.
 func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listener) error) error {
 	closed := make(chan struct{})
@@ -34,10 +35,10 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 			return err
 		}
 		go func() { // a slow client holds nobody up
-			switch err := c.sniff(); {
-			case err == nil && string(c.unread) == "PRI ":
+			switch isGRPC, err := c.sniff(); {
+			case err == nil && isGRPC:
 				grpc.handOver(c)
-			case err == nil && looksLikeHTTP(c.unread):
+			case err == nil && (string(c.unread[:sniffBytes]) == http2Preface || looksLikeHTTP(c.unread)):
 				http.handOver(c)
 			default:
 				log.Debug("connection closed: neither gRPC nor HTTP", "from", c.RemoteAddr(), "error", err)
@@ -48,18 +49,24 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 }
 
 // sniff completes the TLS handshake, if there is one, and reads the first bytes.
-func (c *capConn) sniff() error {
+func (c *capConn) sniff() (isGRPC bool, err error) {
 	_ = c.SetReadDeadline(time.Now().Add(sniffTimeout))
 	if c.secure != nil {
 		if err := c.handshake(); err != nil {
-			return err
+			return false, err
 		}
 	}
 	c.unread = make([]byte, sniffBytes)
 	if _, err := io.ReadFull(c.Conn, c.unread); err != nil {
-		return err
+		return false, err
 	}
-	return c.SetReadDeadline(time.Time{})
+	isGRPC = string(c.unread) == http2Preface
+	if isGRPC && c.offersHTTP1 {
+		if isGRPC, err = c.firstCallIsGRPC(); err != nil {
+			return false, err
+		}
+	}
+	return isGRPC, c.SetReadDeadline(time.Time{})
 }
 
 func looksLikeHTTP(head []byte) bool {

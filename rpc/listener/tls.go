@@ -7,8 +7,31 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 )
+
+// connKey finds the connection in the context of its handshake.
+type connKey struct{}
+
+// notingOffers returns settings that also note which protocols a client offers. One that
+// offers HTTP/2 alone is gRPC, and none of its frames has to be looked at.
+func notingOffers(settings *tls.Config) *tls.Config {
+	if settings == nil {
+		return nil
+	}
+	noting := settings.Clone()
+	noting.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if c, ok := hello.Context().Value(connKey{}).(*capConn); ok {
+			c.offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
+		}
+		if settings.GetConfigForClient == nil {
+			return nil, nil
+		}
+		return settings.GetConfigForClient(hello)
+	}
+	return noting
+}
 
 // handshake agrees on TLS within handshakeTimeout, whichever way the client is slow. It
 // runs before the first byte is looked at, so that everything behind it sees plain text
@@ -16,7 +39,7 @@ import (
 func (c *capConn) handshake() error {
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
 	defer cancel()
-	err := c.secure.HandshakeContext(ctx)
+	err := c.secure.HandshakeContext(context.WithValue(ctx, connKey{}, c))
 	if err == nil {
 		c.addr.Secure = true
 		if chain := c.secure.ConnectionState().PeerCertificates; len(chain) > 0 {

@@ -167,12 +167,11 @@ func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 	return f.pair, f.roots
 }
 
-// API is the TLS of the API. gRPC offers "h2" only; who offers both (curl, browsers) is
-// served JSON over HTTP/1.1, which is what they come for.
+// API is the TLS of the API. It prefers HTTP/2, over which all tabs of a browser share one connection.
 func (f *Files) API() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		pair, roots := f.current()
-		c := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots, NextProtos: []string{"http/1.1", "h2"}}
+		c := &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots, NextProtos: []string{"h2", "http/1.1"}}
 		switch f.cfg.ClientCerts {
 		case config.ClientCertsRequired:
 			c.ClientAuth = tls.RequireAndVerifyClientCert
