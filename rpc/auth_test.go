@@ -82,6 +82,7 @@ var tenantless = map[string]bool{
 	pb.Cluster_StatusLeader_FullMethodName:   true, // addresses of nodes
 	pb.Cluster_StatusPeers_FullMethodName:    true, // the same
 	pb.Cluster_LicenseApply_FullMethodName:   true, // the tenant is in the file, and checked
+	pb.Cluster_LicenseCheck_FullMethodName:   true, // the tenant is in the file, and checked
 	pb.Borrowing_BorrowKeys_FullMethodName:   true, // public keys
 	pb.Borrowing_RenewBorrow_FullMethodName:  true, // shows a signed token
 	pb.Borrowing_ReturnBorrow_FullMethodName: true, // the same

@@ -12,34 +12,65 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
-	if len(r.GetFile()) == 0 {
-		return nil, apierror.Invalid("file is missing: send the signed licence file")
+// installable reads a licence file that the caller may install here and now.
+func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.Licence, now lease.Calendar, err error) {
+	if len(file) == 0 {
+		return l, 0, apierror.Invalid("file is missing: send the signed licence file")
 	}
-	l, err := license.Verify(r.GetFile(), *h.s.trusted.Load())
+	l, err = license.Verify(file, *h.s.trusted.Load())
 	if license.CodeOf(err) == license.UntrustedKey {
 		err = fmt.Errorf("%w (in the config of %s, and of every other node)", err, h.s.cfg.Node.ID())
 	}
 	if err != nil {
-		return nil, licenceRefusal(err)
+		return l, 0, licenceRefusal(err)
 	}
 	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
-		return nil, apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this licence is for %.80q", mine, l.Tenant))
+		return l, 0, apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this licence is for %.80q", mine, l.Tenant))
 	}
 	var current []lease.Standing
 	var key string
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key = b.Standings(&l), proof.KeyOf(b) })
 	if err != nil {
-		return nil, err
+		return l, 0, err
 	}
 	if err := license.CheckInstall(l, license.ClusterName(l.Cluster, st.ClusterID, key), st.Calendar, current); err != nil {
-		return nil, licenceRefusal(err)
+		return l, 0, licenceRefusal(err)
+	}
+	return l, st.Calendar, nil
+}
+
+func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckRequest) (*pb.LicenseCheckResponse, error) {
+	l, now, err := h.installable(ctx, r.GetFile())
+	if err != nil {
+		return nil, err
+	}
+	answer := &pb.LicenseCheckResponse{}
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { // installable has just read consistently
+		after, standings, refusal := b.TryLicence(l)
+		if refusal != nil {
+			answer, err = nil, refusal
+			return
+		}
+		answer.License, answer.Before, answer.After = LicenseMessage(l, standings, now), poolsPB(b.Pools(l.Tenant)), poolsPB(after)
+		for _, old := range b.Licences(l.Tenant) {
+			if old.Vendor == l.Vendor && old.ID == l.ID {
+				answer.Replaces = LicenseMessage(old, b.Standings(&old), now)
+			}
+		}
+	})
+	return answer, err
+}
+
+func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
+	l, now, err := h.installable(ctx, r.GetFile())
+	if err != nil {
+		return nil, err
 	}
 	applied, err := h.s.replicate(ctx, lease.InstallLicence{Licence: l, Replace: r.GetReplace(), By: h.s.author(ctx)})
 	if err != nil {
 		return nil, err
 	}
-	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, st.Calendar), RaftIndex: applied.Index, Term: applied.Term}, nil
+	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, now), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
 // licenceRefusal gives what is wrong with a file its reason.

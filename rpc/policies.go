@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -28,7 +29,15 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return &pb.PolicyGetResponse{Policy: policyPB(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}, nil
+	answer := &pb.PolicyGetResponse{Policy: policyPB(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	if r.GetWithText() {
+		text, err := policyfile.Write(p)
+		if err != nil {
+			return nil, err
+		}
+		answer.Text = new(string(text))
+	}
+	return answer, nil
 }
 
 func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyRequest) (*pb.PolicyApplyResponse, error) {
@@ -59,6 +68,9 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 }
 
 func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {
+	if r.Text != nil {
+		return h.checkText(ctx, r)
+	}
 	p, err := policyOf(r, r.GetPolicy())
 	if err != nil {
 		return nil, err
@@ -74,6 +86,28 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 		return nil, err
 	}
 	answer.RaftIndex, answer.Term = st.AppliedIndex, st.AppliedTerm
+	return answer, nil
+}
+
+// checkText checks a policy that comes as YAML, and gives each finding its line.
+func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {
+	if r.Policy != nil {
+		return nil, apierror.Invalid("send policy or text, not both")
+	}
+	src, wrong := policyfile.ReadUntrusted(r.GetText())
+	if wrong != nil {
+		f := &pb.PolicyFinding{Group: -1, Rule: -1, Severity: string(lease.FindingError), Means: wrong.Message, Line: new(int32(max(1, wrong.Row)))}
+		return &pb.PolicyCheckResponse{Findings: []*pb.PolicyFinding{f}}, nil
+	}
+	policy := policyPB(src.Policy)
+	answer, err := h.PolicyCheck(ctx, &pb.PolicyCheckRequest{Policy: policy, Tenant: r.GetTenant()})
+	if err != nil {
+		return nil, err
+	}
+	answer.Policy = policy
+	for _, f := range answer.Findings {
+		f.Line = new(int32(src.PlaceOf(int(f.Rule), int(f.Group)).Line))
+	}
 	return answer, nil
 }
 

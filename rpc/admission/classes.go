@@ -66,6 +66,7 @@ var MethodClasses = map[string]Class{
 	pb.Cluster_StatusPeers_FullMethodName:        Keeping,
 	pb.Cluster_Kill_FullMethodName:               Keeping,
 	pb.Cluster_LicenseApply_FullMethodName:       Keeping,
+	pb.Cluster_LicenseCheck_FullMethodName:       Reading,
 	pb.Cluster_LicenseRemove_FullMethodName:      Keeping,
 	pb.Cluster_TransferLeadership_FullMethodName: Keeping,
 	pb.Cluster_RemovePeer_FullMethodName:         Keeping,

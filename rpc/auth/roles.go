@@ -49,6 +49,7 @@ var Rules = map[string]Rule{
 	pb.Cluster_Usage_FullMethodName:              {Roles: lookers},
 	pb.Cluster_Kill_FullMethodName:               {Roles: operators},
 	pb.Cluster_LicenseApply_FullMethodName:       {Roles: licensers},
+	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: licensers},
 	pb.Cluster_LicenseList_FullMethodName:        {Roles: lookers},
 	pb.Cluster_LicenseRemove_FullMethodName:      {Roles: licensers},
 	pb.Cluster_TransferLeadership_FullMethodName: {Roles: operators, Wide: true},

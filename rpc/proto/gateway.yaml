@@ -24,6 +24,7 @@ http:
     - {selector: seatkeeper.v1.SignIn.SignOut, post: /v1/signout, body: "*"}
     - {selector: seatkeeper.v1.Cluster.Kill, post: /v1/kill, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseApply, post: /v1/licenses, body: "*"}
+    - {selector: seatkeeper.v1.Cluster.LicenseCheck, post: /v1/licenses/check, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseList, get: /v1/licenses}
     - {selector: seatkeeper.v1.Cluster.LicenseRemove, post: /v1/licenses/remove, body: "*"}
     - {selector: seatkeeper.v1.Cluster.RemovePeer, post: /v1/operator/remove-peer, body: "*"}

@@ -270,8 +270,10 @@ func (x *PolicyRule) GetGraceMs() uint64 {
 }
 
 type PolicyGetRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Also send it as YAML.
+	WithText      bool `protobuf:"varint,2,opt,name=with_text,json=withText,proto3" json:"with_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,11 +315,19 @@ func (x *PolicyGetRequest) GetTenant() string {
 	return ""
 }
 
+func (x *PolicyGetRequest) GetWithText() bool {
+	if x != nil {
+		return x.WithText
+	}
+	return false
+}
+
 type PolicyGetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Policy        *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Text          *string                `protobuf:"bytes,4,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -371,6 +381,13 @@ func (x *PolicyGetResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *PolicyGetResponse) GetText() string {
+	if x != nil && x.Text != nil {
+		return *x.Text
+	}
+	return ""
 }
 
 type PolicyApplyRequest struct {
@@ -514,9 +531,11 @@ func (x *PolicyApplyResponse) GetWarnings() []*PolicyFinding {
 }
 
 type PolicyCheckRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Policy *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The policy as YAML, in place of policy: at most 256 KiB, without anchors, aliases and tags.
+	Text          *string `protobuf:"bytes,3,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -565,13 +584,22 @@ func (x *PolicyCheckRequest) GetTenant() string {
 	return ""
 }
 
+func (x *PolicyCheckRequest) GetText() string {
+	if x != nil && x.Text != nil {
+		return *x.Text
+	}
+	return ""
+}
+
 type PolicyCheckResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Findings []*PolicyFinding       `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	// The version in place.
-	Version       uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	RaftIndex     uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	Version   uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term      uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// What text says, for PolicyApply. Left out if it cannot be read: one finding says why.
+	Policy        *Policy `protobuf:"bytes,5,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -634,6 +662,13 @@ func (x *PolicyCheckResponse) GetTerm() uint64 {
 	return 0
 }
 
+func (x *PolicyCheckResponse) GetPolicy() *Policy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
 // PolicyFinding is what there is to say about one group or rule.
 type PolicyFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -643,8 +678,10 @@ type PolicyFinding struct {
 	// ok, warning or error
 	Severity string `protobuf:"bytes,3,opt,name=severity,proto3" json:"severity,omitempty"`
 	// What it says in plain words, and what it would come to now.
-	Means         string `protobuf:"bytes,4,opt,name=means,proto3" json:"means,omitempty"`
-	Now           string `protobuf:"bytes,5,opt,name=now,proto3" json:"now,omitempty"`
+	Means string `protobuf:"bytes,4,opt,name=means,proto3" json:"means,omitempty"`
+	Now   string `protobuf:"bytes,5,opt,name=now,proto3" json:"now,omitempty"`
+	// Where it stands in the text that was checked, from 1.
+	Line          *int32 `protobuf:"varint,6,opt,name=line,proto3,oneof" json:"line,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -712,6 +749,13 @@ func (x *PolicyFinding) GetNow() string {
 		return x.Now
 	}
 	return ""
+}
+
+func (x *PolicyFinding) GetLine() int32 {
+	if x != nil && x.Line != nil {
+		return *x.Line
+	}
+	return 0
 }
 
 // PoolReservation is what of a reservation is not filled.
@@ -809,14 +853,17 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\x03who\x18\x04 \x01(\tR\x03who\x12\x14\n" +
 	"\x05seats\x18\x05 \x01(\x05R\x05seats\x12\x17\n" +
 	"\atime_ms\x18\x06 \x01(\x04R\x06timeMs\x12\x19\n" +
-	"\bgrace_ms\x18\a \x01(\x04R\agraceMs\"*\n" +
+	"\bgrace_ms\x18\a \x01(\x04R\agraceMs\"G\n" +
 	"\x10PolicyGetRequest\x12\x16\n" +
-	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"u\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
+	"\twith_text\x18\x02 \x01(\bR\bwithText\"\x97\x01\n" +
 	"\x11PolicyGetResponse\x12-\n" +
 	"\x06policy\x18\x01 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\xa0\x01\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x17\n" +
+	"\x04text\x18\x04 \x01(\tH\x00R\x04text\x88\x01\x01B\a\n" +
+	"\x05_text\"\xa0\x01\n" +
 	"\x12PolicyApplyRequest\x12-\n" +
 	"\x06policy\x18\x01 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12.\n" +
 	"\x10expected_version\x18\x02 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12\x16\n" +
@@ -828,22 +875,28 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x128\n" +
-	"\bwarnings\x18\x05 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bwarnings\"[\n" +
+	"\bwarnings\x18\x05 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bwarnings\"}\n" +
 	"\x12PolicyCheckRequest\x12-\n" +
 	"\x06policy\x18\x01 \x01(\v2\x15.seatkeeper.v1.PolicyR\x06policy\x12\x16\n" +
-	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"\x9c\x01\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x17\n" +
+	"\x04text\x18\x03 \x01(\tH\x00R\x04text\x88\x01\x01B\a\n" +
+	"\x05_text\"\xdb\x01\n" +
 	"\x13PolicyCheckResponse\x128\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1c.seatkeeper.v1.PolicyFindingR\bfindings\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"}\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x122\n" +
+	"\x06policy\x18\x05 \x01(\v2\x15.seatkeeper.v1.PolicyH\x00R\x06policy\x88\x01\x01B\t\n" +
+	"\a_policy\"\x9f\x01\n" +
 	"\rPolicyFinding\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\x05R\x04rule\x12\x1a\n" +
 	"\bseverity\x18\x03 \x01(\tR\bseverity\x12\x14\n" +
 	"\x05means\x18\x04 \x01(\tR\x05means\x12\x10\n" +
-	"\x03now\x18\x05 \x01(\tR\x03now\"d\n" +
+	"\x03now\x18\x05 \x01(\tR\x03now\x12\x17\n" +
+	"\x04line\x18\x06 \x01(\x05H\x00R\x04line\x88\x01\x01B\a\n" +
+	"\x05_line\"d\n" +
 	"\x0fPoolReservation\x12\x19\n" +
 	"\bwho_type\x18\x01 \x01(\tR\awhoType\x12\x10\n" +
 	"\x03who\x18\x02 \x01(\tR\x03who\x12\x14\n" +
@@ -888,17 +941,18 @@ var file_seatkeeper_v1_policy_proto_depIdxs = []int32{
 	9,  // 4: seatkeeper.v1.PolicyApplyResponse.warnings:type_name -> seatkeeper.v1.PolicyFinding
 	0,  // 5: seatkeeper.v1.PolicyCheckRequest.policy:type_name -> seatkeeper.v1.Policy
 	9,  // 6: seatkeeper.v1.PolicyCheckResponse.findings:type_name -> seatkeeper.v1.PolicyFinding
-	3,  // 7: seatkeeper.v1.Policies.PolicyGet:input_type -> seatkeeper.v1.PolicyGetRequest
-	5,  // 8: seatkeeper.v1.Policies.PolicyApply:input_type -> seatkeeper.v1.PolicyApplyRequest
-	7,  // 9: seatkeeper.v1.Policies.PolicyCheck:input_type -> seatkeeper.v1.PolicyCheckRequest
-	4,  // 10: seatkeeper.v1.Policies.PolicyGet:output_type -> seatkeeper.v1.PolicyGetResponse
-	6,  // 11: seatkeeper.v1.Policies.PolicyApply:output_type -> seatkeeper.v1.PolicyApplyResponse
-	8,  // 12: seatkeeper.v1.Policies.PolicyCheck:output_type -> seatkeeper.v1.PolicyCheckResponse
-	10, // [10:13] is the sub-list for method output_type
-	7,  // [7:10] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	0,  // 7: seatkeeper.v1.PolicyCheckResponse.policy:type_name -> seatkeeper.v1.Policy
+	3,  // 8: seatkeeper.v1.Policies.PolicyGet:input_type -> seatkeeper.v1.PolicyGetRequest
+	5,  // 9: seatkeeper.v1.Policies.PolicyApply:input_type -> seatkeeper.v1.PolicyApplyRequest
+	7,  // 10: seatkeeper.v1.Policies.PolicyCheck:input_type -> seatkeeper.v1.PolicyCheckRequest
+	4,  // 11: seatkeeper.v1.Policies.PolicyGet:output_type -> seatkeeper.v1.PolicyGetResponse
+	6,  // 12: seatkeeper.v1.Policies.PolicyApply:output_type -> seatkeeper.v1.PolicyApplyResponse
+	8,  // 13: seatkeeper.v1.Policies.PolicyCheck:output_type -> seatkeeper.v1.PolicyCheckResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_policy_proto_init() }
@@ -906,7 +960,11 @@ func file_seatkeeper_v1_policy_proto_init() {
 	if File_seatkeeper_v1_policy_proto != nil {
 		return
 	}
+	file_seatkeeper_v1_policy_proto_msgTypes[4].OneofWrappers = []any{}
 	file_seatkeeper_v1_policy_proto_msgTypes[5].OneofWrappers = []any{}
+	file_seatkeeper_v1_policy_proto_msgTypes[7].OneofWrappers = []any{}
+	file_seatkeeper_v1_policy_proto_msgTypes[8].OneofWrappers = []any{}
+	file_seatkeeper_v1_policy_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -2518,6 +2518,121 @@ func (x *LicenseApplyResponse) GetTerm() uint64 {
 	return 0
 }
 
+type LicenseCheckRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The signed file as it is.
+	File          []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LicenseCheckRequest) Reset() {
+	*x = LicenseCheckRequest{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LicenseCheckRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LicenseCheckRequest) ProtoMessage() {}
+
+func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LicenseCheckRequest.ProtoReflect.Descriptor instead.
+func (*LicenseCheckRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *LicenseCheckRequest) GetFile() []byte {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+type LicenseCheckResponse struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	License *License               `protobuf:"bytes,1,opt,name=license,proto3" json:"license,omitempty"`
+	// The installed licence with the same vendor and id, if there is one.
+	Replaces *License `protobuf:"bytes,2,opt,name=replaces,proto3,oneof" json:"replaces,omitempty"`
+	// The pools of its tenant now, and as its licences alone would make them: without use.
+	Before        []*PoolStatus `protobuf:"bytes,3,rep,name=before,proto3" json:"before,omitempty"`
+	After         []*PoolStatus `protobuf:"bytes,4,rep,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LicenseCheckResponse) Reset() {
+	*x = LicenseCheckResponse{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LicenseCheckResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LicenseCheckResponse) ProtoMessage() {}
+
+func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LicenseCheckResponse.ProtoReflect.Descriptor instead.
+func (*LicenseCheckResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *LicenseCheckResponse) GetLicense() *License {
+	if x != nil {
+		return x.License
+	}
+	return nil
+}
+
+func (x *LicenseCheckResponse) GetReplaces() *License {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
+func (x *LicenseCheckResponse) GetBefore() []*PoolStatus {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *LicenseCheckResponse) GetAfter() []*PoolStatus {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
 type License struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2535,7 +2650,7 @@ type License struct {
 
 func (x *License) Reset() {
 	*x = License{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2662,7 @@ func (x *License) String() string {
 func (*License) ProtoMessage() {}
 
 func (x *License) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2675,7 @@ func (x *License) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use License.ProtoReflect.Descriptor instead.
 func (*License) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *License) GetId() string {
@@ -2650,7 +2765,7 @@ type LicenseFeature struct {
 
 func (x *LicenseFeature) Reset() {
 	*x = LicenseFeature{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2777,7 @@ func (x *LicenseFeature) String() string {
 func (*LicenseFeature) ProtoMessage() {}
 
 func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2790,7 @@ func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseFeature.ProtoReflect.Descriptor instead.
 func (*LicenseFeature) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LicenseFeature) GetFeature() string {
@@ -2830,7 +2945,7 @@ type LicenseListRequest struct {
 
 func (x *LicenseListRequest) Reset() {
 	*x = LicenseListRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2842,7 +2957,7 @@ func (x *LicenseListRequest) String() string {
 func (*LicenseListRequest) ProtoMessage() {}
 
 func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2855,7 +2970,7 @@ func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListRequest.ProtoReflect.Descriptor instead.
 func (*LicenseListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LicenseListRequest) GetTenant() string {
@@ -2888,7 +3003,7 @@ type LicenseListResponse struct {
 
 func (x *LicenseListResponse) Reset() {
 	*x = LicenseListResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +3015,7 @@ func (x *LicenseListResponse) String() string {
 func (*LicenseListResponse) ProtoMessage() {}
 
 func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +3028,7 @@ func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListResponse.ProtoReflect.Descriptor instead.
 func (*LicenseListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LicenseListResponse) GetLicenses() []*License {
@@ -2935,7 +3050,7 @@ type LicenseRemoveRequest struct {
 
 func (x *LicenseRemoveRequest) Reset() {
 	*x = LicenseRemoveRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3062,7 @@ func (x *LicenseRemoveRequest) String() string {
 func (*LicenseRemoveRequest) ProtoMessage() {}
 
 func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3075,7 @@ func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveRequest.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LicenseRemoveRequest) GetTenant() string {
@@ -2994,7 +3109,7 @@ type LicenseRemoveResponse struct {
 
 func (x *LicenseRemoveResponse) Reset() {
 	*x = LicenseRemoveResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3121,7 @@ func (x *LicenseRemoveResponse) String() string {
 func (*LicenseRemoveResponse) ProtoMessage() {}
 
 func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3134,7 @@ func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveResponse.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LicenseRemoveResponse) GetRaftIndex() uint64 {
@@ -3046,7 +3161,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3058,7 +3173,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3071,7 +3186,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -3090,7 +3205,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3217,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3230,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TransferLeadershipResponse) GetLeader() string {
@@ -3135,7 +3250,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3147,7 +3262,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3160,7 +3275,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -3179,7 +3294,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3306,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3319,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemovePeerResponse) GetId() string {
@@ -3473,7 +3588,15 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"\xe6\x01\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\")\n" +
+	"\x13LicenseCheckRequest\x12\x12\n" +
+	"\x04file\x18\x01 \x01(\fR\x04file\"\xf2\x01\n" +
+	"\x14LicenseCheckResponse\x120\n" +
+	"\alicense\x18\x01 \x01(\v2\x16.seatkeeper.v1.LicenseR\alicense\x127\n" +
+	"\breplaces\x18\x02 \x01(\v2\x16.seatkeeper.v1.LicenseH\x00R\breplaces\x88\x01\x01\x121\n" +
+	"\x06before\x18\x03 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x06before\x12/\n" +
+	"\x05after\x18\x04 \x03(\v2\x19.seatkeeper.v1.PoolStatusR\x05afterB\v\n" +
+	"\t_replaces\"\xe6\x01\n" +
 	"\aLicense\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06vendor\x18\x02 \x01(\tR\x06vendor\x12\x16\n" +
@@ -3537,7 +3660,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bPipeline\x12\x1e.seatkeeper.v1.PipelineRequest\x1a\x1f.seatkeeper.v1.PipelineResponse(\x010\x01\x12H\n" +
 	"\aCheckin\x12\x1d.seatkeeper.v1.CheckinRequest\x1a\x1e.seatkeeper.v1.CheckinResponse\x12H\n" +
 	"\aPreview\x12\x1d.seatkeeper.v1.PreviewRequest\x1a\x1e.seatkeeper.v1.PreviewResponse\x12E\n" +
-	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\x94\a\n" +
+	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xed\a\n" +
 	"\aCluster\x12E\n" +
 	"\x06Status\x12\x1c.seatkeeper.v1.StatusRequest\x1a\x1d.seatkeeper.v1.StatusResponse\x12W\n" +
 	"\fStatusLeader\x12\".seatkeeper.v1.StatusLeaderRequest\x1a#.seatkeeper.v1.StatusLeaderResponse\x12T\n" +
@@ -3545,7 +3668,8 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06Leases\x12\x1c.seatkeeper.v1.LeasesRequest\x1a\x1d.seatkeeper.v1.LeasesResponse\x12B\n" +
 	"\x05Usage\x12\x1b.seatkeeper.v1.UsageRequest\x1a\x1c.seatkeeper.v1.UsageResponse\x12?\n" +
 	"\x04Kill\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12W\n" +
-	"\fLicenseApply\x12\".seatkeeper.v1.LicenseApplyRequest\x1a#.seatkeeper.v1.LicenseApplyResponse\x12T\n" +
+	"\fLicenseApply\x12\".seatkeeper.v1.LicenseApplyRequest\x1a#.seatkeeper.v1.LicenseApplyResponse\x12W\n" +
+	"\fLicenseCheck\x12\".seatkeeper.v1.LicenseCheckRequest\x1a#.seatkeeper.v1.LicenseCheckResponse\x12T\n" +
 	"\vLicenseList\x12!.seatkeeper.v1.LicenseListRequest\x1a\".seatkeeper.v1.LicenseListResponse\x12Z\n" +
 	"\rLicenseRemove\x12#.seatkeeper.v1.LicenseRemoveRequest\x1a$.seatkeeper.v1.LicenseRemoveResponse\x12i\n" +
 	"\x12TransferLeadership\x12(.seatkeeper.v1.TransferLeadershipRequest\x1a).seatkeeper.v1.TransferLeadershipResponse\x12Q\n" +
@@ -3564,7 +3688,7 @@ func file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescData
 }
 
-var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PreviewRequest)(nil),             // 0: seatkeeper.v1.PreviewRequest
 	(*PreviewResponse)(nil),            // 1: seatkeeper.v1.PreviewResponse
@@ -3591,100 +3715,108 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*KillResponse)(nil),               // 22: seatkeeper.v1.KillResponse
 	(*LicenseApplyRequest)(nil),        // 23: seatkeeper.v1.LicenseApplyRequest
 	(*LicenseApplyResponse)(nil),       // 24: seatkeeper.v1.LicenseApplyResponse
-	(*License)(nil),                    // 25: seatkeeper.v1.License
-	(*LicenseFeature)(nil),             // 26: seatkeeper.v1.LicenseFeature
-	(*LicenseListRequest)(nil),         // 27: seatkeeper.v1.LicenseListRequest
-	(*LicenseListResponse)(nil),        // 28: seatkeeper.v1.LicenseListResponse
-	(*LicenseRemoveRequest)(nil),       // 29: seatkeeper.v1.LicenseRemoveRequest
-	(*LicenseRemoveResponse)(nil),      // 30: seatkeeper.v1.LicenseRemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 31: seatkeeper.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 32: seatkeeper.v1.TransferLeadershipResponse
-	(*RemovePeerRequest)(nil),          // 33: seatkeeper.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),         // 34: seatkeeper.v1.RemovePeerResponse
-	(*Item)(nil),                       // 35: seatkeeper.v1.Item
-	(*Lease)(nil),                      // 36: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 37: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 38: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 39: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 40: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 41: seatkeeper.v1.PoolEnd
-	(*LicenseTokens)(nil),              // 42: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 43: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 44: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 45: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 46: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 47: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 48: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 49: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 50: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 51: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 52: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 53: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 54: seatkeeper.v1.CheckinResponse
+	(*LicenseCheckRequest)(nil),        // 25: seatkeeper.v1.LicenseCheckRequest
+	(*LicenseCheckResponse)(nil),       // 26: seatkeeper.v1.LicenseCheckResponse
+	(*License)(nil),                    // 27: seatkeeper.v1.License
+	(*LicenseFeature)(nil),             // 28: seatkeeper.v1.LicenseFeature
+	(*LicenseListRequest)(nil),         // 29: seatkeeper.v1.LicenseListRequest
+	(*LicenseListResponse)(nil),        // 30: seatkeeper.v1.LicenseListResponse
+	(*LicenseRemoveRequest)(nil),       // 31: seatkeeper.v1.LicenseRemoveRequest
+	(*LicenseRemoveResponse)(nil),      // 32: seatkeeper.v1.LicenseRemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 33: seatkeeper.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 34: seatkeeper.v1.TransferLeadershipResponse
+	(*RemovePeerRequest)(nil),          // 35: seatkeeper.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),         // 36: seatkeeper.v1.RemovePeerResponse
+	(*Item)(nil),                       // 37: seatkeeper.v1.Item
+	(*Lease)(nil),                      // 38: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 39: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 40: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 41: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 42: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 43: seatkeeper.v1.PoolEnd
+	(*LicenseTokens)(nil),              // 44: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 45: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 46: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 47: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 48: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 49: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 50: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 51: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 52: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 53: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 54: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 55: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 56: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
-	35, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
+	37, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
 	2,  // 1: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	36, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	38, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	7,  // 3: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	8,  // 4: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	37, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	38, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	39, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	40, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	41, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	39, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	40, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	41, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	42, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	43, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
 	13, // 10: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
 	15, // 11: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
 	17, // 12: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
 	19, // 13: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
 	15, // 14: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	25, // 15: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	26, // 16: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	42, // 17: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	43, // 18: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	44, // 19: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	25, // 20: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	45, // 21: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	46, // 22: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	47, // 23: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	48, // 24: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	49, // 25: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 26: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 27: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 28: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 29: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 30: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 31: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 32: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 33: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 34: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	27, // 35: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	29, // 36: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	31, // 37: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	33, // 38: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	50, // 39: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	51, // 40: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	52, // 41: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	53, // 42: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	54, // 43: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 44: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 45: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 46: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 47: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 48: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 49: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 50: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 51: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 52: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	28, // 53: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	30, // 54: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	32, // 55: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	34, // 56: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	39, // [39:57] is the sub-list for method output_type
-	21, // [21:39] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	27, // 15: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	27, // 16: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	27, // 17: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	8,  // 18: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	8,  // 19: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	28, // 20: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	44, // 21: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	45, // 22: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	46, // 23: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	27, // 24: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	47, // 25: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	48, // 26: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	49, // 27: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	50, // 28: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	51, // 29: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 30: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 31: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 32: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 33: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 34: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 35: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 36: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 37: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 38: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	25, // 39: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	29, // 40: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	31, // 41: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	33, // 42: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	35, // 43: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	52, // 44: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	53, // 45: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	54, // 46: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	55, // 47: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	56, // 48: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 49: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 50: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 51: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 52: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 53: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 54: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 55: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 56: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 57: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	26, // 58: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	30, // 59: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	32, // 60: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	34, // 61: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	36, // 62: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	44, // [44:63] is the sub-list for method output_type
+	25, // [25:44] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }
@@ -3700,13 +3832,14 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seatkeeper_proto_rawDesc), len(file_seatkeeper_v1_seatkeeper_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -391,6 +391,7 @@ const (
 	Cluster_Usage_FullMethodName              = "/seatkeeper.v1.Cluster/Usage"
 	Cluster_Kill_FullMethodName               = "/seatkeeper.v1.Cluster/Kill"
 	Cluster_LicenseApply_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseApply"
+	Cluster_LicenseCheck_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseCheck"
 	Cluster_LicenseList_FullMethodName        = "/seatkeeper.v1.Cluster/LicenseList"
 	Cluster_LicenseRemove_FullMethodName      = "/seatkeeper.v1.Cluster/LicenseRemove"
 	Cluster_TransferLeadership_FullMethodName = "/seatkeeper.v1.Cluster/TransferLeadership"
@@ -410,6 +411,9 @@ type ClusterClient interface {
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
 	Kill(ctx context.Context, in *KillRequest, opts ...grpc.CallOption) (*KillResponse, error)
 	LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error)
+	// LicenseCheck says what LicenseApply with replace would change, and changes nothing. It is
+	// a call of its own because an older leader would skip a flag and apply the file.
+	LicenseCheck(ctx context.Context, in *LicenseCheckRequest, opts ...grpc.CallOption) (*LicenseCheckResponse, error)
 	LicenseList(ctx context.Context, in *LicenseListRequest, opts ...grpc.CallOption) (*LicenseListResponse, error)
 	LicenseRemove(ctx context.Context, in *LicenseRemoveRequest, opts ...grpc.CallOption) (*LicenseRemoveResponse, error)
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
@@ -495,6 +499,16 @@ func (c *clusterClient) LicenseApply(ctx context.Context, in *LicenseApplyReques
 	return out, nil
 }
 
+func (c *clusterClient) LicenseCheck(ctx context.Context, in *LicenseCheckRequest, opts ...grpc.CallOption) (*LicenseCheckResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LicenseCheckResponse)
+	err := c.cc.Invoke(ctx, Cluster_LicenseCheck_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) LicenseList(ctx context.Context, in *LicenseListRequest, opts ...grpc.CallOption) (*LicenseListResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LicenseListResponse)
@@ -548,6 +562,9 @@ type ClusterServer interface {
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
 	Kill(context.Context, *KillRequest) (*KillResponse, error)
 	LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error)
+	// LicenseCheck says what LicenseApply with replace would change, and changes nothing. It is
+	// a call of its own because an older leader would skip a flag and apply the file.
+	LicenseCheck(context.Context, *LicenseCheckRequest) (*LicenseCheckResponse, error)
 	LicenseList(context.Context, *LicenseListRequest) (*LicenseListResponse, error)
 	LicenseRemove(context.Context, *LicenseRemoveRequest) (*LicenseRemoveResponse, error)
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
@@ -583,6 +600,9 @@ func (UnimplementedClusterServer) Kill(context.Context, *KillRequest) (*KillResp
 }
 func (UnimplementedClusterServer) LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LicenseApply not implemented")
+}
+func (UnimplementedClusterServer) LicenseCheck(context.Context, *LicenseCheckRequest) (*LicenseCheckResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LicenseCheck not implemented")
 }
 func (UnimplementedClusterServer) LicenseList(context.Context, *LicenseListRequest) (*LicenseListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LicenseList not implemented")
@@ -743,6 +763,24 @@ func _Cluster_LicenseApply_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_LicenseCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LicenseCheckRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).LicenseCheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_LicenseCheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).LicenseCheck(ctx, req.(*LicenseCheckRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_LicenseList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LicenseListRequest)
 	if err := dec(in); err != nil {
@@ -849,6 +887,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LicenseApply",
 			Handler:    _Cluster_LicenseApply_Handler,
+		},
+		{
+			MethodName: "LicenseCheck",
+			Handler:    _Cluster_LicenseCheck_Handler,
 		},
 		{
 			MethodName: "LicenseList",
