@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -112,6 +113,8 @@ type Config struct {
 	// AuditLog is a file that what this node applies is appended to, one JSON object a
 	// line; empty means none. It is for judging a node afterwards.
 	AuditLog string
+	// History is how much of usage and denials is kept.
+	History records.HistorySize
 	// DebugLog is a file that what this node applies is appended to in the words of
 	// FlexNet's debug log; empty means none.
 	DebugLog string

@@ -125,7 +125,7 @@ func (c *closers) Close() error {
 // applied, feeds the history and the logs that the config asks for, and ends the process
 // rather than go on after an entry that it cannot trust.
 func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.Recorder, error) {
-	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
+	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: cfg.History, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
 		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
 	if err != nil {
 		return nil, nil, err

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -94,13 +95,17 @@ func (m *recordMaker) record(e *lease.Event, index uint64, place uint32) *logv1.
 		}
 		m.usage.Usage = &m.ended
 		m.made.Kind = &m.usage
-	case lease.Denied:
+	case lease.Denied, lease.Dequeued:
 		m.denied = logv1.HistoryDenial{
 			Tenant: e.Tenant, Vendor: e.Vendor, Feature: e.Feature, Version: e.Version, Count: int64(e.Count), Session: e.Session[:],
 			Principal: &m.principal, Reason: string(e.Reason), Final: e.Final, At: int64(e.At),
 		}
 		m.denial.Denial = &m.denied
 		m.made.Kind = &m.denial
+		if e.Kind == lease.Dequeued {
+			m.denied.StartDate = int64(e.StartDate)
+			m.made.Kind = &logv1.HistoryRecord_Wait{Wait: &m.denied}
+		}
 	default:
 		return nil
 	}
@@ -127,10 +132,11 @@ func usageFrom(r *logv1.HistoryRecord) lease.UsageRecord {
 }
 
 func denialFrom(r *logv1.HistoryRecord) usage.Denial {
-	d := r.GetDenial()
+	d := cmp.Or(r.GetDenial(), r.GetWait())
 	return usage.Denial{
 		ID: idOf(r), At: lease.Time(d.GetAt()), Date: lease.Calendar(r.GetDate()), Tenant: d.GetTenant(), Vendor: d.GetVendor(),
 		Feature: d.GetFeature(), Version: d.GetVersion(), Count: int(d.GetCount()), Session: sessionFrom(d.GetSession()),
 		Principal: fsm.FromPrincipal(d.GetPrincipal()), Reason: lease.Reason(d.GetReason()), Final: d.GetFinal(),
+		Queued: lease.Calendar(d.GetStartDate()),
 	}
 }

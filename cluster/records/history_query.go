@@ -25,6 +25,12 @@ type Query struct {
 	Before usage.DenialID
 	// Limit is the most records wanted, the newest first to be counted; 0 means all.
 	Limit int
+	// Version narrows usage.
+	Version string
+	// Waits lists waits in the queue among the denials.
+	Waits bool
+	// Accept, if set, sees each denial that matches, newest first, and says whether it is listed.
+	Accept func(*usage.Denial) bool
 }
 
 func (q *Query) matches(r *logv1.HistoryRecord, tenant, feature string, start int64, p *logv1.Principal) bool {
@@ -54,10 +60,10 @@ type DenialPage struct {
 // Usage lists the leases that have ended.
 func (h *History) Usage(q Query) (page UsagePage) {
 	var ids []usage.DenialID
-	page.Complete = h.scanBackwards(q.From, q.Before, func(records []*logv1.HistoryRecord) bool {
+	page.Complete = h.usage.scanBackwards(q.From, q.Before, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			u := r.GetUsage()
-			if u == nil {
+			if u == nil || q.Version != "" && q.Version != u.GetVersion() {
 				continue
 			}
 			counts := u.GetStartDate()
@@ -84,21 +90,27 @@ func (h *History) Usage(q Query) (page UsagePage) {
 func (h *History) Denials(q Query) (page DenialPage) {
 	served := map[usage.DenialID]lease.Calendar{}
 	// Newer files are read too, because they show which denials were served later.
-	page.Complete = h.scanBackwards(q.From, usage.DenialID{}, func(records []*logv1.HistoryRecord) bool {
+	page.Complete = h.denials.scanBackwards(q.From, usage.DenialID{}, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			if s := r.GetServed(); s != nil {
 				served[usage.DenialID{Index: s.GetIndex(), Place: s.GetPlace()}] = lease.Calendar(r.GetDate())
 			}
 			d := r.GetDenial()
+			if d == nil && q.Waits {
+				d = r.GetWait()
+			}
 			if d == nil || !q.matches(r, d.GetTenant(), d.GetFeature(), r.GetDate(), d.GetPrincipal()) {
+				continue
+			}
+			x := denialFrom(r)
+			x.Served = served[x.ID]
+			if q.Accept != nil && !q.Accept(&x) {
 				continue
 			}
 			if q.Limit > 0 && len(page.Records) == q.Limit {
 				page.Next = page.Records[len(page.Records)-1].ID
 				return false
 			}
-			x := denialFrom(r)
-			x.Served = served[x.ID]
 			page.Records = append(page.Records, x)
 		}
 		return true
@@ -110,14 +122,12 @@ func (h *History) Denials(q Query) (page DenialPage) {
 // scanBackwards calls fn with the records of each file, newest file first, until fn returns
 // false or the files are older than from. Files that begin at before or later are passed over. It
 // says whether nothing is missing since then.
-func (h *History) scanBackwards(from lease.Calendar, before usage.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
+func (h *series) scanBackwards(from lease.Calendar, before usage.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
 	h.out.flush(false)
-	h.mu.Lock()
-	segments := slices.Clone(h.segments)
-	h.mu.Unlock()
+	segments := h.files()
 	complete = true
 	for _, s := range slices.Backward(segments) {
-		if from != 0 && s.newest < from {
+		if s.newest != 0 && s.newest < from { // a file that was just begun has no date
 			return complete
 		}
 		if s.gapped != 0 && s.gapped >= from || s.damaged {
@@ -134,7 +144,13 @@ func (h *History) scanBackwards(from lease.Calendar, before usage.DenialID, fn f
 			return complete
 		}
 	}
-	return complete && segments[0].number == 1
+	return complete && (segments[0].number == 1 || segments[0].oldest < from)
+}
+
+func (h *series) files() []segment {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.segments)
 }
 
 // decodedSegment keeps the records of the file that was read last for a moment: a listing comes
@@ -150,7 +166,7 @@ type decodedSegment struct {
 const decodedFor = 5 * time.Second
 
 // decode reads a file; whole says that nothing is added to it any more.
-func (h *History) decode(number int, whole bool) (records []*logv1.HistoryRecord, err error) {
+func (h *series) decode(number int, whole bool) (records []*logv1.HistoryRecord, err error) {
 	d := &h.decoded
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -181,21 +197,16 @@ func (h *History) decode(number int, whole bool) (records []*logv1.HistoryRecord
 
 // Trouble says what is missing in the history; "" means nothing.
 func (h *History) Trouble() string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	damaged, gapped := 0, 0
-	for _, s := range h.segments {
+	damaged := 0
+	for _, s := range slices.Concat(h.usage.files(), h.denials.files()) {
 		if s.damaged {
 			damaged++
-		}
-		if s.gapped != 0 {
-			gapped++
 		}
 	}
 	switch {
 	case damaged > 0:
 		return fmt.Sprintf("%d of its files were damaged, what stood behind the damage is missing", damaged)
-	case gapped > 0:
+	case slices.ContainsFunc(h.usage.files(), func(s segment) bool { return s.gapped != 0 }):
 		return "it has a gap: this node was so far behind that it was sent a snapshot, or its disk was too slow"
 	}
 	return ""

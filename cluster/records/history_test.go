@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
@@ -23,7 +25,7 @@ type diary struct {
 
 func openDiary(t *testing.T, dir string) *diary {
 	t.Helper()
-	h, err := openHistory(dir, hclog.NewNullLogger())
+	h, err := openHistory(dir, HistorySize{}, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +72,7 @@ func TestHistoryTellsEachEventOnceAcrossRestarts(t *testing.T) {
 	d.entry(1, ended("a"), asked(lease.Denied, "x"))
 	d.entry(2, ended("b"), ended("c"))
 	d.persist(2)
-	whole, err := os.ReadFile(d.path(1))
+	whole, err := os.ReadFile(d.usage.path(1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +80,7 @@ func TestHistoryTellsEachEventOnceAcrossRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for cut := range len(whole) + 1 {
-		if err := os.WriteFile(d.path(1), whole[:cut], 0o600); err != nil {
+		if err := os.WriteFile(d.usage.path(1), whole[:cut], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		d = openDiary(t, d.dir)
@@ -176,19 +178,19 @@ func TestARecordIsOfTheSpanInWhichItEnded(t *testing.T) {
 
 func TestHistoryIsBoundedAndPaged(t *testing.T) {
 	d := openDiary(t, t.TempDir())
-	if d.max*historySegments != 64<<20 {
-		t.Errorf("%d files of %d bytes are kept; the documents say 64 MiB", historySegments, d.max)
+	if d.usage.limit != 64<<20 {
+		t.Errorf("%d bytes are kept; the documents say 64 MiB", d.usage.limit)
 	}
-	d.max = 64 << 10
+	d = d.resized(HistorySize{UsageMiB: 1})
 	batch := make([]lease.Event, 512)
 	var index uint64
-	for d.segments[len(d.segments)-1].number < historySegments+2 {
+	for d.usage.segments[len(d.usage.segments)-1].number < historySegments+2 {
 		index++
 		for i := range batch {
 			batch[i] = ended("somebody-with-a-long-name-so-that-files-fill-up")
 		}
 		d.entry(index, append([]lease.Event(nil), batch...)...)
-		d.out.flush(false)
+		d.usage.out.flush(false)
 	}
 	files, _ := filepath.Glob(filepath.Join(d.dir, historyDir, "*.rec"))
 	if len(files) > historySegments {
@@ -235,10 +237,13 @@ func TestHistoriesOfNodesAgree(t *testing.T) {
 		if err := d.close(); err != nil {
 			t.Fatal(err)
 		}
-		data, err := os.ReadFile(d.path(1))
+		data, err := os.ReadFile(d.usage.path(1))
 		if err != nil {
 			t.Fatal(err)
 		}
+		denials, err := os.ReadFile(d.denials.path(1))
+		must(t, err)
+		data = append(data, denials...)
 		if run == 0 {
 			first = string(data)
 		} else if first != string(data) {
@@ -249,7 +254,7 @@ func TestHistoriesOfNodesAgree(t *testing.T) {
 
 func TestHistoryRecordsAGapForEventsThatDidNotFit(t *testing.T) {
 	d := openDiary(t, t.TempDir())
-	d.out.limit = 1
+	d.usage.out.limit = 1
 	d.entry(1, ended("a"))
 	d.entry(2, ended("b"), ended("c"))
 	d = d.again()
@@ -257,4 +262,74 @@ func TestHistoryRecordsAGapForEventsThatDidNotFit(t *testing.T) {
 		t.Errorf("%v, complete %v", users, complete)
 	}
 	must(t, d.close())
+}
+
+func (d *diary) resized(size HistorySize) *diary {
+	must(d.t, d.close())
+	h, err := openHistory(d.dir, size, hclog.NewNullLogger())
+	must(d.t, err)
+	return &diary{d.t, h, d.dir}
+}
+
+func TestDenialsNeverPushUsageOut(t *testing.T) {
+	d := openDiary(t, t.TempDir()).resized(HistorySize{UsageMiB: 1, DenialsMiB: 1})
+	defer d.close()
+	d.entry(1, ended("ann"))
+	const entries, each = 30, 2000 // each fills a file
+	for i := range uint64(entries) {
+		d.entry(2+i, slices.Repeat([]lease.Event{asked(lease.Denied, "impatient")}, each)...)
+		d.denials.out.flush(false)
+	}
+	if users, complete := d.users(Query{}); !complete || len(users) != 1 {
+		t.Errorf("usage of %v, complete %v", users, complete)
+	}
+	if page := d.Denials(Query{}); page.Complete || len(page.Records) > entries*each/2 {
+		t.Errorf("%d denials in 1 MiB, complete %v", len(page.Records), page.Complete)
+	}
+	if page := d.Denials(Query{From: entries + 1}); len(page.Records) != each {
+		t.Errorf("%d denials of the last entry while the newest file is empty", len(page.Records))
+	}
+}
+
+func TestWaitsAreListedOnlyOnRequest(t *testing.T) {
+	d := openDiary(t, t.TempDir())
+	defer d.close()
+	wait := asked(lease.Dequeued, "ann")
+	wait.StartDate = 3
+	d.entry(9, wait)
+	got := d.Denials(Query{Waits: true}).Records
+	if len(got) != 1 || got[0].Queued != 3 || got[0].Date != 9 || len(d.Denials(Query{}).Records) != 0 {
+		t.Errorf("waits: %+v", got)
+	}
+}
+
+// Released builds write denials among the usage, also when an upgrade is rolled back.
+func TestAHistoryInOneSeriesOpensWhole(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(dir, historyDir), 0o700))
+	var file []byte
+	for round := range uint64(2) {
+		index := 10 * (round + 1)
+		for place, e := range []lease.Event{asked(lease.Denied, "ann"), ended("kim"), asked(lease.Denied, "bob")} {
+			e.Date = lease.Calendar(index)
+			file, _ = appendHistory(file, new(recordMaker).record(&e, index, uint32(place)))
+		}
+		file, _ = appendHistory(file, &logv1.HistoryRecord{Index: index + 1, Date: int64(index + 1), Kind: &logv1.HistoryRecord_Served{Served: &logv1.HistoryServed{Index: index}}})
+		file, _ = appendHistory(file, &logv1.HistoryRecord{Index: index + 2, Date: int64(index + 2), Kind: &logv1.HistoryRecord_Mark{Mark: true}})
+		must(t, os.WriteFile(filepath.Join(dir, historyDir, "00000001.rec"), file, 0o600))
+		d := openDiary(t, dir)
+		d.restored(fsm.Status{AppliedIndex: index + 2, Calendar: lease.Calendar(index + 2)})
+		d.entry(index+3, asked(lease.Granted, "bob"))
+		must(t, d.close())
+	}
+	d := openDiary(t, dir)
+	defer d.close()
+	page := d.Denials(Query{})
+	got, complete := d.users(Query{})
+	for _, x := range page.Records {
+		got = append(got, fmt.Sprint(x.Principal.User, x.Served))
+	}
+	if fmt.Sprint(got) != "[kim kim ann11 bob13 ann21 bob23]" || !complete || !page.Complete {
+		t.Errorf("%v, complete %v and %v", got, complete, page.Complete)
+	}
 }

@@ -18,6 +18,7 @@ type Config struct {
 	AuditLog, DebugLog string // paths; empty: none is written
 	NodeID, Version    string // for the audit log's line about this run
 	Logger             hclog.Logger
+	History            HistorySize
 }
 
 // Recorder feeds a node's records from its state machine.
@@ -30,7 +31,7 @@ type Recorder struct {
 // Open continues the records of earlier runs, or begins them.
 func Open(cfg Config) (r *Recorder, err error) {
 	r = &Recorder{}
-	if r.History, err = openHistory(cfg.DataDir, cfg.Logger.Named("history")); err != nil {
+	if r.History, err = openHistory(cfg.DataDir, cfg.History, cfg.Logger.Named("history")); err != nil {
 		return nil, err
 	}
 	if cfg.AuditLog != "" {

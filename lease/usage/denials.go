@@ -163,6 +163,9 @@ type Denial struct {
 	// Served is when the asker got the seat after all; 0: not within ServedWithin. Such a
 	// denial is no true one.
 	Served lease.Calendar
+	// Queued is set in the record of a wait in the queue, which lasted from then until Date. Without
+	// a Reason the wait ended with a seat.
+	Queued lease.Calendar
 }
 
 // Compare orders ids as they came.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc"
@@ -48,6 +49,7 @@ type Config struct {
 	Limits       Limits    `yaml:"limits"`
 	Snapshots    Snapshots `yaml:"snapshots"`
 	Disk         Disk      `yaml:"disk"`
+	History      History   `yaml:"history"`
 	Backups      Backups   `yaml:"backups"`
 	Tracing      Tracing   `yaml:"tracing"`
 	Client       Client    `yaml:"client"`
@@ -225,6 +227,7 @@ func Default() Config {
 		},
 		Snapshots: Snapshots{Entries: cluster.DefaultSnapshotThreshold, Bytes: cluster.DefaultSnapshotBytes},
 		Disk:      Disk{LowPercent: cluster.DefaultLowPercent, LowMiB: cluster.DefaultLowMiB},
+		History:   History{UsageMiB: records.DefaultHistoryMiB, DenialsMiB: records.DefaultHistoryMiB},
 		Tracing:   Tracing{SampleRatio: defaultSampleRatio},
 		Backups:   Backups{Every: "1h", Keep: 48},
 		Client:    Client{Addr: loopback(APIPort), Tenant: lease.DefaultTenant, Format: "table"},
@@ -299,6 +302,7 @@ func (c *Config) Validate() []Problem {
 		}
 	}
 	c.Tracing.validate(bad)
+	c.History.validate(bad)
 	if n := c.Snapshots.Entries; n < MinSnapshotEntries || n > MaxSnapshotEntries {
 		bad("snapshots.entries", "%d: use %d to %d", n, MinSnapshotEntries, MaxSnapshotEntries)
 	}

@@ -207,6 +207,11 @@ log:
 # audit:
 #   file: /var/log/seatkeeper/applied.jsonl
 
+# How much of usage and of denials this node keeps; 64 MiB are some 300,000 records.
+history:
+  usage_mib: {{.History.UsageMiB}}
+  denials_mib: {{.History.DenialsMiB}}
+
 # A log in the words of FlexNet's debug log, for analysers that read those; rotate it
 # with logrotate's copytruncate. The file is DATA_DIR/debug.log unless given.
 # debug_log: flexnet

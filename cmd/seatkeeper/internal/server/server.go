@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -197,8 +198,8 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 		APIAddress: config.Advertised(l.API.Bind, l.API.Advertise),
 		Join:       l.Join, BootstrapExpect: l.BootstrapExpect, Insecure: l.Insecure,
 		AuditLog: l.Audit.File, DebugLog: debugLogOf(&l.Config), SnapshotThreshold: uint64(l.Snapshots.Entries), SnapshotBytes: int64(l.Snapshots.Bytes),
-		LowSpace: l.Disk.Low(),
-		Version:  cli.BuildVersion(), Logger: log, Metrics: reg, Fatal: fatal,
+		LowSpace: l.Disk.Low(), History: records.HistorySize(l.History),
+		Version: cli.BuildVersion(), Logger: log, Metrics: reg, Fatal: fatal,
 	}
 }
 

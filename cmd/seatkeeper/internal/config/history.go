@@ -1,0 +1,21 @@
+package config
+
+import (
+	"github.com/seatkeeper/seatkeeper/cluster/records"
+)
+
+// History is how much a node keeps of what happened.
+type History struct {
+	UsageMiB   int `yaml:"usage_mib"`
+	DenialsMiB int `yaml:"denials_mib"`
+}
+
+func (h History) validate(bad func(key, format string, args ...any)) {
+	check := func(key string, mib int) {
+		if mib < 1 || mib > records.MaxHistoryMiB {
+			bad(key, "%d: use 1 to %d", mib, records.MaxHistoryMiB)
+		}
+	}
+	check("history.usage_mib", h.UsageMiB)
+	check("history.denials_mib", h.DenialsMiB)
+}
