@@ -30,7 +30,7 @@ func TestUsageCountsWhatIsStillHeld(t *testing.T) {
 	w.wait(2 * time.Minute)
 	live := w.LiveUsage("")
 	got := usage.SumBy(live, usage.ByFeature, 0, 0)
-	want := usage.Sum{Tenant: "default", Feature: "cad", Checkouts: 3, Peak: 3, SeatMillis: (1 + 2 + 1) * 120_000}
+	want := usage.Sum{Tenant: "default", Feature: "cad", Checkouts: 3, Peak: 3, SeatMillis: (1 + 2 + 1) * 120_000, ChargedMillis: 3 * 120_000}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("%+v\nwant %+v", got, want)
 	}

@@ -18,6 +18,7 @@ const (
 	ByUser
 	ByHost
 	ByProject
+	ByVersion
 )
 
 // Sum is what the records of one key come to.
@@ -26,6 +27,8 @@ type Sum struct {
 	// Checkouts counts leases, SeatMillis their seat time within the span asked for.
 	Checkouts  int
 	SeatMillis uint64
+	// ChargedMillis is SeatMillis with a shared seat counted once.
+	ChargedMillis uint64
 	// Peak is the most seats charged at one time.
 	Peak int
 }
@@ -33,6 +36,9 @@ type Sum struct {
 type sumKey struct{ tenant, feature, key string }
 
 func (by By) keyOf(r *lease.UsageRecord) sumKey {
+	if by == ByVersion {
+		return sumKey{r.Tenant, r.Feature, r.Version}
+	}
 	return sumKey{r.Tenant, r.Feature, by.Key(r.Principal)}
 }
 
@@ -97,9 +103,11 @@ func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 		s.Checkouts++
 		s.SeatMillis += millis
 	}
-	sweep(records, by, from, to, func(k sumKey, _, _ lease.Calendar, charged int) {
+	sweep(records, by, from, to, func(k sumKey, start, end lease.Calendar, charged int) {
 		if s := sums[k]; s != nil {
 			s.Peak = max(s.Peak, charged)
+			// Dates go on during an outage, seat time does not.
+			s.ChargedMillis = min(s.ChargedMillis+uint64(charged)*uint64(max(end-start, 0)), s.SeatMillis)
 		}
 	})
 	out := make([]Sum, len(order))
@@ -129,6 +137,7 @@ func SumByGroup(records []lease.UsageRecord, g *lease.UsageGroups, from, to leas
 // Point is how many seats of a feature were charged in one step of time.
 type Point struct {
 	Tenant, Feature string
+	Key             string // as in Sum
 	Start           lease.Calendar
 	Peak            int
 	Mean            float64
@@ -137,6 +146,11 @@ type Point struct {
 // Concurrency reports, for each feature and each step between from and to, how many seats were
 // charged. Empty steps are included, so a chart has no gaps.
 func Concurrency(records []lease.UsageRecord, from, to lease.Calendar, step time.Duration) []Point {
+	return ConcurrencyBy(records, ByFeature, from, to, step)
+}
+
+// ConcurrencyBy is Concurrency for each key within a feature.
+func ConcurrencyBy(records []lease.UsageRecord, by By, from, to lease.Calendar, step time.Duration) []Point {
 	width := max(lease.Calendar(step/time.Millisecond), 1)
 	n := int((to - from + width - 1) / width)
 	if n <= 0 {
@@ -144,7 +158,7 @@ func Concurrency(records []lease.UsageRecord, from, to lease.Calendar, step time
 	}
 	points := map[sumKey][]Point{}
 	var order []sumKey
-	sweep(records, ByFeature, from, to, func(k sumKey, start, end lease.Calendar, charged int) {
+	sweep(records, by, from, to, func(k sumKey, start, end lease.Calendar, charged int) {
 		if points[k] == nil {
 			points[k] = make([]Point, n)
 			order = append(order, k)
@@ -158,12 +172,12 @@ func Concurrency(records []lease.UsageRecord, from, to lease.Calendar, step time
 		}
 	})
 	slices.SortFunc(order, func(a, b sumKey) int {
-		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.feature, b.feature))
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.feature, b.feature), cmp.Compare(a.key, b.key))
 	})
 	var out []Point
 	for _, k := range order {
 		for i, p := range points[k] {
-			p.Tenant, p.Feature, p.Start = k.tenant, k.feature, from+lease.Calendar(i)*width
+			p.Tenant, p.Feature, p.Key, p.Start = k.tenant, k.feature, k.key, from+lease.Calendar(i)*width
 			out = append(out, p)
 		}
 	}
@@ -188,54 +202,59 @@ func sweep(records []lease.UsageRecord, by By, from, to lease.Calendar, visit fu
 			edges = append(edges, edge{r.Start, start, true, r}, edge{r.End, end, false, r})
 		}
 	}
-	slices.SortStableFunc(edges, func(a, b edge) int {
+	slices.SortFunc(edges, func(a, b edge) int {
 		first := func(e edge) int { // at one time seats come free before they are taken
 			if e.begins {
 				return 1
 			}
 			return 0
 		}
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(first(a), first(b)))
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(first(a), first(b)), cmp.Compare(a.date, b.date))
 	})
-	now := map[sumKey]*charges{}
+	type stretch struct {
+		Charges
+		since lease.Calendar
+	}
+	now := map[sumKey]*stretch{}
 	for _, e := range edges {
 		k := by.keyOf(e.record)
 		c := now[k]
 		if c == nil {
-			c = &charges{since: e.date, members: map[uint32][]int{}}
+			c = &stretch{}
 			now[k] = c
 		}
-		if c.sum > 0 {
-			visit(k, c.since, e.date, c.sum)
+		if c.Seats > 0 {
+			visit(k, c.since, e.date, c.Seats)
 		}
 		c.since = e.date
-		c.change(e)
+		c.Change(e.record.Charge, e.record.Count, e.begins)
 	}
 }
 
-// charges is what is charged for one key at one time.
-type charges struct {
-	since   lease.Calendar
-	sum     int
+// Charges counts the seats of leases, a shared seat once. The zero value is ready.
+type Charges struct {
+	Seats   int
 	members map[uint32][]int // counts of the leases of each charge
 }
 
-// change lets a record begin or end. A charge is as large as its largest lease.
-func (c *charges) change(e edge) {
-	k, n := e.record.Charge, e.record.Count
-	list := c.members[k]
+// Change lets a lease begin or end. A charge is as large as its largest lease.
+func (c *Charges) Change(charge uint32, count int, begins bool) {
+	if c.members == nil {
+		c.members = map[uint32][]int{}
+	}
+	list := c.members[charge]
 	before := largest(list)
-	if e.begins {
-		list = append(list, n)
-	} else if i := slices.Index(list, n); i >= 0 {
+	if begins {
+		list = append(list, count)
+	} else if i := slices.Index(list, count); i >= 0 {
 		list = slices.Delete(list, i, i+1)
 	}
 	if len(list) == 0 {
-		delete(c.members, k)
+		delete(c.members, charge)
 	} else {
-		c.members[k] = list
+		c.members[charge] = list
 	}
-	c.sum += largest(list) - before
+	c.Seats += largest(list) - before
 }
 
 func largest(list []int) (n int) {

@@ -27,7 +27,7 @@ func TestUsagePeaksCountAShareGroupOnce(t *testing.T) {
 		record("bob", 10, 15, 2, 2), record("bob", 20, 30, 2, 1), // the charge 1 is given again at minute 20
 	}
 	got := usage.SumBy(records, usage.ByFeature, 0, 0)
-	want := usage.Sum{Tenant: "default", Feature: "cad", Checkouts: 4, Peak: 5, SeatMillis: (10 + 45 + 10 + 20) * 60_000}
+	want := usage.Sum{Tenant: "default", Feature: "cad", Checkouts: 4, Peak: 5, SeatMillis: (10 + 45 + 10 + 20) * 60_000, ChargedMillis: (5 + 45 + 10 + 20) * 60_000}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("by feature: %+v\nwant %+v", got, want)
 	}
