@@ -1,0 +1,204 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+// millis is a date or a span of the calendar. Cluster time would leave outages out.
+type millis = lease.Calendar
+
+const (
+	hour = millis(time.Hour / time.Millisecond)
+	day  = 24 * hour
+	// retryWithin is the longest pause between two tries of one session.
+	retryWithin = millis(usage.ServedWithin / time.Millisecond)
+	// restartWithin is that between two sessions of one person. After a longer one the person has
+	// done something else, which is no waiting.
+	restartWithin = hour / 6
+)
+
+type try struct {
+	at, waited millis
+	queued     bool
+	reason     lease.Reason // empty: it was served
+}
+
+func (t try) served() bool { return t.reason == "" }
+func (t try) end() millis  { return t.at + t.waited }
+
+// refused reports whether the try got no seat at once.
+func (t try) refused() bool { return t.queued || !t.served() }
+
+// work is what a request does with its seats.
+type work struct {
+	length millis
+	// returned is false if the lease ended without a check-in, after which nothing lingers.
+	returned bool
+}
+
+type request struct {
+	who     *lease.Principal
+	person  int
+	session lease.SessionID
+	version string
+	count   int
+	tries   []try // as recorded
+	work    work
+}
+
+func (r *request) first() try { return r.tries[0] }
+func (r *request) last() try  { return r.tries[len(r.tries)-1] }
+
+// lacksSeats reports whether more seats would lift a refusal.
+func lacksSeats(r lease.Reason) bool {
+	return r == lease.NoSeats || r == lease.ReservedForOthers || r == lease.TooManyRequested
+}
+
+// byPolicy reports whether a refusal is one of a rule, whatever the number of seats.
+func byPolicy(r lease.Reason) bool {
+	return r == lease.Excluded || r == lease.NotIncluded || r == lease.MaxReached || r == lease.SessionsExceeded
+}
+
+// demand is the requests of a span, in the order of their first tries.
+type demand struct {
+	requests []request
+	people   int
+	from, to millis
+	habits   habits
+}
+
+func newDemand(in *Input, linger func(*lease.UsageRecord) millis) *demand {
+	list := singleTries(in, linger)
+	list = joinTries(list, retryWithin, func(r *request) (lease.SessionID, bool) { return r.session, !r.session.IsZero() })
+	// A person retries by starting the program again. A session that retries is a job of its own,
+	// of which a user may run many at once.
+	list = joinTries(list, restartWithin, func(r *request) ([2]string, bool) {
+		return [2]string{r.who.User, r.who.Host}, r.who.User != "" && len(r.tries) == 1
+	})
+	people := map[string]int{}
+	for i := range list {
+		name := cmp.Or(list[i].who.User, list[i].who.Host)
+		if _, known := people[name]; !known {
+			people[name] = len(people)
+		}
+		list[i].person = people[name]
+	}
+	d := &demand{requests: list, people: len(people), to: in.To, habits: learnHabits(list, len(people))}
+	for i := range list {
+		if r := &list[i]; !r.last().served() {
+			r.work = d.habits.work(r.person, dice(i, 0, forWork))
+		}
+	}
+	if len(list) > 0 {
+		d.from = list[0].first().at
+	}
+	return d
+}
+
+// singleTries makes a request of each try in the records.
+func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
+	type waitEnd struct {
+		session lease.SessionID
+		date    millis
+	}
+	waits := map[waitEnd]*usage.Denial{}
+	for i := range in.Denials {
+		if d := &in.Denials[i]; d.Queued != 0 {
+			waits[waitEnd{d.Session, d.Date}] = d
+		}
+	}
+	wait := func(d *usage.Denial, reason lease.Reason) try {
+		at := max(d.Queued, in.From)
+		return try{at: at, waited: d.Date - at, queued: true, reason: reason}
+	}
+	list := make([]request, 0, len(in.Usage)+len(in.Denials))
+	for i := range in.Usage {
+		u := &in.Usage[i]
+		t, version := try{at: max(u.StartDate, in.From)}, u.Version
+		if w := waits[waitEnd{u.Session, u.StartDate}]; w != nil && w.Reason == "" {
+			t, version = wait(w, ""), w.Version
+		}
+		end := u.EndDate
+		if u.Reason == 0 { // it goes on
+			end = max(end, in.To)
+		}
+		returned := u.Reason == lease.ReleasedNormal || u.Reason == lease.ReleasedClientExit || u.Reason == lease.ReleasedLingerOver
+		list = append(list, request{who: &u.Principal, session: u.Session, version: version, count: u.Count, tries: []try{t},
+			work: work{max(0, end-linger(u)-t.end()), returned}})
+	}
+	for i := range in.Denials {
+		d := &in.Denials[i]
+		t := try{at: d.Date, reason: d.Reason}
+		switch {
+		case d.Queued != 0 && d.Reason != "":
+			t = wait(d, lease.NoSeats)
+		case waits[waitEnd{d.Session, d.Date}] != nil: // counted with its lease, or as a wait
+			continue
+		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no count and no policy would serve it
+			continue
+		}
+		list = append(list, request{who: &d.Principal, session: d.Session, version: d.Version, count: d.Count, tries: []try{t}})
+	}
+	list = slices.DeleteFunc(list, func(r request) bool { return r.first().at >= in.To })
+	slices.SortFunc(list, func(a, b request) int {
+		x, y := a.first(), b.first()
+		return cmp.Or(cmp.Compare(x.at, y.at), cmp.Compare(x.action(), y.action()), cmp.Compare(x.waited, y.waited))
+	})
+	return list
+}
+
+// joinTries appends each request to an unserved one of the same asker shortly before it.
+func joinTries[K comparable](list []request, within millis, askerOf func(*request) (K, bool)) []request {
+	unserved := map[K]int{}
+	joined := list[:0]
+	for i := range list {
+		asker, known := askerOf(&list[i])
+		r := list[i]
+		at, open := unserved[asker]
+		if known && open && r.retries(&joined[at], within) {
+			joined[at].tries, joined[at].work = append(joined[at].tries, r.tries...), r.work
+		} else {
+			at, joined = len(joined), append(joined, r)
+		}
+		switch {
+		case !known:
+		case r.last().served():
+			delete(unserved, asker)
+		default:
+			unserved[asker] = at
+		}
+	}
+	return joined
+}
+
+func (r *request) retries(earlier *request, within millis) bool {
+	pause := r.first().at - earlier.last().end()
+	return r.count == earlier.count && 0 <= pause && pause <= within && lease.CompareVersions(earlier.version, r.version) <= 0
+}
+
+// recorded counts what really happened.
+func (d *demand) recorded() (o Outcome) {
+	people := map[int]bool{}
+	for i := range d.requests {
+		switch r := &d.requests[i]; {
+		case byPolicy(r.first().reason):
+			o.RefusedByPolicy++
+		case r.first().refused():
+			o.Refused++
+			people[r.person] = true
+			o.HoursWaited += hours(r.last().end() - r.first().at)
+			if !r.last().served() {
+				o.GaveUp++
+			}
+		}
+	}
+	o.PeopleRefused = len(people)
+	return o
+}
+
+func hours(span millis) float64 { return float64(span) / float64(hour) }

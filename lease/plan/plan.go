@@ -1,0 +1,160 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+const (
+	// MaxCounts bounds the replays that one plan asks for.
+	MaxCounts = 32
+	// tolerated is the share of refused requests that a recommended count stays below.
+	tolerated = 0.01
+	// fewRefusals is the number below which habits are a guess.
+	fewRefusals = 30
+)
+
+// Input is the records of one tenant and feature, and what to try on them.
+type Input struct {
+	Feature  string
+	From, To lease.Calendar
+	Usage    []lease.UsageRecord
+	Denials  []usage.Denial // with the waits
+	// Pools and Policy are the tenant's, as they are now.
+	Pools  []lease.PoolStatus
+	Policy lease.Policy
+	// Trial, if set, is replayed instead of Policy.
+	Trial *lease.Policy
+	// Counts are the numbers of seats to try; none means some around the licensed count.
+	Counts []int
+}
+
+// Outcome is what the demand comes to with one number of seats.
+type Outcome struct {
+	Seats, Peak int
+	// Refused counts the requests whose first try found no seat, GaveUp those of them that never
+	// got one.
+	Refused, GaveUp, PeopleRefused int
+	// RefusedByPolicy counts those whose first try met an exclusion or a cap.
+	RefusedByPolicy              int
+	HoursWaited, SeatHoursUnused float64
+}
+
+// Result is a plan.
+type Result struct {
+	From, To                   lease.Calendar
+	Requests, People, Licensed int
+	// Recommended is the smallest count that refuses under 1 % of the requests; 0: none does.
+	Recommended int
+	// Recorded has the refusals and waits that really happened.
+	Recorded Outcome
+	// Outcomes are those of the counts asked for and of the recommended one, lowest first.
+	Outcomes []Outcome
+	Notes    []string
+}
+
+// Make replays the demand once for each count, and calls progress after each. Its errors are about
+// the input, or that of ctx.
+func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
+	if len(in.Counts) > MaxCounts || slices.ContainsFunc(in.Counts, func(n int) bool { return n < 1 || n > lease.MaxCount }) {
+		return nil, fmt.Errorf("seats: give at most %d counts, each from 1 to %d", MaxCounts, lease.MaxCount)
+	}
+	s, err := stockOf(in.Feature, in.Pools)
+	if err != nil {
+		return nil, err
+	}
+	linger, err := s.lingering(in.Policy)
+	if err != nil {
+		return nil, err
+	}
+	d := newDemand(&in, linger)
+	if len(d.habits.all.works) == 0 {
+		return nil, fmt.Errorf("this node has no record of a use of %s in that span: take a longer one", in.Feature)
+	}
+	outcomes := map[int]Outcome{}
+	enough := func(seats int) bool {
+		if _, done := outcomes[seats]; !done && err == nil {
+			outcomes[seats], err = d.replay(ctx, s, seats, *cmp.Or(in.Trial, &in.Policy))
+			progress()
+		}
+		return float64(outcomes[seats].Refused) < tolerated*float64(len(d.requests))
+	}
+	counts := slices.Sorted(slices.Values(in.Counts))
+	if len(counts) == 0 {
+		counts = countsAround(s.licensed())
+	}
+	r := &Result{From: d.from, To: d.to, Requests: len(d.requests), People: d.people, Licensed: s.licensed(), Recorded: d.recorded()}
+	r.Recommended = smallest(counts, enough)
+	if err != nil {
+		return nil, err
+	}
+	for _, seats := range slices.Sorted(maps.Keys(outcomes)) {
+		if seats == r.Recommended || slices.Contains(counts, seats) {
+			r.Outcomes = append(r.Outcomes, outcomes[seats])
+		}
+	}
+	r.Notes = notes(&in, s, r)
+	return r, nil
+}
+
+// countsAround goes from 40 % below a count to 40 % above it.
+func countsAround(licensed int) (counts []int) {
+	for i := -4; i <= 4; i++ {
+		if n := licensed + i*max(1, licensed/10); 1 <= n && n <= lease.MaxCount {
+			counts = append(counts, n)
+		}
+	}
+	return counts
+}
+
+// smallest tries all of the sorted counts, and then searches between or beyond them for the smallest
+// that is enough; 0 if none is.
+func smallest(counts []int, enough func(seats int) bool) int {
+	low, high := 0, 0 // too few, and enough
+	for _, n := range counts {
+		if !enough(n) {
+			low, high = n, 0
+		} else if high == 0 {
+			high = n
+		}
+	}
+	for stride := max(1, low/10); high == 0; stride *= 2 {
+		if low == lease.MaxCount {
+			return 0
+		}
+		if n := min(low+stride, lease.MaxCount); enough(n) {
+			high = n
+		} else {
+			low = n
+		}
+	}
+	return low + 1 + sort.Search(high-low-1, func(i int) bool { return enough(low + 1 + i) })
+}
+
+func notes(in *Input, s stock, r *Result) (list []string) {
+	if r.Recorded.Refused == 0 {
+		list = append(list, "Nobody lacked a seat in this span, so a refused request is taken to give up at once.")
+	} else if r.Recorded.Refused < fewRefusals {
+		list = append(list, "The records have few refusals, so waiting and giving up are rough estimates.")
+	}
+	if r.To-r.From < 7*day {
+		list = append(list, "The records cover less than a week.")
+	}
+	if s[0].Version != s.newest().Version {
+		list = append(list, fmt.Sprintf("Seats are added to version %s and taken from the oldest version first.", s.newest().Version))
+	}
+	if slices.ContainsFunc(s, func(p lease.PoolStatus) bool { return p.Draw.Of != "" || p.Uncounted }) {
+		list = append(list, in.Feature+" is uncounted, or paid by tokens or a suite. The plan gives it seats of its own.")
+	}
+	if in.Trial != nil && slices.ContainsFunc(in.Trial.Rules, func(r lease.Rule) bool { return r.Kind == lease.RuleIdleTimeout }) {
+		list = append(list, "Idle time is not recorded, so a changed idle_timeout has no effect here.")
+	}
+	return list
+}

@@ -1,0 +1,267 @@
+package plan
+
+import (
+	"container/heap"
+	"context"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+// action is what is due for a request. Those of one millisecond are done in this order, which is
+// the one that explains the records: a try that was served came before one that was not.
+type action uint8
+
+const (
+	finish action = iota
+	endLinger
+	heartbeat
+	askAsServed
+	leaveQueue
+	ask
+)
+
+func (t try) action() action {
+	if t.refused() {
+		return ask
+	}
+	return askAsServed
+}
+
+type step struct {
+	at      millis
+	action  action
+	request int
+}
+
+func (s step) before(o step) bool {
+	if s.at != o.at {
+		return s.at < o.at
+	}
+	return s.action < o.action || s.action == o.action && s.request < o.request
+}
+
+// agenda is a heap of steps.
+type agenda []step
+
+func (a agenda) Len() int           { return len(a) }
+func (a agenda) Less(i, j int) bool { return a[i].before(a[j]) }
+func (a agenda) Swap(i, j int)      { a[i], a[j] = a[j], a[i] }
+func (a *agenda) Push(s any)        { *a = append(*a, s.(step)) }
+func (a *agenda) Pop() any {
+	*a = (*a)[:len(*a)-1]
+	return nil // the caller has read it already
+}
+
+// course is how far a request has come in a replay.
+type course struct {
+	lease                    lease.ID // 0 while it holds none
+	try                      int
+	queues, waiting, refused bool
+}
+
+// maxDrawnTries bounds the tries beyond the recorded ones, for clients that never give up.
+const maxDrawnTries = 1000
+
+// replay is one run of a demand through a ledger.
+type replay struct {
+	*demand
+	stock         stock
+	book          *lease.Book
+	index         uint64
+	now           millis
+	agenda        agenda
+	courses       []course // by request
+	charges       usage.Charges
+	refusedPeople map[int]bool
+	outcome       Outcome
+	// contentUntil is, by person, the end of a lease that the records deny them. They would not have
+	// come back to ask before it.
+	contentUntil []millis
+}
+
+func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Policy) (Outcome, error) {
+	book, err := s.ledger(seats, policy)
+	if err != nil {
+		return Outcome{}, err
+	}
+	p := &replay{demand: d, stock: s, book: book, now: d.from, courses: make([]course, len(d.requests)),
+		refusedPeople: map[int]bool{}, outcome: Outcome{Seats: seats}, contentUntil: make([]millis, d.people)}
+	for i := range d.requests {
+		first := d.requests[i].first()
+		if err := p.runUntil(ctx, step{first.at, first.action(), i}); err != nil {
+			return Outcome{}, err
+		}
+		if p.now >= p.contentUntil[d.requests[i].person] {
+			p.ask(i)
+		}
+	}
+	err = p.runUntil(ctx, step{at: d.to})
+	p.outcome.PeopleRefused = len(p.refusedPeople)
+	return p.outcome, err
+}
+
+// runUntil does all that is due before a step, and lets its time come.
+func (p *replay) runUntil(ctx context.Context, next step) error {
+	for len(p.agenda) > 0 && p.agenda[0].before(next) && ctx.Err() == nil {
+		s := p.agenda[0]
+		heap.Pop(&p.agenda)
+		p.advance(s.at)
+		p.do(s.action, s.request)
+	}
+	p.advance(next.at)
+	return ctx.Err()
+}
+
+func (p *replay) advance(to millis) {
+	p.outcome.SeatHoursUnused += float64(max(0, p.outcome.Seats-p.charges.Seats)) * hours(to-p.now)
+	p.now = to
+	p.book.Advance(lease.Time(to-p.from)*lease.Time(time.Millisecond), to)
+}
+
+func (p *replay) schedule(in millis, a action, request int) {
+	heap.Push(&p.agenda, step{p.now + in, a, request})
+}
+
+func (p *replay) do(a action, i int) {
+	switch a {
+	case ask, askAsServed:
+		p.ask(i)
+	case leaveQueue:
+		if p.courses[i].waiting {
+			p.courses[i].waiting = false
+			p.apply(lease.Leave{Session: sessionOf(i)})
+			p.failed(i)
+		}
+	case heartbeat:
+		if p.courses[i].lease != 0 {
+			p.apply(lease.Renew{Session: sessionOf(i)})
+			p.schedule(day, heartbeat, i)
+		}
+	case finish:
+		p.finish(i)
+	case endLinger:
+		for _, cmd := range p.book.Due(len(p.requests)) {
+			p.apply(cmd)
+		}
+	}
+}
+
+// apply gives the ledger a command and follows what it did, also to requests that wait.
+func (p *replay) apply(cmd lease.Command) *lease.Refusal {
+	p.index++
+	refusal := p.book.Apply(p.index, cmd).Refusal
+	events := p.book.TakeEvents()
+	for k := range events {
+		switch e := &events[k]; e.Kind {
+		case lease.Granted:
+			p.charges.Change(e.Charge, e.Count, true)
+			p.granted(requestOf(e.Session), e.Lease.ID)
+		case lease.Ended:
+			p.charges.Change(e.Charge, e.Count, false)
+			p.courses[requestOf(e.Session)].lease = 0
+		}
+	}
+	p.outcome.Peak = max(p.outcome.Peak, p.charges.Seats)
+	return refusal
+}
+
+func (p *replay) ask(i int) {
+	r, c := &p.requests[i], &p.courses[i]
+	var known try
+	if c.try < len(r.tries) {
+		known = r.tries[c.try]
+	}
+	d := dice(i, c.try, forQueue)
+	if known.refused() {
+		c.queues = known.queued
+	} else if c.try == 0 {
+		c.queues = p.habits.queues(r.person, d)
+	}
+	cmd := lease.Checkout{Session: sessionOf(i), Principal: *r.who, Items: []lease.Item{p.stock.item(r.version, r.count)}, Ephemeral: true, Tentative: true}
+	if c.queues {
+		cmd.Wait = lease.MaxWait
+	}
+	refusal := p.apply(cmd)
+	switch {
+	case refusal == nil:
+		return
+	case c.try > 0:
+	case byPolicy(refusal.Reason):
+		p.outcome.RefusedByPolicy++
+	default:
+		p.outcome.Refused++
+		c.refused, p.refusedPeople[r.person] = true, true
+	}
+	switch {
+	case refusal.Final:
+		p.gaveUp(i)
+	case refusal.Reason == lease.InQueue:
+		patience := known.waited
+		if known.served() {
+			patience = p.habits.patience(r.person, known.waited, d)
+		}
+		c.waiting = true
+		p.schedule(min(patience, day), leaveQueue, i)
+	default:
+		p.failed(i)
+	}
+}
+
+// failed lets a request try again or give up: as recorded, and beyond the records by habit.
+func (p *replay) failed(i int) {
+	r, c := &p.requests[i], &p.courses[i]
+	c.try++
+	if c.try < len(r.tries) {
+		next := r.tries[c.try]
+		p.schedule(max(0, next.at-p.now), next.action(), i)
+		return
+	}
+	if r.last().served() && c.try < len(r.tries)+maxDrawnTries && p.now < r.last().at+day {
+		if pause := p.habits.pause(r.person, c.try-1, dice(i, c.try, forPause)); pause != giveUp {
+			p.schedule(pause, ask, i)
+			return
+		}
+	}
+	p.gaveUp(i)
+}
+
+func (p *replay) gaveUp(i int) {
+	if p.courses[i].refused {
+		p.outcome.GaveUp++
+	}
+	p.countWait(i)
+}
+
+func (p *replay) countWait(i int) {
+	if p.courses[i].refused {
+		p.outcome.HoursWaited += hours(p.now - p.requests[i].first().at)
+	}
+}
+
+func (p *replay) granted(i int, id lease.ID) {
+	p.courses[i].lease, p.courses[i].waiting = id, false
+	p.countWait(i)
+	r := &p.requests[i]
+	length := r.work.length
+	if !r.last().served() && p.habits.oneAtATime(r.person) {
+		p.contentUntil[r.person] = p.now + length
+	}
+	p.schedule(length, finish, i)
+	if length >= day {
+		p.schedule(0, heartbeat, i)
+	}
+}
+
+func (p *replay) finish(i int) {
+	c := &p.courses[i]
+	if !p.requests[i].work.returned {
+		p.apply(lease.Kill{Refs: []lease.Ref{{ID: c.lease}}})
+	}
+	p.apply(lease.CheckIn{Session: sessionOf(i), Close: true})
+	if c.lease != 0 {
+		lingering, _ := p.book.Leases(lease.Filter{ID: c.lease}, 0, 1)
+		p.schedule(millis(lingering[0].Remaining.Milliseconds()), endLinger, i)
+	}
+}

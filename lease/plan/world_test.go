@@ -1,0 +1,226 @@
+package plan_test
+
+import (
+	"cmp"
+	"encoding/binary"
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sort"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/plan"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+)
+
+// The world is an office with a counter of free seats and a line. It shares no logic with the ledger
+// or the planner, and the planner sees only its records. People react to the number of seats: a task
+// that comes up while its owner is working or waiting never reaches the server.
+
+type date = lease.Calendar
+
+const (
+	minute date = 60_000
+	hour        = 60 * minute
+	day         = 24 * hour
+)
+
+var monday = lease.CalendarOf(time.Date(2026, 1, 5, 0, 0, 0, 0, time.UTC))
+
+type temper int
+
+const (
+	quits temper = iota
+	retries
+	queues
+)
+
+type task struct {
+	owner                 int
+	due, length, patience date
+	temper                temper
+	pause                 date // before the first retry; later ones are longer
+	session               lease.SessionID
+	refused               bool
+}
+
+// tasksOf invents the work of 60 people, with a rush before and after noon. They differ in how often
+// and how long they work, and in how they mostly take a refusal.
+func tasksOf(seed uint64, days int) (tasks []task) {
+	rnd := rand.New(rand.NewPCG(seed, 0))
+	around := func(median date, sigma float64) date {
+		return date(float64(median) * math.Exp(sigma*rnd.NormFloat64()))
+	}
+	for owner := range 60 {
+		diligence, length, patience := 0.05+0.3*rnd.Float64(), around(35*minute, 0.3), around(15*minute, 0.4)
+		for d := range date(days) {
+			for range 8 {
+				if d%7 >= 5 || rnd.Float64() > diligence {
+					continue
+				}
+				t := task{owner: owner, length: around(length, 0.7), patience: around(patience, 0.6), pause: around(2*minute, 0.5), temper: temper(owner % 3),
+					due: monday + d*day + 10*hour + date(rnd.IntN(2))*5*hour + date(1.4*rnd.NormFloat64()*float64(hour))}
+				if rnd.IntN(5) == 0 {
+					t.temper = temper(rnd.IntN(3))
+				}
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	slices.SortFunc(tasks, func(a, b task) int { return cmp.Compare(a.due, b.due) })
+	return tasks
+}
+
+type timer struct {
+	at   date
+	ring func()
+}
+
+type world struct {
+	now      date
+	timers   []timer
+	free     int
+	line     []*task
+	busy     map[int]bool
+	sessions uint64
+	requests int
+	truth    plan.Outcome
+	records  plan.Input
+}
+
+func live(tasks []task, seats int) *world {
+	w := &world{now: tasks[0].due, free: seats, busy: map[int]bool{}, records: inputOf(seats)}
+	for _, t := range tasks {
+		if w.runUntil(t.due); !w.busy[t.owner] {
+			w.busy[t.owner] = true
+			w.requests++
+			w.ask(&t)
+		}
+	}
+	w.runUntil(w.now + day)
+	w.records.To = w.now
+	return w
+}
+
+func (w *world) after(span date, ring func()) {
+	at := sort.Search(len(w.timers), func(i int) bool { return w.timers[i].at > w.now+span })
+	w.timers = slices.Insert(w.timers, at, timer{w.now + span, ring})
+}
+
+func (w *world) runUntil(end date) {
+	pass := func(to date) {
+		w.truth.SeatHoursUnused += float64(w.free) * float64(to-w.now) / float64(hour)
+		w.now = to
+	}
+	for len(w.timers) > 0 && w.timers[0].at <= end {
+		next := w.timers[0]
+		w.timers = w.timers[1:]
+		pass(next.at)
+		next.ring()
+	}
+	pass(end)
+}
+
+func (w *world) ask(t *task) {
+	w.sessions++ // each try is a new start of the program
+	binary.BigEndian.PutUint64(t.session[:], w.sessions)
+	if w.free > 0 {
+		w.work(t)
+		return
+	}
+	if !t.refused {
+		t.refused = true
+		w.truth.Refused++
+	}
+	switch {
+	case t.temper == queues:
+		w.line = append(w.line, t)
+		w.after(t.patience, func() {
+			if at := slices.Index(w.line, t); at >= 0 {
+				w.line = slices.Delete(w.line, at, at+1)
+				w.record(t, lease.NoSeats, t.due)
+				w.giveUp(t)
+			}
+		})
+	case t.temper == retries && w.now+t.pause < t.due+t.patience:
+		w.record(t, lease.NoSeats, 0)
+		w.after(t.pause, func() { w.ask(t) })
+		t.pause += t.pause / 3
+	default:
+		w.giveUp(t)
+	}
+}
+
+func (w *world) giveUp(t *task) {
+	w.record(t, lease.NoSeats, 0)
+	w.busy[t.owner] = false
+	w.truth.GaveUp++
+	w.truth.HoursWaited += float64(w.now-t.due) / float64(hour)
+}
+
+func (w *world) work(t *task) {
+	w.free--
+	w.truth.HoursWaited += float64(w.now-t.due) / float64(hour)
+	w.after(t.length, func() {
+		w.records.Usage = append(w.records.Usage, lease.UsageRecord{Version: "1", Count: 1, Session: t.session, Principal: t.who(),
+			StartDate: w.now - t.length, EndDate: w.now, Reason: lease.ReleasedNormal})
+		w.busy[t.owner] = false
+		if w.free++; len(w.line) > 0 {
+			next := w.line[0]
+			w.line = w.line[1:]
+			w.record(next, "", next.due)
+			w.work(next)
+		}
+	})
+}
+
+func (w *world) record(t *task, reason lease.Reason, queued date) {
+	w.records.Denials = append(w.records.Denials, usage.Denial{Date: w.now, Queued: queued, Count: 1, Session: t.session, Principal: t.who(), Reason: reason})
+}
+
+func (t *task) who() lease.Principal {
+	return lease.Principal{User: "user" + strconv.Itoa(t.owner), Host: "desk"}
+}
+
+var (
+	seed = flag.Uint64("seed", 1, "of the simulated office")
+	days = flag.Int("days", 730, "that the simulated office lives")
+)
+
+func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("ten worlds of two years")
+	}
+	const bought = 10
+	tasks := tasksOf(*seed, *days)
+	in := live(tasks, bought).records
+	in.Counts = []int{6, 7, 8, 9, 10, 11, 12, 13, 14}
+	result := mustPlan(t, in)
+	t.Logf("seed %d: %d records, %d requests; the plan, the world, and the error", *seed, len(in.Usage)+len(in.Denials), result.Requests)
+	for _, got := range result.Outcomes {
+		w := live(tasks, got.Seats)
+		want, line := w.truth, fmt.Sprintf("%2d seats:", got.Seats)
+		compare := func(what string, got, want, bound float64) {
+			line += fmt.Sprintf("  %s %.0f %.0f %+.1f%%", what, got, want, 100*(got/want-1))
+			if math.Abs(got/want-1) > bound {
+				line += " (beyond the bound)"
+				t.Fail()
+			}
+		}
+		bound := 0.10
+		if got.Seats == bought {
+			bound = 0.02
+		}
+		compare("refused", float64(got.Refused), float64(want.Refused), bound)
+		compare("unused", got.SeatHoursUnused, want.SeatHoursUnused, bound)
+		// A new task within minutes of giving up looks like a retry, also with the true count.
+		compare("gave up", float64(got.GaveUp), float64(want.GaveUp), 0.10)
+		compare("waited", got.HoursWaited, want.HoursWaited, 0.10)
+		t.Log(line)
+	}
+}
