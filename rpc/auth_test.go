@@ -78,6 +78,7 @@ func TestEveryMethodHasARule(t *testing.T) {
 
 // tenantless methods give away nothing of a tenant, or find it by themselves.
 var tenantless = map[string]bool{
+	pb.SignIn_SignOut_FullMethodName:         true, // about the caller's own token
 	pb.Seats_Pipeline_FullMethodName:         true, // each call in it is judged by itself
 	pb.Cluster_StatusLeader_FullMethodName:   true, // addresses of nodes
 	pb.Cluster_StatusPeers_FullMethodName:    true, // the same

@@ -88,7 +88,7 @@ func (h *queueService) takeBackBooked(ctx context.Context, tenant, id string) er
 	if _, err := h.s.read(ctx, false, func(b *lease.Book) { refs = b.LeasesToTakeBack(tenant, id) }); err != nil {
 		return err
 	}
-	for some := range slices.Chunk(refs, MaxPage) {
+	for some := range slices.Chunk(refs, decode.MaxPage) {
 		if _, err := h.s.replicate(ctx, lease.Kill{Refs: some, By: callerOf(ctx).Name}); err != nil {
 			return err
 		}

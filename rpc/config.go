@@ -42,9 +42,6 @@ const (
 	// MaxStreams bounds the calls in flight on one gRPC connection. It is above
 	// DefaultWaiters, so that waiting calls of one client do not block its renewals.
 	MaxStreams = 2048
-	// MaxPage is the most entries of one page of a listing: each is looked up under the lock of the
-	// ledger.
-	MaxPage = 1000
 	// MaxKill is the most leases one kill takes back; more is likely a mistake.
 	MaxKill = 10_000
 

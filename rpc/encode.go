@@ -7,7 +7,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
-	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -16,13 +16,7 @@ func millis(d time.Duration) uint32 {
 	return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32))
 }
 
-// date prints a calendar date in RFC 3339, "" for none.
-func date(c lease.Calendar) string {
-	if c == 0 {
-		return ""
-	}
-	return c.Time().Format(time.RFC3339)
-}
+func date(c lease.Calendar) string { return decode.FormatDate(c) }
 
 // until is the date of a borrowed lease; the answer for any other does not have the name.
 func until(l lease.Lease) *string {
@@ -31,18 +25,6 @@ func until(l lease.Lease) *string {
 	}
 	s := date(l.Until)
 	return &s
-}
-
-// dateOf reads what date prints.
-func dateOf(field, s string) (lease.Calendar, error) {
-	if s == "" {
-		return 0, nil
-	}
-	t, err := time.Parse(time.RFC3339, s)
-	if err != nil {
-		return 0, apierror.Invalid(field + ": want a date and time such as 2026-01-31T08:00:00Z")
-	}
-	return lease.CalendarOf(t), nil
 }
 
 // more lengthens a list by an empty element, which may have been another's.
@@ -174,18 +156,6 @@ func poolsPB(pools []lease.PoolStatus) []*pb.PoolStatus {
 		for _, e := range p.Ends {
 			out[i].Ends = append(out[i].Ends, &pb.PoolEnd{Seats: int32(e.Seats), At: date(e.At), Tz: license.FormatZone(e.Zone), GraceEnd: date(e.GraceEnd)})
 		}
-	}
-	return out
-}
-
-func usagePB(rs []lease.UsageRecord) []*pb.UsageRecord {
-	out := make([]*pb.UsageRecord, len(rs))
-	for i, r := range rs {
-		out[i] = &pb.UsageRecord{LeaseId: uint64(r.Lease), Feature: r.Feature, Version: r.Version, Count: int32(r.Count),
-			User: r.Principal.User, Host: r.Principal.Host, SessionId: r.Session.String(), Start: date(r.StartDate),
-			End: date(r.EndDate), Reason: r.Reason.String(), Tenant: r.Tenant,
-			Project: r.Principal.Project, Display: r.Principal.Display, Vendor: r.Vendor,
-			DurationMs: uint64(max(r.End.Sub(r.Start).Milliseconds(), 0))}
 	}
 	return out
 }

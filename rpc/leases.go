@@ -7,24 +7,11 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
-
-func pageSize(n uint32) (int, error) {
-	if n > MaxPage {
-		return 0, apierror.Invalid(fmt.Sprintf("page_size is %d, at most %d is allowed", n, MaxPage))
-	}
-	if n == 0 {
-		return MaxPage, nil
-	}
-	return int(n), nil
-}
-
-var badPageToken = apierror.Invalid("page_token is not one of an earlier answer")
 
 // cursorOf reads a page token; without one it is 0.
 func cursorOf(token string) (uint64, error) {
@@ -33,7 +20,7 @@ func cursorOf(token string) (uint64, error) {
 	}
 	cursor, err := strconv.ParseUint(token, 36, 64)
 	if err != nil {
-		return 0, badPageToken
+		return 0, decode.ErrPageToken
 	}
 	return cursor, nil
 }
@@ -43,9 +30,12 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	if err != nil {
 		return nil, err
 	}
-	size, err := pageSize(r.GetPageSize())
+	size, err := decode.PageSize(r.GetPageSize())
 	if err != nil {
 		return nil, err
+	}
+	if r.GetSort() != "" || r.GetSearch() != "" || r.GetTotals() || r.GetOffset() > 0 {
+		return h.surveyLeases(ctx, r, filter, size)
 	}
 	cursor, err := cursorOf(r.GetPageToken())
 	if err != nil {
@@ -64,13 +54,23 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	return answer, nil
 }
 
+// surveyLeases answers what takes a look at every lease.
+func (h *clusterService) surveyLeases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (*pb.LeasesResponse, error) {
+	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Book) {}) // later reads are at least as new
+	if err != nil {
+		return nil, err
+	}
+	page, err := h.s.reports.Leases(ctx, r, f, size)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.LeasesResponse{Leases: entriesPB(page.Leases), NextPageToken: page.Next, Totals: page.Totals, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}, nil
+}
+
 func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 	f := lease.Filter{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(),
-		ID: lease.ID(r.GetId()), Handle: lease.Handle(r.GetHandle()), Search: r.GetSearch()}
-	err := decode.CheckName("search", f.Search)
-	if err != nil {
-		return f, err
-	}
+		ID: lease.ID(r.GetId()), Handle: lease.Handle(r.GetHandle())}
+	var err error
 	if f.State, err = lease.ParseState(r.GetState()); err != nil {
 		return f, apierror.Invalid(err.Error())
 	}
@@ -82,30 +82,7 @@ func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 
 // Usage answers from this node's own state: records are closed and never change.
 func (h *clusterService) Usage(_ context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
-	current, err := h.s.current()
-	if err != nil {
-		return nil, err
-	}
-	from, err := dateOf("from", r.GetFrom())
-	if err != nil {
-		return nil, err
-	}
-	to, err := dateOf("to", r.GetTo())
-	if err != nil {
-		return nil, err
-	}
-	size, err := pageSize(r.GetPageSize())
-	if err != nil {
-		return nil, err
-	}
-	before, err := denialID(r.GetPageToken())
-	if err != nil {
-		return nil, err
-	}
-	page := h.s.cfg.Node.Usage(records.Query{Tenant: r.GetTenant(), Feature: r.GetFeature(), User: r.GetUser(), Host: r.GetHost(),
-		Project: r.GetProject(), From: from, To: to, ByEnd: true, Before: before, Limit: size})
-	token := pageToken(page.Next)
-	return &pb.UsageResponse{Records: usagePB(page.Records), Truncated: !page.Complete || !current || token != "", NextPageToken: token}, nil
+	return h.s.reports.Usage(r)
 }
 
 // Kill selects on a consistent read and then takes back by id and token, so that a
@@ -180,8 +157,8 @@ type selection struct {
 
 func selectionOf(r *pb.KillRequest) (selection, error) {
 	var s selection
-	if len(r.GetLeaseIds())+len(r.GetHandles()) > MaxPage {
-		return s, apierror.Invalid(fmt.Sprintf("more than %d lease ids and handles", MaxPage))
+	if len(r.GetLeaseIds())+len(r.GetHandles()) > decode.MaxPage {
+		return s, apierror.Invalid(fmt.Sprintf("more than %d lease ids and handles", decode.MaxPage))
 	}
 	for _, id := range r.GetLeaseIds() {
 		if id == 0 {
@@ -216,7 +193,7 @@ func (s selection) find(b *lease.Book) (found []lease.Lease, whole bool) {
 	whole = true
 	scan := func(f lease.Filter) {
 		for cursor := uint64(0); whole; {
-			page, next := b.Leases(f, cursor, MaxPage)
+			page, next := b.Leases(f, cursor, decode.MaxPage)
 			for _, l := range page {
 				named := len(s.handles) == 0 || slices.Contains(s.handles, l.Handle)
 				if named && !seen[l.ID] {

@@ -17,8 +17,8 @@ type queueService struct {
 
 // pageOf reads how many entries an answer may have.
 func pageOf(limit uint32) int {
-	if limit == 0 || limit > MaxPage {
-		return MaxPage
+	if limit == 0 || limit > decode.MaxPage {
+		return decode.MaxPage
 	}
 	return int(limit)
 }
@@ -33,7 +33,7 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	var after lease.Turn
 	if t := r.GetPageToken(); t != "" {
 		if n, _ := fmt.Sscanf(t, turnToken, &after.Priority, &after.Ticket); n != 2 {
-			return nil, badPageToken
+			return nil, decode.ErrPageToken
 		}
 	}
 	var places []lease.Place

@@ -28,6 +28,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
+	"github.com/seatkeeper/seatkeeper/rpc/reports"
 )
 
 // Server serves the API of one node.
@@ -49,6 +50,7 @@ type Server struct {
 	http      *http.Server
 	operator  *operatorService
 	diagnosis *diagnosis.Service
+	reports   *reports.Service
 	trusted   atomic.Pointer[[]string] // vendors' verifier keys
 	signer    *proof.Signer
 
@@ -93,6 +95,7 @@ func New(cfg Config) (*Server, error) {
 		stopping:  make(chan struct{}),
 	}
 	s.SetTrustedKeys(cfg.TrustedKeys)
+	s.reports = reports.New(cfg.Node, policyOf)
 	s.grpc = s.newGRPC()
 	s.operator = newOperatorService(s)
 	pb.RegisterOperatorServer(s.grpc, s.operator) // its calls are streams
@@ -110,7 +113,7 @@ func New(cfg Config) (*Server, error) {
 		pb.RegisterClusterServer(r, &clusterService{s: s})
 		pb.RegisterAccessServer(r, &accessService{s: s})
 		pb.RegisterBorrowingServer(r, &borrowing{s: s})
-		pb.RegisterHistoryServer(r, &historyService{s: s})
+		pb.RegisterHistoryServer(r, s.reports)
 		pb.RegisterPoliciesServer(r, &policyService{s: s})
 		pb.RegisterQueueServer(r, &queueService{s: s})
 		pb.RegisterDiagnosisServer(r, s.diagnosis)

@@ -130,9 +130,9 @@ func (h *tenantsService) TenantList(ctx context.Context, r *pb.TenantListRequest
 		return nil, err
 	}
 	answer := &pb.TenantListResponse{RaftIndex: st.AppliedIndex, Limits: h.s.admission.LimitsOf(r.GetTenant())}
-	limit := MaxPage
+	limit := decode.MaxPage
 	if n := int(r.GetLimit()); n > 0 {
-		limit = min(n, MaxPage)
+		limit = min(n, decode.MaxPage)
 	}
 	for i := range list {
 		t := &list[i]

@@ -1,0 +1,185 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/usage"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// maxOffset bounds the leases that are held to find one page. Page tokens go further.
+const maxOffset = 100_000
+
+// LeasePage is one page of all leases that match.
+type LeasePage struct {
+	Leases []lease.Lease
+	Next   string
+	Totals *pb.LeaseTotals // nil unless asked for
+}
+
+// rank is where a lease stands in an order. A page token is the rank of the last lease, so the next
+// page neither skips nor repeats when leases come and go.
+type rank struct {
+	Text    string   `json:"t,omitempty"`
+	Version string   `json:"v,omitempty"`
+	Number  int64    `json:"n,omitempty"`
+	ID      lease.ID `json:"i"`
+}
+
+var orders = map[string]func(*lease.Lease) rank{
+	"handle":    func(l *lease.Lease) rank { return rank{Number: int64(l.Handle)} },
+	"feature":   func(l *lease.Lease) rank { return rank{Text: fold(l.Feature), Version: l.Version} },
+	"version":   func(l *lease.Lease) rank { return rank{Version: l.Version} },
+	"count":     func(l *lease.Lease) rank { return rank{Number: int64(l.Count)} },
+	"user":      func(l *lease.Lease) rank { return rank{Text: fold(l.Principal.User)} },
+	"host":      func(l *lease.Lease) rank { return rank{Text: fold(l.Principal.Host)} },
+	"display":   func(l *lease.Lease) rank { return rank{Text: fold(l.Principal.Display)} },
+	"tenant":    func(l *lease.Lease) rank { return rank{Text: fold(l.Tenant)} },
+	"state":     func(l *lease.Lease) rank { return rank{Text: l.State.String()} },
+	"since":     func(l *lease.Lease) rank { return rank{Number: int64(l.Since)} },
+	"remaining": func(l *lease.Lease) rank { return rank{Number: int64(l.Deadline)} },
+}
+
+type rankedLease struct {
+	rank
+	lease *lease.Lease
+}
+
+// ranking keeps the first leases of an order.
+type ranking struct {
+	rankOf     func(*lease.Lease) rank
+	descending bool
+	after      *rank // of the page before
+	beyond     *rank // from here on no lease can be among the first
+	keep       int
+	first      []rankedLease
+}
+
+func newRanking(order, token string, keep int) (*ranking, error) {
+	name, descending := strings.CutPrefix(cmp.Or(order, "handle"), "-")
+	r := &ranking{rankOf: orders[name], descending: descending, keep: keep}
+	if r.rankOf == nil {
+		return nil, apierror.Invalid(fmt.Sprintf("sort %.40q: want one of %s, with - before it to reverse", order, strings.Join(slices.Sorted(maps.Keys(orders)), ", ")))
+	}
+	if token != "" {
+		text, err := base64.RawURLEncoding.DecodeString(token)
+		if err != nil || json.Unmarshal(text, &r.after) != nil {
+			return nil, decode.ErrPageToken
+		}
+	}
+	return r, nil
+}
+
+func (r rank) token() string {
+	text, _ := json.Marshal(r) // plain data: it cannot fail
+	return base64.RawURLEncoding.EncodeToString(text)
+}
+
+func (r *ranking) compare(a, b rank) int {
+	if r.descending {
+		a, b = b, a
+	}
+	return cmp.Or(strings.Compare(a.Text, b.Text), lease.CompareVersions(a.Version, b.Version), cmp.Compare(a.Number, b.Number), cmp.Compare(a.ID, b.ID))
+}
+
+func (r *ranking) add(l *lease.Lease) {
+	at := r.rankOf(l)
+	at.ID = l.ID
+	if r.after != nil && r.compare(at, *r.after) <= 0 || r.beyond != nil && r.compare(at, *r.beyond) >= 0 {
+		return
+	}
+	if r.first = append(r.first, rankedLease{at, new(*l)}); len(r.first) > 2*r.keep {
+		r.trim()
+	}
+}
+
+func (r *ranking) trim() {
+	slices.SortFunc(r.first, func(a, b rankedLease) int { return r.compare(a.rank, b.rank) })
+	if len(r.first) > r.keep {
+		r.beyond, r.first = new(r.first[r.keep].rank), r.first[:r.keep]
+	}
+}
+
+// Leases searches, sorts and counts the leases that match f.
+func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (page LeasePage, err error) {
+	if r.GetOffset() > maxOffset {
+		return page, apierror.Invalid(fmt.Sprintf("offset is %d, at most %d is allowed: go on with page_token", r.GetOffset(), maxOffset))
+	}
+	search, err := parseSearch(r.GetSearch())
+	if err != nil {
+		return page, err
+	}
+	ranked, err := newRanking(r.GetSort(), r.GetPageToken(), int(r.GetOffset())+size)
+	if err != nil {
+		return page, err
+	}
+	count := leaseCount{users: map[string]bool{}}
+	err = s.eachLease(ctx, f, func(l *lease.Lease) {
+		if !search.matches(l.Handle, l.Principal, l.Feature, l.InstanceID) {
+			return
+		}
+		ranked.add(l)
+		if r.GetTotals() {
+			count.add(l)
+		}
+	})
+	if err != nil {
+		return page, err
+	}
+	ranked.trim()
+	for _, x := range ranked.first[min(int(r.GetOffset()), len(ranked.first)):] {
+		page.Leases = append(page.Leases, *x.lease)
+	}
+	if ranked.beyond != nil {
+		page.Next = ranked.first[len(ranked.first)-1].token()
+	}
+	if r.GetTotals() {
+		page.Totals = &pb.LeaseTotals{Leases: uint32(count.leases), Seats: uint32(count.unshared + count.shared.Seats), Users: uint32(len(count.users))}
+	}
+	return page, nil
+}
+
+// eachLease reads the ledger a page at a time, so that entries are applied in between.
+func (s *Service) eachLease(ctx context.Context, f lease.Filter, visit func(*lease.Lease)) error {
+	if err := s.leaseTurns.take(ctx); err != nil {
+		return err
+	}
+	defer s.leaseTurns.release()
+	for cursor := uint64(0); ctx.Err() == nil; {
+		var page []lease.Lease
+		s.node.ReadStale(func(b *lease.Book) { page, cursor = b.Leases(f, cursor, decode.MaxPage) })
+		for i := range page {
+			visit(&page[i])
+		}
+		if cursor == 0 {
+			return nil
+		}
+	}
+	return errBusy
+}
+
+type leaseCount struct {
+	leases, unshared int
+	shared           usage.Charges
+	users            map[string]bool
+}
+
+func (c *leaseCount) add(l *lease.Lease) {
+	c.leases++
+	c.users[l.Principal.User] = true
+	if l.Sharers == 0 {
+		c.unshared += l.Count
+	} else {
+		c.shared.Change(l.Charge, l.Count, true)
+	}
+}

@@ -1,0 +1,198 @@
+package reports
+
+import (
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// site is a node with a real ledger and a real history, and a clock that the test moves.
+type site struct {
+	*records.History
+	t        *testing.T
+	api      *Service
+	recorder *records.Recorder
+	book     *lease.Book
+	index    uint64
+}
+
+// sunday is the day on which Europe's clocks go forward.
+var sunday = time.Date(2026, 3, 29, 0, 0, 0, 0, time.UTC)
+
+// newSite licenses versions 1, 2, … of cad with so many seats.
+func newSite(t *testing.T, seats ...int) *site {
+	recorder := must(records.Open(records.Config{DataDir: t.TempDir(), Logger: hclog.NewNullLogger()}))
+	t.Cleanup(func() { recorder.Close() })
+	s := &site{History: recorder.History, t: t, recorder: recorder, book: lease.NewBook()}
+	s.api = New(s, nil)
+	s.pass(0)
+	l := lease.Licence{ID: "l", Vendor: "acme", Tenant: lease.DefaultTenant}
+	for i, n := range seats {
+		l.Entitlements = append(l.Entitlements, lease.Entitlement{Feature: "cad", Version: fmt.Sprint(i + 1), Serial: fmt.Sprint(i), Count: n,
+			Share: lease.DefaultShareRule, Profile: lease.Profile{Lifespan: lease.MaxLifespan}})
+	}
+	s.apply(lease.InstallLicence{Licence: l})
+	return s
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func (s *site) ID() string                { return "n" }
+func (s *site) Peers() []cluster.Peer     { return []cluster.Peer{{ID: "n"}} }
+func (s *site) Leader() (fsm.Epoch, bool) { return fsm.Epoch{}, true }
+func (s *site) ReadStale(fn func(*lease.Book)) fsm.Status {
+	fn(s.book)
+	return fsm.Status{Calendar: s.book.Calendar()}
+}
+
+func (s *site) pass(d time.Duration) {
+	now := s.book.Now().Add(d)
+	s.book.Advance(now, lease.CalendarOf(sunday.Add(now.Sub(0))))
+}
+
+func (s *site) apply(cmd lease.Command) lease.Reply {
+	s.index++
+	reply := s.book.Apply(s.index, cmd)
+	s.recorder.Observe(&raft.Log{Index: s.index}, nil, fsm.Outcome{}, s.book, s.book.TakeEvents())
+	return reply
+}
+
+func (s *site) ask(user, version string, wait time.Duration) (leave func(), granted bool) {
+	var session lease.SessionRef
+	binary.BigEndian.PutUint64(session.ID[:], s.index)
+	reply := s.apply(lease.Checkout{Session: session, Ephemeral: true, Principal: lease.Principal{User: user, Host: "desk"},
+		Items: []lease.Item{{Feature: "cad", Version: version, Count: 1}}, Wait: wait})
+	return func() { s.apply(lease.CheckIn{Session: session, Close: true}) }, reply.Refusal == nil
+}
+
+func (s *site) leases(r *pb.LeasesRequest, size int) (users []string, page LeasePage) {
+	page = must(s.api.Leases(s.t.Context(), r, lease.Filter{}, size))
+	for _, l := range page.Leases {
+		users = append(users, l.Principal.User)
+	}
+	return users, page
+}
+
+func (s *site) want(want string, got ...any) {
+	s.t.Helper()
+	if text := strings.TrimSpace(fmt.Sprintln(got...)); text != want {
+		s.t.Errorf("got %s, want %s", text, want)
+	}
+}
+
+func TestLeasesAreSortedOverAllPages(t *testing.T) {
+	const n = 2500
+	s := newSite(t, n)
+	leave := map[string]func(){}
+	for i := range n {
+		user := fmt.Sprintf("u%04d", i*7%n)
+		leave[user], _ = s.ask(user, "", 0)
+		s.pass(time.Second)
+	}
+	users, _ := s.leases(&pb.LeasesRequest{Sort: "-since", Offset: n - 2}, 5)
+	s.want("[u0007 u0000]", users)
+	var all []string
+	for r := (&pb.LeasesRequest{Sort: "user"}); ; {
+		users, page := s.leases(r, 250)
+		all = append(all, users...)
+		leave[users[0]]() // must not move the next page
+		if r.PageToken = page.Next; page.Next == "" {
+			break
+		}
+	}
+	if !slices.Equal(all, slices.Sorted(maps.Keys(leave))) {
+		t.Errorf("%d of %d leases, sorted: %v", len(all), n, slices.IsSorted(all))
+	}
+	for _, r := range []*pb.LeasesRequest{{Sort: "age"}, {PageToken: "x"}, {Offset: maxOffset + 1}, {Search: "\x00"}} {
+		if _, err := s.api.Leases(t.Context(), r, lease.Filter{}, 1); err == nil {
+			t.Errorf("%v is accepted", r)
+		}
+	}
+}
+
+func TestSearchFindsAllWordsWithoutAccents(t *testing.T) {
+	s := newSite(t, 9)
+	for _, user := range []string{"Jürgen", "ame\u0301lie", "Łukasz", "İpek", "ann", "ann", "ann"} {
+		s.ask(user, "", 0)
+	}
+	for text, want := range map[string]string{"jurgen": "[Jürgen]", "AMÉLIE": "[ame\u0301lie]", "lukasz": "[Łukasz]", "ipek": "[İpek]",
+		"cad\tann\r\n": "[ann ann ann]", "ann jurgen": "[]", "101": "[Jürgen]", "10": "[]"} {
+		users, _ := s.leases(&pb.LeasesRequest{Search: text}, 9)
+		s.want(want, users)
+	}
+	_, page := s.leases(&pb.LeasesRequest{Totals: true}, 1)
+	s.want("7 5 5", page.Totals.Leases, page.Totals.Seats, page.Totals.Users)
+}
+
+// busySite has two hours: ann shares the old seat with herself, bob has the new one for the first,
+// kim gets it after a denial, eve never does.
+func busySite(t *testing.T) *site {
+	s := newSite(t, 1, 1)
+	s.ask("ann", "1", 0)
+	s.ask("ann", "1", 0)
+	leave, _ := s.ask("bob", "2", 0)
+	s.pass(time.Hour)
+	s.ask("eve", "2", 0)
+	s.ask("eve", "3", 0)
+	s.ask("kim", "2", 0)
+	leave()
+	s.ask("kim", "2", 0)
+	s.pass(time.Hour)
+	return s
+}
+
+func TestVersionsHaveTheirOwnFigures(t *testing.T) {
+	s := busySite(t)
+	old := must(s.api.UsageSums(t.Context(), &pb.UsageSumsRequest{By: "version", AcrossFeatures: true})).Sums[0]
+	s.want("1 14400 7200 1", old.Feature+old.Key, old.SeatSeconds, old.ChargedSeconds, old.Peak)
+	p := must(s.api.Concurrency(t.Context(), &pb.ConcurrencyRequest{From: sunday.Format(time.RFC3339), StepMs: 1e9, ByVersion: true})).Points
+	s.want("1 1 2 1", p[0].Version, p[0].Peak, p[1].Version, p[1].Peak)
+	s.want("0 1", len(must(s.api.Usage(&pb.UsageRequest{Version: "1"})).Records), len(must(s.api.Usage(&pb.UsageRequest{Version: "2"})).Records))
+}
+
+func TestDenialsAreFilteredAndCountedOverAllPages(t *testing.T) {
+	s := busySite(t)
+	for want, r := range map[string]*pb.DenialsRequest{
+		"kim 3 2 2 eve": {}, "eve 2 2 1 eve": {OnlyTrue: true}, "eve 1 1 1 eve": {Reason: "version"}, "kim 1 0 1 kim": {Search: "KÍM cad"},
+	} {
+		r.Totals, r.PageSize = true, 1
+		a := must(s.api.Denials(t.Context(), r))
+		s.want(want, a.Denials[0].User, a.Totals.Denials, a.Totals.TrueDenials, a.Totals.Users, a.Totals.ByUser[0].Key)
+	}
+}
+
+func TestHeatmapGoesByTheViewersClock(t *testing.T) {
+	s := busySite(t)
+	for zone, want := range map[string]string{ // weekday, hour, mean, denials
+		"Europe/Berlin": "[7 1 2 0 7 3 2 2]", "Asia/Kolkata": "[7 5 1 0 7 6 2 2 7 7 2 0]", "America/Denver": "[6 18 2 0 6 19 2 2]",
+	} {
+		var got []any
+		for _, c := range must(s.api.Heatmap(t.Context(), &pb.HeatmapRequest{Zone: zone, To: "9999-01-01T00:00:00Z"})).Cells {
+			if c.Peak > 0 {
+				got = append(got, c.Weekday, c.Hour, c.Mean, c.Denials)
+			}
+		}
+		s.want(want, got)
+	}
+	if _, err := s.api.Heatmap(t.Context(), &pb.HeatmapRequest{Zone: "Mars"}); err == nil {
+		t.Error("an unknown zone is accepted")
+	}
+}

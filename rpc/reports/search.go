@@ -1,0 +1,54 @@
+package reports
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+)
+
+// search is the folded words that must all be found.
+type search []string
+
+func parseSearch(text string) (search, error) {
+	text = strings.Join(strings.Fields(text), " ") // pasted cells bring tabs and line ends
+	if err := decode.CheckName("search", text); err != nil {
+		return nil, err
+	}
+	return strings.Fields(fold(text)), nil
+}
+
+// matches reports whether each word is the handle, if there is one, or part of a name.
+func (s search) matches(handle lease.Handle, who lease.Principal, names ...string) bool {
+	if len(s) == 0 {
+		return true
+	}
+	text := fold(strings.Join(append(names, who.User, who.Host, who.Display, who.Project), " "))
+	for _, word := range s {
+		if !strings.Contains(text, word) && (handle == 0 || word != strconv.FormatUint(uint64(handle), 10)) {
+			return false
+		}
+	}
+	return true
+}
+
+// plainLetters spells the letters that Unicode does not decompose.
+var plainLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d", "ð", "d", "þ", "th", "ı", "i", "ς", "σ")
+
+// fold takes case and accents off a text. The marks of other scripts, such as vowel signs, stay.
+func fold(text string) string {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII }) {
+		return strings.ToLower(text)
+	}
+	const firstAccent, lastAccent = '\u0300', '\u036f'
+	return plainLetters.Replace(strings.Map(func(r rune) rune {
+		if firstAccent <= r && r <= lastAccent {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, norm.NFKD.String(text)))
+}
