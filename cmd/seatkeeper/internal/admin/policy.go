@@ -65,16 +65,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 		Short: "Put a policy in the place of the tenant's, as a whole or not at all (- for stdin)",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			src, account, err := readPolicy(a, args[0], fromOptions)
+			src, account, err := readSoundPolicy(a, args[0], fromOptions)
 			if err != nil {
 				return err
-			}
-			if err := refuseWrongLines(args[0], account); err != nil {
-				return err
-			}
-			if found := src.Policy.Faults(); len(found) > 0 {
-				at := src.PlaceOf(found[0].Rule, found[0].Group)
-				return &config.Error{File: args[0], Problems: []config.Problem{at.Problem(found[0].Message + "; nothing changed")}}
 			}
 			req := &pb.PolicyApplyRequest{Policy: policyMessage(src.Policy), Tenant: tenantOfPolicy(a, src)}
 			if cmd.Flags().Changed("expect-version") {
@@ -111,6 +104,22 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().BoolVar(&fromOptions, "from-options", false, "FILE is a FlexNet options file")
 	cmd.Flags().Int64Var(&expected, "expect-version", 0, "refuse if another version is in place (0: none)")
 	return cmd
+}
+
+// readSoundPolicy is readPolicy, and refuses a file that could not be applied.
+func readSoundPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
+	src, account, err := readPolicy(a, name, fromOptions)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := refuseWrongLines(name, account); err != nil {
+		return nil, nil, err
+	}
+	if found := src.Policy.Faults(); len(found) > 0 {
+		at := src.PlaceOf(found[0].Rule, found[0].Group)
+		return nil, nil, &config.Error{File: name, Problems: []config.Problem{at.Problem(found[0].Message + "; nothing changed")}}
+	}
+	return src, account, nil
 }
 
 // readPolicy reads a policy file, or with fromOptions a FlexNet options file with the

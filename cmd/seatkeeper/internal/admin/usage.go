@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/csv"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -103,7 +104,8 @@ func notesOf(truncated bool) []string {
 func UsageCommand(a *cli.App) *cobra.Command {
 	var f historyFlags
 	var by string
-	var peaks bool
+	var peaks, heatmap bool
+	var zone string
 	var step time.Duration
 	cmd := &cobra.Command{
 		Use:   "usage",
@@ -122,8 +124,8 @@ own files, which agree unless one was behind and says so.`,
 			if err != nil {
 				return err
 			}
-			if by != "" && !slices.Contains([]string{"user", "host", "feature", "project", "group", "host_group"}, by) {
-				return cli.Usagef("--by %q: use user, host, feature, project, group or host_group", by)
+			if by != "" && !slices.Contains([]string{"user", "host", "feature", "version", "project", "group", "host_group"}, by) {
+				return cli.Usagef("--by %q: use user, host, feature, version, project, group or host_group", by)
 			}
 			c, err := a.Dial(0)
 			if err != nil {
@@ -131,8 +133,10 @@ own files, which agree unless one was behind and says so.`,
 			}
 			defer c.Close()
 			switch {
+			case heatmap:
+				return usageHeatmap(cmd.Context(), a, c, &f, from, to, zone)
 			case cmd.Flags().Changed("concurrency"):
-				return concurrency(cmd.Context(), a, c, &f, from, to, step)
+				return concurrency(cmd.Context(), a, c, &f, from, to, step, by == "version")
 			case by != "" || peaks:
 				return usageSums(cmd.Context(), a, c, &f, from, to, by)
 			}
@@ -140,9 +144,14 @@ own files, which agree unless one was behind and says so.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&by, "by", "", "add up by user, host, feature, project, group or host_group")
+	cmd.Flags().StringVar(&by, "by", "", "add up by user, host, feature, version, project, group or host_group")
 	cmd.Flags().BoolVar(&peaks, "peaks", false, "the most seats in use at one time (by feature unless --by says otherwise)")
 	cmd.Flags().DurationVar(&step, "concurrency", 15*time.Minute, "seats in use over time, in steps of this length")
+	cmd.Flags().BoolVar(&heatmap, "heatmap", false, "seats in use and true denials by hour of the week")
+	cmd.Flags().StringVar(&zone, "zone", "UTC", "time zone of --heatmap, such as Europe/Berlin")
+	for _, other := range []string{"by", "peaks", "concurrency"} {
+		cmd.MarkFlagsMutuallyExclusive("heatmap", other)
+	}
 	return cmd
 }
 
@@ -183,7 +192,7 @@ func usageSums(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, fr
 	return printRows(a, answer, rows, notesOf(answer.Truncated)...)
 }
 
-func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, from, to string, step time.Duration) error {
+func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, from, to string, step time.Duration, byVersion bool) error {
 	if step < time.Second {
 		return cli.Usagef("--concurrency %v: use steps of 1s or more", step)
 	}
@@ -191,7 +200,7 @@ func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, 
 		from = time.Now().Add(-24 * time.Hour).Format(time.RFC3339)
 	}
 	answer, err := c.History.Concurrency(ctx, &pb.ConcurrencyRequest{Tenant: a.Cfg.Client.Tenant, Feature: f.feature, User: f.user, Host: f.host,
-		Project: f.project, From: from, To: to, StepMs: uint64(step.Milliseconds())})
+		Project: f.project, From: from, To: to, ByVersion: byVersion, StepMs: uint64(step.Milliseconds())})
 	if err != nil {
 		return cli.APIError(err)
 	}
@@ -199,12 +208,34 @@ func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, 
 	for _, p := range answer.Points {
 		rows = append(rows, []any{when(a, p.Start), p.Feature, p.Peak, fmt.Sprintf("%.2f", p.Mean)})
 	}
+	if byVersion {
+		rows[0] = append(rows[0], "VERSION")
+		for i, p := range answer.Points {
+			rows[i+1] = append(rows[i+1], p.Version)
+		}
+	}
 	return printRows(a, answer, rows, notesOf(answer.Truncated)...)
+}
+
+func usageHeatmap(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, from, to, zone string) error {
+	answer, err := c.History.Heatmap(ctx, &pb.HeatmapRequest{Tenant: a.Cfg.Client.Tenant, Feature: f.feature, User: f.user, Host: f.host,
+		Project: f.project, From: from, To: to, Zone: zone})
+	if err != nil {
+		return cli.APIError(err)
+	}
+	rows := [][]any{{"DAY", "HOUR", "MEAN", "PEAK", "DENIALS"}}
+	for _, x := range answer.Cells {
+		if x.Peak > 0 || x.Denials > 0 || a.Cfg.Client.Format != "table" {
+			rows = append(rows, []any{time.Weekday(x.Weekday % 7).String(), x.Hour, fmt.Sprintf("%.2f", x.Mean), x.Peak, x.Denials})
+		}
+	}
+	return printRows(a, answer, rows, append(notesOf(answer.Truncated), "hours are in "+zone+" (--zone)")...)
 }
 
 func DenialsCommand(a *cli.App) *cobra.Command {
 	var f historyFlags
-	var onlyTrue bool
+	var onlyTrue, totals bool
+	var reason, search string
 	cmd := &cobra.Command{
 		Use:   "denials",
 		Short: "Who was refused what, and why",
@@ -224,16 +255,45 @@ FINAL means that asking again could not help as things stood.`,
 				return err
 			}
 			defer c.Close()
-			return denials(cmd.Context(), a, c, &pb.DenialsRequest{Tenant: a.Cfg.Client.Tenant, Feature: f.feature, User: f.user, Host: f.host,
-				Project: f.project, From: from, To: to}, onlyTrue)
+			req := &pb.DenialsRequest{Tenant: a.Cfg.Client.Tenant, Feature: f.feature, User: f.user, Host: f.host,
+				Project: f.project, From: from, To: to, Reason: reason, Search: search, OnlyTrue: onlyTrue}
+			if totals {
+				return denialTotals(cmd.Context(), a, c, req)
+			}
+			return denials(cmd.Context(), a, c, req)
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&onlyTrue, "true", false, "leave out denials whose asker got the seat soon after")
+	cmd.Flags().StringVar(&reason, "reason", "", "only this reason, such as no_seats")
+	cmd.Flags().StringVar(&search, "search", "", "only with all these words in user, host, display, project or feature")
+	cmd.Flags().BoolVar(&totals, "totals", false, "count them by feature, reason and user")
 	return cmd
 }
 
-func denials(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsRequest, onlyTrue bool) error {
+func denialTotals(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsRequest) error {
+	req.Totals, req.PageSize = true, 1
+	answer, err := c.History.Denials(ctx, req)
+	if err != nil {
+		return cli.APIError(err)
+	}
+	totals := answer.Totals
+	if totals == nil {
+		return errors.New("this server is too old to count denials: upgrade it, or leave --totals out")
+	}
+	rows := [][]any{{"BY", "KEY", "DENIALS", "TRUE"}, {"all", "", totals.Denials, totals.TrueDenials}}
+	add := func(by string, counts []*pb.DenialCount) {
+		for _, x := range counts {
+			rows = append(rows, []any{by, x.Key, x.Denials, x.TrueDenials})
+		}
+	}
+	add("feature", totals.ByFeature)
+	add("reason", totals.ByReason)
+	add("user", totals.ByUser)
+	return printRows(a, totals, rows, notesOf(totals.Truncated)...)
+}
+
+func denials(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsRequest) error {
 	all := &pb.DenialsResponse{}
 	for {
 		page, err := c.History.Denials(ctx, req)
@@ -247,7 +307,7 @@ func denials(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsReques
 		}
 		req.PageToken = page.NextPageToken
 	}
-	if onlyTrue {
+	if req.OnlyTrue { // an older server sends all
 		all.Denials = slices.DeleteFunc(all.Denials, func(d *pb.Denial) bool { return d.Served != "" })
 	}
 	rows := [][]any{{"TIME", "FEATURE", "VERSION", "COUNT", "USER", "HOST", "PROJECT", "REASON", "FLEXNET", "FINAL", "SERVED"}}

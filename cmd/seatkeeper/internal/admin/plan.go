@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/plan"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func PlanCommand(a *cli.App) *cobra.Command {
+	var span historyFlags
+	var seats, policy string
+	var fromOptions bool
+	req := &pb.PlanRequest{}
+	cmd := &cobra.Command{
+		Use:   "plan FEATURE",
+		Short: "How many seats would have been enough: recorded demand, replayed",
+		Long: `Replays the recorded demand for a feature with other numbers of seats, or another policy.
+Nothing is changed. A request and its retries count once. REFUSED found no seat when they
+first asked, PEOPLE are their users, and GAVE_UP never got one. BY_POLICY met an exclusion
+or a cap.`,
+		Example: `  seatkeeper plan cad --since 180d --seats 6..14 --price 4000
+  seatkeeper plan cad --since 180d --seats 10 --policy new.yaml`,
+		Annotations:       map[string]string{"csv": "yes"},
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: a.CompleteFeatures,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			req.Tenant, req.Feature = a.Cfg.Client.Tenant, args[0]
+			if req.From, req.To, err = span.span(time.Now()); err != nil {
+				return err
+			}
+			if req.Seats, err = parseCounts(seats); err != nil {
+				return err
+			}
+			if policy != "" {
+				src, _, err := readSoundPolicy(a, policy, fromOptions)
+				if err != nil {
+					return err
+				}
+				req.Policy, req.Tenant = policyMessage(src.Policy), tenantOfPolicy(a, src)
+			}
+			return runPlan(cmd.Context(), a, req)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&span.since, "since", "", "since when: RFC 3339, a day (2026-02-10), or how long ago (180d); default: all records")
+	f.StringVar(&span.until, "until", "", "until when: as --since")
+	f.StringVar(&seats, "seats", "", "counts to try, as 6..14 or 50,75,100; default: around the licensed count")
+	f.StringVar(&policy, "policy", "", "try this policy file instead of the policy in place")
+	f.BoolVar(&fromOptions, "from-options", false, "the policy is a FlexNet options file")
+	f.Float64Var(&req.Price, "price", 0, "price of one seat, to show costs")
+	return cmd
+}
+
+// parseCounts reads numbers and ranges with commas between them.
+func parseCounts(text string) (counts []int32, err error) {
+	if text == "" {
+		return nil, nil
+	}
+	for part := range strings.SplitSeq(text, ",") {
+		first, last, isRange := strings.Cut(strings.TrimSpace(part), "..")
+		if !isRange {
+			last = first
+		}
+		low, errLow := strconv.Atoi(first)
+		high, errHigh := strconv.Atoi(last)
+		if errLow != nil || errHigh != nil || low < 1 || high < low || high > lease.MaxCount || len(counts)+high-low >= plan.MaxCounts {
+			return nil, cli.Usagef("--seats %q: give at most %d counts from 1 to %d, as 6..14 or 50,75,100", text, plan.MaxCounts, lease.MaxCount)
+		}
+		for n := low; n <= high; n++ {
+			counts = append(counts, int32(n))
+		}
+	}
+	return counts, nil
+}
+
+func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
+	c, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	var answer *pb.PlanResponse
+	for !answer.GetDone() {
+		if answer, err = c.History.Plan(ctx, req); err != nil {
+			return cli.APIError(err)
+		}
+	}
+	rows := [][]any{{"SEATS", "REFUSED", "PERCENT", "PEOPLE", "GAVE_UP", "BY_POLICY", "HOURS_WAITED", "SEAT_HOURS_UNUSED", "PEAK"}}
+	if req.Price > 0 {
+		rows[0] = append(rows[0], "COST", "CHANGE")
+	}
+	for _, o := range answer.Outcomes {
+		row := []any{o.Seats, o.Refused, fmt.Sprintf("%.2f", o.RefusedPercent), o.PeopleRefused, o.GaveUp, o.RefusedByPolicy,
+			fmt.Sprintf("%.1f", o.HoursWaited), fmt.Sprintf("%.1f", o.SeatHoursUnused), o.Peak}
+		if req.Price > 0 {
+			row = append(row, money(o.Cost), money(o.CostChange))
+		}
+		rows = append(rows, row)
+	}
+	return printRows(a, answer, rows, slices.Concat(planSummary(a, answer), answer.Notes, notesOf(answer.Truncated))...)
+}
+
+// money is no string, so that a negative amount stays a number in CSV.
+type money float64
+
+func (m money) String() string { return fmt.Sprintf("%.2f", float64(m)) }
+
+func planSummary(a *cli.App, p *pb.PlanResponse) []string {
+	verdict := "No count keeps refusals below 1 %"
+	if p.Recommended > 0 {
+		verdict = fmt.Sprintf("The smallest count that keeps refusals below 1 %% is %d", p.Recommended)
+	}
+	return []string{
+		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),
+		fmt.Sprintf("Recorded from %s to %s: %d request(s) of %d user(s), %d refused, %d gave up.",
+			when(a, p.From), when(a, p.To), p.Requests, p.People, p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
+	}
+}
