@@ -34,9 +34,10 @@ type AuditPlace struct {
 
 // AuditPolicy is a policy as the API spells it.
 type AuditPolicy struct {
-	IgnoreCase bool               `json:"ignore_case,omitempty"`
-	Groups     []AuditPolicyGroup `json:"groups,omitempty"`
-	Rules      []AuditPolicyRule  `json:"rules,omitempty"`
+	IgnoreCase   bool               `json:"ignore_case,omitempty"`
+	IgnoreCaseOf []string           `json:"ignore_case_of,omitempty"`
+	Groups       []AuditPolicyGroup `json:"groups,omitempty"`
+	Rules        []AuditPolicyRule  `json:"rules,omitempty"`
 }
 
 // AuditPolicyGroup is one group of a policy.
@@ -44,6 +45,7 @@ type AuditPolicyGroup struct {
 	Name     string   `json:"name"`
 	Hosts    bool     `json:"hosts,omitempty"`
 	Members  []string `json:"members,omitempty"`
+	Vendor   string   `json:"vendor,omitempty"`
 	Priority int      `json:"priority,omitempty"`
 }
 
@@ -56,17 +58,19 @@ type AuditPolicyRule struct {
 	Seats   int    `json:"seats,omitempty"`
 	TimeNS  int64  `json:"time_ns,string,omitempty"`
 	GraceNS int64  `json:"grace_ns,string,omitempty"`
+	Vendor  string `json:"vendor,omitempty"`
+	Per     string `json:"per,omitempty"`
 }
 
 func auditPolicy(p *lease.Policy) *AuditPolicy {
-	x := &AuditPolicy{IgnoreCase: p.FoldCase}
+	x := &AuditPolicy{IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
-		x.Groups = append(x.Groups, AuditPolicyGroup{g.Name, g.Hosts, g.Members, g.Priority})
+		x.Groups = append(x.Groups, AuditPolicyGroup{g.Name, g.Hosts, g.Members, g.Vendor, g.Priority})
 	}
 	for _, r := range p.Rules {
 		x.Rules = append(x.Rules, AuditPolicyRule{
 			Kind: r.Kind.String(), Feature: r.Feature, WhoType: r.Who.Type.String(), Who: r.Who.Name, Seats: r.Seats,
-			TimeNS: int64(r.Time), GraceNS: int64(r.Grace),
+			TimeNS: int64(r.Time), GraceNS: int64(r.Grace), Vendor: r.Vendor, Per: r.Per.String(),
 		})
 	}
 	return x

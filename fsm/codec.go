@@ -205,7 +205,7 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	case lease.ApplyPolicy:
 		x := &logv1.ApplyPolicy{Policy: toPolicy(&c.Policy), Expected: c.Expected, By: c.By}
 		pb.Kind = &logv1.Command_ApplyPolicy{ApplyPolicy: x}
-		if c.By != "" {
+		if c.By != "" || policyNeedsVersion4(&c.Policy) {
 			pb.Kind = &logv1.Command_ApplyPolicyBy{ApplyPolicyBy: x}
 		}
 	case lease.Fence:

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
@@ -15,7 +16,7 @@ import (
 func toInstall(c lease.InstallLicence) *logv1.Command {
 	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
-	case c.By != "":
+	case c.By != "", slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion4):
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceBy{InstallLicenceBy: x}}
 	case c.Licence.Customer != "":
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV3{InstallLicenceV3: x}}
@@ -25,13 +26,21 @@ func toInstall(c lease.InstallLicence) *logv1.Command {
 	return &logv1.Command{Kind: &logv1.Command_InstallLicence{InstallLicence: x}}
 }
 
+// lineNeedsVersion4 reports whether older builds would skip or refuse a part of the entitlement, or misread
+// a rule that names it.
+func lineNeedsVersion4(e lease.Entitlement) bool {
+	const componentsV3, newInNames = 64, "/:#"
+	return len(e.Attributes) > 0 || len(e.Package.Components) > componentsV3 || strings.ContainsAny(e.Feature, newInNames) ||
+		slices.ContainsFunc(e.Package.Components, func(c lease.Component) bool { return strings.ContainsAny(c.Feature, newInNames) })
+}
+
 func toEntitlement(e *lease.Entitlement) *logv1.Entitlement {
 	x := &logv1.Entitlement{
 		Feature: e.Feature, Version: e.Version, Count: int64(e.Count), Start: int64(e.Start), Expiry: int64(e.Expiry), Serial: e.Serial,
 		Lifespan: int64(e.Profile.Lifespan), Grace: int64(e.Profile.Grace),
 		ShareBy: uint32(e.Share.By), ShareMaxSessions: int64(e.Share.MaxSessions), ShareTotal: int64(e.Share.Total),
 		Terms: toTerms(&e.Terms), Overdraft: int64(e.Overdraft), GraceDays: int64(e.GraceDays),
-		Issued: int64(e.Issued), Supersedes: e.Supersedes, Zone: int64(e.Zone), Suite: e.Package.Suite,
+		Issued: int64(e.Issued), Supersedes: e.Supersedes, Zone: int64(e.Zone), Suite: e.Package.Suite, Attributes: e.Attributes,
 	}
 	for _, c := range e.Package.Components {
 		x.Components = append(x.Components, &logv1.Component{Feature: c.Feature, Version: c.Version, Count: int64(c.Count)})
@@ -46,7 +55,7 @@ func fromEntitlement(x *logv1.Entitlement) lease.Entitlement {
 		Share:   lease.ShareRule{By: lease.Mask(x.ShareBy), MaxSessions: int(x.ShareMaxSessions), Total: int(x.ShareTotal)},
 		Terms:   fromTerms(x.Terms), Overdraft: int(x.Overdraft), GraceDays: int(x.GraceDays),
 		Issued: lease.Calendar(x.Issued), Supersedes: x.Supersedes, Zone: int(x.Zone),
-		Package: lease.Package{Suite: x.Suite},
+		Package: lease.Package{Suite: x.Suite}, Attributes: x.Attributes,
 	}
 	for _, c := range x.Components {
 		e.Package.Components = append(e.Package.Components, lease.Component{Feature: c.Feature, Version: c.Version, Count: int(c.Count)})

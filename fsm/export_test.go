@@ -66,7 +66,7 @@ func EveryCommand() []lease.Command {
 		switch c.(type) {
 		case *lease.InstallLicence, *lease.RemoveLicence, *lease.ApplyPolicy: // and as before AuthorsVersion
 			v.FieldByName("By").SetZero()
-			out = append(out, v.Interface().(lease.Command))
+			out = append(out, beforeVersion4(v.Interface().(lease.Command)))
 		}
 		if install, ok := out[len(out)-1].(lease.InstallLicence); ok { // and those that older builds read
 			install.Licence.Customer = ""
@@ -79,6 +79,24 @@ func EveryCommand() []lease.Command {
 		}
 	}
 	return out
+}
+
+// beforeVersion4 clears what log version 4 added to licences and policies.
+func beforeVersion4(cmd lease.Command) lease.Command {
+	switch c := cmd.(type) {
+	case lease.InstallLicence:
+		c.Licence.Entitlements = slices.Clone(c.Licence.Entitlements)
+		for i := range c.Licence.Entitlements {
+			c.Licence.Entitlements[i].Attributes = nil
+		}
+		return c
+	case lease.ApplyPolicy:
+		p := &c.Policy
+		p.FoldCaseOf, p.Groups, p.Rules = nil, slices.Clone(p.Groups[:1]), slices.Clone(p.Rules[:1])
+		p.Groups[0].Vendor, p.Rules[0].Vendor, p.Rules[0].Per = "", "", lease.Everybody
+		return c
+	}
+	return cmd
 }
 
 // Fill sets every field to a value of its own that is not zero.

@@ -46,10 +46,10 @@ func (m *mixture) span() time.Duration { return among(m, 0, 0, m.upTo(20)) }
 
 // licence makes one of some files that fit together in changing ways.
 func (m *mixture) licence(id string) lease.Command {
-	share := lease.ShareRule{By: among(m, lease.MaskUser, lease.MaskUser|lease.MaskHost), MaxSessions: 1 + m.rnd.IntN(2), Total: among(m, 0, 0, 0, 3)}
+	share := lease.ShareRule{By: among(m, lease.MaskUser, lease.MaskUser|lease.MaskHost, lease.MaskUser|lease.MaskDisplay), MaxSessions: 1 + m.rnd.IntN(2), Total: among(m, 0, 0, 0, 3)}
 	seats := func(name, version string, count int) lease.Entitlement {
 		e := lease.Entitlement{Feature: name, Version: version, Count: count, Serial: fmt.Sprint(id, name, version), Profile: lease.Profile{Lifespan: 10 * time.Second, Grace: 5 * time.Second}}
-		e.Overdraft = m.rnd.IntN(3)
+		e.Overdraft, e.Attributes = m.rnd.IntN(3), []string{"SN=" + id}
 		if m.chance(6) {
 			e.Profile = among(m, lease.Profile{Lifespan: 3 * time.Second}, lease.Profile{Lifespan: 40 * time.Second, Grace: 2 * time.Second})
 		}
@@ -130,7 +130,10 @@ func (m *mixture) policy() lease.Command {
 	p.FoldCase = m.chance(3)
 	add := func(r lease.Rule) {
 		if r.Feature != "" && m.chance(5) {
-			r.Feature += among(m, ":VERSION=1", ":VERSION=2", ":VENDOR=acme", ":VENDOR=beta", ":HOSTID=any")
+			r.Feature += among(m, ":VERSION=1", ":VERSION=2", ":VENDOR=acme", ":VENDOR=beta", ":HOSTID=any", ":SN=acme-1", ":SN=acme-2", ":EXPDATE=permanent")
+		}
+		if r.Vendor = among(m, "", "", "", "acme"); r.Kind == lease.RuleMax {
+			r.Per = among(m, lease.Everybody, lease.Everybody, lease.SubjectUser, lease.SubjectHost)
 		}
 		p.Rules = append(p.Rules, r)
 	}
@@ -138,7 +141,7 @@ func (m *mixture) policy() lease.Command {
 		who := among(m, lease.Subject{Type: lease.SubjectGroup, Name: "odd"}, lease.Subject{Type: lease.SubjectGroup, Name: "low"},
 			lease.Subject{Type: lease.SubjectUser, Name: fmt.Sprint("u", m.rnd.IntN(4))}, lease.Subject{Type: lease.SubjectHost, Name: "h1"},
 			lease.Subject{Type: lease.SubjectProject, Name: "p*"}, lease.Subject{Type: lease.SubjectInternet, Name: "10.1.0.0/16"})
-		feature := among(m, "cad", "cad", "mesh", "units", "units", "draft", "studio", "paint", "solver")
+		feature := among(m, "cad", "cad", "mesh", "units", "units", "draft", "studio", "paint", "solver", "office")
 		switch m.rnd.IntN(22) {
 		case 16:
 			add(lease.Rule{Kind: among(m, lease.RuleInclude, lease.RuleExclude), Who: who})

@@ -60,11 +60,12 @@ type poolState struct {
 	// overdraft is how many seats above total a policy may allow: the sum of what the
 	// entitlements valid now say.
 	overdraft int
-	valid     bool     // has an entitlement that counts now
-	inGrace   int      // of total: seats that are past their last day
-	graceEnd  Calendar // when the first of these end
-	most      int      // with a draw: the largest that one payer could pay
-	packages  []string // that bring seats now
+	valid     bool           // has an entitlement that counts now
+	inGrace   int            // of total: seats that are past their last day
+	graceEnd  Calendar       // when the first of these end
+	most      int            // with a draw: the largest that one payer could pay
+	packages  []string       // that bring seats now
+	lines     []*Entitlement // that count now, as signed: of a component, its package
 	ends      []End
 	// origin and sources are made anew by each recount, because answers share them.
 	origin  *Origin

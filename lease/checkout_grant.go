@@ -17,7 +17,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	charge := p.group
 	if charge == 0 {
 		charge = b.groupSlots.Take()
-		shared := p.booked.Seats == 0 && !p.alone && shares(b.pools.At(p.pool).Share.By, who.Principal)
+		shared := p.booked.Seats == 0 && !p.alone && b.shares(b.pools.At(p.pool).Share.By, who.Principal)
 		*b.groups.Edit(b.gen, charge) = groupRow{Pool: p.pool, Shared: shared}
 	} else {
 		b.countHeld(charge, -1, who)
@@ -161,6 +161,9 @@ func (b *Book) showLease(slot uint32) Lease {
 	}
 	for i, n := range b.seats(l.Group)[:l.Count] {
 		x.Seats[i] = int(n)
+	}
+	if p.Draw.Of != "" {
+		x.Drawn = b.showDraw(b.drawOf[l.Group])
 	}
 	if end <= b.Now() {
 		x.State = Expiring

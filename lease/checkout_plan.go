@@ -139,7 +139,7 @@ func (b *Book) planInPool(req *request, it Item, pool uint32, earlier []plan, me
 		b.planBookedLingering(&p, req)
 	}
 	var tooManySessions *Refusal
-	if p.booked.Seats == 0 && shares(record.Share.By, who.Principal) {
+	if p.booked.Seats == 0 && b.shares(record.Share.By, who.Principal) {
 		tooManySessions = b.planSharing(&p, req, earlier)
 	}
 	if req.borrow > 0 {

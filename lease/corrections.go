@@ -24,6 +24,11 @@ const (
 	// lingeringStaysBooked: a booked seat that lingers is taken up by its job alone, as a booked seat.
 	// Before, the booking got it back although it was leased again, and kept a seat too many.
 	lingeringStaysBooked = 4
+	// rulesSelectLines: a rule reaches the components of a package and lines by their attributes, and
+	// its feature may have a colon. Before, it reached pools by their key alone.
+	rulesSelectLines = 4
+	// hostStandsForDisplay: sessions without a display share by their host. Before, they did not share.
+	hostStandsForDisplay = 4
 	// requestedVersionIsKept: a lease has the version that was asked for. Before, only its pool's.
 	requestedVersionIsKept = 4
 )
@@ -87,4 +92,14 @@ func (b *Book) drawFullV1(slot, session uint32) bool {
 		}
 	}
 	return len(sessions) >= rule.MaxSessions
+}
+
+// checkNamesV3 refuses a colon in the name of a feature, as was the rule before rulesSelectLines.
+func (b *Book) checkNamesV3(p *Policy) *Refusal {
+	for i := range p.Rules {
+		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !b.corrects(rulesSelectLines) {
+			return refuse(Invalid, "feature %q is neither a name nor NAME:KEY=VALUE", p.Rules[i].Feature)
+		}
+	}
+	return nil
 }

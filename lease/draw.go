@@ -55,7 +55,7 @@ type holderKey struct {
 
 func (b *Book) holderKeyOf(pool, session uint32, who Principal) holderKey {
 	by := b.pools.At(pool).Share.By
-	if !shares(by, who) {
+	if !b.shares(by, who) {
 		return holderKey{shareKey{pool: pool}, session}
 	}
 	return holderKey{share: shareKeyOf(pool, by, who)}
@@ -219,7 +219,7 @@ func (b *Book) countDraw(slot uint32, sign int, who matched) {
 	if x == nil || len(x.rules[RuleMax])+len(x.rules[RuleReserve]) == 0 || len(d.Charges) == 0 {
 		return
 	}
-	b.countSeats(d.Pool, sign*len(d.Seats), b.subjectsOfCharge(x, d.Charges[0], who))
+	b.countSeats(d.Pool, sign*len(d.Seats), b.holderOfCharge(x, d.Charges[0], who))
 }
 
 // payForCharge starts, joins or enlarges the draw that pays for a charge, which has its new member
@@ -254,7 +254,7 @@ func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	switch {
 	case plan.slot != 0:
 		return plan.slot
-	case b.corrects(nextSeat) && shares(b.pools.At(plan.pool).Share.By, who):
+	case b.corrects(nextSeat) && b.shares(b.pools.At(plan.pool).Share.By, who):
 		return b.drawHeld(plan.pool, session) // that an item before began
 	}
 	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
@@ -386,4 +386,13 @@ func (b *Book) payerOf(charge uint32) uint32 {
 		return b.draws.At(slot).Pool
 	}
 	return 0
+}
+
+func (b *Book) showDraw(slot uint32) *Drawn {
+	if slot == 0 {
+		return nil
+	}
+	d := b.draws.At(slot)
+	payer := b.pools.At(d.Pool)
+	return &Drawn{ID: slot, Feature: payer.Feature, Version: payer.Version, Seats: len(d.Seats)}
 }

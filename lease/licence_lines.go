@@ -1,6 +1,10 @@
 package lease
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
 
 // What an installed licence comes to: each entitlement is one line of seats, a package one
 // for each of its components. Lines are derived, never stored; every pool is that of some
@@ -10,20 +14,23 @@ import "fmt"
 // line is good until visit returns.
 func (x *Licence) eachLine(visit func(line *Entitlement, pkg string)) {
 	for i := range x.Entitlements {
-		e := &x.Entitlements[i]
-		if len(e.Package.Components) == 0 {
-			visit(e, "")
-			continue
-		}
-		if e.Package.Suite {
-			seats := *e
-			seats.Suite = true
-			visit(&seats, "")
-		}
-		for _, c := range e.Package.Components {
-			part := e.part(c)
-			visit(&part, e.Feature)
-		}
+		x.Entitlements[i].eachLine(visit)
+	}
+}
+
+func (e *Entitlement) eachLine(visit func(line *Entitlement, pkg string)) {
+	if len(e.Package.Components) == 0 {
+		visit(e, "")
+		return
+	}
+	if e.Package.Suite {
+		seats := *e
+		seats.Suite = true
+		visit(&seats, "")
+	}
+	for _, c := range e.Package.Components {
+		part := e.part(c)
+		visit(&part, e.Feature)
 	}
 }
 
@@ -155,6 +162,14 @@ func (e *Entitlement) checkTerms() *Refusal {
 		return bad("only its package makes a suite's seats")
 	case len(e.Supersedes) > MaxSupersedes:
 		return bad("it supersedes %d features; at most %d are possible", len(e.Supersedes), MaxSupersedes)
+	case len(e.Attributes) > MaxAttributes:
+		return bad("it has %d attributes; at most %d are possible", len(e.Attributes), MaxAttributes)
+	}
+	for _, a := range e.Attributes {
+		key, value, _ := strings.Cut(a, "=")
+		if r := cmp.Or(checkName("an attribute's key", key, false), checkName("the value of attribute "+key, value, false)); r != nil {
+			return r
+		}
 	}
 	for _, d := range []struct {
 		what string

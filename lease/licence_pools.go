@@ -92,3 +92,12 @@ func CompareVersions(a, b string) int {
 	}
 	return cmp.Compare(strings.TrimRight(af, "0"), strings.TrimRight(bf, "0"))
 }
+
+// SplitItem takes FEATURE[:VERSION] apart. A name may have colons, so only digits and dots after the last
+// one are a version; "tool:2:" is any version of "tool:2".
+func SplitItem(s string) (feature, version string) {
+	if at := strings.LastIndexByte(s, ':'); at == 0 || at > 0 && digits(strings.ReplaceAll(s[at+1:], ".", "")) {
+		return s[:at], s[at+1:]
+	}
+	return s, ""
+}

@@ -69,7 +69,9 @@ const (
 	// MaxCost bounds what one seat costs in tokens: a charge numbers each of them.
 	MaxCost = 10_000
 	// MaxComponents bounds a package, so that installing one is short.
-	MaxComponents = 64
+	MaxComponents = 1024
+	// MaxAttributes bounds the attributes of one entitlement: rules are compared with each.
+	MaxAttributes = 32
 	// MaxSupersedes bounds the features that one entitlement replaces: each recount visits them.
 	MaxSupersedes = 64
 	// MaxZone is the widest offset of a time zone from UTC, in minutes.

@@ -30,22 +30,25 @@ func (b *Book) recount() {
 			next(e.Start)
 			next(e.Expiry)
 			next(e.GraceEnd())
+			stands := standing(x, e, before, now) // a package's components stand and fall with it
+			e.eachLine(func(line *Entitlement, pkg string) {
+				st := &b.state[b.findPool(x.poolKey(line))]
+				st.add(line, pkg, stands)
+				st.addSource(x, line, stands)
+				if stands == Valid || stands == InGrace {
+					st.lines = append(st.lines, e)
+				}
+			})
 		}
-		x.eachLine(func(e *Entitlement, pkg string) {
-			// A package's components stand and fall with it.
-			named := *e
-			if pkg != "" {
-				named.Feature = pkg
-			}
-			st, stands := &b.state[b.findPool(x.poolKey(e))], standing(x, &named, before, now)
-			st.add(e, pkg, stands)
-			st.addSource(x, e, stands)
-		})
 	}
 	b.recountDraws()
 	b.countEnds(before)
 	b.countPackages()
-	b.compilePools()
+	if b.rulesDependOnLines() {
+		b.compilePolicies()
+	} else {
+		b.compilePools()
+	}
 	b.groupSiblings()
 	b.rebuildWaitlists()
 }

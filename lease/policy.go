@@ -18,8 +18,10 @@ type Policy struct {
 	// FoldCase makes names of users, hosts, groups and so on equal whatever their case
 	// (GROUPCASEINSENSITIVE ON). Features are always told apart by case.
 	FoldCase bool
-	Groups   []PolicyGroup
-	Rules    []Rule
+	// FoldCaseOf does so for the subjects and members in the rules and groups of these vendors only.
+	FoldCaseOf []string
+	Groups     []PolicyGroup
+	Rules      []Rule
 }
 
 // PolicyGroup is a set of users or, with Hosts, of hosts.
@@ -31,6 +33,8 @@ type PolicyGroup struct {
 	Members []string
 	// Priority moves requests of members ahead in the queue; 0 is everybody's.
 	Priority int
+	// Vendor is the vendor whose options file defines the group, if any. Every rule may name it.
+	Vendor string
 }
 
 // RuleKind says what a rule does.
@@ -150,13 +154,17 @@ func (s Subject) String() string {
 // Rule is one rule of a policy.
 type Rule struct {
 	Kind RuleKind
-	// Feature is a name, or NAME:KEY=VALUE for those pools only in which KEY (VERSION,
-	// VENDOR) has that value; empty means every feature.
+	// Feature is the name of a feature or package, or NAME:KEY=VALUE for the pools of those licence
+	// lines only in which KEY has that value; empty means every feature.
 	Feature string
 	Who     Subject
 	Seats   int
 	Time    time.Duration
 	Grace   time.Duration // of RuleProfile
+	// Vendor limits the rule to the features of one vendor.
+	Vendor string
+	// Per makes a RuleMax count each user (SubjectUser) or host (SubjectHost) separately.
+	Per SubjectType
 }
 
 // Limits of a policy, so that a request is judged in microseconds and the whole fits one
@@ -215,11 +223,16 @@ func (p *Policy) Faults() (list []PolicyFault) {
 	if len(list) > 0 {
 		return list
 	}
+	for _, vendor := range p.FoldCaseOf {
+		if r := checkName("vendor in ignore_case_of", vendor, false); r != nil {
+			add(-1, -1, "%s", r.Message)
+		}
+	}
 	patterns := 0
 	seen := map[string]bool{}
 	for i, g := range p.Groups {
 		key := p.fold(g.Name)
-		switch r := checkName("group name", g.Name, false); {
+		switch r := cmp.Or(checkName("group name", g.Name, false), checkName("vendor", g.Vendor, true)); {
 		case r != nil:
 			add(-1, i, "%s", r.Message)
 		case seen[key]:
@@ -256,14 +269,17 @@ func (p *Policy) Faults() (list []PolicyFault) {
 }
 
 func (p *Policy) size() (n int) {
+	for _, vendor := range p.FoldCaseOf {
+		n += len(vendor)
+	}
 	for _, g := range p.Groups {
-		n += len(g.Name)
+		n += len(g.Name) + len(g.Vendor)
 		for _, m := range g.Members {
 			n += len(m)
 		}
 	}
 	for _, r := range p.Rules {
-		n += len(r.Feature) + len(r.Who.Name)
+		n += len(r.Feature) + len(r.Who.Name) + len(r.Vendor)
 	}
 	return n
 }
@@ -291,6 +307,12 @@ func (p *Policy) checkRule(r *Rule) string {
 	if r.Kind < 1 || r.Kind > lastRuleKind {
 		return fmt.Sprintf("rule of unknown kind %d", r.Kind)
 	}
+	if refusal := checkName("vendor", r.Vendor, true); refusal != nil {
+		return refusal.Message
+	}
+	if r.Per != Everybody && (r.Kind != RuleMax || r.Per != SubjectUser && r.Per != SubjectHost) {
+		return fmt.Sprintf("%s cannot count per %s; only max can, per user or host", r.Kind, r.Per)
+	}
 	form := &ruleForms[r.Kind]
 	if r.Feature != "" {
 		name, key, value, keyed := SplitSelector(r.Feature)
@@ -316,7 +338,7 @@ func (p *Policy) checkWho(r *Rule, form *ruleForm) string {
 	switch {
 	case r.Who.Type > lastSubject:
 		return fmt.Sprintf("%s: unknown type of subject %d", r.Kind, r.Who.Type)
-	case r.Who.Type == Everybody && form.who:
+	case r.Who.Type == Everybody && form.who && r.Per == Everybody:
 		return fmt.Sprintf("%s: who is meant is missing; name a user, host, display, internet, project, group or host_group", r.Kind)
 	case r.Who.Type == Everybody:
 		return ""
@@ -363,11 +385,4 @@ func checkAmounts(r *Rule, form *ruleForm) string {
 		return fmt.Sprintf("%s: grace %v is not between 0 and %v", r.Kind, r.Grace, time.Duration(MaxGrace))
 	}
 	return ""
-}
-
-// SplitSelector takes NAME or NAME:KEY=VALUE apart. keyed says that there was a colon.
-func SplitSelector(s string) (name, key, value string, keyed bool) {
-	name, rest, keyed := strings.Cut(s, ":")
-	key, value, _ = strings.Cut(rest, "=")
-	return name, strings.ToUpper(key), value, keyed
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // compiledPolicies is the policies made ready to judge requests: derived when a policy is applied
@@ -19,16 +18,34 @@ type compiledPolicies struct {
 
 // tenantRules is one policy, compiled.
 type tenantRules struct {
-	policy *Policy
-	match  *matcher
-	who    []uint16            // by rule: the number of its subject
-	named  map[string][]uint16 // rules by the feature they name
-	every  []uint16            // rules about every feature
-	// held is, by rule, how many seats those it is about hold; counted for caps only.
-	held     []int
-	reserved map[reservedName]*reservations
+	policy    *Policy
+	match     *matcher
+	who       []uint16                    // by rule: the number of its subject
+	selectors []selector                  // by rule
+	features  [][]string                  // by rule: those that it may reach
+	named     map[string][]uint16         // rules by the features that they may reach
+	every     []uint16                    // rules about every feature
+	underCaps map[string]map[capShare]int // held seats, by feature
+	reserved  map[reservedName]*reservations
 	// priorities are the groups that have one.
 	priorities []groupPriority
+}
+
+// capShare is what one cap counts together: all that it names, or one user or host of them.
+type capShare struct {
+	rule uint16
+	name string
+}
+
+func (t *tenantRules) capShareOf(rule uint16, who *Principal) capShare {
+	r, name := &t.policy.Rules[rule], who.User
+	switch r.Per {
+	case Everybody:
+		return capShare{rule: rule}
+	case SubjectHost:
+		name = who.Host
+	}
+	return capShare{rule, t.policy.foldFor(r.Vendor, name)}
 }
 
 type groupPriority struct {
@@ -43,73 +60,38 @@ type poolRules struct {
 	rules                    [lastRuleKind + 1][]uint16 // by kind, the more special first
 	overdraft                int                        // seats that may be used above the total
 	keeps                    class                      // the reservations that its seats can fill
+	underCaps                map[capShare]int           // shared by the pools of the feature
 	*reservations
 }
 
-func compileTenant(p *Policy) *tenantRules {
-	t := &tenantRules{policy: p, match: newMatcher(p), named: map[string][]uint16{}, held: make([]int, len(p.Rules)), reserved: map[reservedName]*reservations{}}
+func (b *Book) compileTenant(p *Policy) *tenantRules {
+	t := &tenantRules{policy: p, match: newMatcher(p), named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{}, reserved: map[reservedName]*reservations{}}
 	for i := range p.Rules {
 		r := &p.Rules[i]
 		t.who = append(t.who, t.match.subjectOf(p, r))
-		if name, _, _, _ := SplitSelector(r.Feature); r.Feature != "" {
-			t.named[name] = append(t.named[name], uint16(i))
-		} else {
-			t.every = append(t.every, uint16(i))
-		}
 	}
+	b.indexRules(t)
 	for _, g := range p.Groups {
 		if g.Priority != 0 {
 			kind := SubjectGroup
 			if g.Hosts {
 				kind = SubjectHostGroup
 			}
-			t.priorities = append(t.priorities, groupPriority{t.match.number[Subject{kind, p.fold(g.Name)}], g.Priority})
+			t.priorities = append(t.priorities, groupPriority{t.match.number[p.keyOf(Subject{kind, g.Name}, g.Vendor)], g.Priority})
 		}
 	}
 	return t
 }
 
-// selects says whether the selector of a rule that names the pool's feature means the pool.
-func selects(selector string, p *PoolRecord) bool {
-	_, key, value, keyed := SplitSelector(selector)
-	switch {
-	case !keyed:
-		return true
-	case key == "VERSION":
-		return CheckVersion(value) == nil && CompareVersions(value, p.Version) == 0
-	case key == "VENDOR":
-		return value == p.Vendor
-	}
-	return variantHas(p.Variant, key+"="+value)
-}
-
-// variantHas says whether a term stands in a variant, which has them in a row: HOSTID=any
-// VENDOR_STRING=site A.
-func variantHas(variant, term string) bool {
-	for rest := variant; ; {
-		before, after, found := strings.Cut(rest, term)
-		if !found {
-			return false
-		}
-		next, _, keyed := strings.Cut(strings.TrimPrefix(after, " "), "=")
-		if (before == "" || strings.HasSuffix(before, " ")) && (after == "" || after[0] == ' ' && keyed && next != "" && !strings.ContainsFunc(next, notOfKey)) {
-			return true
-		}
-		rest = after
-	}
-}
-
-func notOfKey(r rune) bool { return (r < 'A' || r > 'Z') && r != '_' }
-
-// compilePool gives the rules about a pool; nil if there are none. apart says that a suite has
-// reservations of its own.
-func (t *tenantRules) compilePool(p *PoolRecord, apart bool) *poolRules {
+// compilePool gives the rules about a pool; nil if there are none.
+func (b *Book) compilePool(t *tenantRules, pool uint32) *poolRules {
+	p := b.pools.At(pool)
 	x := &poolRules{tenant: t, vendor: p.Vendor, feature: p.Feature, version: p.Version}
 	some := false
 	addRules := func(list []uint16) {
 		for _, i := range list {
 			r := &t.policy.Rules[i]
-			if r.Feature == "" || selects(r.Feature, p) {
+			if reached, _ := b.reaches(t, i, pool); reached {
 				x.rules[r.Kind] = append(x.rules[r.Kind], i)
 				some = true
 			}
@@ -120,21 +102,30 @@ func (t *tenantRules) compilePool(p *PoolRecord, apart bool) *poolRules {
 	if !some {
 		return nil
 	}
-	// A setting that names the feature comes before one that does not, one for somebody
-	// before one for everybody; else the first in the policy counts.
+	// A setting for the feature comes before one for its package, its vendor or all features, one for
+	// somebody before one for everybody; else the first in the policy counts.
 	special := func(i uint16) int {
 		r, n := &t.policy.Rules[i], 0
-		if r.Feature == "" {
-			n += 2
+		switch {
+		case r.Feature == "" && r.Vendor == "":
+			n = 6
+		case r.Feature == "":
+			n = 4
+		case t.selectors[i].name != p.Feature:
+			n = 2
 		}
 		if r.Who.Type == Everybody {
 			n++
 		}
 		return n
 	}
-	x.reservations = t.reservationsOf(reservedName{p.Feature, apart && p.Suite})
+	if t.underCaps[p.Feature] == nil {
+		t.underCaps[p.Feature] = map[capShare]int{}
+	}
+	x.underCaps = t.underCaps[p.Feature]
+	x.reservations = t.reservationsOf(reservedName{p.Feature, b.corrects(suitesAreNoFeature) && p.Suite})
 	for n, i := range x.reserve {
-		if selects(t.policy.Rules[i].Feature, p) {
+		if reached, _ := b.reaches(t, i, pool); reached {
 			x.keeps.add(n)
 		}
 	}
@@ -154,7 +145,7 @@ func (b *Book) compilePolicies() {
 	}
 	b.compiled.tenants = map[string]*tenantRules{}
 	for _, p := range b.policies {
-		b.compiled.tenants[p.Tenant] = compileTenant(p)
+		b.compiled.tenants[p.Tenant] = b.compileTenant(p)
 	}
 	b.compilePools()
 	b.compiled.setRecounting(true)
@@ -200,7 +191,7 @@ func (b *Book) compilePools() {
 				return true
 			}
 		}
-		if x := t.compilePool(p, b.corrects(suitesAreNoFeature)); x != nil {
+		if x := b.compilePool(t, i); x != nil {
 			b.compiled.pools[i] = x
 		}
 		return true
@@ -268,14 +259,14 @@ func (b *Book) matchSession(session uint32) matched {
 	return b.match(own.tenant(), own.principal())
 }
 
-// subjectsOfCharge returns the subjects that a charge counts for: those of its first member. That
+// holderOfCharge returns the principal that a charge counts for: that of its first member. That
 // is usually the principal of the command, which is not matched again.
-func (b *Book) subjectsOfCharge(x *poolRules, charge uint32, who matched) *subjects {
+func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
 	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
-		return who.is
+		return who
 	}
-	return x.tenant.match.of(first)
+	return matched{first, x.tenant.match.of(first)}
 }
 
 // priority is how far ahead in the queue a principal's requests go: the highest of its
@@ -354,15 +345,9 @@ func (b *Book) checkPolicies() error {
 	if len(was.tenants) != len(is.tenants) {
 		return fmt.Errorf("%d policies are compiled, %d are there", len(was.tenants), len(is.tenants))
 	}
-	for name, want := range is.tenants {
-		have := was.tenants[name]
-		if have == nil {
+	for name := range is.tenants {
+		if was.tenants[name] == nil {
 			return fmt.Errorf("the policy of tenant %s is not compiled", name)
-		}
-		for i := range want.held {
-			if have.held[i] != want.held[i] {
-				return fmt.Errorf("tenant %s, rule %d (%s): %d seats held, %d counted", name, i, want.policy.Rules[i].Kind, want.held[i], have.held[i])
-			}
 		}
 	}
 	for i := range max(len(was.pools), len(is.pools)) {
@@ -382,6 +367,10 @@ func comparePoolRules(have, want *poolRules) error {
 		return nil
 	case have == nil || want == nil:
 		return fmt.Errorf("rules are compiled: %t, there are some: %t", have != nil, want != nil)
+	case !slices.EqualFunc(have.rules[:], want.rules[:], slices.Equal):
+		return fmt.Errorf("feature %s: reached by the rules %v, compiled are %v", want.feature, want.rules, have.rules)
+	case !maps.Equal(have.underCaps, want.underCaps):
+		return fmt.Errorf("feature %s: seats held under caps %v, counted %v", want.feature, want.underCaps, have.underCaps)
 	case !slices.Equal(have.want, want.want):
 		return fmt.Errorf("feature %s: reserved %v, counted %v", want.feature, want.want, have.want)
 	case !maps.Equal(have.held, want.held):

@@ -61,8 +61,11 @@ func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 // capped says which of these caps n seats more would break.
 func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	for _, i := range caps {
+		if !who.is.has(x.tenant.who[i]) {
+			continue
+		}
 		r := &x.tenant.policy.Rules[i]
-		if held := x.tenant.held[i]; who.is.has(x.tenant.who[i]) && held+n > r.Seats && !Broken(GuardMax) {
+		if held := x.underCaps[x.tenant.capShareOf(i, &who.Principal)]; held+n > r.Seats && !Broken(GuardMax) {
 			refusal := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held; wait until one comes back", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, held)
 			if n > r.Seats {
 				refusal = refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, n)
@@ -76,6 +79,9 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 
 // subjectText names the subject of a rule in a message to a principal.
 func (t *tenantRules) subjectText(rule int, who Principal) string {
+	if per := t.policy.Rules[rule].Per; per != Everybody {
+		return "each " + per.String()
+	}
 	s := t.policy.Rules[rule].Who
 	if s.Type == SubjectUser && s.Name == who.User {
 		return nameOf(who)

@@ -16,6 +16,7 @@ func (r *Rule) Explain() string {
 			feature = fmt.Sprintf("%s where %s is %s", name, key, value)
 		}
 	}
+	feature += r.ofVendor()
 	who := r.Who.String()
 	whose := ""
 	if r.Who.Type != Everybody {
@@ -26,10 +27,13 @@ func (r *Rule) Explain() string {
 		return fmt.Sprintf("%s may use %s; who is not included may not", who, feature)
 	case RuleExclude:
 		if r.Feature == "" {
-			return who + " may use no feature"
+			return who + " may use no feature" + r.ofVendor()
 		}
 		return fmt.Sprintf("%s may not use %s", who, feature)
 	case RuleMax:
+		if r.Per != Everybody {
+			return fmt.Sprintf("at most %s of %s per %s%s", seatsText(r.Seats), feature, r.Per, whose)
+		}
 		return fmt.Sprintf("%s may hold at most %s of %s, all together", who, seatsText(r.Seats), feature)
 	case RuleReserve:
 		return fmt.Sprintf("%s of %s %s kept for %s", seatsText(r.Seats), feature, isOrAre(r.Seats), who)
@@ -57,6 +61,13 @@ func (r *Rule) Explain() string {
 		return fmt.Sprintf("%s of %s cannot be borrowed", seatsText(r.Seats), feature)
 	}
 	return r.Kind.String()
+}
+
+func (r *Rule) ofVendor() string {
+	if r.Vendor == "" {
+		return ""
+	}
+	return " of vendor " + r.Vendor
 }
 
 func isOrAre(n int) string {
@@ -130,9 +141,16 @@ type explainer struct {
 	b      *Book
 	p      *Policy
 	t      *tenantRules
-	used   map[string]bool // groups that a rule names
-	wanted map[string]int  // seats reserved so far, by feature as the rule names it
-	above  map[string]int  // reservations so far, by feature
+	used   map[string]bool     // groups that a rule names
+	wanted map[string]int      // seats reserved so far, by feature as the rule names it
+	above  map[string]int      // reservations so far, by feature
+	held   map[ruleFeature]int // by those that a rule names; with Rule.Per by the one with most
+}
+
+// ruleFeature is a rule and one feature that it reaches; "" for a rule about every feature.
+type ruleFeature struct {
+	rule    uint16
+	feature string
 }
 
 func (e *explainer) judgeGroup(g *PolicyGroup) (Severity, string) {
@@ -151,7 +169,7 @@ func (e *explainer) judgeGroup(g *PolicyGroup) (Severity, string) {
 
 // count finds out what those that the rules are about hold now.
 func (e *explainer) count() {
-	e.t = compileTenant(e.p)
+	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
 	e.wanted, e.above = map[string]int{}, map[string]int{}
 	pools := map[uint32]*poolRules{}
 	e.b.eachGroup(func(slot uint32, g *groupRow) bool {
@@ -161,17 +179,23 @@ func (e *explainer) count() {
 		}
 		x, known := pools[g.Pool]
 		if !known {
-			x = e.t.compilePool(p, e.b.corrects(suitesAreNoFeature))
+			x = e.b.compilePool(e.t, g.Pool)
 			pools[g.Pool] = x
 		}
 		if x == nil || len(e.b.members(slot)) == 0 {
 			return true
 		}
-		is := e.t.match.of(e.b.principalOf(e.b.leases.At(e.b.members(slot)[0]).Session))
+		who, seats := e.b.holderOfCharge(x, slot, matched{}), len(e.b.seats(slot))
 		for _, list := range x.rules {
 			for _, i := range list {
-				if is.has(e.t.who[i]) {
-					e.t.held[i] += len(e.b.seats(slot))
+				switch {
+				case !who.is.has(e.t.who[i]):
+				case e.p.Rules[i].Feature == "":
+					e.held[ruleFeature{i, ""}] += seats
+				default:
+					share, k := e.t.capShareOf(i, &who.Principal), ruleFeature{i, p.Feature}
+					x.underCaps[share] += seats
+					e.held[k] = max(e.held[k], x.underCaps[share])
 				}
 			}
 		}
@@ -179,20 +203,31 @@ func (e *explainer) count() {
 	})
 }
 
-// pools lists the pools that a rule with a feature means, and their seats; some says that
-// a licence has the feature at all.
-func (e *explainer) pools(r *Rule) (total, overdraft, charged int, some, met bool) {
-	name, _, _, _ := SplitSelector(r.Feature)
-	for _, i := range e.b.poolsByFeature[featureKey{e.p.Tenant, name}] {
-		p, st := e.b.pools.At(i), &e.b.state[i]
-		some = some || st.licensed()
-		if !selects(r.Feature, p) || !st.licensed() {
-			continue
+// reach adds up the licensed pools of one feature that a rule reaches.
+type reach struct {
+	feature                          string
+	pools, total, overdraft, charged int
+	otherLines                       int           // in these pools, which the rule does not name
+	idleFloor                        time.Duration // the highest
+}
+
+// reachOf lists what a rule reaches, by feature; licensed says that a licence has the name at all.
+func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
+	for _, name := range e.t.features[rule] {
+		x := reach{feature: name}
+		for _, i := range e.b.poolsByFeature[featureKey{e.p.Tenant, name}] {
+			p, st := e.b.pools.At(i), &e.b.state[i]
+			licensed = licensed || st.licensed()
+			if reached, others := e.b.reaches(e.t, uint16(rule), i); reached && st.licensed() {
+				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
+				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
+			}
 		}
-		met = true
-		total, overdraft, charged = total+st.total, overdraft+st.overdraft, charged+int(p.Charged)
+		if x.pools > 0 {
+			list = append(list, x)
+		}
 	}
-	return total, overdraft, charged, some, met
+	return list, licensed
 }
 
 // reserves says whether the policy reserves seats of a feature.
@@ -208,28 +243,49 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 	if e.t == nil {
 		return FindingOK, "" // something else is wrong with the policy: nothing was counted
 	}
-	held := e.t.held[i]
 	if r.Feature == "" {
-		if r.Kind == RuleExclude && held > 0 {
+		if held := e.held[ruleFeature{uint16(i), ""}]; r.Kind == RuleExclude && held > 0 {
 			return FindingOK, fmt.Sprintf("they hold %s now, which stay until they are returned", seatsText(held))
 		}
 		return FindingOK, ""
 	}
-	total, overdraft, charged, some, met := e.pools(r)
-	name, key, value, _ := SplitSelector(r.Feature)
+	list, licensed := e.reachOf(i)
+	s := e.t.selectors[i]
 	switch {
-	case !some:
-		return FindingWarning, fmt.Sprintf("no licence of tenant %s has the feature %s", e.p.Tenant, name)
-	case !met:
-		return FindingWarning, fmt.Sprintf("no licence of tenant %s has %s with %s %s", e.p.Tenant, name, key, value)
+	case !licensed:
+		return FindingWarning, fmt.Sprintf("no licence of tenant %s has the feature %s", e.p.Tenant, s.name)
+	case len(list) == 0 && s.keyed:
+		return FindingWarning, fmt.Sprintf("no licence of tenant %s has %s with %s %s", e.p.Tenant, s.name, s.key, s.value)
+	case len(list) == 0:
+		return FindingWarning, fmt.Sprintf("no valid licence of tenant %s has %s%s", e.p.Tenant, s.name, r.ofVendor())
 	}
+	worst, text := FindingOK, ""
+	for n, x := range list {
+		severity, now := e.judgeFeature(i, x)
+		if x.otherLines > 0 && severity == FindingOK {
+			severity, now = FindingWarning, fmt.Sprintf("it also reaches %d other licence line(s) in the same pool: give them another variant, as license import --options does", x.otherLines)
+		}
+		if now != "" && x.feature != s.name {
+			now = "component " + x.feature + ": " + now
+		}
+		if n == 0 || worst == FindingOK && severity != FindingOK {
+			worst, text = severity, now
+		}
+	}
+	return worst, text
+}
+
+func (e *explainer) judgeFeature(i int, x reach) (Severity, string) {
+	r, name, held := &e.p.Rules[i], x.feature, e.held[ruleFeature{uint16(i), x.feature}]
+	total, overdraft, charged := x.total, x.overdraft, x.charged
 	switch r.Kind {
 	case RuleReserve:
 		if e.above[name]++; e.above[name] > MaxReservations {
 			return FindingWarning, fmt.Sprintf("%s has %d reservations above, and no more of them count: reserve for groups", name, MaxReservations)
 		}
-		before := e.wanted[r.Feature]
-		e.wanted[r.Feature] += r.Seats
+		seatsOf := name + " " + r.Feature + r.ofVendor()
+		before := e.wanted[seatsOf]
+		e.wanted[seatsOf] += r.Seats
 		switch {
 		case r.Seats > total:
 			return FindingWarning, fmt.Sprintf("%d are reserved, the licence counts %d: only these can be kept", r.Seats, total)
@@ -268,22 +324,11 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 			return FindingWarning, fmt.Sprintf("the licence counts %d: nothing could be borrowed", total)
 		}
 	case RuleIdleTimeout:
-		if floor := e.floor(r); r.Time < floor {
-			return FindingWarning, fmt.Sprintf("the vendor's floor is %v: that is what counts", floor)
+		if r.Time < x.idleFloor {
+			return FindingWarning, fmt.Sprintf("the vendor's floor is %v: that is what counts", x.idleFloor)
 		}
 	}
 	return FindingOK, ""
-}
-
-// floor is the highest idle floor of the pools that a rule means.
-func (e *explainer) floor(r *Rule) (floor time.Duration) {
-	name, _, _, _ := SplitSelector(r.Feature)
-	for _, i := range e.b.poolsByFeature[featureKey{e.p.Tenant, name}] {
-		if p := e.b.pools.At(i); selects(r.Feature, p) {
-			floor = max(floor, idleFloor(p))
-		}
-	}
-	return floor
 }
 
 // Explain says what each group and rule means, without a ledger to compare it with.

@@ -22,8 +22,13 @@ const everybody = 0
 // matcher returns which subjects a principal is. Names and networks are looked up; of the
 // names with wildcards only those are compared that have a pair of letters in common with it.
 type matcher struct {
+	number  map[subjectKey]uint16
+	indexes []*nameIndex
+}
+
+// nameIndex holds the names that are compared with regard to case, or those without.
+type nameIndex struct {
 	fold    bool
-	number  map[Subject]uint16
 	plain   [lastSubject + 1]map[string][]uint16 // by type of a plain subject, folded name
 	globs   [lastSubject + 1]*globs              // by type too
 	nets    map[netip.Prefix][]uint16            // an address is a network of one
@@ -39,28 +44,63 @@ type globFor struct {
 // isPattern says whether a name must be compared with each request.
 func isPattern(name string) bool { return strings.ContainsAny(name, "*?/") }
 
+// subjectKey identifies a subject: one name may be compared with and without regard to case.
+type subjectKey struct {
+	Subject
+	folded bool
+}
+
+// foldsFor reports whether case is ignored in the rules and groups of a vendor.
+func (p *Policy) foldsFor(vendor string) bool {
+	return p.FoldCase || slices.Contains(p.FoldCaseOf, vendor)
+}
+
+func (p *Policy) foldFor(vendor, name string) string {
+	if p.foldsFor(vendor) {
+		return strings.ToLower(name)
+	}
+	return name
+}
+
+func (p *Policy) keyOf(s Subject, vendor string) subjectKey {
+	if s.Type == Everybody || s.Type >= SubjectGroup {
+		return subjectKey{Subject: Subject{s.Type, p.fold(s.Name)}}
+	}
+	return subjectKey{Subject{s.Type, p.foldFor(vendor, s.Name)}, p.foldsFor(vendor)}
+}
+
 func newMatcher(p *Policy) *matcher {
-	m := &matcher{fold: p.FoldCase, number: map[Subject]uint16{{}: everybody}}
+	m := &matcher{number: map[subjectKey]uint16{{}: everybody}}
 	for _, g := range p.Groups {
 		t, member := SubjectGroup, SubjectUser
 		if g.Hosts {
 			t, member = SubjectHostGroup, SubjectHost
 		}
-		n := m.numberOf(Subject{t, p.fold(g.Name)})
+		n := m.numberOf(p.keyOf(Subject{t, g.Name}, g.Vendor))
 		for _, name := range g.Members {
-			m.learn(member, p.fold(name), n)
+			m.index(p.foldsFor(g.Vendor)).learn(member, p.foldFor(g.Vendor, name), n)
 		}
 	}
 	for i := range p.Rules {
-		who := Subject{p.Rules[i].Who.Type, p.fold(p.Rules[i].Who.Name)}
+		who := p.keyOf(p.Rules[i].Who, p.Rules[i].Vendor)
 		if _, known := m.number[who]; !known {
-			m.learn(who.Type, who.Name, m.numberOf(who))
+			m.index(who.folded).learn(who.Type, who.Name, m.numberOf(who))
 		}
 	}
 	return m
 }
 
-func (m *matcher) numberOf(s Subject) uint16 {
+func (m *matcher) index(fold bool) *nameIndex {
+	for _, x := range m.indexes {
+		if x.fold == fold {
+			return x
+		}
+	}
+	m.indexes = append(m.indexes, &nameIndex{fold: fold})
+	return m.indexes[len(m.indexes)-1]
+}
+
+func (m *matcher) numberOf(s subjectKey) uint16 {
 	n, known := m.number[s]
 	if !known {
 		n = uint16(len(m.number))
@@ -70,12 +110,10 @@ func (m *matcher) numberOf(s Subject) uint16 {
 }
 
 // subjectOf gives the number of a rule's subject.
-func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 {
-	return m.number[Subject{r.Who.Type, p.fold(r.Who.Name)}]
-}
+func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[p.keyOf(r.Who, r.Vendor)] }
 
 // learn makes a name of the type stand for a subject.
-func (m *matcher) learn(t SubjectType, name string, subject uint16) {
+func (m *nameIndex) learn(t SubjectType, name string, subject uint16) {
 	address := t == SubjectHost || t == SubjectInternet
 	if network, err := netip.ParsePrefix(name); err == nil && address {
 		m.learnNet(network.Masked(), subject)
@@ -99,7 +137,7 @@ func (m *matcher) learn(t SubjectType, name string, subject uint16) {
 	}
 }
 
-func (m *matcher) learnNet(network netip.Prefix, subject uint16) {
+func (m *nameIndex) learnNet(network netip.Prefix, subject uint16) {
 	if m.nets == nil {
 		m.nets = map[netip.Prefix][]uint16{}
 	}
@@ -113,6 +151,14 @@ func (m *matcher) learnNet(network netip.Prefix, subject uint16) {
 func (m *matcher) of(who Principal) *subjects {
 	var set subjects
 	set.add(everybody)
+	for _, x := range m.indexes {
+		x.collect(&who, &set)
+	}
+	return &set
+}
+
+// collect adds the subjects whose names the principal has.
+func (m *nameIndex) collect(who *Principal, set *subjects) {
 	var text [lastSubject + 1]string
 	text[SubjectUser], text[SubjectHost], text[SubjectDisplay] = who.User, who.Host, who.Display
 	text[SubjectInternet], text[SubjectProject] = who.IP, who.Project
@@ -123,9 +169,9 @@ func (m *matcher) of(who Principal) *subjects {
 		for _, n := range m.plain[t][text[t]] {
 			set.add(n)
 		}
-		m.compare(SubjectType(t), text[t], &set)
+		m.compare(SubjectType(t), text[t], set)
 	}
-	m.compare(SubjectHost, who.IP, &set)
+	m.compare(SubjectHost, who.IP, set)
 	if len(m.nets) > 0 {
 		if a, err := netip.ParseAddr(who.IP); err == nil {
 			a = a.Unmap().WithZone("")
@@ -140,11 +186,10 @@ func (m *matcher) of(who Principal) *subjects {
 			}
 		}
 	}
-	return &set
 }
 
 // compare adds the subjects with a pattern that a text has. No pattern means an empty one.
-func (m *matcher) compare(t SubjectType, text string, set *subjects) {
+func (m *nameIndex) compare(t SubjectType, text string, set *subjects) {
 	if text == "" || m.globs[t] == nil {
 		return
 	}

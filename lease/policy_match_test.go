@@ -53,7 +53,7 @@ func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 		wrong func(b *Book)
 		want  string
 	}{
-		{"a cap", func(b *Book) { b.compiled.tenants[DefaultTenant].held[0]++ }, "rule 0 (max)"},
+		{"a cap", func(b *Book) { b.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "seats held under caps"},
 		{"a class of holders", func(b *Book) {
 			x := b.compiled.pools[1]
 			for k := range x.held {

@@ -296,24 +296,27 @@ func (b *Book) countHeld(slot uint32, sign int, who matched) {
 	if x == nil || len(x.rules[RuleMax])+len(x.rules[RuleReserve]) == 0 || len(b.members(slot)) == 0 {
 		return
 	}
-	b.countSeats(g.Pool, sign*len(b.seats(slot)), b.subjectsOfCharge(x, slot, who))
+	b.countSeats(g.Pool, sign*len(b.seats(slot)), b.holderOfCharge(x, slot, who))
 }
 
-// countSeats adds n held seats to the caps and reservations of some subjects.
-func (b *Book) countSeats(pool uint32, n int, is *subjects) {
+// countSeats adds n held seats to the caps and reservations of a principal.
+func (b *Book) countSeats(pool uint32, n int, who matched) {
 	x := b.rulesOf(pool)
 	if n < 0 && Broken(GuardHeld) {
 		return
 	}
 	for _, i := range x.rules[RuleMax] {
-		if is.has(x.tenant.who[i]) {
-			x.tenant.held[i] += n
+		if who.is.has(x.tenant.who[i]) {
+			k := x.tenant.capShareOf(i, &who.Principal)
+			if x.underCaps[k] += n; x.underCaps[k] == 0 {
+				delete(x.underCaps, k)
+			}
 		}
 	}
 	if !x.counting {
 		b.markOtherVersions(pool)
 	}
-	c := x.classOf(is)
+	c := x.classOf(who.is)
 	if c.empty() {
 		return
 	}

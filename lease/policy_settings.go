@@ -132,16 +132,21 @@ func (b *Book) softAlarms(tenant string) (list []Alarm) {
 			if r.Kind != RuleSoftLimit {
 				continue
 			}
-			used := 0
-			name, _, _, _ := SplitSelector(r.Feature)
-			for _, at := range b.poolsByFeature[featureKey{p.Tenant, name}] {
-				if pool := b.pools.At(at); selects(r.Feature, pool) {
-					used += int(pool.Charged)
+			t := b.compiled.tenants[p.Tenant]
+			for _, name := range t.features[i] {
+				used := 0
+				for _, at := range b.poolsByFeature[featureKey{p.Tenant, name}] {
+					if reached, _ := b.reaches(t, uint16(i), at); reached {
+						used += int(b.pools.At(at).Charged)
+					}
 				}
-			}
-			if used > r.Seats {
-				list = append(list, Alarm{AlarmSoftLimit, p.Tenant + "/" + r.Feature,
-					fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", r.Feature, p.Tenant, seatsText(used), r.Seats)})
+				if name == t.selectors[i].name {
+					name = r.Feature
+				}
+				if used > r.Seats {
+					list = append(list, Alarm{AlarmSoftLimit, p.Tenant + "/" + name,
+						fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", name, p.Tenant, seatsText(used), r.Seats)})
+				}
 			}
 		}
 	}

@@ -76,7 +76,7 @@ func (b *Book) UsageGroups(hosts bool) *UsageGroups {
 			if hosts {
 				kind = SubjectHostGroup
 			}
-			t.names = append(t.names, groupName{t.match.number[Subject{kind, p.fold(x.Name)}], x.Name})
+			t.names = append(t.names, groupName{t.match.number[p.keyOf(Subject{kind, x.Name}, x.Vendor)], x.Name})
 		}
 		g.tenants[p.Tenant] = t
 	}

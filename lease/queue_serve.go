@@ -140,7 +140,7 @@ func (b *Book) keepsFor(pool, place uint32) bool {
 func (b *Book) reuses(pool, session uint32) bool {
 	who := b.principalOf(session)
 	switch p := b.pools.At(pool); {
-	case !shares(p.Share.By, who):
+	case !b.shares(p.Share.By, who):
 	case b.corrects(nextSeat):
 		if b.canShare(pool, session, who) {
 			return true

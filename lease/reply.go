@@ -74,6 +74,15 @@ type Lease struct {
 	Origin *Origin
 	// RequestedVersion is what the program asked for, where Version is the licence's; "": any.
 	RequestedVersion string
+	// Drawn is nil unless tokens or seats of a suite pay for the lease.
+	Drawn *Drawn
+}
+
+// Drawn is what a lease takes from another pool. Leases with the same ID are paid for together.
+type Drawn struct {
+	ID               uint32
+	Feature, Version string
+	Seats            int
 }
 
 // Lost is a lease that ended without its holder's doing.

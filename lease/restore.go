@@ -213,9 +213,9 @@ func (b *Book) keepLent(old *Book, slot uint32) (kept uint32, ok bool) {
 	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
 	who := old.principalOf(l.Session)
 	p := plan{item: Item{Feature: b.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
-	if rule := b.pools.At(pool).Share; b.corrects(nextSeat) && shares(rule.By, who) {
+	if rule := b.pools.At(pool).Share; b.corrects(nextSeat) && b.shares(rule.By, who) {
 		p.group = b.shareOn(pool, old.seats(l.Group)[0], who)
-	} else if shares(rule.By, who) {
+	} else if b.shares(rule.By, who) {
 		if p.group = b.findGroup(shareKeyOf(pool, rule.By, who)); p.group != 0 && len(b.members(p.group)) >= rule.MaxSessions {
 			p.group, p.alone = 0, true // those who share the seat may all give it back before
 		}
@@ -225,7 +225,7 @@ func (b *Book) keepLent(old *Book, slot uint32) (kept uint32, ok bool) {
 	}
 	if payer := old.payerOf(l.Group); payer != 0 {
 		p.draw.pool = b.findPool(old.pools.At(payer).PoolKey)
-		if b.sharedByDraw(pool) && shares(b.pools.At(pool).Share.By, who) {
+		if b.sharedByDraw(pool) && b.shares(b.pools.At(pool).Share.By, who) {
 			if x, full := b.findDrawFor(p.draw.pool, 0, who, nil); full == nil && x.replaces == 0 {
 				p.draw.slot = x.group.draw()
 			}

@@ -233,7 +233,7 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 	if by&MaskUser != 0 {
 		k.user = p.User
 	}
-	if by&MaskHost != 0 {
+	if by&MaskHost != 0 || by&MaskDisplay != 0 && p.Display == "" {
 		k.host = p.Host
 	}
 	if by&MaskDisplay != 0 {
@@ -246,9 +246,11 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 }
 
 // shares reports whether a principal can share at all. Every field of the mask must be set, or
-// unrelated users without a name would share.
-func shares(by Mask, p Principal) bool {
+// unrelated users without a name would share. Windows and batch jobs have no display: there the host
+// stands for it.
+func (b *Book) shares(by Mask, p Principal) bool {
 	return by != 0 &&
 		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&
-		(by&MaskDisplay == 0 || p.Display != "") && (by&MaskVendor == 0 || p.VendorDefined != "")
+		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && b.corrects(hostStandsForDisplay)) &&
+		(by&MaskVendor == 0 || p.VendorDefined != "")
 }

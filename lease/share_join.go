@@ -81,7 +81,7 @@ func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 // findDrawFor finds the draw on a suite that a session has, or may share; none: it begins the next.
 func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
 	by := b.pools.At(pool).Share.By
-	if b.corrects(nextSeat) && shares(by, who) {
+	if b.corrects(nextSeat) && b.shares(by, who) {
 		if slot := b.drawHeld(pool, session); slot != 0 {
 			return opening{group: groupOfDraw(slot)}, nil
 		}

@@ -161,6 +161,9 @@ type Entitlement struct {
 	// here are instants already; it is kept to write them as they were read.
 	Zone    int
 	Package Package
+	// Attributes are KEY=value, the key in upper case. Rules may select the line by them; unlike
+	// Variant they keep no pools apart.
+	Attributes []string
 }
 
 // Licence is a verified licence file: what InstallLicence puts into the Book.

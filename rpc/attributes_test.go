@@ -47,6 +47,7 @@ var attributes = map[string]func(e *lease.Entitlement){
 	"GraceDays":          func(e *lease.Entitlement) { e.GraceDays = 3 },
 	"Issued":             func(e *lease.Entitlement) { e.Issued = someDay },
 	"Supersedes":         func(e *lease.Entitlement) { e.Supersedes = []string{"old"} },
+	"Attributes":         func(e *lease.Entitlement) { e.Attributes = []string{"SN=1"} },
 	"Zone":               func(e *lease.Entitlement) { e.Zone, e.Expiry = 60, e.Expiry-oneDay/24 },
 	"Package.Components": func(e *lease.Entitlement) { e.Package.Components = someParts },
 	"Package.Suite":      func(e *lease.Entitlement) { e.Package = lease.Package{Suite: true, Components: someParts} },

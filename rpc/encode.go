@@ -132,11 +132,19 @@ func entryPB(l lease.Lease) *pb.LeaseEntry {
 		Vendor:           l.Vendor,
 		Charge:           l.Charge,
 		Sharers:          uint32(l.Sharers),
+		Draw:             drawPB(l.Drawn),
 		LicenseId:        l.Origin.Licence,
 		Customer:         l.Origin.Customer,
 		Variant:          l.Origin.Variant,
 		LicenseEnd:       date(l.Origin.End),
 	}
+}
+
+func drawPB(d *lease.Drawn) *pb.LeaseDraw {
+	if d == nil {
+		return nil
+	}
+	return &pb.LeaseDraw{Id: d.ID, Feature: d.Feature, Version: d.Version, Seats: int32(d.Seats)}
 }
 
 func entriesPB(ls []lease.Lease) []*pb.LeaseEntry {

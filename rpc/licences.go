@@ -91,7 +91,7 @@ func licenceRefusal(err error) error {
 func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
 	var found []lease.Licence
 	var standings [][]lease.Standing
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
 		found, standings = b.Licences(r.GetTenant()), nil
 		for i := range found {
 			standings = append(standings, b.Standings(&found[i]))
@@ -148,7 +148,7 @@ func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calen
 			GraceMs: millis(e.Profile.Grace), Share: license.FormatShare(e.Share), State: state.String(),
 			Uncounted: e.Uncounted, GraceDays: uint32(e.GraceDays), Overdraft: int32(e.Overdraft), BorrowHours: uint32(e.BorrowHours),
 			LingerMs: millis(e.LingerMin), IdleFloorMs: millis(e.IdleFloor), MinCheckoutMs: millis(e.MinCheckout),
-			Lineage: &pb.LicenseLineage{Issued: date(e.Issued), Supersedes: e.Supersedes, Tz: license.FormatZone(e.Zone), Variant: e.Variant},
+			Lineage: &pb.LicenseLineage{Issued: date(e.Issued), Supersedes: e.Supersedes, Tz: license.FormatZone(e.Zone), Variant: e.Variant, Attributes: e.Attributes},
 		}
 		if e.GraceDays > 0 {
 			f.Lineage.GraceEnd = date(e.GraceEnd())

@@ -128,9 +128,9 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 	if err != nil {
 		return p, err
 	}
-	p.FoldCase = x.GetIgnoreCase()
+	p.FoldCase, p.FoldCaseOf = x.GetIgnoreCase(), x.GetIgnoreCaseOf()
 	for _, g := range x.GetGroups() {
-		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.GetName(), Hosts: g.GetHosts(), Members: g.GetMembers(), Priority: int(g.GetPriority())})
+		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.GetName(), Hosts: g.GetHosts(), Members: g.GetMembers(), Priority: int(g.GetPriority()), Vendor: g.GetVendor()})
 	}
 	for i, rule := range x.GetRules() {
 		kind, ok := lease.RuleKindOf(rule.GetKind())
@@ -144,8 +144,12 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 			}
 			who.Name = rule.GetWho()
 		}
+		per, ok := lease.SubjectTypeOf(rule.GetPer())
+		if !ok && rule.GetPer() != "" {
+			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: per %.40q: want user or host", i, rule.GetPer()))
+		}
 		p.Rules = append(p.Rules, lease.Rule{
-			Kind: kind, Feature: rule.GetFeature(), Who: who, Seats: int(rule.GetSeats()),
+			Kind: kind, Feature: rule.GetFeature(), Who: who, Seats: int(rule.GetSeats()), Vendor: rule.GetVendor(), Per: per,
 			Time: duration(rule.GetTimeMs()), Grace: duration(rule.GetGraceMs()),
 		})
 	}
@@ -161,14 +165,14 @@ func duration(ms uint64) time.Duration {
 }
 
 func policyPB(p lease.Policy) *pb.Policy {
-	x := &pb.Policy{Tenant: p.Tenant, Version: p.Version, IgnoreCase: p.FoldCase}
+	x := &pb.Policy{Tenant: p.Tenant, Version: p.Version, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
-		x.Groups = append(x.Groups, &pb.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int32(g.Priority)})
+		x.Groups = append(x.Groups, &pb.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int32(g.Priority), Vendor: g.Vendor})
 	}
 	for _, r := range p.Rules {
 		x.Rules = append(x.Rules, &pb.PolicyRule{
 			Kind: r.Kind.String(), Feature: r.Feature, WhoType: r.Who.Type.String(), Who: r.Who.Name, Seats: int32(r.Seats),
-			TimeMs: uint64(r.Time.Milliseconds()), GraceMs: uint64(r.Grace.Milliseconds()),
+			TimeMs: uint64(r.Time.Milliseconds()), GraceMs: uint64(r.Grace.Milliseconds()), Vendor: r.Vendor, Per: r.Per.String(),
 		})
 	}
 	return x

@@ -35,7 +35,8 @@
 //	license, serial   a name; no two blocks of a file have the same serial. Two vendors may
 //	                  use the same names
 //	vendor            letters, digits and "_" only, as lmstat readers expect
-//	tenant, feature   a name: letters, digits, "_", "-", ".", not beginning with "-" or "."
+//	tenant, feature   a name: letters, digits, "_", "-", ".", not beginning with "-" or ".";
+//	                  inside a feature also "/", ":" and "#"
 //	customer          any text, which programs may show; it may be left out
 //	cluster           "any", or the one cluster that may use the file: its key, as in a
 //	                  Request, or its id
@@ -77,6 +78,7 @@
 //	supersedes        names of features of this vendor and tenant: their lines with an
 //	                  earlier date of issue count no more from this line's start on
 //	variant           any text; seats of different variants are kept in pools of their own
+//	attribute         KEY=value, by which rules may select the line; there may be several
 //
 // # Dates
 //

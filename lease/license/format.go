@@ -86,4 +86,7 @@ func formatTerms(e *lease.Entitlement, line func(key, value string)) {
 	some(e.Issued != 0, "issued", formatDay(e.Issued))
 	some(len(e.Supersedes) > 0, "supersedes", strings.Join(e.Supersedes, " "))
 	some(e.Variant != "", "variant", e.Variant)
+	for _, a := range e.Attributes {
+		line("attribute", a)
+	}
 }

@@ -42,9 +42,12 @@ var headerKeys = []key[lease.Licence]{
 }
 
 var featureKeys = []key[lease.Entitlement]{
-	{name: "feature", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature = v; return checkName(v) }},
-	{name: "package", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature = v; return checkName(v) }},
-	{name: "suite", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature, e.Package.Suite = v, true; return checkName(v) }},
+	{name: "feature", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature = v; return checkFeature(v) }},
+	{name: "package", optional: true, set: func(e *lease.Entitlement, v string) error { e.Feature = v; return checkFeature(v) }},
+	{name: "suite", optional: true, set: func(e *lease.Entitlement, v string) error {
+		e.Feature, e.Package.Suite = v, true
+		return checkFeature(v)
+	}},
 	{name: "version", set: func(e *lease.Entitlement, v string) error { e.Version = v; return checkVersion(v) }},
 	{name: "count", set: parseSeats},
 	{name: "start", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Start, err = ParseDay(v); return err }},
@@ -66,6 +69,7 @@ var featureKeys = []key[lease.Entitlement]{
 	{name: "min-checkout", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.MinCheckout, err = parseFloor(v); return err }},
 	{name: "issued", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Issued, err = ParseDay(v); return err }},
 	{name: "supersedes", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Supersedes, err = parseNames(v); return err }},
+	{name: "attribute", optional: true, repeated: true, set: addAttribute},
 	{name: "variant", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Variant, err = parseVariant(v); return err }},
 }
 

@@ -120,7 +120,7 @@ func TestParseRefusesWithPlace(t *testing.T) {
 		{"count aligned and wrong", "count: 10", "count:     ten", 11, 12},
 		{"feature with a space", "feature: cad", "feature: c ad", 9, 10},
 		{"feature with a quote", "feature: cad", "feature: c\"d", 9, 10},
-		{"feature with a colon", "feature: cad", "feature: cad:2", 9, 10},
+		{"feature with a comma", "feature: cad", "feature: cad,2", 9, 10},
 		{"feature not ASCII", "feature: cad", "feature: cäd", 9, 10},
 		{"feature like a flag", "feature: cad", "feature: -cad", 9, 10},
 		{"feature like a path", "feature: cad", "feature: ../cad", 9, 10},

@@ -69,7 +69,7 @@ func parseTokens(s string) (lease.Draw, error) {
 	if cost == 0 {
 		return lease.Draw{}, errors.New("a price of 0 is none: leave the line out")
 	}
-	return lease.Draw{Of: words[2], Cost: cost, Per: 1}, checkName(words[2])
+	return lease.Draw{Of: words[2], Cost: cost, Per: 1}, checkFeature(words[2])
 }
 
 // parseBorrow reads "off" or hours, "96h".
@@ -92,6 +92,16 @@ func parseVariant(s string) (string, error) {
 		return "", fmt.Errorf("a variant has 1 to %d bytes", lease.MaxNameLen)
 	}
 	return s, nil
+}
+
+// addAttribute reads KEY=value.
+func addAttribute(e *lease.Entitlement, s string) error {
+	key, value, _ := strings.Cut(s, "=")
+	if checkName(key) != nil || value == "" {
+		return fmt.Errorf("%.40q is not an attribute: write KEY=value", s)
+	}
+	e.Attributes = append(e.Attributes, strings.ToUpper(key)+"="+value)
+	return nil
 }
 
 // ParseZone reads an offset from UTC, "+05:30". A name such as Europe/Berlin would mean
@@ -139,7 +149,7 @@ func parseNames(s string) ([]string, error) {
 		return nil, fmt.Errorf("%d features are named; at most %d are possible", len(names), lease.MaxSupersedes)
 	}
 	for _, n := range names {
-		if err := checkName(n); err != nil {
+		if err := checkFeature(n); err != nil {
 			return nil, err
 		}
 	}
@@ -150,7 +160,7 @@ func parseNames(s string) ([]string, error) {
 func addComponent(e *lease.Entitlement, s string) error {
 	parts := strings.Split(s, ":")
 	c := lease.Component{Feature: parts[0], Count: 1}
-	if err := checkName(c.Feature); err != nil {
+	if err := checkFeature(c.Feature); err != nil {
 		return err
 	}
 	if len(parts) > 3 {

@@ -41,6 +41,19 @@ func checkName(s string) error {
 	return nil
 }
 
+// checkFeature also takes the marks that features of FlexNet have.
+func checkFeature(s string) error {
+	if s == "" || len(s) > lease.MaxNameLen {
+		return checkName(s)
+	}
+	for i := range len(s) {
+		if !isWord(s[i]) && (i == 0 || strings.IndexByte("-./:#", s[i]) < 0) {
+			return fmt.Errorf("%.40q is not a name: use letters, digits and \"_\", after the first also - . / : #", s)
+		}
+	}
+	return nil
+}
+
 // checkVendor is stricter: lmstat readers take a vendor as \w+.
 func checkVendor(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -119,7 +118,7 @@ func checkoutAlone(ctx context.Context, c *Client, o checkoutOptions, item Item)
 // ParseItem reads FEATURE or FEATURE:VERSION.
 func ParseItem(s string) (Item, error) {
 	item := Item{Count: 1}
-	item.Feature, item.Version, _ = strings.Cut(s, ":")
+	item.Feature, item.Version = lease.SplitItem(s)
 	if item.Feature == "" {
 		return Item{}, &Error{Reason: lease.Invalid, Message: fmt.Sprintf("%.60q: the feature is missing", s), Final: true}
 	}

@@ -68,6 +68,7 @@ func featureTerms(f *pb.LicenseFeature) string {
 	some(line.GetIssued() != "", "issued %s", day(line.GetIssued()))
 	some(len(line.GetSupersedes()) > 0, "supersedes %s", strings.Join(line.GetSupersedes(), " "))
 	some(line.GetVariant() != "", "variant %s", line.GetVariant())
+	terms = append(terms, line.GetAttributes()...)
 	return strings.Join(terms, ", ")
 }
 

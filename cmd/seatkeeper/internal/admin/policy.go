@@ -356,32 +356,33 @@ func findings(a *cli.App, cmd *cobra.Command, src *policyfile.Source, offline bo
 
 // policyMessage puts a policy into the API's words.
 func policyMessage(p lease.Policy) *pb.Policy {
-	x := &pb.Policy{Tenant: p.Tenant, IgnoreCase: p.FoldCase}
+	x := &pb.Policy{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
-		x.Groups = append(x.Groups, &pb.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int32(g.Priority)})
+		x.Groups = append(x.Groups, &pb.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int32(g.Priority), Vendor: g.Vendor})
 	}
 	for _, r := range p.Rules {
 		x.Rules = append(x.Rules, &pb.PolicyRule{
 			Kind: r.Kind.String(), Feature: r.Feature, WhoType: r.Who.Type.String(), Who: r.Who.Name, Seats: int32(r.Seats),
-			TimeMs: uint64(r.Time.Milliseconds()), GraceMs: uint64(r.Grace.Milliseconds()),
+			TimeMs: uint64(r.Time.Milliseconds()), GraceMs: uint64(r.Grace.Milliseconds()), Vendor: r.Vendor, Per: r.Per.String(),
 		})
 	}
 	return x
 }
 
 func policyOfMessage(x *pb.Policy) (lease.Policy, error) {
-	p := lease.Policy{Tenant: x.GetTenant(), Version: x.GetVersion(), FoldCase: x.GetIgnoreCase()}
+	p := lease.Policy{Tenant: x.GetTenant(), Version: x.GetVersion(), FoldCase: x.GetIgnoreCase(), FoldCaseOf: x.GetIgnoreCaseOf()}
 	for _, g := range x.GetGroups() {
-		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int(g.Priority)})
+		p.Groups = append(p.Groups, lease.PolicyGroup{Name: g.Name, Hosts: g.Hosts, Members: g.Members, Priority: int(g.Priority), Vendor: g.Vendor})
 	}
 	for _, r := range x.GetRules() {
 		kind, ok := lease.RuleKindOf(r.Kind)
 		who, named := lease.SubjectTypeOf(r.WhoType)
-		if !ok || !named && r.WhoType != "" {
+		per, counted := lease.SubjectTypeOf(r.Per)
+		if !ok || !named && r.WhoType != "" || !counted && r.Per != "" {
 			return p, cli.Exitf(cli.ExitError1, "the policy has a rule %q that this program does not know: use a newer one, or -o json", r.Kind)
 		}
 		p.Rules = append(p.Rules, lease.Rule{
-			Kind: kind, Feature: r.Feature, Who: lease.Subject{Type: who, Name: r.Who}, Seats: int(r.Seats),
+			Kind: kind, Feature: r.Feature, Who: lease.Subject{Type: who, Name: r.Who}, Seats: int(r.Seats), Vendor: r.Vendor, Per: per,
 			Time: time.Duration(r.TimeMs) * time.Millisecond, Grace: time.Duration(r.GraceMs) * time.Millisecond,
 		})
 	}

@@ -52,7 +52,7 @@ func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	}
 	var items []*pb.Item
 	for _, part := range config.SplitList(strings.Join(words, ",")) {
-		feature, version, _ := strings.Cut(part, ":")
+		feature, version := lease.SplitItem(part)
 		if feature == "" || len(feature) > lease.MaxNameLen {
 			return nil, cli.Usagef("%q is no feature: write FEATURE or FEATURE:VERSION", part)
 		}

@@ -202,7 +202,9 @@ type LicenseLineage struct {
 	Tz      string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
 	Variant string `protobuf:"bytes,4,opt,name=variant,proto3" json:"variant,omitempty"`
 	// RFC 3339: end of the days of grace; empty: there are none.
-	GraceEnd      string `protobuf:"bytes,5,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
+	GraceEnd string `protobuf:"bytes,5,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
+	// KEY=value, by which rules may select the line.
+	Attributes    []string `protobuf:"bytes,6,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -270,6 +272,13 @@ func (x *LicenseLineage) GetGraceEnd() string {
 		return x.GraceEnd
 	}
 	return ""
+}
+
+func (x *LicenseLineage) GetAttributes() []string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
 }
 
 // PoolDraw says what pays for a seat of a pool.
@@ -493,6 +502,76 @@ func (x *PoolEnd) GetGraceEnd() string {
 	return ""
 }
 
+// LeaseDraw is what a lease takes from another pool of its vendor.
+type LeaseDraw struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Live leases with the same id are paid for together: count their seats once.
+	Id            uint32 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Feature       string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	Version       string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	Seats         int32  `protobuf:"varint,4,opt,name=seats,proto3" json:"seats,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaseDraw) Reset() {
+	*x = LeaseDraw{}
+	mi := &file_seatkeeper_v1_entitlements_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaseDraw) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaseDraw) ProtoMessage() {}
+
+func (x *LeaseDraw) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_entitlements_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaseDraw.ProtoReflect.Descriptor instead.
+func (*LeaseDraw) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_entitlements_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LeaseDraw) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *LeaseDraw) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *LeaseDraw) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *LeaseDraw) GetSeats() int32 {
+	if x != nil {
+		return x.Seats
+	}
+	return 0
+}
+
 var File_seatkeeper_v1_entitlements_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
@@ -509,7 +588,7 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\x10LicenseComponent\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x05R\x05count\"\x8f\x01\n" +
+	"\x05count\x18\x03 \x01(\x05R\x05count\"\xaf\x01\n" +
 	"\x0eLicenseLineage\x12\x16\n" +
 	"\x06issued\x18\x01 \x01(\tR\x06issued\x12\x1e\n" +
 	"\n" +
@@ -517,7 +596,10 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"supersedes\x12\x0e\n" +
 	"\x02tz\x18\x03 \x01(\tR\x02tz\x12\x18\n" +
 	"\avariant\x18\x04 \x01(\tR\avariant\x12\x1b\n" +
-	"\tgrace_end\x18\x05 \x01(\tR\bgraceEnd\"`\n" +
+	"\tgrace_end\x18\x05 \x01(\tR\bgraceEnd\x12\x1e\n" +
+	"\n" +
+	"attributes\x18\x06 \x03(\tR\n" +
+	"attributes\"`\n" +
 	"\bPoolDraw\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x05R\x04cost\x12\x10\n" +
@@ -533,7 +615,12 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x0e\n" +
 	"\x02tz\x18\x03 \x01(\tR\x02tz\x12\x1b\n" +
-	"\tgrace_end\x18\x04 \x01(\tR\bgraceEndBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
+	"\tgrace_end\x18\x04 \x01(\tR\bgraceEnd\"e\n" +
+	"\tLeaseDraw\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\rR\x02id\x12\x18\n" +
+	"\afeature\x18\x02 \x01(\tR\afeature\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\tR\aversion\x12\x14\n" +
+	"\x05seats\x18\x04 \x01(\x05R\x05seatsBGZEgithub.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1;seatkeeperv1b\x06proto3"
 
 var (
 	file_seatkeeper_v1_entitlements_proto_rawDescOnce sync.Once
@@ -547,7 +634,7 @@ func file_seatkeeper_v1_entitlements_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_entitlements_proto_rawDescData
 }
 
-var file_seatkeeper_v1_entitlements_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_seatkeeper_v1_entitlements_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_seatkeeper_v1_entitlements_proto_goTypes = []any{
 	(*LicenseTokens)(nil),    // 0: seatkeeper.v1.LicenseTokens
 	(*LicensePackage)(nil),   // 1: seatkeeper.v1.LicensePackage
@@ -556,6 +643,7 @@ var file_seatkeeper_v1_entitlements_proto_goTypes = []any{
 	(*PoolDraw)(nil),         // 4: seatkeeper.v1.PoolDraw
 	(*PoolTerms)(nil),        // 5: seatkeeper.v1.PoolTerms
 	(*PoolEnd)(nil),          // 6: seatkeeper.v1.PoolEnd
+	(*LeaseDraw)(nil),        // 7: seatkeeper.v1.LeaseDraw
 }
 var file_seatkeeper_v1_entitlements_proto_depIdxs = []int32{
 	2, // 0: seatkeeper.v1.LicensePackage.components:type_name -> seatkeeper.v1.LicenseComponent
@@ -577,7 +665,7 @@ func file_seatkeeper_v1_entitlements_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_entitlements_proto_rawDesc), len(file_seatkeeper_v1_entitlements_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

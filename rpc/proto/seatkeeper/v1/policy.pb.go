@@ -27,9 +27,11 @@ type Policy struct {
 	// Counts the tenant's policies from 1; ignored in requests.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// Names of users, hosts, groups and so on are compared without regard to case.
-	IgnoreCase    bool           `protobuf:"varint,3,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
-	Groups        []*PolicyGroup `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
-	Rules         []*PolicyRule  `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	IgnoreCase bool           `protobuf:"varint,3,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	Groups     []*PolicyGroup `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	Rules      []*PolicyRule  `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	// Vendors in whose rules and groups case is ignored.
+	IgnoreCaseOf  []string `protobuf:"bytes,6,rep,name=ignore_case_of,json=ignoreCaseOf,proto3" json:"ignore_case_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -99,6 +101,13 @@ func (x *Policy) GetRules() []*PolicyRule {
 	return nil
 }
 
+func (x *Policy) GetIgnoreCaseOf() []string {
+	if x != nil {
+		return x.IgnoreCaseOf
+	}
+	return nil
+}
+
 type PolicyGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -106,7 +115,9 @@ type PolicyGroup struct {
 	Hosts   bool     `protobuf:"varint,2,opt,name=hosts,proto3" json:"hosts,omitempty"`
 	Members []string `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	// In the queue; 0 is everybody's.
-	Priority      int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	Priority int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	// The vendor whose options file defines the group, if any.
+	Vendor        string `protobuf:"bytes,5,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,6 +180,13 @@ func (x *PolicyGroup) GetPriority() int32 {
 	return 0
 }
 
+func (x *PolicyGroup) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
 type PolicyRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// include, exclude, max, reserve, profile, linger, min_checkout, idle_timeout, min_kill,
@@ -185,7 +203,11 @@ type PolicyRule struct {
 	// The time that the rule is about; of a profile, its lifespan.
 	TimeMs uint64 `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
 	// Of a profile.
-	GraceMs       uint64 `protobuf:"varint,7,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	GraceMs uint64 `protobuf:"varint,7,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	// Only features of this vendor.
+	Vendor string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// Of max: user or host, to count each one separately.
+	Per           string `protobuf:"bytes,9,opt,name=per,proto3" json:"per,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -267,6 +289,20 @@ func (x *PolicyRule) GetGraceMs() uint64 {
 		return x.GraceMs
 	}
 	return 0
+}
+
+func (x *PolicyRule) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *PolicyRule) GetPer() string {
+	if x != nil {
+		return x.Per
+	}
+	return ""
 }
 
 type PolicyGetRequest struct {
@@ -832,19 +868,21 @@ var File_seatkeeper_v1_policy_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\n" +
-	"\x1aseatkeeper/v1/policy.proto\x12\rseatkeeper.v1\"\xc0\x01\n" +
+	"\x1aseatkeeper/v1/policy.proto\x12\rseatkeeper.v1\"\xe6\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1f\n" +
 	"\vignore_case\x18\x03 \x01(\bR\n" +
 	"ignoreCase\x122\n" +
 	"\x06groups\x18\x04 \x03(\v2\x1a.seatkeeper.v1.PolicyGroupR\x06groups\x12/\n" +
-	"\x05rules\x18\x05 \x03(\v2\x19.seatkeeper.v1.PolicyRuleR\x05rules\"m\n" +
+	"\x05rules\x18\x05 \x03(\v2\x19.seatkeeper.v1.PolicyRuleR\x05rules\x12$\n" +
+	"\x0eignore_case_of\x18\x06 \x03(\tR\fignoreCaseOf\"\x85\x01\n" +
 	"\vPolicyGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05hosts\x18\x02 \x01(\bR\x05hosts\x12\x18\n" +
 	"\amembers\x18\x03 \x03(\tR\amembers\x12\x1a\n" +
-	"\bpriority\x18\x04 \x01(\x05R\bpriority\"\xb1\x01\n" +
+	"\bpriority\x18\x04 \x01(\x05R\bpriority\x12\x16\n" +
+	"\x06vendor\x18\x05 \x01(\tR\x06vendor\"\xdb\x01\n" +
 	"\n" +
 	"PolicyRule\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
@@ -853,7 +891,9 @@ const file_seatkeeper_v1_policy_proto_rawDesc = "" +
 	"\x03who\x18\x04 \x01(\tR\x03who\x12\x14\n" +
 	"\x05seats\x18\x05 \x01(\x05R\x05seats\x12\x17\n" +
 	"\atime_ms\x18\x06 \x01(\x04R\x06timeMs\x12\x19\n" +
-	"\bgrace_ms\x18\a \x01(\x04R\agraceMs\"G\n" +
+	"\bgrace_ms\x18\a \x01(\x04R\agraceMs\x12\x16\n" +
+	"\x06vendor\x18\b \x01(\tR\x06vendor\x12\x10\n" +
+	"\x03per\x18\t \x01(\tR\x03per\"G\n" +
 	"\x10PolicyGetRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\twith_text\x18\x02 \x01(\bR\bwithText\"\x97\x01\n" +

@@ -1537,10 +1537,12 @@ type LeaseEntry struct {
 	// It holds a seat above the licensed count.
 	Overdraft *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
 	// As in Lease.
-	LicenseId     string `protobuf:"bytes,18,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
-	Customer      string `protobuf:"bytes,19,opt,name=customer,proto3" json:"customer,omitempty"`
-	Variant       string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
-	LicenseEnd    string `protobuf:"bytes,21,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
+	LicenseId  string `protobuf:"bytes,18,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
+	Customer   string `protobuf:"bytes,19,opt,name=customer,proto3" json:"customer,omitempty"`
+	Variant    string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
+	LicenseEnd string `protobuf:"bytes,21,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
+	// Only if tokens or seats of a suite pay for the lease.
+	Draw          *LeaseDraw `protobuf:"bytes,83,opt,name=draw,proto3,oneof" json:"draw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1762,6 +1764,13 @@ func (x *LeaseEntry) GetLicenseEnd() string {
 		return x.LicenseEnd
 	}
 	return ""
+}
+
+func (x *LeaseEntry) GetDraw() *LeaseDraw {
+	if x != nil {
+		return x.Draw
+	}
+	return nil
 }
 
 type LeasesResponse struct {
@@ -2938,7 +2947,9 @@ type LicenseListRequest struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Only licences of this vendor.
-	Vendor        string `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Vendor string `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// Answer from this node's own state, also without a leader.
+	Stale         bool `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2992,6 +3003,13 @@ func (x *LicenseListRequest) GetVendor() string {
 		return x.Vendor
 	}
 	return ""
+}
+
+func (x *LicenseListRequest) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
 }
 
 type LicenseListResponse struct {
@@ -3481,7 +3499,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06search\x18n \x01(\tR\x06search\x12\x12\n" +
 	"\x04sort\x18o \x01(\tR\x04sort\x12\x16\n" +
 	"\x06offset\x18p \x01(\rR\x06offset\x12\x16\n" +
-	"\x06totals\x18q \x01(\bR\x06totals\"\x81\x06\n" +
+	"\x06totals\x18q \x01(\bR\x06totals\"\xbd\x06\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3515,10 +3533,12 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bcustomer\x18\x13 \x01(\tR\bcustomer\x12\x18\n" +
 	"\avariant\x18\x14 \x01(\tR\avariant\x12\x1f\n" +
 	"\vlicense_end\x18\x15 \x01(\tR\n" +
-	"licenseEndB\b\n" +
+	"licenseEnd\x121\n" +
+	"\x04draw\x18S \x01(\v2\x18.seatkeeper.v1.LeaseDrawH\x02R\x04draw\x88\x01\x01B\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
-	"_overdraft\"\xe2\x01\n" +
+	"_overdraftB\a\n" +
+	"\x05_draw\"\xe2\x01\n" +
 	"\x0eLeasesResponse\x121\n" +
 	"\x06leases\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06leases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
@@ -3629,11 +3649,12 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x0fmin_checkout_ms\x18. \x01(\rR\rminCheckoutMs\x124\n" +
 	"\x06tokens\x18/ \x01(\v2\x1c.seatkeeper.v1.LicenseTokensR\x06tokens\x127\n" +
 	"\apackage\x180 \x01(\v2\x1d.seatkeeper.v1.LicensePackageR\apackage\x127\n" +
-	"\alineage\x181 \x01(\v2\x1d.seatkeeper.v1.LicenseLineageR\alineage\"T\n" +
+	"\alineage\x181 \x01(\v2\x1d.seatkeeper.v1.LicenseLineageR\alineage\"j\n" +
 	"\x12LicenseListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06vendor\x18\x03 \x01(\tR\x06vendor\"I\n" +
+	"\x06vendor\x18\x03 \x01(\tR\x06vendor\x12\x14\n" +
+	"\x05stale\x18\x04 \x01(\bR\x05stale\"I\n" +
 	"\x13LicenseListResponse\x122\n" +
 	"\blicenses\x18\x01 \x03(\v2\x16.seatkeeper.v1.LicenseR\blicenses\"V\n" +
 	"\x14LicenseRemoveRequest\x12\x16\n" +
@@ -3734,19 +3755,20 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PoolDraw)(nil),                   // 41: seatkeeper.v1.PoolDraw
 	(*PoolTerms)(nil),                  // 42: seatkeeper.v1.PoolTerms
 	(*PoolEnd)(nil),                    // 43: seatkeeper.v1.PoolEnd
-	(*LicenseTokens)(nil),              // 44: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 45: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 46: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 47: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 48: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 49: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 50: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 51: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 52: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 53: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 54: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 55: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 56: seatkeeper.v1.CheckinResponse
+	(*LeaseDraw)(nil),                  // 44: seatkeeper.v1.LeaseDraw
+	(*LicenseTokens)(nil),              // 45: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 46: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 47: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 48: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 49: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 50: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 51: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 52: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 53: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 54: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 55: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 56: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 57: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	37, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
@@ -3760,63 +3782,64 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	42, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
 	43, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
 	13, // 10: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	15, // 11: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
-	17, // 12: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
-	19, // 13: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
-	15, // 14: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	27, // 15: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	27, // 16: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	27, // 17: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
-	8,  // 18: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
-	8,  // 19: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	28, // 20: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	44, // 21: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	45, // 22: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	46, // 23: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	27, // 24: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	47, // 25: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	48, // 26: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	49, // 27: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	50, // 28: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	51, // 29: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
-	0,  // 30: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
-	3,  // 31: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
-	5,  // 32: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
-	9,  // 33: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
-	11, // 34: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
-	14, // 35: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
-	18, // 36: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
-	21, // 37: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 38: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	25, // 39: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	29, // 40: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	31, // 41: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	33, // 42: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	35, // 43: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	52, // 44: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	53, // 45: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	54, // 46: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	55, // 47: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	56, // 48: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 49: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 50: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 51: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 52: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 53: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 54: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 55: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 56: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 57: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	26, // 58: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	30, // 59: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	32, // 60: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	34, // 61: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	36, // 62: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	44, // [44:63] is the sub-list for method output_type
-	25, // [25:44] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	44, // 11: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	15, // 12: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
+	17, // 13: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
+	19, // 14: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
+	15, // 15: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
+	27, // 16: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	27, // 17: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	27, // 18: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	8,  // 19: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
+	8,  // 20: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
+	28, // 21: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	45, // 22: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	46, // 23: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	47, // 24: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	27, // 25: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	48, // 26: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	49, // 27: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	50, // 28: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	51, // 29: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	52, // 30: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	0,  // 31: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
+	3,  // 32: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
+	5,  // 33: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
+	9,  // 34: seatkeeper.v1.Cluster.StatusLeader:input_type -> seatkeeper.v1.StatusLeaderRequest
+	11, // 35: seatkeeper.v1.Cluster.StatusPeers:input_type -> seatkeeper.v1.StatusPeersRequest
+	14, // 36: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
+	18, // 37: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
+	21, // 38: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
+	23, // 39: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	25, // 40: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	29, // 41: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	31, // 42: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	33, // 43: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	35, // 44: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	53, // 45: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	54, // 46: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	55, // 47: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	56, // 48: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	57, // 49: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 50: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 51: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 52: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 53: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 54: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 55: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 56: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 57: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 58: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	26, // 59: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	30, // 60: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	32, // 61: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	34, // 62: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	36, // 63: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	45, // [45:64] is the sub-list for method output_type
+	26, // [26:45] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seatkeeper_proto_init() }

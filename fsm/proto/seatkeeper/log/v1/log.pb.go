@@ -712,6 +712,7 @@ type Command_RevokeToken struct {
 
 type Command_InstallLicenceBy struct {
 	// As the kinds without _by, for commands that say who asked.
+	// They also carry licences and policies that use anything else of log version 4.
 	InstallLicenceBy *InstallLicence `protobuf:"bytes,102,opt,name=install_licence_by,json=installLicenceBy,proto3,oneof"`
 }
 
@@ -2487,15 +2488,17 @@ type Entitlement struct {
 	ShareBy          uint32                 `protobuf:"varint,9,opt,name=share_by,json=shareBy,proto3" json:"share_by,omitempty"`
 	ShareMaxSessions int64                  `protobuf:"varint,10,opt,name=share_max_sessions,json=shareMaxSessions,proto3" json:"share_max_sessions,omitempty"`
 	// Log version 2.
-	ShareTotal    int64        `protobuf:"varint,11,opt,name=share_total,json=shareTotal,proto3" json:"share_total,omitempty"`
-	Terms         *Terms       `protobuf:"bytes,40,opt,name=terms,proto3" json:"terms,omitempty"`
-	Overdraft     int64        `protobuf:"varint,41,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
-	GraceDays     int64        `protobuf:"varint,42,opt,name=grace_days,json=graceDays,proto3" json:"grace_days,omitempty"`
-	Issued        int64        `protobuf:"varint,43,opt,name=issued,proto3" json:"issued,omitempty"`
-	Supersedes    []string     `protobuf:"bytes,44,rep,name=supersedes,proto3" json:"supersedes,omitempty"`
-	Zone          int64        `protobuf:"varint,45,opt,name=zone,proto3" json:"zone,omitempty"`
-	Suite         bool         `protobuf:"varint,46,opt,name=suite,proto3" json:"suite,omitempty"`
-	Components    []*Component `protobuf:"bytes,47,rep,name=components,proto3" json:"components,omitempty"`
+	ShareTotal int64        `protobuf:"varint,11,opt,name=share_total,json=shareTotal,proto3" json:"share_total,omitempty"`
+	Terms      *Terms       `protobuf:"bytes,40,opt,name=terms,proto3" json:"terms,omitempty"`
+	Overdraft  int64        `protobuf:"varint,41,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
+	GraceDays  int64        `protobuf:"varint,42,opt,name=grace_days,json=graceDays,proto3" json:"grace_days,omitempty"`
+	Issued     int64        `protobuf:"varint,43,opt,name=issued,proto3" json:"issued,omitempty"`
+	Supersedes []string     `protobuf:"bytes,44,rep,name=supersedes,proto3" json:"supersedes,omitempty"`
+	Zone       int64        `protobuf:"varint,45,opt,name=zone,proto3" json:"zone,omitempty"`
+	Suite      bool         `protobuf:"varint,46,opt,name=suite,proto3" json:"suite,omitempty"`
+	Components []*Component `protobuf:"bytes,47,rep,name=components,proto3" json:"components,omitempty"`
+	// Log version 4.
+	Attributes    []string `protobuf:"bytes,48,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2659,6 +2662,13 @@ func (x *Entitlement) GetSuite() bool {
 func (x *Entitlement) GetComponents() []*Component {
 	if x != nil {
 		return x.Components
+	}
+	return nil
+}
+
+func (x *Entitlement) GetAttributes() []string {
+	if x != nil {
+		return x.Attributes
 	}
 	return nil
 }
@@ -2967,12 +2977,14 @@ func (x *ApplyPolicy) GetBy() string {
 
 // Policy is the rules of one tenant about who may use how much.
 type Policy struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	FoldCase      bool                   `protobuf:"varint,3,opt,name=fold_case,json=foldCase,proto3" json:"fold_case,omitempty"`
-	Groups        []*PolicyGroup         `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
-	Rules         []*PolicyRule          `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenant   string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Version  uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	FoldCase bool                   `protobuf:"varint,3,opt,name=fold_case,json=foldCase,proto3" json:"fold_case,omitempty"`
+	Groups   []*PolicyGroup         `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	Rules    []*PolicyRule          `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	// Log version 4.
+	FoldCaseOf    []string `protobuf:"bytes,6,rep,name=fold_case_of,json=foldCaseOf,proto3" json:"fold_case_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3042,12 +3054,21 @@ func (x *Policy) GetRules() []*PolicyRule {
 	return nil
 }
 
+func (x *Policy) GetFoldCaseOf() []string {
+	if x != nil {
+		return x.FoldCaseOf
+	}
+	return nil
+}
+
 type PolicyGroup struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Hosts         bool                   `protobuf:"varint,2,opt,name=hosts,proto3" json:"hosts,omitempty"`
-	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
-	Priority      int64                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Hosts    bool                   `protobuf:"varint,2,opt,name=hosts,proto3" json:"hosts,omitempty"`
+	Members  []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	Priority int64                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
+	// Log version 4.
+	Vendor        string `protobuf:"bytes,5,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3110,17 +3131,27 @@ func (x *PolicyGroup) GetPriority() int64 {
 	return 0
 }
 
+func (x *PolicyGroup) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
 // PolicyRule is one rule; kind and who_type are the numbers of lease.RuleKind and
 // lease.SubjectType, which never change.
 type PolicyRule struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Feature       string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	WhoType       uint32                 `protobuf:"varint,3,opt,name=who_type,json=whoType,proto3" json:"who_type,omitempty"`
-	Who           string                 `protobuf:"bytes,4,opt,name=who,proto3" json:"who,omitempty"`
-	Seats         int64                  `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
-	Time          int64                  `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
-	Grace         int64                  `protobuf:"varint,7,opt,name=grace,proto3" json:"grace,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Kind    uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	WhoType uint32                 `protobuf:"varint,3,opt,name=who_type,json=whoType,proto3" json:"who_type,omitempty"`
+	Who     string                 `protobuf:"bytes,4,opt,name=who,proto3" json:"who,omitempty"`
+	Seats   int64                  `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
+	Time    int64                  `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
+	Grace   int64                  `protobuf:"varint,7,opt,name=grace,proto3" json:"grace,omitempty"`
+	// Log version 4.
+	Vendor        string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	Per           uint32 `protobuf:"varint,9,opt,name=per,proto3" json:"per,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3200,6 +3231,20 @@ func (x *PolicyRule) GetTime() int64 {
 func (x *PolicyRule) GetGrace() int64 {
 	if x != nil {
 		return x.Grace
+	}
+	return 0
+}
+
+func (x *PolicyRule) GetVendor() string {
+	if x != nil {
+		return x.Vendor
+	}
+	return ""
+}
+
+func (x *PolicyRule) GetPer() uint32 {
+	if x != nil {
+		return x.Per
 	}
 	return 0
 }
@@ -4074,7 +4119,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x06issued\x18\x05 \x01(\x03R\x06issued\x12B\n" +
 	"\fentitlements\x18\x06 \x03(\v2\x1e.seatkeeper.log.v1.EntitlementR\fentitlements\x12\x12\n" +
 	"\x04text\x18\a \x01(\fR\x04text\x12\x1a\n" +
-	"\bcustomer\x18\b \x01(\tR\bcustomer\"\xc6\x04\n" +
+	"\bcustomer\x18\b \x01(\tR\bcustomer\"\xe6\x04\n" +
 	"\vEntitlement\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -4101,7 +4146,10 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x05suite\x18. \x01(\bR\x05suite\x12<\n" +
 	"\n" +
 	"components\x18/ \x03(\v2\x1c.seatkeeper.log.v1.ComponentR\n" +
-	"components\"\x86\x02\n" +
+	"components\x12\x1e\n" +
+	"\n" +
+	"attributes\x180 \x03(\tR\n" +
+	"attributes\"\x86\x02\n" +
 	"\x05Terms\x12\x1c\n" +
 	"\tuncounted\x18\x01 \x01(\bR\tuncounted\x12!\n" +
 	"\fborrow_hours\x18\x02 \x01(\x03R\vborrowHours\x12\x1d\n" +
@@ -4126,18 +4174,21 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\vApplyPolicy\x121\n" +
 	"\x06policy\x18\x01 \x01(\v2\x19.seatkeeper.log.v1.PolicyR\x06policy\x12\x1a\n" +
 	"\bexpected\x18\x02 \x01(\x04R\bexpected\x12\x0e\n" +
-	"\x02by\x18\x03 \x01(\tR\x02by\"\xc4\x01\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"\xe6\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1b\n" +
 	"\tfold_case\x18\x03 \x01(\bR\bfoldCase\x126\n" +
 	"\x06groups\x18\x04 \x03(\v2\x1e.seatkeeper.log.v1.PolicyGroupR\x06groups\x123\n" +
-	"\x05rules\x18\x05 \x03(\v2\x1d.seatkeeper.log.v1.PolicyRuleR\x05rules\"m\n" +
+	"\x05rules\x18\x05 \x03(\v2\x1d.seatkeeper.log.v1.PolicyRuleR\x05rules\x12 \n" +
+	"\ffold_case_of\x18\x06 \x03(\tR\n" +
+	"foldCaseOf\"\x85\x01\n" +
 	"\vPolicyGroup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05hosts\x18\x02 \x01(\bR\x05hosts\x12\x18\n" +
 	"\amembers\x18\x03 \x03(\tR\amembers\x12\x1a\n" +
-	"\bpriority\x18\x04 \x01(\x03R\bpriority\"\xa7\x01\n" +
+	"\bpriority\x18\x04 \x01(\x03R\bpriority\x12\x16\n" +
+	"\x06vendor\x18\x05 \x01(\tR\x06vendor\"\xd1\x01\n" +
 	"\n" +
 	"PolicyRule\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
@@ -4146,7 +4197,9 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x03who\x18\x04 \x01(\tR\x03who\x12\x14\n" +
 	"\x05seats\x18\x05 \x01(\x03R\x05seats\x12\x12\n" +
 	"\x04time\x18\x06 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05grace\x18\a \x01(\x03R\x05grace\"X\n" +
+	"\x05grace\x18\a \x01(\x03R\x05grace\x12\x16\n" +
+	"\x06vendor\x18\b \x01(\tR\x06vendor\x12\x10\n" +
+	"\x03per\x18\t \x01(\rR\x03per\"X\n" +
 	"\x05Leave\x127\n" +
 	"\asession\x18\x01 \x01(\v2\x1d.seatkeeper.log.v1.SessionRefR\asession\x12\x16\n" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\"5\n" +

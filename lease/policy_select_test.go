@@ -1,0 +1,58 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func TestNamesWithColonsAreToldFromSelectorsAndVersions(t *testing.T) {
+	for text, want := range map[string][3]string{
+		"a:b": {"a:b"}, "a:b:sn=x:y=z": {"a:b", "SN", "x:y=z"}, "a:2:VENDOR=v": {"a:2", "VENDOR", "v"}, "a:2.0": {"a", "2.0"}, "a:version": {"a", "VERSION"},
+	} {
+		if name, key, value, _ := lease.SplitSelector(text); [3]string{name, key, value} != want {
+			t.Errorf("selector %s: %q %q %q", text, name, key, value)
+		}
+	}
+	for text, want := range map[string][2]string{"a:b": {"a:b"}, "a:b:1.5": {"a:b", "1.5"}, "a:2:": {"a:2"}, "a:2": {"a", "2"}} {
+		if name, version := lease.SplitItem(text); [2]string{name, version} != want {
+			t.Errorf("item %s: %q %q", text, name, version)
+		}
+	}
+}
+
+func TestPackagesColonsAndEmptyDisplaysWaitForLogVersion4(t *testing.T) {
+	tug := feature("tug", 9)
+	tug.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskDisplay, MaxSessions: 8}
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "kit", user("eve"), 0)}}, bundle("kit", 5, false, part("hook", 1)), tug)
+	colon := lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "a:b", user("eve"), 0)}}, Expected: lease.AnyVersion}
+
+	w.equal("version 3", w.SetLogVersion(3), nil)
+	w.must(as(checkout(1, "hook", 1), "eve", "h"))
+	w.refused(lease.Invalid, colon)
+	w.must(as(checkout(2, "tug", 1), "ann", "h"))
+	w.must(as(checkout(3, "tug", 1), "ann", "h"))
+	w.equal("a seat for each session", w.used("tug"), 2)
+
+	w.equal("version 4", w.SetLogVersion(4), nil)
+	w.refused(lease.Excluded, as(checkout(4, "hook", 1), "eve", "h"))
+	w.must(colon)
+	w.must(as(checkout(5, "tug", 1), "bob", "h"))
+	w.must(as(checkout(6, "tug", 1), "bob", "h"))
+	w.must(as(checkout(7, "tug", 1), "bob", "other"))
+	w.equal("and one for each host", w.used("tug"), 4)
+}
+
+func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "kit", user("ann"), 1)}}, feature("hook", 5))
+	w.must(as(checkout(1, "hook", 1), "ann", "a"))
+	kit := bundle("kit", 5, false, part("hook", 1), part("rope", 1))
+	kit.Serial, kit.Expiry = "kit", w.Calendar()+1000
+	w.must(lease.InstallLicence{Licence: licence("later", kit)})
+	w.refused(lease.MaxReached, as(checkout(2, "hook", 1), "ann", "b"))
+	w.must(as(checkout(2, "rope", 1), "ann", "b"))
+	w.equal("for the line of hook itself", w.ExplainPolicy(w.Policy(""))[0].Severity, lease.FindingWarning)
+	w.wait(2 * time.Second)
+	w.must(as(checkout(2, "hook", 1), "ann", "b"))
+}
