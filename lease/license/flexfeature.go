@@ -14,10 +14,9 @@ import (
 
 // feature reads a FEATURE, INCREMENT or UPGRADE line.
 func (m *importer) feature(a *LineAccount, words []flexWord) {
-	fields := 6
-	form := "name vendor version expiry count"
+	fields, form := leastWords[a.Keyword], "name vendor version expiry count"
 	if a.Keyword == "UPGRADE" {
-		fields, form = 7, "name vendor from_version version expiry count"
+		form = "name vendor from_version version expiry count"
 	}
 	if len(words) < fields {
 		a.reject(words[len(words)-1], "fields are missing: want %s %s", a.Keyword, form)
@@ -27,9 +26,10 @@ func (m *importer) feature(a *LineAccount, words []flexWord) {
 	if !m.positional(f, words[1:fields]) {
 		return
 	}
-	l := flexAttributes{account: a, feature: f}
+	l := flexAttributes{account: a, feature: f, seen: map[string]string{}}
 	for _, w := range words[fields:] {
-		if !l.take(w) {
+		if err := l.take(w); err != nil {
+			a.reject(w, "%v", err)
 			return
 		}
 	}
@@ -57,7 +57,7 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 	}
 	e := &f.e
 	e.Feature, f.vendor = words[0].text, words[1].text
-	if err := checkName(e.Feature); err != nil {
+	if err := checkFeature(e.Feature); err != nil {
 		return bad(words[0], err)
 	}
 	if err := checkVendor(f.vendor); err != nil {
@@ -105,7 +105,7 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 type flexAttributes struct {
 	account    *LineAccount
 	feature    *flexFeature
-	seen       []string
+	seen       map[string]string
 	variant    []string
 	start      lease.Calendar
 	issued     lease.Calendar
@@ -139,55 +139,66 @@ var flexVariant = map[string]string{
 }
 
 // flexSilent are the keys that need no remark: signatures, names and their like.
-var flexSilent = []string{"SIGN", "SIGN2", "AUTH", "V7.1_LK", "V8.1_LK", "CK", "ISSUER", "NOTICE", "SORT", "TS_OK", "SN", "SUPERSEDE_SIGN"}
+var flexSilent = []string{"SIGN", "SIGN2", "AUTH", "V7.1_LK", "V8.1_LK", "CK", "ISSUER", "NOTICE", "SORT", "TS_OK", "ONE_TS_OK", "SN"}
 
-// take reads one word; it is false when the line cannot be taken over.
-func (l *flexAttributes) take(w flexWord) bool {
-	a := l.account
+// flexRestricting are the keys that count in lower case too; other lower-case keys are informative.
+var flexRestricting = []string{"HOSTID", "START", "ISSUED", "SUPERSEDE", "SUPERSEDE_SIGN", "USER_BASED", "HOST_BASED", "PLATFORMS"}
+
+// oldHostIDs are kinds of host ids, which the old format has without HOSTID= before them.
+var oldHostIDs = []string{"ID", "ID_STRING", "HOSTNAME", "USER", "DISPLAY", "INTERNET", "DISK_SERIAL_NUM", "FLEXID", "COMPOSITE"}
+
+// unknownWord is why a line with a word of unknown meaning is not taken over.
+func unknownWord(w flexWord) error {
+	if directive.MatchString(w.text) {
+		return fmt.Errorf("another %s begins here: end the line before it", strings.ToUpper(w.text))
+	}
+	return fmt.Errorf("%q is not understood, and may restrict the licence: correct it, or remove it if the vendor agrees", shown(w.text))
+}
+
+// take reads one word, or says why the line cannot be taken over.
+func (l *flexAttributes) take(w flexWord) error {
 	name, value, keyed := strings.Cut(w.text, "=")
 	key := strings.ToUpper(name)
-	if keyed && name == strings.ToLower(name) && name != strings.ToUpper(name) {
+	_, flag := flexVariant[key]
+	flag = flag || slices.Contains(flexSilent, key) || key == "BORROW" || key == "SUPERSEDE"
+	if !keyed && !flag || checkName(key) != nil {
+		return l.odd(w)
+	}
+	if keyed && name == strings.ToLower(name) && name != key && !slices.Contains(flexRestricting, key) {
 		if n, err := strconv.Atoi(value); name == "sort" && err == nil {
 			l.feature.rank = n
 		}
-		return true // lower-case keys are informative
+		l.feature.keep(key, value)
+		return nil
 	}
-	if keyed && key == "" {
-		a.note(w, "%q has no key: it was left out", shown(w.text))
-		return true
+	if first, twice := l.seen[key]; twice {
+		if first != value {
+			return fmt.Errorf("%s stands twice on this line, with different values: is the beginning of another line missing?", shown(key))
+		}
+		return nil
 	}
-	_, flag := flexVariant[key]
-	flag = flag || slices.Contains(flexSilent, key) || slices.Contains([]string{"BORROW", "SUPERSEDE"}, key)
-	if !keyed && !flag {
-		l.odd(w)
-		return true
-	}
-	if slices.Contains(l.seen, key) {
-		a.note(w, "%s stands twice on this line: the first one counts", shown(key))
-		return true
-	}
-	l.seen = append(l.seen, key)
-	if err := l.set(key, value, keyed, w); err != nil {
-		a.reject(w, "%v", err)
-		return false
-	}
-	return true
+	l.seen[key] = value
+	l.feature.keep(key, value)
+	return l.set(key, value, keyed, w)
 }
 
 // odd is a word without a key: the signature of old formats, or something unknown.
-func (l *flexAttributes) odd(w flexWord) {
+func (l *flexAttributes) odd(w flexWord) error {
 	const shortestKey = 8
 	switch {
 	case isHex(w.text) && len(w.text) >= shortestKey && !w.quoted && !l.signed:
 		l.signed = true
+		l.feature.keep("KEY", w.text)
 	case isHex(w.text) && len(w.text) >= shortestKey && !w.quoted: // the old format's place for a host id
-		l.other("HOSTID", w.text, true, w)
+		return l.other("HOSTID", w.text, true, w)
 	case anyHost(w.text):
 	case w.quoted:
 		l.addVariant("VENDOR_STRING", w.text) // the old format's place for it
+		l.feature.keep("VENDOR_STRING", w.text)
 	default:
-		l.account.note(w, "%q is not known on this line: it was left out", shown(w.text))
+		return unknownWord(w)
 	}
+	return nil
 }
 
 func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err error) {
@@ -207,13 +218,15 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 				return fmt.Errorf("SUPERSEDE: %w", err)
 			}
 		}
+	case "SUPERSEDE_SIGN":
+		l.feature.supersedesSigned = strings.Split(strings.Trim(value, "{}"), ",")
 	case "OVERDRAFT":
 		if e.Overdraft, err = parseNumber(value, "a number of seats", lease.MaxCount); err != nil {
 			return fmt.Errorf("OVERDRAFT: %w", err)
 		}
 	case "DUP_GROUP":
 		if e.Share, l.feature.site, err = flexShare(value); err == nil && e.Share.By != 0 {
-			l.account.note(w, "at most %d sessions share one seat", lease.MaxShareSessions)
+			l.account.note(w, "at most %d sessions share one seat; the next one takes another", lease.MaxShareSessions)
 		}
 	case "SUITE_DUP_GROUP":
 		l.feature.suite, err = suiteShare(l.account, value, w)
@@ -231,13 +244,13 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 		}
 		e.LingerMin = time.Duration(n) * time.Second
 	default:
-		l.other(key, value, keyed, w)
+		return l.other(key, value, keyed, w)
 	}
 	return err
 }
 
 // other handles the keys that do not change how many seats there are.
-func (l *flexAttributes) other(key, value string, keyed bool, w flexWord) {
+func (l *flexAttributes) other(key, value string, keyed bool, w flexWord) error {
 	remark, varies := flexVariant[key]
 	switch {
 	case varies && key == "HOSTID" && anyHost(value):
@@ -253,10 +266,13 @@ func (l *flexAttributes) other(key, value string, keyed bool, w flexWord) {
 		if remark != "" {
 			l.account.note(w, "%s: %s; these seats are kept in a pool of their own", key, remark)
 		}
-	case slices.Contains(flexSilent, key) || strings.HasPrefix(key, "SIGN"):
+	case slices.Contains(flexSilent, key) || isSignature(key):
+	case slices.Contains(oldHostIDs, key):
+		return l.other("HOSTID", w.text, true, w)
 	default:
-		l.account.note(w, "the key %s is not used: it was left out", shown(key))
+		return unknownWord(w)
 	}
+	return nil
 }
 
 func (l *flexAttributes) addVariant(key, value string) {
@@ -362,112 +378,4 @@ func serialOf(sn, identity string) string {
 func digest(s string) string {
 	sum := sha256.Sum256([]byte(s))
 	return hex.EncodeToString(sum[:6])
-}
-
-// pack reads a PACKAGE line.
-func (m *importer) pack(a *LineAccount, words []flexWord) {
-	if len(words) < 4 {
-		a.reject(words[len(words)-1], "fields are missing: want PACKAGE name vendor [version] COMPONENTS=\"feature ...\"")
-		return
-	}
-	name, vendor := words[1], words[2]
-	if err := checkName(name.text); err != nil {
-		a.reject(name, "%v", err)
-		return
-	}
-	if err := checkVendor(vendor.text); err != nil {
-		a.reject(vendor, "%v", err)
-		return
-	}
-	p := &flexPackage{account: a}
-	rest := words[3:]
-	if !strings.Contains(rest[0].text, "=") {
-		v, err := flexVersion(rest[0].text)
-		if err != nil {
-			a.reject(rest[0], "%v", err)
-			return
-		}
-		p.version, rest = v, rest[1:]
-	}
-	for _, w := range rest {
-		if err := p.take(w); err != nil {
-			a.reject(w, "%v", err)
-			return
-		}
-	}
-	switch {
-	case p.components == nil:
-		a.reject(a.start(), "the package has no COMPONENTS")
-		return
-	case slices.ContainsFunc(p.components, func(c lease.Component) bool { return c.Feature == name.text }):
-		a.reject(a.start(), "the package %s has itself as a component", name.text)
-		return
-	}
-	a.Outcome, a.Became = Imported, p.text()
-	k := [2]string{vendor.text, name.text}
-	switch old := findPackage(m.packages[k], p.version); {
-	case old != nil && p.issued <= old.issued:
-		a.Outcome, a.Became = Replaced, "the package of "+old.account.place()+" counts: it is first, or issued later"
-		return
-	case old != nil:
-		old.account.Outcome, old.account.Became = Replaced, "superseded by "+a.place()+", issued later"
-		m.packages[k] = slices.DeleteFunc(m.packages[k], func(x *flexPackage) bool { return x == old })
-	}
-	m.packages[k] = append(m.packages[k], p)
-	m.order = append(m.order, p)
-}
-
-// suiteShare reads SUITE_DUP_GROUP, of a PACKAGE line or of the one that licenses it.
-func suiteShare(a *LineAccount, value string, w flexWord) (*lease.ShareRule, error) {
-	rule, site, err := flexShare(value)
-	if site {
-		a.note(w, "SUITE_DUP_GROUP=SITE is taken as NONE")
-	}
-	return &rule, err
-}
-
-func (p *flexPackage) text() string {
-	kind := "a package"
-	if p.suite {
-		kind = "a suite"
-	}
-	var parts []string
-	for _, c := range p.components {
-		parts = append(parts, formatComponent(c))
-	}
-	return kind + " of " + strings.Join(parts, ", ")
-}
-
-// take reads one KEY=value of a PACKAGE line.
-func (p *flexPackage) take(w flexWord) (err error) {
-	name, value, keyed := strings.Cut(w.text, "=")
-	key := strings.ToUpper(name)
-	switch {
-	case keyed && name == strings.ToLower(name), !keyed && isHex(w.text), slices.Contains(flexSilent, key), strings.HasPrefix(key, "SIGN"):
-	case key == "COMPONENTS":
-		p.components, err = flexComponents(value)
-	case key == "OPTIONS":
-		for _, option := range strings.Fields(strings.ToUpper(value)) {
-			switch option {
-			case "SUITE":
-				p.suite = true
-			case "SUITE_RESERVED":
-				p.suite = true
-				p.account.note(w, "SUITE_RESERVED is taken as SUITE")
-			default:
-				p.account.note(w, "the option %s is not used", shown(option))
-			}
-		}
-	case key == "SUITE_DUP_GROUP":
-		p.share, err = suiteShare(p.account, value, w)
-	case key == "ISSUED":
-		day, never, _, bad := flexDate(value)
-		if err = bad; err == nil && !never {
-			p.issued = lease.CalendarOf(day)
-		}
-	case key == "SUPERSEDE":
-	default:
-		p.account.note(w, "%q is not used: it was left out", shown(w.text))
-	}
-	return err
 }

@@ -27,6 +27,9 @@ type ImportOptions struct {
 	Zone int
 	// Profile is given to every feature; zero: the default.
 	Profile lease.Profile
+	// Policy is what the site's options files say, if they are known. Lines that its rules tell apart get
+	// pools of their own.
+	Policy *lease.Policy
 }
 
 // Outcome says what became of one line.
@@ -104,11 +107,13 @@ func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 			m.line(s.Name, l)
 		}
 	}
+	m.replaceBySignature()
 	m.replaceSuperseded()
 	m.keepFirstFeatures()
 	m.upgrade()
 	m.open()
 	m.leaveUnusedPackages()
+	m.keepSelectedApart()
 	err := m.write()
 	for _, a := range m.accounts {
 		m.out.Account = append(m.out.Account, *a)
@@ -129,30 +134,20 @@ type importer struct {
 
 // flexFeature is a line that licenses something.
 type flexFeature struct {
-	account   *LineAccount
-	e         lease.Entitlement
-	vendor    string
-	first     bool             // FEATURE: only the first of a name counts
-	source    int              // the file it is in
-	rank      int              // sort=
-	suite     *lease.ShareRule // SUITE_DUP_GROUP
-	from      string
-	issued    lease.Calendar // ISSUED, else START; 0: neither
-	site      bool
-	gone      bool
-	as        string // the package it became
-	identical string // the line without its signatures
-}
-
-// flexPackage is a PACKAGE line.
-type flexPackage struct {
-	account    *LineAccount
-	version    string
-	components []lease.Component
-	suite      bool
-	share      *lease.ShareRule
-	issued     lease.Calendar
-	used       bool
+	account          *LineAccount
+	e                lease.Entitlement
+	vendor           string
+	first            bool             // FEATURE: only the first of a name counts
+	source           int              // the file it is in
+	rank             int              // sort=
+	suite            *lease.ShareRule // SUITE_DUP_GROUP
+	from             string
+	issued           lease.Calendar // ISSUED, else START; 0: neither
+	site             bool
+	gone             bool
+	as               string   // the package it became
+	identical        string   // the line without its signatures
+	supersedesSigned []string // SUPERSEDE_SIGN
 }
 
 func (a *LineAccount) note(w flexWord, format string, args ...any) {
@@ -181,6 +176,13 @@ func (m *importer) line(file string, l flexLine) {
 	if l.openLine != 0 {
 		a.reject(flexWord{line: l.openLine, column: l.openColumn}, "this quote is not closed before line %d ends: close it", l.last)
 		return
+	}
+	if last := l.words[len(l.words)-1]; l.cut && leastWords[a.Keyword] > 0 {
+		if key, _, _ := strings.Cut(last.text, "="); !isSignature(key) { // a signature ends a line
+			a.reject(last, "a backslash follows, but the rest of the line is missing: get the whole line, or remove the backslash")
+			return
+		}
+		a.note(last, "a backslash follows and nothing continues the line: it ends here")
 	}
 	switch a.Keyword {
 	case "SERVER":
@@ -225,10 +227,10 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 		key, value, keyed := strings.Cut(w.text, "=")
 		switch {
 		case keyed && strings.EqualFold(key, "options"):
-			a.note(w, "the options file %s is imported by itself: seatkeeper policy check", shown(value))
+			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", shown(value))
 		case keyed && strings.EqualFold(key, "port"), keyed && strings.EqualFold(key, "path"), isDigits(w.text), n == 0:
 		case n == 1:
-			a.note(w, "the options file %s is imported by itself: seatkeeper policy check", shown(w.text))
+			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", shown(w.text))
 		default:
 			a.note(w, "%q is not known on this line", shown(w.text))
 		}
@@ -259,6 +261,44 @@ func (m *importer) replaceSuperseded() {
 			f.replaced("superseded by %s, issued later", x.by.account.place())
 		}
 	}
+}
+
+// replaceBySignature ends the lines that a SUPERSEDE_SIGN names, as SIGNATURE or FEATURE:SIGNATURE. A
+// line that is not in these files may be installed already, and both would count.
+func (m *importer) replaceBySignature() {
+	signed := map[[2]string][]*flexFeature{}
+	for _, f := range m.features {
+		for _, a := range f.e.Attributes {
+			if key, value, _ := strings.Cut(a, "="); isSignature(key) {
+				signed[[2]string{f.vendor, value}] = append(signed[[2]string{f.vendor, value}], f)
+			}
+		}
+	}
+	for _, f := range m.features {
+		var old []*flexFeature
+		for _, named := range f.supersedesSigned {
+			found := signed[[2]string{f.vendor, attributeValue("SIGN", named[strings.LastIndexAny(named, ":=")+1:])}]
+			if old = append(old, found...); len(found) == 0 || slices.Contains(found, f) {
+				f.rejected("SUPERSEDE_SIGN: no other line is signed %q: import the older file with this one, or remove the key if that line is not installed", shown(named))
+				old = nil
+				break
+			}
+		}
+		for _, x := range old {
+			switch start := f.e.Start; {
+			case start <= max(m.options.Issued, x.e.Start):
+				x.replaced("superseded by %s, which names its signature", f.account.place())
+			case x.e.Expiry == 0 || x.e.Expiry > start:
+				x.e.Expiry = start
+				x.account.note(x.account.start(), "it ends when %s begins, which names its signature", f.account.place())
+			}
+		}
+	}
+}
+
+func (f *flexFeature) rejected(format string, args ...any) {
+	f.gone = true
+	f.account.reject(f.account.start(), format, args...)
 }
 
 // replaced says which other line counts instead.
@@ -313,14 +353,17 @@ func (f *flexFeature) meets(x *flexFeature) bool {
 }
 
 // upgrade moves seats of older versions to the version of an UPGRADE line. It is about
-// the lines before it.
+// the lines before it, the closest first.
 func (m *importer) upgrade() {
 	for n, up := range m.features {
 		if up.from == "" || up.gone {
 			continue
 		}
 		want, uncounted, found := up.e.Count, up.e.Uncounted, 0
-		for _, f := range m.features[:n] {
+		for _, f := range slices.Backward(m.features[:n]) {
+			if found > 0 && found == want {
+				break
+			}
 			old := &f.e
 			if f.gone || f.vendor != up.vendor || old.Feature != up.e.Feature || lease.CompareVersions(old.Version, up.from) < 0 ||
 				lease.CompareVersions(old.Version, up.e.Version) >= 0 {
@@ -345,57 +388,10 @@ func (m *importer) upgrade() {
 		}
 		switch {
 		case found == 0:
-			up.gone = true
-			up.account.reject(up.account.start(), "no line before it licenses version %s up to below %s of %s: there is nothing to upgrade", up.from, up.e.Version, up.e.Feature)
+			up.rejected("no line before it licenses version %s up to below %s of %s: there is nothing to upgrade", up.from, up.e.Version, up.e.Feature)
 		case !up.e.Uncounted && found < want:
 			up.e.Count = found
 			up.account.note(up.account.start(), "only %d of %d seats were there to upgrade", found, want)
-		}
-	}
-}
-
-// open makes packages of the lines that license a package's name.
-func (m *importer) open() {
-	for _, f := range m.features {
-		list := m.packages[[2]string{f.vendor, f.e.Feature}]
-		if len(list) == 0 || f.gone {
-			continue
-		}
-		p := findPackage(list, f.e.Version)
-		if p == nil {
-			p = findPackage(list, "")
-		}
-		if p == nil {
-			f.account.note(f.account.start(), "the package %s of %s has version %s: it is licensed by this name alone", f.e.Feature, list[0].account.place(), list[0].version)
-			continue
-		}
-		p.used = true
-		f.e.Package = lease.Package{Suite: p.suite, Components: slices.Clone(p.components)}
-		if share := cmp.Or(f.suite, p.share); share != nil {
-			f.e.Share = *share
-		}
-		f.as = ", as " + p.text()
-		if r := f.e.Check(); r != nil {
-			f.gone = true
-			f.account.reject(f.account.start(), "%s", r.Message)
-		}
-	}
-}
-
-// findPackage finds the package of a version, "" is one without.
-func findPackage(list []*flexPackage, version string) *flexPackage {
-	for _, p := range list {
-		if p.version == version || p.version != "" && version != "" && lease.CompareVersions(p.version, version) == 0 {
-			return p
-		}
-	}
-	return nil
-}
-
-func (m *importer) leaveUnusedPackages() {
-	for _, p := range m.order {
-		if !p.used && p.account.Outcome == Imported {
-			p.account.reject(p.account.start(), "no FEATURE or INCREMENT line licenses the package %s", p.account.Name)
 		}
 	}
 }
@@ -425,26 +421,37 @@ func (m *importer) write() error {
 		if len(vendors) > 1 {
 			l.ID += "-" + v
 		}
-		var b bytes.Buffer
-		formatHeader(&b, &l)
-		b.WriteString("\n# Imported from FlexNet licence lines, whose signatures were not checked.\n")
+		text := formatImported(l, by[v])
+		if len(text)+maxLineBytes > MaxFileBytes { // with its signature
+			m.dropUnusedAttributes(by[v])
+			text = formatImported(l, by[v])
+		}
 		for _, f := range by[v] {
 			l.Entitlements = append(l.Entitlements, f.e)
-			fmt.Fprintf(&b, "\n# %s of %s\n", f.account.Keyword, shown(f.account.place()))
-			for _, n := range f.account.Notes {
-				fmt.Fprintf(&b, "# %s\n", shownLong(n.Text))
-			}
-			formatBlock(&b, &f.e)
 		}
-		if b.Len() > MaxFileBytes {
-			return failf(TooLarge, "the document of vendor %s would have %d bytes, a licence has at most %d: import parts of the file one by one, each with an --id of its own", v, b.Len(), MaxFileBytes)
+		if len(text) > MaxFileBytes {
+			return failf(TooLarge, "the document of vendor %s would have %d bytes, a licence has at most %d: import parts of the file one by one, each with an --id of its own", v, len(text), MaxFileBytes)
 		}
-		if _, err := Parse(b.Bytes()); err != nil {
+		if _, err := Parse(text); err != nil {
 			return fmt.Errorf("the document of vendor %s: %w", v, err)
 		}
-		m.out.Documents = append(m.out.Documents, Document{Vendor: v, Licence: l, Text: b.Bytes()})
+		m.out.Documents = append(m.out.Documents, Document{Vendor: v, Licence: l, Text: text})
 	}
 	return nil
+}
+
+func formatImported(header lease.Licence, lines []*flexFeature) []byte {
+	var b bytes.Buffer
+	formatHeader(&b, &header)
+	b.WriteString("\n# Imported from FlexNet licence lines, whose signatures were not checked.\n")
+	for _, f := range lines {
+		fmt.Fprintf(&b, "\n# %s of %s\n", f.account.Keyword, shown(f.account.place()))
+		for _, n := range f.account.Notes {
+			fmt.Fprintf(&b, "# %s\n", shownLong(n.Text))
+		}
+		formatBlock(&b, &f.e)
+	}
+	return b.Bytes()
 }
 
 // shownLong is shown for remarks, which are made here and short but for what they quote.

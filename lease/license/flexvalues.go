@@ -106,7 +106,7 @@ func flexComponents(s string) (list []lease.Component, err error) {
 		if len(parts) > 3 {
 			return nil, fmt.Errorf("component %q is not NAME[:VERSION[:COUNT]]", shown(word))
 		}
-		if err := checkName(c.Feature); err != nil {
+		if err := checkFeature(c.Feature); err != nil {
 			return nil, fmt.Errorf("component %q: %w", shown(word), err)
 		}
 		if len(parts) > 1 && parts[1] != "" {

@@ -93,7 +93,7 @@ func checkLimits(t *testing.T, l lease.Licence) {
 		serials[e.Serial] = true
 	}
 	for _, n := range names {
-		if n == "" || len(n) > lease.MaxNameLen || strings.ContainsAny(n, " \t\n\"':,=/") {
+		if n == "" || len(n) > lease.MaxNameLen || strings.ContainsAny(n, " \t\n\"',=") || strings.ContainsAny(l.ID+l.Vendor+l.Tenant, ":/") {
 			t.Errorf("name %q", n)
 		}
 	}

@@ -2,6 +2,7 @@ package license
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,7 +47,7 @@ type Options struct {
 	OfRule, OfGroup []int
 }
 
-// Wrong counts the lines with this fate.
+// Count counts the lines with this fate.
 func (o *Options) Count(f Fate) (n int) {
 	for i := range o.Lines {
 		if o.Lines[i].Fate == f {
@@ -70,10 +71,13 @@ func ParseOptions(file []byte) (*Options, error) {
 		return nil, failAt(BadSyntax, line, column, "a character that is no text: save the file as UTF-8")
 	}
 	r := optionsReader{groups: map[string]int{}}
-	lines, _ := cutLines(text, true)
+	lines, _ := cutLines(text, (*flexLexer).nextOfOptions)
 	for _, l := range lines {
 		r.line(l)
 	}
+	r.keepLastSettings()
+	r.expandAllGroups()
+	r.matchShortHostNames()
 	r.judge()
 	if r.Count(Unknown) == len(r.Lines) && (len(r.Lines) > 0 || strings.TrimSpace(text) == "") {
 		// An export that failed, or a file of another kind: to take it would lift every rule.
@@ -105,7 +109,9 @@ func firstBadByte(text string) (line, column int, ok bool) {
 // optionsReader turns lines into a policy and an account.
 type optionsReader struct {
 	Options
-	groups map[string]int // index in Policy.Groups, by kind and name
+	groups     map[string]int // index in Policy.Groups, by kind and name
+	afterGroup bool           // the line before lists members
+	lenient    bool           // FQDN_MATCHING
 }
 
 // option is what is known of a keyword: the kind of rule and which parts follow.
@@ -115,20 +121,22 @@ type option struct {
 }
 
 var options = map[string]option{
-	"INCLUDE":          {lease.RuleInclude, "fw"},
-	"INCLUDEALL":       {lease.RuleInclude, "w"},
-	"EXCLUDE":          {lease.RuleExclude, "fw"},
-	"EXCLUDEALL":       {lease.RuleExclude, "w"},
-	"RESERVE":          {lease.RuleReserve, "nfw"},
-	"MAX":              {lease.RuleMax, "nfw"},
-	"LINGER":           {lease.RuleLinger, "fs"},
-	"TIMEOUT":          {lease.RuleIdleTimeout, "fs"},
-	"TIMEOUTALL":       {lease.RuleIdleTimeout, "s"},
-	"MAX_OVERDRAFT":    {lease.RuleMaxOverdraft, "fn"},
-	"INCLUDE_BORROW":   {lease.RuleIncludeBorrow, "fw"},
-	"EXCLUDE_BORROW":   {lease.RuleExcludeBorrow, "fw"},
-	"MAX_BORROW_HOURS": {lease.RuleMaxBorrow, "fn"},
-	"BORROW_LOWWATER":  {lease.RuleBorrowLow, "fn"},
+	"INCLUDE":           {lease.RuleInclude, "fw"},
+	"INCLUDEALL":        {lease.RuleInclude, "w"},
+	"EXCLUDE":           {lease.RuleExclude, "fw"},
+	"EXCLUDEALL":        {lease.RuleExclude, "w"},
+	"RESERVE":           {lease.RuleReserve, "nfw"},
+	"MAX":               {lease.RuleMax, "nfw"},
+	"LINGER":            {lease.RuleLinger, "fs"},
+	"TIMEOUT":           {lease.RuleIdleTimeout, "fs"},
+	"TIMEOUTALL":        {lease.RuleIdleTimeout, "s"},
+	"MAX_OVERDRAFT":     {lease.RuleMaxOverdraft, "fn"},
+	"INCLUDE_BORROW":    {lease.RuleIncludeBorrow, "fw"},
+	"EXCLUDE_BORROW":    {lease.RuleExcludeBorrow, "fw"},
+	"INCLUDEALL_BORROW": {lease.RuleIncludeBorrow, "w"},
+	"EXCLUDEALL_BORROW": {lease.RuleExcludeBorrow, "w"},
+	"MAX_BORROW_HOURS":  {lease.RuleMaxBorrow, "fn"},
+	"BORROW_LOWWATER":   {lease.RuleBorrowLow, "fn"},
 }
 
 // notUsed are keywords that mean something to FlexNet and nothing here, and why.
@@ -139,9 +147,7 @@ var notUsed = map[string]string{
 	"MAX_CONNECTIONS":          "connections are limited in the config file",
 	"AUTOMATIC_REREAD":         "nothing is read again: license apply and policy apply work at once",
 	"DAEMON_SELECT_TIMEOUT":    "there is no vendor daemon",
-	"FQDN_MATCHING":            "host names are compared as they are; use wildcards",
 	"MAX_CONSUMABLE":           "there are no consumable licences",
-	"BORROW_LOWWATERALL":       "name each feature",
 	"SUSPENDED_HOST":           "nothing of this kind is kept",
 	"TRANSIENT_LINGER_TIMEOUT": "nothing of this kind is kept",
 }
@@ -172,10 +178,16 @@ func (r *optionsReader) line(logical flexLine) {
 	keyword := strings.ToUpper(words[0].text)
 	option, known := options[keyword]
 	why, idle := notUsed[keyword]
+	isGroup := slices.Contains(groupKeywords, keyword)
+	curly := slices.IndexFunc(words, func(w flexWord) bool { return strings.ContainsAny(w.text, "“”„") })
 	switch {
 	case logical.openLine != 0:
 		fail(flexWord{line: logical.openLine, column: logical.openColumn}, "this quote is not closed: close it")
-	case keyword == "GROUP" || keyword == "HOST_GROUP":
+	case (known || isGroup) && curly >= 0:
+		fail(words[curly], "a typographic quote would become part of the name: write \"")
+	case keyword == "FQDN_MATCHING":
+		r.hostMatching(&l, words, fail)
+	case isGroup:
 		r.group(&l, words, keyword == "HOST_GROUP", fail)
 	case keyword == "GROUPCASEINSENSITIVE":
 		r.foldCase(&l, words, fail)
@@ -185,10 +197,14 @@ func (r *optionsReader) line(logical flexLine) {
 		l.Fate, l.Becomes = NotUsed, why
 	case strings.HasPrefix(keyword, notUsedPrefix) || strings.HasSuffix(keyword, notUsedSuffix):
 		l.Fate, l.Becomes = NotUsed, "there is no activation of this kind"
+	case mayRestrict(words):
+		fail(words[0], "no such option as %s, and a restriction may be meant: correct the line, or begin it with #", shorten(words[0].text, 40))
+	case r.afterGroup:
+		fail(words[0], "no such option as %s: if these are more members, end the line before with a backslash", shorten(words[0].text, 40))
 	default:
 		l.Fate, l.Becomes = Unknown, fmt.Sprintf("no such option as %s", shorten(words[0].text, 40))
 	}
-	r.Lines = append(r.Lines, l)
+	r.Lines, r.afterGroup = append(r.Lines, l), isGroup
 }
 
 type failure func(at flexWord, format string, args ...any)
@@ -200,6 +216,10 @@ func (r *optionsReader) group(l *OptionsLine, words []flexWord, hosts bool, fail
 	}
 	if len(words) < 2 {
 		fail(words[0], "the name of the %s is missing", what)
+		return
+	}
+	if i := slices.IndexFunc(words[2:], func(w flexWord) bool { return strings.Contains(w.text, ",") && !w.quoted }); i >= 0 {
+		fail(words[2+i], "the comma would become part of a name: separate members by blanks")
 		return
 	}
 	name := words[1].text
@@ -256,9 +276,9 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 			if !ok {
 				return
 			}
-			var wrong string
-			if x.Feature, wrong = selector(w); wrong != "" {
-				fail(w, "%s", wrong)
+			var err error
+			if x.Feature, err = selector(w); err != nil {
+				fail(w, "%v", err)
 				return
 			}
 		case 'n', 's':
@@ -281,7 +301,7 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 			if !ok {
 				return
 			}
-			if x.Who.Type, ok = lease.SubjectTypeOf(strings.ToLower(kind.text)); !ok {
+			if x.Who.Type, ok = subjectType(kind.text); !ok {
 				fail(kind, "%q is no type: want USER, HOST, DISPLAY, INTERNET, PROJECT, GROUP or HOST_GROUP", shorten(kind.text, 40))
 				return
 			}
@@ -296,30 +316,16 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 		fail(rest[0], "%q is one word too many", shorten(rest[0].text, 40))
 		return
 	}
+	if everyone[x.Who] && x.Kind != lease.RuleMax {
+		fail(words[len(words)-1], "%s is for MAX only: name them, or write *", x.Who.Name)
+		return
+	}
+	if everyone[x.Who] && x.Who != allGroups {
+		x.Per, x.Who = x.Who.Type, lease.Subject{}
+	}
 	l.Becomes = x.Explain()
 	r.Policy.Rules = append(r.Policy.Rules, x)
 	r.OfRule = append(r.OfRule, len(r.Lines))
-}
-
-// selector reads what names the seats of a rule: a feature, "feature:KEY=VALUE", or the same with
-// a blank for the colon and in quotes. A rule for seats that cannot be told apart here would be
-// for none, and a restriction silently lifted.
-func selector(w flexWord) (feature, wrong string) {
-	feature = w.text
-	if w.quoted && !strings.Contains(feature, ":") {
-		feature = strings.Replace(strings.TrimSpace(feature), " ", ":", 1)
-	}
-	name, key, value, keyed := lease.SplitSelector(feature)
-	switch {
-	case name == "":
-		return "", "the feature is empty"
-	case !keyed || value == "" || key == "VERSION" || key == "VENDOR":
-	default:
-		if _, varies := flexVariant[key]; !varies {
-			return "", fmt.Sprintf("seats of %s are told apart by VERSION, VENDOR and what keeps pools apart (VENDOR_STRING, HOSTID), not by %s: write the rule for one of these, or for all of %s", shorten(name, 40), shorten(key, 40), shorten(name, 40))
-		}
-	}
-	return feature, ""
 }
 
 // maxOptionNumber bounds the numbers of an options file; as seconds it is eleven days
@@ -342,7 +348,7 @@ func (r *optionsReader) judge() {
 			continue
 		}
 		if l := &r.Lines[at]; l.Fate != Malformed {
-			l.Fate, l.Becomes = Malformed, f.Message
+			l.Fate, l.Becomes = Malformed, strings.Replace(f.Message, "under groups", "by a GROUP or HOST_GROUP line", 1)
 		}
 	}
 }

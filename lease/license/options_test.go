@@ -56,7 +56,7 @@ func TestEveryLineOfAnOptionsFileIsAccountedFor(t *testing.T) {
 		}
 	}
 	for keyword := range options {
-		if !strings.Contains(strings.ToUpper(string(file)), "\n"+keyword+" ") {
+		if !strings.Contains(strings.ToUpper(string(file)), "\n"+strings.Replace(keyword, "ALL_", "_", 1)+" ") {
 			t.Errorf("the sample has no %s", keyword)
 		}
 	}
@@ -73,6 +73,8 @@ func TestOptionsBecomeRules(t *testing.T) {
 		{"\ufeffRESERVE 1 cad:VERSION=2.0 USER ann\r\n", lease.Rule{Kind: lease.RuleReserve, Feature: "cad:VERSION=2.0", Who: ann, Seats: 1}},
 		{"EXCLUDEALL USER ann", lease.Rule{Kind: lease.RuleExclude, Who: ann}},
 		{"INCLUDEALL USER ann", lease.Rule{Kind: lease.RuleInclude, Who: ann}},
+		{"EXCLUDEALL_BORROW USER ann", lease.Rule{Kind: lease.RuleExcludeBorrow, Who: ann}},
+		{"INCLUDEALL_BORROW USER ann", lease.Rule{Kind: lease.RuleIncludeBorrow, Who: ann}},
 		{"TIMEOUTALL 7200", lease.Rule{Kind: lease.RuleIdleTimeout, Time: 2 * time.Hour}},
 		{"LINGER cad 600", lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: 10 * time.Minute}},
 		{"MAX_BORROW_HOURS cad 72", lease.Rule{Kind: lease.RuleMaxBorrow, Feature: "cad", Seats: 72}},
@@ -94,9 +96,8 @@ func TestARuleThatWouldMeanSomethingElseIsWrong(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",
 		"EXCLUDE cad USER joe \"":                          "1:22 this quote is not closed: close it",
-		"INCLUDE cad:NOTICE=\"site A\" USER ann":           "1:9 seats of cad are told apart by VERSION, VENDOR and what keeps pools apart (VENDOR_STRING, HOSTID), not by NOTICE: write the rule for one of these, or for all of cad",
-		"INCLUDE \"cad NOTICE=site A\" USER ann":           "1:9 seats of cad are told apart by VERSION, VENDOR and what keeps pools apart (VENDOR_STRING, HOSTID), not by NOTICE: write the rule for one of these, or for all of cad",
-		"INCLUDE \"cad mesh\" USER ann":                    "1:1 feature \"cad:mesh\" is neither a name nor NAME:KEY=VALUE",
+		"INCLUDE \"cad NOTIZ=site A\" USER ann":            "1:9 \"NOTIZ\" is no key of a licence line: use one such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info",
+		"INCLUDE \"cad mesh\" USER ann":                    "1:9 \"cad mesh\" is neither a name nor NAME:KEY=VALUE",
 		"INCLUDE \" \" USER ann":                           "1:9 the feature is empty",
 	} {
 		o, err := ParseOptions([]byte(text))
