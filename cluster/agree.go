@@ -112,6 +112,7 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		}
 		e := n.current.Load()
 		reports := n.askMembers(ctx, upTo)
+		n.faults.hear(reports)
 		v := n.compareLedgers(reports)
 		for _, r := range reports {
 			if r.err == nil {

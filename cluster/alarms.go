@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -9,11 +10,13 @@ import (
 
 // The kinds of alarms about nodes. Those of the ledger are in package lease.
 const (
-	AlarmDisk    = "disk"
-	AlarmJoin    = "join"
-	AlarmVersion = "version"
-	AlarmLedger  = "ledger"
-	AlarmClock   = "clock"
+	AlarmDisk        = "disk"
+	AlarmJoin        = "join"
+	AlarmVersion     = "version"
+	AlarmLedger      = "ledger"
+	AlarmClock       = "clock"
+	AlarmName        = "name"
+	AlarmTrustedKeys = "trusted_keys"
 )
 
 // Alarms lists the texts of Raised.
@@ -43,7 +46,7 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	if wrong := n.dates.wrong.Load(); wrong != nil {
 		raise(AlarmClock, *wrong...)
 	}
-	return out
+	return slices.Concat(out, n.faults.alarms(n.id), nameAlarms(n.gossiped()))
 }
 
 // subjectOf returns the server id of an alarm about one node, which begins with "node ID".

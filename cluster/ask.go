@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -91,6 +93,8 @@ func shortAnswer(m Member, knowsAsker bool) transport.Answer {
 func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a := shortAnswer(n.self(), n.isMember(q.From))
 	a.LogVersion, a.Build, a.Wall = n.fsm.Understands(), n.cfg.Version, n.clocks.Wall().UnixMilli()
+	own, keysID := n.faults.ofSelf()
+	a.Faults, a.KeysID = slices.Sorted(maps.Keys(own)), keysID
 	if q.UpTo > 0 {
 		d := n.fsm.Digest(q.UpTo)
 		a.Index, a.Hash = d.Index, d.Hash[:]

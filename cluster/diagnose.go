@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
@@ -31,6 +31,7 @@ type Facts struct {
 	Heard                          bool          // a leader was ever heard of
 	Match                          map[string]uint64
 	HistoryTrouble                 string
+	Faults                         map[string]string // errors by kind; see SetFault
 }
 
 // Facts describes this node; it does not block.
@@ -41,6 +42,7 @@ func (n *Node) Facts() Facts {
 		LastLog: n.raft.LastIndex(), Commit: n.raft.CommitIndex(), Applied: n.raft.AppliedIndex()}
 	_, id := n.raft.LeaderWithID()
 	f.Leader = string(id)
+	f.Faults, _ = n.faults.ofSelf()
 	f.Snap, _ = strconv.ParseUint(n.raft.Stats()["last_snapshot_index"], 10, 64)
 	if at := n.raft.LastContact(); !at.IsZero() {
 		f.Heard, f.LastContact = true, time.Since(at)
@@ -80,41 +82,35 @@ type DiskTried struct {
 	Err         error
 }
 
-// TryDisk syncs a few small writes in the data directory and looks at its space. A disk
-// that hangs costs one goroutine until it is back, and an error now.
+// TryDisk syncs a few small writes in the data directory and looks at its space. Callers at the same
+// time share one try, so a disk that hangs costs one goroutine until it is back, and an error now.
 func (n *Node) TryDisk(ctx context.Context) DiskTried {
-	if !n.tryingDisk.CompareAndSwap(false, true) {
-		return DiskTried{Dir: n.cfg.DataDir, Err: errors.New("another look at the disk has not ended: is it hung?")}
-	}
-	d := tryDir(ctx, n.cfg, func() { n.tryingDisk.Store(false) })
+	d := tryDir(ctx, n.cfg, &n.tryingDisk)
 	d.NearlyFull = fullness(n.disk.Load()) != hasSpace
 	return d
 }
 
 // TryDir is TryDisk for a directory whose node does not run.
 func TryDir(ctx context.Context, dir string) DiskTried {
-	return tryDir(ctx, Config{DataDir: dir}.withDefaults(), func() {})
+	return tryDir(ctx, Config{DataDir: dir}.withDefaults(), new(singleflight.Group))
 }
 
-func tryDir(ctx context.Context, cfg Config, ended func()) DiskTried {
-	d := DiskTried{Dir: cfg.DataDir}
-	done := make(chan DiskTried, 1)
-	go func(d DiskTried) { // its own: we may have given up
-		defer ended()
+func tryDir(ctx context.Context, cfg Config, trying *singleflight.Group) DiskTried {
+	done := trying.DoChan("", func() (any, error) {
+		d := DiskTried{Dir: cfg.DataDir}
 		if d.Free, d.Total, d.Err = cfg.DiskSpace(d.Dir); d.Err == nil {
 			d.Syncs, d.Err = cfg.SyncProbe(d.Dir)
 		}
 		slices.Sort(d.Syncs)
-		done <- d
-	}(d)
+		return d, nil
+	})
 	ctx, cancel := context.WithTimeout(ctx, storage.SyncBound+time.Second)
 	defer cancel()
 	select {
-	case d := <-done:
-		return d
+	case r := <-done:
+		return r.Val.(DiskTried)
 	case <-ctx.Done():
-		d.Err = fmt.Errorf("the disk has not answered for %s: is it hung?", storage.SyncBound+time.Second)
-		return d
+		return DiskTried{Dir: cfg.DataDir, Err: fmt.Errorf("the disk has not answered for %s: is it hung?", storage.SyncBound+time.Second)}
 	}
 }
 

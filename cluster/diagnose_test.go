@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -105,9 +106,48 @@ func TestDiskIsTriedAndAHungOneCostsNobodyTheirTime(t *testing.T) {
 	if d := a.TryDisk(ctx); d.Err == nil || !strings.Contains(d.Err.Error(), "hung") {
 		t.Errorf("a disk that hangs: %+v", d)
 	}
-	if d := a.TryDisk(t.Context()); d.Err == nil || !strings.Contains(d.Err.Error(), "has not ended") {
-		t.Errorf("a second try beside it: %+v", d)
-	}
 	close(hang)
-	eventually(t, "the try that hung to end", func() bool { return !a.tryingDisk.Load() })
+	eventually(t, "the disk to be well again", func() bool { return a.TryDisk(t.Context()).Err == nil })
+}
+
+func TestLooksAtTheDiskAtOneTimeShareTheirAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, tries := &Node{cfg: Config{DataDir: t.TempDir()}.withDefaults()}, 0
+		n.cfg.SyncProbe = func(string) ([]time.Duration, error) {
+			tries++
+			time.Sleep(time.Second)
+			return []time.Duration{time.Millisecond}, nil
+		}
+		var looks sync.WaitGroup
+		for range 4 {
+			looks.Go(func() {
+				if d := n.TryDisk(t.Context()); d.Err != nil || len(d.Syncs) != 1 {
+					t.Errorf("a good disk: %+v", d)
+				}
+			})
+		}
+		if looks.Wait(); tries != 1 {
+			t.Errorf("the disk was tried %d times", tries)
+		}
+	})
+}
+
+func TestEveryNodeShowsTheFaultsOfAll(t *testing.T) {
+	nodes := startThreeWith(t, func(*Config) {})
+	allShow := func(want ...string) {
+		t.Helper()
+		eventually(t, "the alarms "+strings.Join(want, ", "), func() bool {
+			return !slices.ContainsFunc(nodes, func(n *Node) bool {
+				return !slices.EqualFunc(n.Alarms(), want, strings.HasPrefix)
+			})
+		})
+	}
+	nodes[0].SetTrustedKeys([]string{"a", "b"})
+	nodes[1].SetTrustedKeys([]string{"b", "a", "a"})
+	nodes[2].SetTrustedKeys(nil)
+	nodes[1].SetFault(FaultBackup, os.ErrPermission)
+	allShow("node "+nodes[1].ID()+": it cannot write backups", "trusted_keys differ on "+nodes[2].ID()+":")
+	nodes[2].SetTrustedKeys([]string{"a", "b"})
+	nodes[1].SetFault(FaultBackup, nil)
+	allShow()
 }

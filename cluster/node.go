@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
@@ -83,8 +84,9 @@ type Node struct {
 	full           atomic.Pointer[fullError] // why new checkouts are refused; nil: they are not
 	transferring   atomic.Int32              // leadership transfers that were asked for
 	restoring      atomic.Bool               // a restore is under way
-	tryingDisk     atomic.Bool               // TryDisk is under way
-	epochOver      chan *epoch               // see restartEpoch; holds one
+	tryingDisk     singleflight.Group
+	faults         faults
+	epochOver      chan *epoch // see restartEpoch; holds one
 	membersChanged chan struct{}
 	raftAddress    string
 	asker          asker // nil: members cannot be asked what they understand
@@ -127,6 +129,7 @@ func New(cfg Config, parts Parts) (*Node, error) {
 		membersChanged: make(chan struct{}, 1), epochOver: make(chan *epoch, 1), newClusterID: randomID(),
 		raftAddress: string(parts.Transport.LocalAddr()),
 	}
+	n.faults.own, n.faults.said = map[string]string{}, map[string]transport.Answer{}
 	n.asker, _ = parts.Transport.(asker)
 	if parts.Digest != nil {
 		n.asker = digestAsker(parts.Digest)

@@ -91,6 +91,20 @@ func readIncarnation(path string) (string, error) {
 	return id, nil
 }
 
+// CheckPresent fails if a directory no longer holds the data of the server with this id. A running
+// node does not notice that otherwise: it goes on writing to the files that it has open.
+func CheckPresent(dir, id string) error {
+	for _, name := range []string{logFile, idFile} {
+		if _, err := os.Stat(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s is missing", filepath.Join(dir, name))
+		}
+	}
+	if found, err := readIncarnation(filepath.Join(dir, idFile)); err == nil && !strings.HasSuffix(id, found) {
+		return fmt.Errorf("%s holds the data of another node", dir)
+	}
+	return nil
+}
+
 // CheckName refuses a node that was renamed since it became a member. The others would count the old
 // name as a dead voter, and this node as a new one.
 func (d *Dir) CheckName(members []raft.Server) error {

@@ -42,10 +42,12 @@ type Reached struct {
 	Took     time.Duration // until it answered; the Raft port answers by taking the connection
 	Resolved []string      // of a host name
 	Err      error         // nil: it answered
+	// DropsLargePackets is of the Raft port; see the function.
+	DropsLargePackets bool
 }
 
 // Reach tries the Raft and gossip ports of every other member and every join address
-// from here, all at once, and takes at most two seconds.
+// from here, all at once, and takes at most three seconds.
 func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, join []string) []Reached {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout+refusalWait)
 	defer cancel()
@@ -66,6 +68,7 @@ func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, joi
 			start := time.Now()
 			switch r.Port {
 			case PortRaft:
+				wg.Go(func() { r.DropsLargePackets = DropsLargePackets(ctx, r.Address) })
 				r.Resolved, r.Took, r.Err = d.tryRaft(ctx, r.ID, r.Address)
 				return
 			case PortGossipTCP:

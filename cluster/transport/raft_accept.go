@@ -75,6 +75,10 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	}
 	r := bufio.NewReaderSize(conn, maxGreeting)
 	line, err := r.ReadSlice('\n')
+	if isKnock(line, err) {
+		_, _ = io.WriteString(raw, knockAnswer)
+		return nil, errAsked
+	}
 	if err != nil {
 		s.log.Debug("connection closed: silent, or not one of us", "from", raw.RemoteAddr(), "error", err)
 		return nil, io.EOF

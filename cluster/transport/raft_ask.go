@@ -55,6 +55,9 @@ type Answer struct {
 	// Index and Hash are its ledger's digest; see fsm.Digest. An older build sends none.
 	Index uint64 `json:"index,omitempty"`
 	Hash  []byte `json:"hash,omitempty"`
+	// Faults are the kinds of its alarms about itself; KeysID is equal where trusted_keys are.
+	Faults []string `json:"faults,omitempty"`
+	KeysID string   `json:"keys,omitempty"`
 }
 
 // Digest returns the ledger's digest, if the answer has one.

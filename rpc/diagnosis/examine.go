@@ -54,7 +54,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 			AppliedIndex: f.Applied, SnapshotIndex: f.Snap, Heard: f.Heard, LastContactMs: uint64(f.LastContact.Milliseconds()), TimeoutMs: uint32(f.RaftTimeout.Milliseconds())},
 		Limits: processLimits(d.api.Connections), Certificates: certificatesPB(d.process.Certificates),
 		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, HistoryTrouble: f.HistoryTrouble,
-		Alarms: lease.AlarmTexts(alarms), Raised: AlarmMessages(alarms), TrustedKeys: d.api.TrustedKeys(),
+		Alarms: lease.AlarmTexts(alarms), Raised: AlarmMessages(alarms), Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
 		UptimeMs: uint64(mono.Milliseconds()), Tls: d.api.TLS, TokensRequired: d.api.TokensRequired,
 		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: tokensEnding(node.Access()),
 	}
@@ -91,7 +91,7 @@ func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.Ex
 		}
 	}
 	for _, r := range reached {
-		p := &pb.PeerProbe{Id: r.ID, Address: r.Address, Port: r.Port, TookUs: uint64(r.Took.Microseconds()), Resolved: r.Resolved}
+		p := &pb.PeerProbe{Id: r.ID, Address: r.Address, Port: r.Port, TookUs: uint64(r.Took.Microseconds()), Resolved: r.Resolved, DropsLargePackets: r.DropsLargePackets}
 		if r.Err != nil {
 			p.Error = r.Err.Error()
 		}

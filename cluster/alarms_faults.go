@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// A fault is an alarm that only the node's own process can find. Nodes pass on its kind with their
+// answers, so that each shows those of all; the error stays on the node, because it names its files.
+const (
+	FaultCertificate = "certificate"
+	FaultConfig      = "config"
+	FaultBackup      = "backup"
+	FaultDataDir     = "data_dir"
+	FaultMTU         = "mtu"
+	FaultNotify      = "notify"
+)
+
+var faultTexts = map[string]string{
+	FaultCertificate: "the certificate on its disk cannot be used: it shows the old one, and would not start again",
+	FaultConfig:      "its config file has a mistake: it runs with the old one, and would not start again",
+	FaultBackup:      "it cannot write backups",
+	FaultDataDir:     "its data directory is gone: it forgets all at its next start",
+	FaultMTU:         "its large packets do not reach another node (MTU)",
+	FaultNotify:      "its notices are not delivered",
+}
+
+// faults are what this node says of its own state, and what the members last said of theirs.
+type faults struct {
+	mu     sync.Mutex
+	own    map[string]string // errors by kind
+	keysID string
+	said   map[string]transport.Answer // by server id
+}
+
+// SetFault raises the alarm of a kind for this node, or ends it if err is nil.
+func (n *Node) SetFault(kind string, err error) {
+	n.faults.mu.Lock()
+	defer n.faults.mu.Unlock()
+	_, was := n.faults.own[kind]
+	if delete(n.faults.own, kind); err != nil {
+		n.faults.own[kind] = strings.ToValidUTF8(err.Error(), "?")
+	}
+	switch {
+	case err != nil && !was:
+		n.log.Error("alarm about this node: "+faultTexts[kind], "kind", kind, "error", err)
+	case err == nil && was:
+		n.log.Info("an alarm about this node is over", "kind", kind)
+	}
+}
+
+// SetTrustedKeys names the vendors' keys that this node trusts, for comparison with the other nodes.
+func (n *Node) SetTrustedKeys(keys []string) {
+	sum := sha256.Sum256(fmt.Append(nil, slices.Compact(slices.Sorted(slices.Values(keys)))))
+	n.faults.mu.Lock()
+	defer n.faults.mu.Unlock()
+	n.faults.keysID = fmt.Sprintf("%x", sum[:8])
+}
+
+func (f *faults) ofSelf() (byKind map[string]string, keysID string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.own), f.keysID
+}
+
+// hear keeps the last answer of each member, so that a missed one ends no alarm.
+func (f *faults) hear(reports []report) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	said := map[string]transport.Answer{}
+	for _, r := range reports {
+		if said[r.ID] = r.Answer; r.err != nil {
+			said[r.ID] = f.said[r.ID]
+		}
+	}
+	f.said = said
+}
+
+func (f *faults) alarms(self string) (out []lease.Alarm) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	said := maps.Clone(f.said)
+	said[self] = transport.Answer{Faults: slices.Sorted(maps.Keys(f.own)), KeysID: f.keysID}
+	byKeys := map[string][]string{}
+	for _, id := range slices.Sorted(maps.Keys(said)) {
+		for _, kind := range said[id].Faults {
+			if text, known := faultTexts[kind]; known {
+				out = append(out, lease.Alarm{Kind: kind, Subject: id, Text: fmt.Sprintf("node %s: %s; see seatkeeper doctor", id, text)})
+			}
+		}
+		if keys := said[id].KeysID; keys != "" {
+			byKeys[keys] = append(byKeys[keys], id)
+		}
+	}
+	if len(byKeys) > 1 {
+		fewest := slices.MinFunc(slices.SortedFunc(maps.Values(byKeys), slices.Compare), func(a, b []string) int { return len(a) - len(b) })
+		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
+			Text: fmt.Sprintf("trusted_keys differ on %s: whether a licence is accepted depends on which node leads; see seatkeeper doctor", strings.Join(fewest, ", "))})
+	}
+	return out
+}
+
+// nameAlarms find running nodes of one name. At the same address it is a node that came back empty.
+func nameAlarms(members []Member) (out []lease.Alarm) {
+	for i, m := range members {
+		for _, o := range members[:i] {
+			if m.Name == o.Name && m.RaftAddress != o.RaftAddress && (m.ClusterID == o.ClusterID || m.ClusterID == "" || o.ClusterID == "") {
+				out = append(out, lease.Alarm{Kind: AlarmName, Subject: m.ID,
+					Text: fmt.Sprintf("two nodes are called %s: %s at %s and %s at %s", m.Name, o.ID, o.RaftAddress, m.ID, m.RaftAddress)})
+			}
+		}
+	}
+	return out
+}
