@@ -43,6 +43,9 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	t.Parallel()
 	w := newDoctorWorld(t)
 	w.nodes[2].who.Disk = &pb.DiskProbe{Dir: "/d", FreeBytes: 93 << 30, TotalBytes: 1000 << 30, NearlyFull: proto.Bool(false)} // a small part of much
+	for _, n := range w.nodes {
+		n.who.HistoryTrouble = "it has a gap" // all were moved
+	}
 	code, r := w.examine(nil)
 	if code != 0 || r.Failed != 0 || r.Warnings != 0 || r.Reached != 3 {
 		t.Errorf("exit code %d\n%s", code, r)
@@ -168,6 +171,21 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelWarn, check: "quorum", what: "leads; of 3 voters node-3-00000003 do not answer here", do: "the cluster works with 2 of 3", code: 1},
 	{name: "one direction blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "raft").Error = "i/o timeout" },
 		level: doctor.LevelFail, check: "reach/raft", what: "node-2 does not reach node-1 at Raft", do: "one direction is blocked: allow connections from node-2", code: 1},
+	{name: "a node that has moved", plant: func(w *doctorWorld) {
+		w.nodes[0].who.Raft, w.probe(1, 0, "raft").Error = &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}, "i/o timeout"
+	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is at 10.0.0.7:7801, and node-2 looks for it at 127.", do: "join", not: "reach/raft"},
+	{name: "gossip under the address that a name had", plant: func(w *doctorWorld) {
+		for _, port := range []string{"gossip_tcp", "gossip_udp"} {
+			w.probe(1, 0, port).Address, w.probe(1, 0, port).Error = "10.0.0.7:7802", "i/o timeout"
+		}
+	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is at 127.0.0.1, and node-2 looks for it at 10.0.0.7:7802", do: "restart it", not: "reach/gossip_tcp"},
+	{name: "an MTU hole", plant: func(w *doctorWorld) {
+		w.probe(1, 0, "raft").DropsLargePackets, w.probe(0, 1, "raft").Error = true, "i/o timeout"
+	},
+		level: doctor.LevelFail, check: "reach/mtu", what: "small packets from node-2 reach node-1", do: "one MTU", not: "reach/raft"},
+	{name: "a machine that was copied", plant: func(w *doctorWorld) {
+		w.nodes[2].who.Id, w.nodes[2].who.Raft = w.nodes[1].who.Id, &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}
+	}, level: doctor.LevelFail, check: "cluster/name", what: "two nodes are node-2-00000002", do: "stop the copy"},
 	{name: "gossip by UDP blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "gossip_udp").Error = "no answer by UDP" },
 		level: doctor.LevelFail, check: "reach/gossip_udp", what: "node-2 does not reach node-1", do: "UDP as well as TCP", code: 1},
 	{name: "nodes on two continents", plant: func(w *doctorWorld) {
@@ -232,7 +250,7 @@ var plantedFaults = []plantedFault{
 		for _, n := range w.nodes {
 			n.who.RaftState.Members[2].Voter = false
 		}
-	}, level: doctor.LevelWarn, check: "quorum", what: "2 voters survive no more losses than 1", do: "three or five"},
+	}, level: doctor.LevelWarn, check: "quorum", what: "2 voters survive the loss of 0", do: "three or five"},
 
 	{name: "join address at which nobody is", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
@@ -281,21 +299,19 @@ var plantedFaults = []plantedFault{
 		level: doctor.LevelWarn, check: "gossip", what: "node-2 hears nothing of node-3", do: "gossip port"},
 
 	// Licences.
-	{name: "expired licence", plant: func(w *doctorWorld) {
-		w.licences[0].Features[0].State, w.licences[0].Features[0].Expiry = "expired", "2020-01-02T00:00:00Z"
-	}, level: doctor.LevelFail, check: "licence", what: "cad 1 of licence lic has expired (2020-01-01)", do: "--replace", code: 1},
-	{name: "expired licence of another place", plant: func(w *doctorWorld) {
-		f := w.licences[0].Features[0]
-		f.State, f.Expiry, f.Lineage = "expired", "2020-01-02T08:00:00Z", &pb.LicenseLineage{Tz: "-08:00"}
-	}, level: doctor.LevelFail, check: "licence", what: "cad 1 of licence lic has expired (2020-01-01)", do: "--replace", code: 1},
-	{name: "licence about to expire", plant: func(w *doctorWorld) {
-		w.licences[0].Features[0].Expiry = time.Now().Add(100 * time.Hour).Format(time.RFC3339)
-	}, level: doctor.LevelWarn, check: "licence", what: "expires in 4 days", do: "--replace"},
+	{name: "expired licence", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
+		level: doctor.LevelFail, check: "licence", what: "the licence for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
+	{name: "expired licence of another place, on older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
+		level: doctor.LevelFail, check: "licence", what: "the licence for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
+	{name: "seats about to end", plant: func(w *doctorWorld) {
+		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 2, At: time.Now().Add(100 * time.Hour).Format(time.RFC3339)}}
+	}, level: doctor.LevelWarn, check: "licence", what: "2 of 5 seats of cad 1 end in 4 days", do: "--replace"},
 	{name: "licence in its days of grace", plant: func(w *doctorWorld) {
-		w.licences[0].Features[0].State, w.licences[0].Features[0].GraceDays = "grace", 7
-	}, level: doctor.LevelWarn, check: "licence", what: "7 days of grace", do: "--replace"},
+		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
+	}, level: doctor.LevelWarn, check: "licence", what: "work by grace until 2090-01-01", do: "--replace"},
 	{name: "licence that has not begun", plant: func(w *doctorWorld) {
 		w.licences[0].Features[0].State, w.licences[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
+		w.pools[0].Total = 0
 	}, level: doctor.LevelWarn, check: "licence", what: "does not start before 2090-01-02", do: "wait"},
 	{name: "installed licence of another cluster", plant: func(w *doctorWorld) { w.licences[0].Cluster = "c7" },
 		level: doctor.LevelFail, check: "licence", what: "bound to cluster c7, this is c1", do: "names this cluster", code: 1},

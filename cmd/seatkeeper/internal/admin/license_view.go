@@ -84,6 +84,10 @@ func poolNotes(p *pb.PoolStatus) string {
 	some(p.HeldBack > 0, "%d held back", p.HeldBack)
 	some(p.InUse > p.Total+p.OverUse && !p.Uncounted, "%d overdraft", p.InUse-p.Total-p.OverUse)
 	some(p.InGrace > 0, "in grace until %s", ExpiryOf(p.GraceEnd, p.Tz))
+	if len(p.Ends) > 0 && p.InGrace == 0 { // the pool's expiry is that of its last line
+		first := p.Ends[0]
+		some(first.Seats < p.Total, "%d end after %s", first.Seats, ExpiryOf(first.At, first.Tz))
+	}
 	some(p.GetTerms().GetSuite(), "suite")
 	if d := p.Draw; d != nil && d.Suite {
 		notes = append(notes, "with suite "+d.Feature)

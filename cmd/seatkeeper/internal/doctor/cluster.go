@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -56,9 +57,12 @@ func (d *Doctor) judgeCluster() {
 	d.judgeReach(nodes)
 	d.judgeTimeouts(nodes)
 	d.judgeAlarms(nodes)
+	d.judgeHistory(nodes)
 	for _, v := range nodes {
 		d.judgeLag(v.Who)
-		d.judgeDisk(v.Who.Name, v.Who.Disk)
+		if v.Who.Faults[cluster.FaultDataDir] == "" { // else the disk is not to blame
+			d.judgeDisk(v.Who.Name, v.Who.Disk)
+		}
 		d.judgeNode(v.Who)
 	}
 }
@@ -107,6 +111,12 @@ func (d *Doctor) judgeIdentity(nodes []*Visit) {
 	for _, v := range d.visits {
 		if id := v.clusterID(); id != "" && id != ours {
 			d.Fail("cluster", v.name(), fmt.Sprintf("at %s answers cluster %s, the others are of %s", v.address, id, ours), "take the address out of SEATKEEPER_ADDR (--addr), or point it at a node of the right cluster")
+		}
+	}
+	for _, v := range d.visits {
+		if first := d.node(v.Who.GetId()); first != nil && first.Raft.GetAdvertise() != v.Who.Raft.GetAdvertise() {
+			d.Fail("cluster/name", first.Name, fmt.Sprintf("two nodes are %s, at %s and at %s: a machine or its data directory was copied", first.Id, first.Raft.GetAdvertise(), v.Who.Raft.GetAdvertise()),
+				"stop the copy at once, and start it with a name of its own and an empty data directory")
 		}
 	}
 	for _, v := range nodes {
@@ -197,7 +207,20 @@ func (d *Doctor) judgeQuorum(nodes []*Visit) {
 	case voters == 1 && len(newest.Members) > 1:
 		d.warn("quorum", "", fmt.Sprintf("one of %d members votes: the cluster stops with it", len(newest.Members)), "seatkeeper operator autopilot state shows what keeps the others from their votes")
 	case voters > 0 && voters%2 == 0:
-		d.warn("quorum", "", fmt.Sprintf("%d voters survive no more losses than %d", voters, voters-1), "add a node, or remove one: three or five voters")
+		d.warn("quorum", "", fmt.Sprintf("%d voters survive the loss of %d, the same as %d", voters, (voters-1)/2, voters-1), "add a node, or remove one: three or five voters")
+	}
+}
+
+// judgeVotes says what keeps members from their votes. Nodes that cannot join are alarms.
+func (d *Doctor) judgeVotes(ctx context.Context, api pb.MembershipClient) {
+	state, _ := api.AutopilotState(ctx, &pb.AutopilotStateRequest{}) // without a leader, that is the finding
+	for _, w := range state.GetWaiting() {
+		for _, s := range state.Servers {
+			if s.Id == w.Id {
+				what, do, _ := strings.Cut(w.Why, "; ")
+				d.warn("quorum/vote", w.Name, what, cmp.Or(do, "wait")+" (runbook, Grow a cluster)")
+			}
+		}
 	}
 }
 
@@ -315,84 +338,6 @@ func (d *Doctor) judgeGossipKeys(nodes []*Visit) {
 		"put the same gossip.key into every node's config and restart; while keys are being replaced: finish it (runbook, Rotate certificates and keys)")
 }
 
-// judgeReach says which ports of which nodes others do not reach, and whether the other way
-// is open. A node that nobody reaches on any port is said once.
-func (d *Doctor) judgeReach(nodes []*Visit) {
-	names := d.namesByID()
-	total, failed := map[string]int{}, map[string]int{}
-	for _, v := range nodes {
-		for _, p := range v.Who.Probes {
-			total[whom(p)]++
-			if p.Error != "" {
-				failed[whom(p)]++
-			}
-		}
-	}
-	for _, v := range nodes {
-		d.judgeReachOf(v.Who, names, func(p *pb.PeerProbe) bool { return failed[whom(p)] == total[whom(p)] })
-	}
-	for _, to := range sortedKeys(failed) {
-		switch {
-		case failed[to] < total[to]:
-		case strings.Contains(to, ":"):
-			d.warn("reach/join", to, fmt.Sprintf("nobody answers at %s, an address of join", to), "start the node that belongs there, or take the address out of join on all nodes")
-		default:
-			d.Fail("reach", to, fmt.Sprintf("%s is reached by nobody, on no port", cmp.Or(names[to], to)), "is it up? Start it; if it runs, see that its addresses are those that seatkeeper members shows, and the firewalls between")
-		}
-	}
-}
-
-// whom a probe was meant for: a server id, or a join address.
-func whom(p *pb.PeerProbe) string {
-	if p.Id == "" {
-		return p.Address
-	}
-	return p.Id
-}
-
-var PortNames = map[string]string{"api": "API", "raft": "Raft", "gossip_tcp": "gossip (TCP)", "gossip_udp": "gossip (UDP)"}
-
-// judgeReachOf is the part of one node; gone are those that nobody reaches.
-func (d *Doctor) judgeReachOf(w *pb.ExamineResponse, names map[string]string, gone func(*pb.PeerProbe) bool) {
-	good := map[string][]string{}
-	away := map[string]time.Duration{} // the quickest answer: none comes sooner than a round trip
-	for _, p := range w.Probes {
-		to := names[p.Id]
-		if to == "" {
-			to = p.Address
-		}
-		switch {
-		case p.Error == "":
-			good[to] = append(good[to], PortNames[p.Port])
-			if took := time.Duration(p.TookUs) * time.Microsecond; len(good[to]) == 1 || took < away[to] {
-				away[to] = took
-			}
-			continue
-		case gone(p):
-			continue
-		}
-		key, _, _ := strings.Cut(p.Port, "_")
-		what := fmt.Sprintf("%s does not reach %s at %s %s: %s", w.Name, to, PortNames[p.Port], p.Address, p.Error)
-		do := fmt.Sprintf("open the way from %s to %s; check %s.bind and %s.advertise there, and the firewall", w.Name, p.Address, key, key)
-		switch {
-		case p.Port == "gossip_udp" && slices.Contains(good[to], PortNames["gossip_tcp"]):
-			do = "allow UDP as well as TCP on the gossip port; if it is allowed: gossip.key and cluster_name must be the same on both"
-		case d.reaches(p.Id, w.Id, p.Port):
-			what += "; the other way is open"
-			do = fmt.Sprintf("one direction is blocked: allow connections from %s to %s in the firewall, and check %s.advertise there", w.Name, p.Address, key)
-		}
-		d.Fail("reach/"+p.Port, w.Name, what, do)
-	}
-	for _, to := range sortedKeys(good) {
-		if trip, most := away[to].Round(time.Millisecond), raftTimeoutOf(w); trip >= most {
-			d.Fail("reach/distance", w.Name, fmt.Sprintf("a message from %s to %s and its answer take %v", w.Name, to, trip),
-				fmt.Sprintf("nodes have a leader only if that is less than raft.timeout (%v): see what slows the network, or raise it on all nodes and restart them", most))
-			continue
-		}
-		d.ok("reach", w.Name, "%s reaches %s: %s; the quickest answer took %v", w.Name, to, strings.Join(good[to], ", "), away[to].Round(100*time.Microsecond))
-	}
-}
-
 // raftTimeoutOf is what a node waits for its leader; older builds do not say it.
 func raftTimeoutOf(w *pb.ExamineResponse) time.Duration {
 	if ms := w.RaftState.GetTimeoutMs(); ms > 0 {
@@ -421,29 +366,6 @@ func sortedKeys[V any](m map[string]V) []string {
 	}
 	slices.Sort(keys)
 	return keys
-}
-
-// unreached names a node that does not reach that port of another one, and the address it tried;
-// "" if all do.
-func unreached(nodes []*Visit, id, port string) (from, address string) {
-	for _, v := range nodes {
-		for _, p := range v.Who.Probes {
-			if p.Id == id && p.Port == port && p.Error != "" {
-				return v.Who.Name, p.Address
-			}
-		}
-	}
-	return "", ""
-}
-
-func (d *Doctor) reaches(from, to, port string) bool {
-	for _, v := range d.nodes() {
-		if v.Who.Id != from {
-			continue
-		}
-		return slices.ContainsFunc(v.Who.Probes, func(p *pb.PeerProbe) bool { return p.Id == to && p.Port == port && p.Error == "" })
-	}
-	return false
 }
 
 func (d *Doctor) namesByID() map[string]string {

@@ -99,7 +99,7 @@ func (f *Findings) sorted() []Finding {
 // checks are in the order in which somebody would look: the first that is wrong often is why
 // the next ones are.
 var checks = []string{"bind", "config", "address", "name", "api", "tls", "token", "cluster", "quorum", "reach", "gossip", "disk", "clock",
-	"lag", "licence", "pool", "version", "limits", "alarm", "history"}
+	"lag", "backup", "notify", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
 
 func orderOf(check string) int {
 	first, _, _ := strings.Cut(check, "/")
@@ -154,8 +154,28 @@ func (d *Doctor) Examine(ctx context.Context) *Report {
 	d.lookAtOwnDisk(ctx)
 	d.judgeVisits()
 	d.judgeCluster()
-	d.judgeLicences(ctx)
+	for _, f := range d.files {
+		d.judgeFile(ctx, f)
+	}
+	d.askLeader(ctx)
 	return d.report()
+}
+
+// askLeader looks at what only the leader knows.
+func (d *Doctor) askLeader(ctx context.Context) {
+	if !d.anyWho() {
+		return // that was said
+	}
+	c, err := cli.DialCluster(d.client, licenceBound)
+	if err != nil {
+		return
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, licenceBound)
+	defer cancel()
+	d.judgeLicences(ctx, c.Cluster)
+	d.judgeVotes(ctx, c.Client.Membership())
+	d.judgeClients(ctx, c.Cluster)
 }
 
 func (d *Doctor) report() *Report {
@@ -170,11 +190,13 @@ func (d *Doctor) report() *Report {
 			r.OK++
 		}
 	}
+	answered := map[string]bool{}
 	for _, v := range d.visits {
-		if v.answered() {
-			r.Reached++
+		if id := v.id(); id != "" {
+			answered[id] = true
 		}
 	}
+	r.Reached = len(answered)
 	return r
 }
 
@@ -240,6 +262,16 @@ func (d *Doctor) nodes() []*Visit {
 	}
 	slices.SortFunc(list, func(a, b *Visit) int { return strings.Compare(a.Who.Id, b.Who.Id) })
 	return list
+}
+
+// node is what the node with an id says of itself; nil: it did not answer.
+func (d *Doctor) node(id string) *pb.ExamineResponse {
+	for _, v := range d.visits {
+		if v.Who != nil && v.Who.Id == id {
+			return v.Who
+		}
+	}
+	return nil
 }
 
 // leading is the node that leads by its own word; nil: none that answered.

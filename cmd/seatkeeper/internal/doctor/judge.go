@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -38,6 +40,9 @@ func (d *Doctor) judgeVisits() {
 		case v.settings != nil:
 			d.Fail("tls/client", v.address, v.settings.Error(), "check SEATKEEPER_CACERT, SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY")
 			continue
+		case d.portForNodes(v) != "":
+			d.Fail("api", v.address, fmt.Sprintf("%s is a %s port, which is for nodes only", v.address, d.portForNodes(v)), "use the port of api.bind, 7800 unless it was changed; clients need no other")
+			continue
 		case v.tlsErr != nil:
 			d.judgeHandshake(v)
 			continue
@@ -50,8 +55,23 @@ func (d *Doctor) judgeVisits() {
 	}
 }
 
+// portForNodes names the port that was given in place of the API's; empty: it is none of them. Gossip
+// and older builds do not say what they are, so these go by their address.
+func (d *Doctor) portForNodes(v *Visit) string {
+	_, port, _ := net.SplitHostPort(v.address)
+	switch {
+	case v.id() != "" || v.plainText || errors.Is(v.healthErr, errSpeaksTLS) || errors.Is(v.healthErr, errNotOurs):
+		return ""
+	case v.raftPort || port == strconv.Itoa(config.RaftPort):
+		return "Raft"
+	case port == strconv.Itoa(config.GossipPort) || slices.ContainsFunc(d.nodes(), func(n *Visit) bool { return n.Who.Gossip.GetAdvertise() == v.address }):
+		return "gossip"
+	}
+	return ""
+}
+
 func (d *Doctor) judgeHandshake(v *Visit) {
-	if strings.Contains(v.tlsErr.Error(), "first record does not look like") {
+	if v.plainText || strings.Contains(v.tlsErr.Error(), "first record does not look like") {
 		d.Fail("tls", v.address, v.address+" speaks plain text, and was asked by https", "write its address without https://, or set tls.cert, tls.key and tls.ca on the node")
 		return
 	}

@@ -14,23 +14,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// judgeLicences looks at the licences and pools of the cluster, and at files that were
-// named.
-func (d *Doctor) judgeLicences(ctx context.Context) {
-	for _, f := range d.files {
-		d.judgeFile(ctx, f)
-	}
-	if !d.anyWho() {
-		return // that was said
-	}
-	c, err := cli.DialCluster(d.client, licenceBound)
-	if err != nil {
-		return
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, licenceBound)
-	defer cancel()
-	list, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: d.client.Tenant})
+// judgeLicences looks at the licences and pools of the cluster.
+func (d *Doctor) judgeLicences(ctx context.Context, api pb.ClusterClient) {
+	list, err := api.LicenseList(ctx, &pb.LicenseListRequest{Tenant: d.client.Tenant})
 	if err != nil {
 		d.warn("licence", "", "the licences cannot be read: "+cli.APIError(err).Error(), "get the cluster a leader first")
 		return
@@ -38,13 +24,21 @@ func (d *Doctor) judgeLicences(ctx context.Context) {
 	if len(list.Licenses) == 0 {
 		d.warn("licence", "", fmt.Sprintf("tenant %s has no licence", d.client.Tenant), "seatkeeper license apply FILE (--tenant chooses another tenant)")
 	}
-	for _, l := range list.Licenses {
-		d.judgeLicence(ctx, l)
+	st, err := api.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant})
+	if err != nil {
+		d.warn("licence", "", "the pools cannot be read: "+cli.APIError(err).Error(), "get the cluster a leader first")
+		return
 	}
-	if st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant}); err == nil {
-		for _, p := range st.Pools {
-			d.judgePool(p)
+	served := map[string]bool{}
+	for _, p := range st.Pools {
+		d.judgePool(p)
+		d.judgeEnds(p, st.LogVersion)
+		for _, name := range append([]string{p.Feature}, p.Packages...) {
+			served[name] = served[name] || p.Total > 0
 		}
+	}
+	for _, l := range list.Licenses {
+		d.judgeLicence(ctx, l, served)
 	}
 }
 
@@ -71,31 +65,46 @@ func (d *Doctor) anyWho() bool { return len(d.nodes()) > 0 }
 
 const renewLicence = "ask the vendor for a new one, then seatkeeper license apply --replace FILE"
 
-func (d *Doctor) judgeLicence(ctx context.Context, l *pb.License) {
+// judgeLicence takes a line that has not begun for a renewal if its feature is served meanwhile.
+func (d *Doctor) judgeLicence(ctx context.Context, l *pb.License, served map[string]bool) {
 	if ours := d.clusterAsNamed(ctx, l.Cluster); l.Cluster != "" && l.Cluster != ours {
 		d.Fail("licence", l.Id, fmt.Sprintf("licence %s is bound to cluster %s, this is %s", l.Id, l.Cluster, ours), "ask the vendor for one that names this cluster")
+		return
 	}
-	bad := false
 	for _, f := range l.Features {
-		what := fmt.Sprintf("%s %s of licence %s", f.Feature, f.Version, l.Id)
-		until, err := time.Parse(time.RFC3339, f.Expiry)
-		left := until.Sub(d.Now())
-		switch {
-		case f.State == "expired":
-			d.Fail("licence", l.Id, fmt.Sprintf("%s has expired (%s)", what, admin.ExpiryOf(f.Expiry, f.Lineage.GetTz())), renewLicence)
-		case f.State == "grace":
-			d.warn("licence", l.Id, fmt.Sprintf("%s is past its last day and works for its %d days of grace only", what, f.GraceDays), renewLicence)
-		case f.State == "not_started":
-			d.warn("licence", l.Id, fmt.Sprintf("%s does not start before %s", what, admin.DayIn(f.Start, f.Lineage.GetTz())), "wait, or look at the clocks of the nodes")
-		case f.State == "valid" && err == nil && left < expirySoon:
-			d.warn("licence", l.Id, fmt.Sprintf("%s expires in %d days", what, int(left.Hours()/24)), renewLicence)
-		default:
-			continue
+		if f.State == "not_started" && !served[f.Feature] {
+			d.warn("licence", l.Id, fmt.Sprintf("%s %s of licence %s does not start before %s", f.Feature, f.Version, l.Id, admin.DayIn(f.Start, f.Lineage.GetTz())),
+				"wait, or look at the clocks of the nodes")
 		}
-		bad = true
 	}
-	if !bad {
-		d.ok("licence", l.Id, "licence %s of %s: %d features, none expires within %d days", l.Id, l.Vendor, len(l.Features), int(expirySoon.Hours()/24))
+	d.ok("licence", l.Id, "licence %s of %s is installed: %d features", l.Id, l.Vendor, len(l.Features))
+}
+
+// endsSince is the log version at which every node reports the ends of pools.
+const endsSince = 4
+
+// judgeEnds reports the seats that end soon and are not renewed.
+func (d *Doctor) judgeEnds(p *pb.PoolStatus, logVersion uint32) {
+	ends, pool := p.Ends, p.Feature+" "+p.Version
+	if len(ends) == 0 && logVersion < endsSince {
+		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
+	}
+	for _, e := range ends {
+		seats := fmt.Sprintf("%d of %d seats of %s", e.Seats, max(p.Total, e.Seats), pool)
+		if p.Uncounted {
+			seats = "all seats of " + pool
+		}
+		at, err := time.Parse(time.RFC3339, e.At)
+		graceEnd, _ := time.Parse(time.RFC3339, e.GraceEnd)
+		switch left, last := at.Sub(d.Now()), admin.ExpiryOf(e.At, e.Tz); {
+		case err != nil || left >= expirySoon:
+		case left > 0:
+			d.warn("licence", pool, fmt.Sprintf("%s end in %d days, after %s", seats, int(left.Hours()/24), last), renewLicence)
+		case graceEnd.After(d.Now()):
+			d.warn("licence", pool, fmt.Sprintf("%s are past their last day and work by grace until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), renewLicence)
+		default:
+			d.Fail("licence", pool, fmt.Sprintf("the licence for %s has expired (%s)", pool, last), renewLicence)
+		}
 	}
 }
 

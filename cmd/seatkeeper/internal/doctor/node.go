@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,9 +87,6 @@ func (d *Doctor) judgeNode(w *pb.ExamineResponse) {
 		d.judgeSpan("tls/dates", w.Name, fmt.Sprintf("the certificate %s that %s uses", c.Subject, w.Name), c.Fingerprint, from, to,
 			"seatkeeper tls cert renew "+w.Name+" in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
 	}
-	if w.HistoryTrouble != "" {
-		d.warn("history", w.Name, fmt.Sprintf("the history of usage and denials on %s is not whole: %s", w.Name, w.HistoryTrouble), "ask another node for usage of that time (--addr)")
-	}
 	for _, m := range w.RaftState.GetMembers() {
 		if m.Health == "failed" && m.Id != w.Id {
 			d.warn("gossip", w.Name, fmt.Sprintf("%s hears nothing of %s by gossip", w.Name, m.Id), "is that node up? Else open TCP and UDP on the gossip port both ways")
@@ -96,15 +94,21 @@ func (d *Doctor) judgeNode(w *pb.ExamineResponse) {
 	}
 }
 
-// judgeAlarms passes alarms on, each once: all nodes know of those of the cluster.
-func (d *Doctor) judgeAlarms(nodes []*Visit) {
-	by := map[string][]string{}
+// judgeHistory sends for usage to a node that has all of it. After a recovery or a move none has,
+// and there is nothing to do.
+func (d *Doctor) judgeHistory(nodes []*Visit) {
+	whole := slices.IndexFunc(nodes, func(v *Visit) bool { return v.Who.HistoryTrouble == "" })
 	for _, v := range nodes {
-		for _, alarm := range v.Who.Alarms {
-			by[alarm] = append(by[alarm], v.Who.Name)
+		name, trouble := v.Who.Name, v.Who.HistoryTrouble
+		what := fmt.Sprintf("the history of usage and denials on %s is not whole: %s", name, trouble)
+		switch {
+		case trouble == "":
+		case whole >= 0:
+			d.warn("history", name, what, "ask another node for usage of that time: --addr "+nodes[whole].given)
+		case strings.Contains(trouble, "damaged"):
+			d.warn("history", name, what, "look at its disk; no node that answers has all of the history")
+		default:
+			d.ok("history", name, "%s lacks a part of the history, as all nodes do after a recovery or a move", name)
 		}
-	}
-	for _, alarm := range sortedKeys(by) {
-		d.warn("alarm", strings.Join(by[alarm], ", "), alarm, "the runbook has a page for each alarm; it goes when its cause does")
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cluster/transport"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -32,6 +33,8 @@ type Visit struct {
 	tls       *tls.ConnectionState
 	tlsErr    error // no handshake
 	settings  error // our own files
+	plainText bool  // it answers without the TLS that was asked for
+	raftPort  bool
 	health    *HealthSeen
 	healthErr error
 	Who       *pb.ExamineResponse
@@ -59,8 +62,13 @@ type ClockRead struct {
 	Half time.Duration
 }
 
-// answered says whether a node spoke to us, whatever it said.
-func (v *Visit) answered() bool { return v.Who != nil || v.health != nil }
+// id is that of the node that spoke to us, whatever it said; empty: none did.
+func (v *Visit) id() string {
+	if v.Who == nil && v.health != nil {
+		return v.health.Node
+	}
+	return v.Who.GetId()
+}
 
 // name is what the node is called, or its address.
 func (v *Visit) name() string {
@@ -80,13 +88,19 @@ func (v *Visit) pay(ctx context.Context) {
 			return
 		}
 	}
-	if v.connect(ctx); v.dialErr != nil || v.tlsErr != nil || v.settings != nil {
+	if v.connect(ctx); v.dialErr != nil || v.settings != nil {
 		return
 	}
-	var both sync.WaitGroup
-	both.Go(func() { v.health, v.healthErr = v.askHealth(ctx) })
-	v.examine(ctx)
-	both.Wait()
+	if v.tlsErr == nil {
+		var both sync.WaitGroup
+		both.Go(func() { v.health, v.healthErr = v.askHealth(ctx, v.secure) })
+		v.examine(ctx)
+		both.Wait()
+	} else if _, err := v.askHealth(ctx, false); err == nil {
+		v.plainText = true // a node without TLS only hangs up on a handshake
+		return
+	}
+	v.raftPort = v.id() == "" && transport.IsRaftPort(ctx, v.address)
 }
 
 // connect tries TCP, and then TLS without believing the certificate: what is wrong with it
@@ -115,25 +129,25 @@ func (v *Visit) connect(ctx context.Context) {
 	}
 }
 
-func (v *Visit) askHealth(ctx context.Context) (*HealthSeen, error) {
+func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthBound)
 	defer cancel()
-	transport := &http.Transport{Proxy: nil, DisableKeepAlives: true}
+	direct := &http.Transport{Proxy: nil, DisableKeepAlives: true}
 	scheme := "http"
-	if v.secure {
+	if secure {
 		scheme = "https"
 		settings, err := cli.ClientTLS(v.client)
 		if err != nil {
 			return nil, err
 		}
 		settings.InsecureSkipVerify = true // nothing of ours is sent
-		transport.TLSClientConfig = settings
+		direct.TLSClientConfig = settings
 	}
 	req, err := http.NewRequestWithContext(ctx, "GET", scheme+"://"+v.address+"/v1/sys/health?standbyok", nil)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := (&http.Client{Transport: transport}).Do(req)
+	resp, err := (&http.Client{Transport: direct}).Do(req)
 	if err != nil {
 		return nil, err
 	}
