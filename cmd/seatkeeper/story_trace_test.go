@@ -251,8 +251,8 @@ func send(t *testing.T, req *http.Request) string {
 func TestTracingIsConfiguredInOneLineOrNotAtAll(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "")
 	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "")
-	if tracer, _, err := server.StartTracing(t.Context(), &config.Tracing{SampleRatio: 1}, "n", nil); tracer != nil || err != nil {
-		t.Errorf("without an endpoint: %v, %v", tracer, err)
+	if tracer, _ := server.StartTracing(t.Context(), &config.Tracing{SampleRatio: 1}, "n", nil); tracer != nil {
+		t.Errorf("without an endpoint: %v", tracer)
 	}
 	for text, want := range map[string]string{
 		"{sample_ratio: 1.5}": "sample_ratio", "{sample_ratio: -1}": "sample_ratio", "{sample_ratio: .nan}": "sample_ratio",

@@ -37,6 +37,8 @@ type Files struct {
 	stamp  [3]fileStamp
 	pair   tls.Certificate
 	roots  *x509.CertPool
+	// refused is why the last Reload did not change to other paths.
+	refused error
 }
 
 // fileStamp tells one content of a file from the next.
@@ -62,12 +64,21 @@ func (f *Files) Reload(paths [3]string) error {
 	before := f.paths
 	f.paths = paths
 	err := f.read()
-	if err != nil {
-		f.paths = before
+	if f.refused = nil; err != nil && paths != before {
+		f.paths, f.refused = before, err
 	}
 	f.looked = time.Now()
 	f.stamp = f.stamps()
 	return err
+}
+
+// Check returns why the files of the config cannot be used now, and takes them up if they can. It reads
+// them whatever their stamps say, which do not show another owner or mode.
+func (f *Files) Check() error {
+	f.current()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return errors.Join(f.refused, f.read())
 }
 
 func (f *Files) read() error {

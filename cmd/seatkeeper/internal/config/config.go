@@ -51,6 +51,7 @@ type Config struct {
 	Disk         Disk      `yaml:"disk"`
 	History      History   `yaml:"history"`
 	Backups      Backups   `yaml:"backups"`
+	Notify       Notify    `yaml:"notify"`
 	Tracing      Tracing   `yaml:"tracing"`
 	Client       Client    `yaml:"client"`
 	Agent        Agent     `yaml:"agent"`
@@ -301,6 +302,7 @@ func (c *Config) Validate() []Problem {
 			bad("limits.in_flight_of."+tenant, "%d: must be at least 1", n)
 		}
 	}
+	c.Notify.validate(bad)
 	c.Tracing.validate(bad)
 	c.History.validate(bad)
 	if n := c.Snapshots.Entries; n < MinSnapshotEntries || n > MaxSnapshotEntries {

@@ -206,6 +206,10 @@ func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value 
 
 // set reads a value as text, as variables and flags hold it.
 func (f field) set(s string) error {
+	if line, ok := f.Value.Addr().Interface().(*CommandLine); ok {
+		*line = shellLine(s)
+		return nil
+	}
 	switch f.Value.Kind() {
 	case reflect.String:
 		f.Value.SetString(s)
@@ -254,6 +258,8 @@ func (f field) Text() string {
 	switch v := f.Value.Interface().(type) {
 	case []string:
 		return strings.Join(v, ",")
+	case CommandLine:
+		return strings.Join(v, " ")
 	case map[string]int:
 		var list []string
 		for _, name := range slices.Sorted(maps.Keys(v)) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,7 @@ const (
 // backupSource is what a keeper needs of a node.
 type backupSource interface {
 	Leading() bool
+	SetFault(kind string, err error)
 	Backup(ctx context.Context) (*fsm.Backup, error)
 }
 
@@ -44,6 +46,10 @@ type backupKeeper struct {
 	now     func() time.Time
 	written prometheus.Gauge
 	failed  prometheus.Counter
+
+	lastErr    error     // of the last backup
+	retry      time.Time // no other is tried before
+	folderGood time.Time // when the folder last took a file; zero: it does not
 }
 
 func newBackupKeeper(b *config.Backups, node backupSource, log hclog.Logger, reg prometheus.Registerer) (*backupKeeper, error) {
@@ -66,26 +72,51 @@ func newBackupKeeper(b *config.Backups, node backupSource, log hclog.Logger, reg
 func (k *backupKeeper) run(ctx context.Context) {
 	look := time.NewTicker(config.BackupLook)
 	defer look.Stop()
-	var wait time.Time
 	for {
+		k.node.SetFault(cluster.FaultBackup, cmp.Or(k.tryFolder(), k.lastErr))
 		select {
 		case <-ctx.Done():
 			return
 		case <-look.C:
+			k.writeIfDue(ctx)
 		}
-		if !k.node.Leading() || k.now().Before(wait) {
-			continue
-		}
-		switch name, err := k.look(ctx); {
-		case err != nil:
+	}
+}
+
+func (k *backupKeeper) writeIfDue(ctx context.Context) {
+	if k.node.Leading() && !k.now().Before(k.retry) {
+		var name string
+		switch name, k.lastErr = k.look(ctx); {
+		case k.lastErr != nil:
 			k.failed.Inc()
-			k.log.Error("no backup was written", "dir", k.dir, "error", err)
-			wait = k.now().Add(config.BackupRetry)
+			k.log.Error("no backup was written", "dir", k.dir, "error", k.lastErr)
+			k.retry = k.now().Add(config.BackupRetry)
 		case name != "":
 			k.written.Set(float64(k.now().Unix()))
 			k.log.Info("backup written", "file", name)
 		}
 	}
+	if !k.node.Leading() {
+		k.lastErr = nil // the next leader writes it
+	}
+}
+
+// tryFolder finds a folder that takes no file before a backup is due in it, and on followers too. A
+// good folder is left alone for a while.
+func (k *backupKeeper) tryFolder() error {
+	if k.now().Sub(k.folderGood) < config.BackupRetry {
+		return nil
+	}
+	f, err := os.CreateTemp(k.dir, backupPrefix+"*"+backupSuffix+".tmp")
+	if err != nil {
+		k.folderGood = time.Time{}
+		return fmt.Errorf("backups.dir %s: %s", k.dir, files.Message(err))
+	}
+	if k.folderGood.IsZero() {
+		k.retry, k.lastErr = time.Time{}, nil // it was mended
+	}
+	k.folderGood = k.now()
+	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
 // look writes a backup if one is due, and says which.

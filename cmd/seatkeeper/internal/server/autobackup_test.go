@@ -6,7 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -19,12 +21,23 @@ import (
 // leaderOf makes backups of a state machine that has applied nothing.
 type leaderOf struct {
 	machine *fsm.FSM
+	mu      sync.Mutex
 	fails   error
+	faults  chan error
 }
 
-func (l *leaderOf) Leading() bool { return true }
+func (l *leaderOf) SetFault(_ string, err error) { l.faults <- err }
+func (l *leaderOf) Leading() bool                { return true }
 func (l *leaderOf) Backup(context.Context) (*fsm.Backup, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	return l.machine.Backup("n1-00000000", "test", time.Unix(1, 0)), l.fails
+}
+
+func (l *leaderOf) fail(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.fails = err
 }
 
 func testKeeper(t *testing.T, b config.Backups) (*backupKeeper, *leaderOf, *time.Time) {
@@ -123,4 +136,34 @@ func TestABackupThatFailsLeavesNothing(t *testing.T) {
 	if _, err := k.look(t.Context()); err == nil {
 		t.Error("a folder that is not there is no error")
 	}
+}
+
+func TestBackupsThatFailAreAnAlarmUntilOneIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "backups")
+		k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1m", Keep: 2})
+		k.now, leader.faults = time.Now, make(chan error)
+		go k.run(t.Context())
+		after := func(d time.Duration) (fault error) {
+			for end := time.Now().Add(d); ; {
+				if fault = <-leader.faults; !time.Now().Before(end) {
+					return fault
+				}
+			}
+		}
+		if after(0) == nil || after(config.BackupLook) == nil {
+			t.Error("a missing folder is no alarm")
+		}
+		if err := errors.Join(os.Mkdir(dir, 0o700), after(2*config.BackupLook)); err != nil || len(names(t, dir)) != 1 {
+			t.Errorf("with the folder: %v, %v", err, names(t, dir))
+		}
+		leader.fail(os.ErrClosed)
+		if err := after(3 * time.Minute); !errors.Is(err, os.ErrClosed) {
+			t.Errorf("a backup that fails in a good folder: %v", err)
+		}
+		leader.fail(nil)
+		if err := after(2 * time.Minute); err != nil {
+			t.Errorf("after a good backup: %v", err)
+		}
+	})
 }

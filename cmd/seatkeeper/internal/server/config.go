@@ -24,7 +24,7 @@ func ConfigCommand(a *cli.App) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(configInitCommand(a), configValidateCommand(a), configShowCommand(a))
+	cmd.AddCommand(testNotifyCommand(a), configInitCommand(a), configValidateCommand(a), configShowCommand(a))
 	return cmd
 }
 
@@ -282,6 +282,12 @@ backups:
   dir: "{{.Backups.Dir}}"
   every: {{.Backups.Every}}
   keep: {{.Backups.Keep}}
+
+# Notices of alarms, lost nodes, full pools and licences that end, the same on all nodes: JSON
+# that is posted to url, or is the input of command. seatkeeper config test-notify tries it.
+notify:
+  url: ""
+  command: []
 
 # Spans of calls for a collector that speaks OTLP over gRPC (host:port or a URL); empty:
 # none, unless OTEL_EXPORTER_OTLP_ENDPOINT names one. sample_ratio is the part of the calls

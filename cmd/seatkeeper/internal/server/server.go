@@ -27,6 +27,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
@@ -46,7 +47,7 @@ func ServerCommand(a *cli.App) *cobra.Command {
 		Use:   "server --config FILE",
 		Short: "Run one node",
 		Long: `Runs one node until SIGINT or SIGTERM, then hands leadership on and stops. SIGHUP reads
-the config file and the certificates again: log.level, trusted_keys, limits.in_flight…, disk, the
+the config file and the certificates again: log.level, trusted_keys, limits.in_flight…, disk, notify, the
 gossip keys and the files under tls change at once, all else at the next start; the log names what
 waits for it. SIGHUP also reopens the audit log.
 
@@ -101,10 +102,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		return err
 	}
 	defer listener.Close()
-	tracer, flushTraces, err := StartTracing(ctx, &l.Tracing, l.Name, log.Named("tracing"))
-	if err != nil {
-		return err
-	}
+	tracer, flushTraces := StartTracing(ctx, &l.Tracing, l.Name, log.Named("tracing"))
 	defer flushTraces()
 	fatal := make(chan string, 1)
 	settings := ClusterConfig(l, log, registry, func(reason string) { fatal <- reason })
@@ -137,14 +135,17 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if err != nil {
 		return errors.Join(err, node.Shutdown(ctx))
 	}
+	watching, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
+	node.SetTrustedKeys(l.TrustedKeys)
+	watchFaults(watching, node, l.DataDir, keys)
+	go notify.New(node, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if l.Backups.Dir != "" {
 		keeper, err := newBackupKeeper(&l.Backups, node, log.Named("backup"), registry)
 		if err != nil {
 			return errors.Join(err, node.Shutdown(ctx))
 		}
-		keeping, stop := context.WithCancel(ctx)
-		defer stop()
-		go keeper.run(keeping)
+		go keeper.run(watching)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- api.Serve(listener) }()
@@ -299,6 +300,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	if err == nil {
 		err = next.Check()
 	}
+	node.SetFault(cluster.FaultConfig, err)
 	if err != nil {
 		log.Error("config not reloaded: the old one stays", "error", err)
 		next = l
@@ -310,6 +312,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 			log.Error("certificate not reloaded: the old one stays", "error", err)
 			next.TLS = l.TLS
 		}
+		node.SetFault(cluster.FaultCertificate, keys.Check())
 	}
 	if next == l {
 		return l
@@ -321,6 +324,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	}
 	log.SetLevel(hclog.LevelFromString(next.Log.Level))
 	api.SetTrustedKeys(next.TrustedKeys)
+	node.SetTrustedKeys(next.TrustedKeys)
 	node.SetLowSpace(next.Disk.Low())
 	if err := api.SetLimits(inFlight(&next.Limits)); err != nil {
 		log.Error("limits not reloaded: the old ones stay", "error", err)
@@ -335,7 +339,7 @@ func keep(l *config.Loaded, old *config.Loaded) (waiting []string) {
 	for i, f := range l.Fields() {
 		section, _, _ := strings.Cut(f.Key, ".")
 		switch f.Key {
-		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys":
+		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys", "notify.url", "notify.command":
 			continue
 		case "tls.cert", "tls.key", "tls.ca":
 			if (l.TLS.CA == "") == (old.TLS.CA == "") { // else TLS begins or ends, on ports that are open

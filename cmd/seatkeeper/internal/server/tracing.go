@@ -28,10 +28,10 @@ func asked(c *config.Tracing) bool {
 }
 
 // StartTracing returns what makes spans, nil when nobody asked for them, and what sends the
-// last ones. A collector that does not answer holds nothing up.
-func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog.Logger) (trace.Tracer, func(), error) {
+// last ones. Neither a silent collector nor a typing error in a variable holds a node up.
+func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog.Logger) (trace.Tracer, func()) {
 	if !asked(c) {
-		return nil, func() {}, nil
+		return nil, func() {}
 	}
 	var options []otlptracegrpc.Option
 	switch {
@@ -45,12 +45,13 @@ func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog
 	}
 	exporter, err := otlptracegrpc.New(ctx, options...)
 	if err != nil {
-		return nil, nil, cli.Exitf(cli.ExitConfig, "tracing: %w", err)
+		log.Warn("nothing is traced: check tracing.otlp_endpoint and the variables OTEL_EXPORTER_OTLP_…", "error", err)
+		return nil, func() {}
 	}
 	who, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "seatkeeper"),
 		attribute.String("service.instance.id", node), attribute.String("service.version", cli.BuildVersion())), resource.WithFromEnv())
 	if err != nil {
-		return nil, nil, cli.Exitf(cli.ExitConfig, "tracing: %w", err)
+		log.Warn("a part of OTEL_RESOURCE_ATTRIBUTES is left out: write key=value,key=value", "error", err)
 	}
 	settings := []sdktrace.TracerProviderOption{sdktrace.WithResource(who),
 		sdktrace.WithBatcher(exporter, sdktrace.WithMaxQueueSize(config.TraceQueue))}
@@ -66,5 +67,5 @@ func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog
 		if err := provider.Shutdown(ctx); err != nil {
 			log.Debug("the last traces were not sent", "error", err)
 		}
-	}, nil
+	}
 }

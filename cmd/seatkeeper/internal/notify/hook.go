@@ -1,0 +1,101 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+)
+
+const (
+	// hookTimeout bounds one call: the other notices wait meanwhile.
+	hookTimeout = 20 * time.Second
+	// maxComplaint is how much of a failed command's output goes into the error.
+	maxComplaint = 300
+)
+
+// Notice is what the hook gets. Chat services show a field called text as it is.
+type Notice struct {
+	ID      string    `json:"id"`
+	Cluster string    `json:"cluster"`
+	Kind    string    `json:"kind"`
+	Subject string    `json:"subject"`
+	Text    string    `json:"text"`
+	Time    time.Time `json:"time"`
+}
+
+// Deliver calls the hook once. Its errors hold neither the URL's path nor the command's arguments.
+func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
+	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
+	defer cancel()
+	body, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	body = append(body, '\n')
+	if hook.URL != "" {
+		err = post(ctx, hook.URL, n, body)
+	} else {
+		err = runCommand(ctx, hook.Command, n, body)
+	}
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("the hook took longer than %v", hookTimeout)
+	}
+	return err
+}
+
+func post(ctx context.Context, to string, n Notice, body []byte) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
+	if err != nil {
+		return errors.New("notify.url is no URL")
+	}
+	req.Close = true
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Idempotency-Key", n.ID)
+	// A redirect would turn the POST into a GET, and a sign-in page into a success.
+	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	resp, err := client.Do(req)
+	if err != nil {
+		if withURL := (*url.Error)(nil); errors.As(err, &withURL) {
+			err = withURL.Err
+		}
+		return fmt.Errorf("notify.url: %w", err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode/100 != 2 {
+		return fmt.Errorf("notify.url answers %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+	}
+	return nil
+}
+
+func runCommand(ctx context.Context, line []string, n Notice, body []byte) error {
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // the node's secrets
+	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text)
+	var said complaint
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &said
+	cmd.WaitDelay = time.Second // a mailer's child may keep the pipe open
+	cancelWithChildren(cmd)
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return errors.New(strings.Join(strings.Fields(fmt.Sprintf("notify.command: %v %s", err, said)), " "))
+	}
+	return nil
+}
+
+// complaint keeps the beginning of what is written to it.
+type complaint []byte
+
+func (c *complaint) Write(p []byte) (int, error) {
+	*c = append(*c, p[:min(len(p), maxComplaint-len(*c))]...)
+	return len(p), nil
+}

@@ -1,0 +1,65 @@
+//go:build unix
+
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+)
+
+var sample = Notice{ID: "id1", Kind: "backup", Text: `müller's "$(echo cad)"`}
+
+func TestOnlyASuccessOfThePostCountsAndErrorsHideTheURL(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var got Notice
+		if err := json.NewDecoder(r.Body).Decode(&got); err != nil || got != sample || r.Header.Get("Idempotency-Key") != sample.ID {
+			t.Errorf("got %+v, %v", got, err)
+		}
+		w.Header().Set("Location", "/secret/good")
+		w.WriteHeader(map[string]int{"/secret/good": 204, "/secret/moved": 302, "/secret/busy": 503}[r.URL.Path])
+	}))
+	try := func(path, want string) {
+		err := Deliver(t.Context(), config.Notify{URL: server.URL + "/secret/" + path}, sample)
+		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret")) {
+			t.Errorf("%s: %v, want %q", path, err, want)
+		}
+	}
+	try("good", "")
+	try("moved", "302")
+	try("busy", "503")
+	server.Close()
+	try("good", "refused")
+}
+
+func TestACommandGetsTheNoticeAsDataAndNoSecret(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("SEATKEEPER_GOSSIP_KEY", "secret")
+	run := func(ctx context.Context, command string) error {
+		var hook config.Notify
+		if _, wrong := config.DecodeYAML([]byte("command: "+command), &hook); wrong != nil {
+			t.Fatal(wrong)
+		}
+		return Deliver(ctx, hook, sample)
+	}
+	err := run(t.Context(), `(cat; echo "$SEATKEEPER_NOTICE_TEXT$SEATKEEPER_GOSSIP_KEY") >out`)
+	body, _ := json.Marshal(sample)
+	if out, _ := os.ReadFile("out"); err != nil || string(out) != string(body)+"\n"+sample.Text+"\n" {
+		t.Errorf("%v: %s", err, out)
+	}
+	if err := run(t.Context(), `[sh, -c, "seq 100000 >&2; exit 3"]`); err == nil || !strings.Contains(err.Error(), "status 3 1 2 3") || len(err.Error()) > 2*maxComplaint {
+		t.Errorf("a command that fails: %.1000v", err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if err := run(ctx, "sleep 600; true"); err == nil || !strings.Contains(err.Error(), "took longer") {
+		t.Errorf("a command that hangs: %v", err)
+	}
+}

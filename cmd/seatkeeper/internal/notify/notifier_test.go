@@ -1,0 +1,227 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// world is two nodes with one real ledger and one hook, on virtual time.
+type world struct {
+	t         *testing.T
+	book      *lease.Book
+	index     uint64
+	notifiers []*Notifier
+	leader    string
+	alarms    []lease.Alarm
+	health    cluster.Autopilot
+	faults    map[string]error // by node
+
+	hookErr      error
+	duringHook   func()
+	offered, got []Notice
+}
+
+type node struct {
+	*world
+	id string
+}
+
+func (n node) ID() string                            { return n.id }
+func (n node) Leading() bool                         { return n.leader == n.id }
+func (n node) Leader() (fsm.Epoch, bool)             { return fsm.Epoch{}, n.leader != "" }
+func (n node) Autopilot() (cluster.Autopilot, error) { return n.health, nil }
+func (n node) Raised() []lease.Alarm                 { return n.alarms }
+func (n node) SetFault(_ string, err error)          { n.faults[n.id] = err }
+
+func (n node) Peers() []cluster.Peer {
+	return []cluster.Peer{{ID: "a", Health: "alive"}, {ID: "b", Health: "alive"}}
+}
+
+func (n node) ReadStale(fn func(*lease.Book)) fsm.Status {
+	fn(n.book)
+	return fsm.Status{Calendar: n.book.Calendar()}
+}
+
+func (n node) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+	return n.ReadStale(fn), nil
+}
+
+func (n node) Propose(_ context.Context, c lease.Command) (cluster.Applied, error) {
+	if !n.Leading() {
+		return cluster.Applied{}, &cluster.NotLeaderError{}
+	}
+	n.apply(c)
+	return cluster.Applied{Reply: &lease.Reply{}}, nil
+}
+
+func inWorld(t *testing.T, test func(*world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, book: lease.NewBook(), leader: "a", faults: map[string]error{}, duringHook: func() {}}
+		w.book.Advance(0, lease.CalendarOf(time.Now()))
+		for _, id := range []string{"a", "b"} {
+			n := New(node{w, id}, "prod", nil, hclog.NewNullLogger())
+			n.deliver = func(_ context.Context, _ config.Notify, notice Notice) error {
+				if w.offered = append(w.offered, notice); w.hookErr == nil {
+					w.got = append(w.got, notice)
+				}
+				w.duringHook()
+				return w.hookErr
+			}
+			w.notifiers = append(w.notifiers, n)
+		}
+		test(w)
+	})
+}
+
+func (w *world) apply(c lease.Command) {
+	w.index++
+	if r := w.book.Apply(w.index, c); r.Refusal != nil {
+		w.t.Fatal(r.Refusal)
+	}
+}
+
+// expect lets time pass, and wants a new notice with each of the texts, and no other.
+func (w *world) expect(d time.Duration, texts ...string) {
+	w.t.Helper()
+	w.got = nil
+	for step := max(lookEvery, d/500); d > 0; d -= step {
+		time.Sleep(step)
+		w.book.Advance(w.book.Now().Add(step), lease.CalendarOf(time.Now()))
+		for _, n := range w.notifiers {
+			n.look(w.t.Context(), config.Notify{URL: "set"})
+		}
+	}
+	if !slices.EqualFunc(w.got, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
+		w.t.Fatalf("notices %+v, want %q", w.got, texts)
+	}
+}
+
+func (w *world) ids() int {
+	ids := map[string]bool{}
+	for _, n := range w.offered {
+		ids[n.ID] = true
+	}
+	return len(ids)
+}
+
+func (w *world) install(lines ...lease.Entitlement) {
+	for i := range lines {
+		lines[i].Serial, lines[i].Profile = fmt.Sprint(w.index, "-", i), lease.DefaultProfile
+	}
+	w.apply(lease.InstallLicence{Licence: lease.Licence{ID: fmt.Sprint("L", w.index), Vendor: "acme", Tenant: "default", Entitlements: lines}})
+}
+
+func backupAlarm(text string) []lease.Alarm {
+	return []lease.Alarm{{Kind: cluster.FaultBackup, Subject: "a", Text: text}}
+}
+
+func TestAnAlarmIsOneNoticeUntilItHasBeenOver(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.alarms = backupAlarm("first")
+		w.expect(time.Minute, "first")
+		w.alarms, w.leader = backupAlarm("other numbers, other leader"), "b"
+		w.expect(3 * day)
+		w.alarms = nil
+		w.expect(time.Minute)
+		w.alarms = backupAlarm("it flickers")
+		w.expect(time.Hour)
+		w.alarms = nil
+		w.expect(time.Hour)
+		w.alarms = backupAlarm("second")
+		if w.expect(time.Minute, "second"); w.ids() != 2 {
+			w.t.Errorf("two notices have %d ids", w.ids())
+		}
+	})
+}
+
+func TestANoticeIsTriedForADayByEveryLeader(t *testing.T) {
+	for away, want := range map[time.Duration][]string{23 * time.Hour: {"fails"}, 25 * time.Hour: nil} {
+		inWorld(t, func(w *world) {
+			w.alarms, w.hookErr = backupAlarm("fails"), errors.New("503")
+			w.expect(time.Minute)
+			w.alarms, w.leader = nil, "b"
+			if w.expect(away); w.faults["a"] != nil || (w.faults["b"] != nil) != (away < day) {
+				w.t.Errorf("alarms about the hook: %v", w.faults)
+			}
+			w.hookErr = nil
+			w.expect(time.Hour, want...)
+			if w.ids() != 1 || len(w.offered) > 320 || len(w.book.Notes("")) != 0 || w.faults["b"] != nil {
+				w.t.Errorf("%d ids in %d tries, notes %v, alarms %v", w.ids(), len(w.offered), w.book.Notes(""), w.faults)
+			}
+		})
+	}
+}
+
+func TestALeaderThatFallsDuringTheCallHasItRepeatedWithItsID(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.alarms, w.duringHook = backupAlarm("fails"), func() { w.leader = "b" }
+		if w.expect(time.Hour, "fails", "fails"); w.ids() != 1 {
+			w.t.Errorf("one notice has %d ids", w.ids())
+		}
+	})
+}
+
+func TestSeatsThatEndAreAnnouncedThreeTimesUnlessRenewed(t *testing.T) {
+	inWorld(t, func(w *world) {
+		end := lease.CalendarOf(time.Now().Add(40 * day))
+		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 5, Expiry: end}, lease.Entitlement{Feature: "cad", Version: "1", Count: 5},
+			lease.Entitlement{Feature: "mesh", Version: "1", Count: 2, Expiry: end})
+		w.expect(9 * day)
+		w.expect(23*day, "within 30 days, after 2000-02-09: 5 of 10 seats of cad 1, 2 of 2 seats of mesh 1")
+		w.leader = "b"
+		w.install(lease.Entitlement{Feature: "cad", Version: "2", Count: 5, Start: end})
+		w.expect(6*day, "within 7 days, after 2000-02-09: 2 of 2 seats of mesh 1")
+		w.expect(9*day, "within a day")
+	})
+}
+
+func TestAPoolIsFullWhenNoVersionServesForTenMinutes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.install(lease.Entitlement{Feature: "cad", Version: "1", Count: 1}, lease.Entitlement{Feature: "cad", Version: "2", Count: 1})
+		take := func(n byte) {
+			w.apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{n}, Digest: lease.SecretDigest{n}, Incarnation: 1},
+				Principal: lease.Principal{User: fmt.Sprint("user", n), Host: "ws"}, Items: []lease.Item{{Feature: "cad", Count: 1}}})
+		}
+		take(1)
+		w.expect(3 * time.Minute)
+		take(2)
+		w.expect(fullLasts)
+		w.expect(time.Hour, "no free seat for 10 minutes", "no free seat for 10 minutes")
+	})
+}
+
+func TestLostNodesAndLeadersAreReportedAfterAMinute(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.health.Servers = []cluster.ServerHealth{{Peer: cluster.Peer{ID: "c"}}}
+		w.expect(lossLasts)
+		w.expect(time.Hour, "node c does not answer")
+		w.leader = ""
+		w.expect(lossLasts)
+		w.expect(time.Hour, "node a finds no leader")
+	})
+}
+
+func TestManyLongNoticesOfOneKindLeaveNotesForOthers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		long := strings.Repeat("<ü", 1000)
+		for i := range lease.MaxNotes {
+			w.alarms = append(w.alarms, lease.Alarm{Kind: lease.AlarmSoftLimit, Subject: fmt.Sprint(long, i), Text: long})
+		}
+		w.expect(20*time.Second, slices.Repeat([]string{"…"}, maxOfKind)...)
+		w.alarms = append(w.alarms, backupAlarm("fails")...)
+		w.expect(20*time.Second, "fails")
+	})
+}

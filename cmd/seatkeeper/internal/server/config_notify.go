@@ -1,0 +1,37 @@
+package server
+
+import (
+	"crypto/rand"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
+)
+
+func testNotifyCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:         "test-notify [FILE]",
+		Short:       "Send a test notice to the hook of a config file",
+		Args:        cobra.MaximumNArgs(1),
+		Annotations: cli.NoSettings(),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			l, err := LoadServerConfig(a, args)
+			if err != nil {
+				return err
+			}
+			if !l.Notify.Wanted() {
+				return cli.Exitf(cli.ExitConfig, "%s has no hook: set notify.url or notify.command", l.File)
+			}
+			notice := notify.Notice{ID: rand.Text(), Cluster: l.ClusterName, Kind: "test", Time: time.Now().UTC().Truncate(time.Second),
+				Text: fmt.Sprintf("a test notice from node %s: nothing is wrong", l.Name)}
+			if err := notify.Deliver(cmd.Context(), l.Notify, notice); err != nil {
+				return cli.Exitf(cli.ExitError1, "%w", err)
+			}
+			_, err = fmt.Fprintf(a.Stdout, "notice %s was delivered\n", notice.ID)
+			return err
+		},
+	}
+}
