@@ -129,7 +129,7 @@ func TestDocumentedScrapeHasTheJobThatTheRulesAskFor(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range regexp.MustCompile(`job=\\?"([^"\\]+)`).FindAllStringSubmatch(string(text), -1) {
-			if m[1] != scrape.Configs[0].Job {
+			if m[1] != scrape.Configs[0].Job && m[1] != "$job" {
 				t.Errorf("%s asks for job %q, docs/metrics.md makes %q", file, m[1], scrape.Configs[0].Job)
 			}
 		}

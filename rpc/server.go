@@ -71,7 +71,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []string { return lease.AlarmTexts(nodeAlarms(cfg.Node)) })); err != nil {
+	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []lease.Alarm { return nodeAlarms(cfg.Node) })); err != nil {
 		return nil, err
 	}
 	if read := cfg.Diagnosis.Certificates; read != nil {

@@ -19,7 +19,7 @@ func testMetrics(t *testing.T, ready dev.Ready) {
 		t.Fatal(err)
 	}
 	listed, always := map[string]string{}, 0
-	for _, m := range regexp.MustCompile("(?m)^\\| `(seatkeeper_[a-z_]+)` \\| ([a-z]+) \\| ([a-z, ]*)\\|").FindAllStringSubmatch(string(text), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `(seatkeeper_[a-z_]+)` \\| ([a-z]+) \\| ([a-z_, ]*)\\|").FindAllStringSubmatch(string(text), -1) {
 		listed[m[1]] = m[2]
 	}
 	resp, err := http.Get("http://" + ready.Addresses[0] + "/metrics")

@@ -40,7 +40,7 @@ func (s *secureStory) scrape() series {
 	all := series{}
 	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: s.roots()}}}
 	for _, n := range s.Nodes {
-		own := map[string]string{"job": "seatkeeper", "instance": n.Name}
+		own := map[string]string{"job": "seatkeeper", "namespace": "licences", "cluster": "production", "instance": n.Name}
 		up := 0.0
 		if resp, err := c.Get("https://" + n.API + "/metrics"); err == nil {
 			p := expfmt.NewTextParser(model.UTF8Validation)
@@ -114,7 +114,6 @@ var changed = map[string]func(name string, s sample) string{
 	"SeatkeeperPoolOverused":        only("seatkeeper_pool_seats_in_use", "99x400"),
 	"SeatkeeperBackupFails":         only("seatkeeper_backup_failures_total", "0+1x400"),
 	"SeatkeeperBackupOld":           only("seatkeeper_backup_last_timestamp_seconds", "1x400"),
-	"SeatkeeperAlarm":               only("seatkeeper_alarms", "1x400"),
 	"SeatkeeperBug":                 only("seatkeeper_rpc_bugs_total", "0x45 1x75"),
 	"SeatkeeperCertificateEndsSoon": only("seatkeeper_tls_certificate_expiry_timestamp_seconds", "86400x400"),
 	"SeatkeeperUpgradeUnfinished": func(name string, s sample) string {
@@ -149,7 +148,7 @@ func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 		t.Skip("promtool is missing: apt-get install prometheus")
 	}
 	s := startSecure(t, func(c *config.Config) {
-		c.TLS.ClientCerts, c.Backups.Dir = config.ClientCertsNone, c.DataDir+".backups"
+		c.TLS.ClientCerts, c.Backups.Dir = config.ClientCertsNone, t.TempDir()
 	})
 	anybody := s.settings("", "")
 	s.ready(anybody)
@@ -176,19 +175,23 @@ func TestAlertsFireOnWhatARealClusterTells(t *testing.T) {
 			break
 		}
 	}
+	if err := os.Remove(filepath.Join(s.pki, leader.Name+"-key.pem")); err != nil {
+		t.Fatal(err)
+	}
 	var ill series
 	eventually(t, "metrics of what is wrong", func() error {
 		if ill = s.scrape(); !ill.some("seatkeeper_pool_queued", 1) || ill.some("seatkeeper_cluster_failure_tolerance", 1) || ill.some("seatkeeper_cluster_healthy", 1) ||
-			!ill.some("seatkeeper_cluster_is_leader", 1) || !ill.some("up", 0) {
+			!ill.some("seatkeeper_cluster_is_leader", 1) || !ill.some("up", 0) || !ill.some("seatkeeper_alarms_raised", 1) {
 			return errors.New("not yet")
 		}
 		return nil
 	})
+	ill["seatkeeper_cluster_info"][0].labels["cluster_id"] = "another"
 	rules := alertRules(t)
 	labelled(t, rules, well, ill)
 	var hour, day []string
 	real := map[string]bool{}
-	for _, a := range []string{"NodeDown", "QuorumAtRisk", "MemberUnhealthy", "PoolFull", "RequestsWait", "LicenceEndsSoon"} {
+	for _, a := range []string{"NodeDown", "QuorumAtRisk", "MemberUnhealthy", "PoolFull", "RequestsWait", "LicenceEndsSoon", "Alarm", "ClustersMixed"} {
 		real["Seatkeeper"+a] = true
 	}
 	for _, r := range rules {

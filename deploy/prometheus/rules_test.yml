@@ -22,6 +22,7 @@ tests:
       - {series: 'seatkeeper_pool_seats{tenant="t", vendor="v", feature="cad", version="1"}', values: '10x40'}
       - {series: 'seatkeeper_pool_seats_in_use{tenant="t", vendor="v", feature="cad", version="1"}', values: '4x40'}
       - {series: 'seatkeeper_pool_seats_reserved{tenant="t", vendor="v", feature="cad", version="1"}', values: '0x40'}
+      - {series: 'seatkeeper_pool_seats_ending{tenant="t", vendor="v", feature="cad", version="1"}', values: '5x60'}
       - {series: 'seatkeeper_pool_expiry_timestamp_seconds{tenant="t", vendor="v", feature="cad", version="1"}', values: '10000000x40'}
     alert_rule_test:
       - {eval_time: 9m, alertname: SeatkeeperNodeDown}
@@ -90,7 +91,7 @@ tests:
       - {series: 'seatkeeper_cluster_is_leader{instance="n2"}', values: '0x50'}
     alert_rule_test:
       - {eval_time: 45s, alertname: SeatkeeperNoLeader}
-      - eval_time: 2m
+      - eval_time: 3m
         alertname: SeatkeeperNoLeader
         exp_alerts:
           - exp_labels: {severity: critical}
@@ -177,6 +178,7 @@ tests:
       - {series: 'seatkeeper_pool_seats_in_use{tenant="t", vendor="v", feature="cad", version="1"}', values: '11x60'}
       - {series: 'seatkeeper_pool_seats_reserved{tenant="t", vendor="v", feature="cad", version="1"}', values: '0x60'}
       - {series: 'seatkeeper_pool_queued{tenant="t", vendor="v", feature="cad", version="1"}', values: '2x60'}
+      - {series: 'seatkeeper_pool_seats_ending{tenant="t", vendor="v", feature="cad", version="1"}', values: '5x60'}
       - {series: 'seatkeeper_pool_expiry_timestamp_seconds{tenant="t", vendor="v", feature="cad", version="1"}', values: '86400x60'}
       - {series: 'seatkeeper_rpc_overloaded_total{class="ask", limit="tenant"}', values: '0+120x60'}
     alert_rule_test:
@@ -199,9 +201,60 @@ tests:
         alertname: SeatkeeperLicenceEndsSoon
         exp_alerts:
           - exp_labels: {severity: warning, tenant: t, feature: cad, version: "1"}
-            exp_annotations: {summary: "cad 1 (t) ends in less than 14 days", action: "Ask the vendor for a new file; seatkeeper license apply takes it without a stop."}
+            exp_annotations: {summary: "5 seats of cad 1 (t) end in less than 14 days", action: "Ask the vendor for a new file; seatkeeper license apply takes it without a stop."}
       - eval_time: 40m
         alertname: SeatkeeperOverloaded
         exp_alerts:
           - exp_labels: {severity: warning, class: ask, limit: tenant}
             exp_annotations: {summary: "Requests of class ask are refused for want of room (tenant)", action: "A client that asks too often, or limits that are too small for this site: config, limits."}
+  - name: a healthy cluster neither hides nor shares the alerts of others
+    interval: 1m
+    input_series:
+      - {series: 'up{job="seatkeeper", cluster="well", instance="well1"}', values: '1x20'}
+      - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="well", instance="well1"}', values: '1x20'}
+      - {series: 'seatkeeper_cluster_voters{job="seatkeeper", cluster="well", instance="well1"}', values: '3x20'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{job="seatkeeper", cluster="well", instance="well1"}', values: '1x20'}
+      - {series: 'seatkeeper_applied_index{job="seatkeeper", cluster="well", instance="well1"}', values: '900000x20'}
+      - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="well", instance="well1", cluster_id="1"}', values: '1x20'}
+      - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="renamed", instance="renamed1", cluster_id="1"}', values: '1x3 stale'}
+      - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="leaderless", instance="leaderless1"}', values: '0x20'}
+      - {series: 'seatkeeper_applied_index{job="seatkeeper", cluster="leaderless", instance="leaderless1"}', values: '5x20'}
+      - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="risky", instance="risky1"}', values: '1x20'}
+      - {series: 'seatkeeper_cluster_voters{job="seatkeeper", cluster="risky", instance="risky1"}', values: '3x20'}
+      - {series: 'seatkeeper_cluster_failure_tolerance{job="seatkeeper", cluster="risky", instance="risky1"}', values: '0x20'}
+      - {series: 'seatkeeper_alarms{job="seatkeeper", cluster="risky", instance="risky1"}', values: '1x20'}
+      - {series: 'seatkeeper_alarms_raised{job="seatkeeper", cluster="risky", instance="risky1", kind="certificate"}', values: '1x20'}
+      - {series: 'up{job="seatkeeper", cluster="down", instance="down1"}', values: '0x20'}
+      - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="gone", instance="gone1", cluster_id="2"}', values: '1x3 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, cluster, kind) (count_over_time(ALERTS{alertstate="firing"}[15m]))
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SeatkeeperNoLeader", cluster="leaderless"}', value: 1}
+          - {labels: '{alertname="SeatkeeperQuorumAtRisk", cluster="risky"}', value: 1}
+          - {labels: '{alertname="SeatkeeperAlarm", cluster="risky", kind="certificate"}', value: 1}
+          - {labels: '{alertname="SeatkeeperNoLeader", cluster="down"}', value: 1}
+          - {labels: '{alertname="SeatkeeperNodeDown", cluster="down"}', value: 1}
+          - {labels: '{alertname="SeatkeeperNoLeader", cluster="gone"}', value: 1}
+  - name: a busy cluster changes its leader between the scrapes of two nodes, each once a minute
+    interval: 15s
+    input_series:
+      - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="a", instance="a1"}', values: '1 _x3 0 _x3 0 _x3 0 _x3 0'}
+      - {series: 'seatkeeper_cluster_is_leader{job="seatkeeper", cluster="a", instance="a2"}', values: '_x3 0 _x3 1 _x3 1 _x3 1'}
+      - {series: 'seatkeeper_applied_index{job="seatkeeper", cluster="a", instance="a1"}', values: '0 _x3 60000 _x3 120000 _x3 180000 _x3 240000'}
+      - {series: 'seatkeeper_applied_index{job="seatkeeper", cluster="a", instance="a2"}', values: '_x3 45000 _x3 105000 _x3 165000 _x3 225000'}
+    promql_expr_test:
+      - expr: count by (alertname, cluster, kind) (count_over_time(ALERTS{alertstate="firing"}[4m]))
+        eval_time: 4m
+        exp_samples: []
+  - name: two clusters under the same labels
+    interval: 1m
+    input_series:
+      - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="a", instance="a1", cluster_id="1"}', values: '1x20'}
+      - {series: 'seatkeeper_cluster_info{job="seatkeeper", cluster="a", instance="a2", cluster_id="2"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SeatkeeperClustersMixed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: seatkeeper, cluster: a}
+            exp_annotations: {summary: "Several clusters have the same labels, and hide each other's alerts", action: "Give the targets of each their own label cluster: metrics.md."}

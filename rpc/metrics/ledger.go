@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"crypto/x509"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,15 +20,15 @@ const maxPoolSeries = 1000
 // the sum.
 type poolMetrics struct {
 	read                               func(func(*lease.Book)) fsm.Status
-	nodeAlarms                         func() []string
+	nodeAlarms                         func() []lease.Alarm
 	total, inUse, reserved, queued     *prometheus.Desc
-	expiring, expiry                   *prometheus.Desc
+	expiring, expiry, ending           *prometheus.Desc
 	sessions, leases, alarms, unlisted *prometheus.Desc
-	unleased, applied                  *prometheus.Desc
+	unleased, applied, raised, info    *prometheus.Desc
 }
 
 // NewLedger collects pools, sessions and alarms at each scrape.
-func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []string) prometheus.Collector {
+func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []lease.Alarm) prometheus.Collector {
 	pool := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("seatkeeper_pool_"+name, help, []string{"tenant", "vendor", "feature", "version"}, nil)
 	}
@@ -41,19 +42,23 @@ func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []stri
 		reserved: pool("seats_reserved", "Free seats kept for somebody."),
 		queued:   pool("queued", "Requests that wait for seats of the pool."),
 		expiring: pool("leases_expiring", "Leases whose heartbeat is late and whose grace runs."),
-		expiry:   pool("expiry_timestamp_seconds", "When the last entitlement ends, in Unix time; absent: never."),
+		expiry:   pool("expiry_timestamp_seconds", "When the next seats end that are not renewed, in Unix time; absent: never."),
+		ending:   pool("seats_ending", "Seats that end then."),
 		sessions: whole("sessions", "Live sessions."),
 		unleased: whole("sessions_unleased", "Sessions that never had a lease, closed ones too while they are remembered."),
 		leases:   whole("leases", "Live leases."),
 		alarms:   whole("alarms", "Alarms that status shows."),
 		unlisted: whole("pools_unlisted", "Pools beyond those that have series here."),
+		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Alarms that status shows, by kind.", []string{"kind"}, nil),
+		info:     prometheus.NewDesc("seatkeeper_cluster_info", "1, with the id of the cluster that this node belongs to.", []string{"cluster_id"}, nil),
 		applied:  whole("applied_index", "Log position that this node has applied."),
 	}
 }
 
 // Describe tells the series there may be.
 func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.queued, m.expiring, m.expiry, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
+	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.queued, m.expiring, m.expiry, m.ending,
+		m.raised, m.info, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
 		to <- d
 	}
 }
@@ -61,12 +66,13 @@ func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
 // Collect reads the node's own state: a scrape costs no leader check.
 func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	var pools []lease.PoolStatus
-	var sessions, unleased, leases, alarms int
+	var sessions, unleased, leases int
+	var alarms []lease.Alarm
 	status := m.read(func(b *lease.Book) {
 		pools = b.Pools("")
 		sessions, leases = b.Counts()
 		unleased, _ = b.Unleased()
-		alarms = len(b.Alarms(""))
+		alarms = b.Raised("")
 	})
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
@@ -75,7 +81,18 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	gauge(m.sessions, float64(sessions))
 	gauge(m.unleased, float64(unleased))
 	gauge(m.leases, float64(leases))
-	gauge(m.alarms, float64(alarms+len(m.nodeAlarms())))
+	alarms = append(alarms, m.nodeAlarms()...)
+	gauge(m.alarms, float64(len(alarms)))
+	byKind := map[string]float64{}
+	for _, a := range alarms {
+		byKind[a.Kind]++
+	}
+	for kind, n := range byKind {
+		gauge(m.raised, n, kind)
+	}
+	if status.ClusterID != "" {
+		gauge(m.info, 1, status.ClusterID)
+	}
 	gauge(m.unlisted, float64(max(0, len(pools)-maxPoolSeries)))
 	// Pools that differ in what is no label are told together: a series may come once.
 	type key struct{ tenant, vendor, feature, version string }
@@ -92,9 +109,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		}
 		s.Total, s.InUse, s.Reserved = s.Total+p.Total, s.InUse+p.InUse, s.Reserved+p.Reserved
 		s.Queued, s.Expiring = s.Queued+p.Queued, s.Expiring+p.Expiring
-		if p.Expiry == 0 || s.Expiry != 0 && p.Expiry > s.Expiry {
-			s.Expiry = p.Expiry
-		}
+		s.Ends = slices.Concat(s.Ends, p.Ends)
 	}
 	for _, k := range order {
 		p, labels := sums[k], []string{k.tenant, k.vendor, k.feature, k.version}
@@ -103,10 +118,23 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		gauge(m.reserved, float64(p.Reserved), labels...)
 		gauge(m.queued, float64(p.Queued), labels...)
 		gauge(m.expiring, float64(p.Expiring), labels...)
-		if p.Expiry != 0 {
-			gauge(m.expiry, float64(p.Expiry)/float64(time.Second/time.Millisecond), labels...)
+		if at, seats := firstEnd(p.Ends); seats > 0 {
+			gauge(m.ending, float64(seats), labels...)
+			gauge(m.expiry, float64(at)/float64(time.Second/time.Millisecond), labels...)
 		}
 	}
+}
+
+func firstEnd(ends []lease.End) (at lease.Calendar, seats int) {
+	for _, e := range ends {
+		if at == 0 || e.At < at {
+			at, seats = e.At, 0
+		}
+		if e.At == at {
+			seats += e.Seats
+		}
+	}
+	return at, seats
 }
 
 // certificateEnds tells when the certificates that this node uses now end.
