@@ -47,10 +47,13 @@ type serviceMonitor struct {
 		} `json:"selector"`
 		Endpoints []struct {
 			Port, Path, Interval, Scheme string
+			Relabelings                  []struct{ TargetLabel, Replacement string }
 			TLSConfig                    *struct {
 				CA struct {
 					Secret struct{ Name, Key string } `json:"secret"`
 				} `json:"ca"`
+				Cert       struct{ Secret struct{ Name, Key string } }
+				KeySecret  struct{ Name, Key string }
 				ServerName string `json:"serverName"`
 			} `json:"tlsConfig"`
 			Authorization *struct {
@@ -190,6 +193,19 @@ func TestChartRendersToTheTypesOfKubernetes(t *testing.T) {
 			mountsWhatItNames(t, r)
 			mayDoLittle(t, r)
 		})
+	}
+}
+
+func TestServiceMonitorNamesItsClusterAndShowsACertificateWhereOneIsRequired(t *testing.T) {
+	for values, secret := range map[string]string{
+		"serviceMonitor: {enabled: true}":                                                "",
+		"serviceMonitor: {enabled: true}\ntls: {clientCerts: required}":                  "seatkeeper-tls",
+		"serviceMonitor: {enabled: true, certSecret: own}\ntls: {clientCerts: required}": "own",
+	} {
+		e := mustRender(t, values).monitor.Spec.Endpoints[0]
+		if e.TLSConfig.Cert.Secret.Name != secret || e.TLSConfig.KeySecret.Name != secret || fmt.Sprint(e.Relabelings) != "[{cluster seatkeeper}]" {
+			t.Errorf("%s: %+v, %+v", values, e.TLSConfig, e.Relabelings)
+		}
 	}
 }
 

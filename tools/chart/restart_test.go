@@ -71,7 +71,7 @@ func TestChartKeepsAMajorityWhileItsPodsAreRestarted(t *testing.T) {
 			t.Errorf("readiness probe %v", ready)
 		}
 		// A log to replay must not be taken for a hang.
-		if p := c.StartupProbe; time.Duration(p.PeriodSeconds*p.FailureThreshold)*time.Second < 2*time.Minute {
+		if p := c.StartupProbe; time.Duration(p.PeriodSeconds*p.FailureThreshold)*time.Second < 10*time.Minute {
 			t.Errorf("a pod has %d × %d s to start", p.FailureThreshold, p.PeriodSeconds)
 		}
 		if claim := spec.VolumeClaimTemplates[0]; claim.Name != "data" || spec.PersistentVolumeClaimRetentionPolicy.WhenDeleted != appsv1.RetainPersistentVolumeClaimRetentionPolicyType {

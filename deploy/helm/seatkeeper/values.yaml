@@ -83,6 +83,9 @@ serviceMonitor:
   labels: {}
   # Secret with a viewer's token under the key "token".
   tokenSecret: ""
+  # Secret with a client's tls.crt and tls.key, for tls.clientCerts: required. Better give one:
+  # the default is that of the nodes, with which Prometheus could pass for a node.
+  certSecret: ""
 
 serviceAccount:
   annotations: {}

@@ -10,7 +10,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # The alert rules and the Grafana dashboard ask for job="seatkeeper", whatever the release is called.
+  # The alert rules ask for job="seatkeeper", whatever the release is called.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:
@@ -20,14 +20,27 @@ spec:
     - port: api
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
+      relabelings:
+        - targetLabel: cluster
+          replacement: {{ include "seatkeeper.name" . | quote }}
       {{- if .Values.tls.enabled }}
+      {{- $nodes := .Values.tls.existingSecret | default (printf "%s-tls" (include "seatkeeper.name" .)) }}
       scheme: https
       tlsConfig:
         ca:
           secret:
-            name: {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "seatkeeper.name" .)) }}
+            name: {{ $nodes }}
             key: ca.crt
         serverName: {{ .Values.tls.peerName }}
+        {{- if or .Values.serviceMonitor.certSecret (eq .Values.tls.clientCerts "required") }}
+        cert:
+          secret:
+            name: {{ .Values.serviceMonitor.certSecret | default $nodes }}
+            key: tls.crt
+        keySecret:
+          name: {{ .Values.serviceMonitor.certSecret | default $nodes }}
+          key: tls.key
+        {{- end }}
       {{- end }}
       {{- with .Values.serviceMonitor.tokenSecret }}
       authorization:

@@ -112,7 +112,8 @@ spec:
               command: [/usr/bin/seatkeeper, health, --config, /etc/seatkeeper/seatkeeper.yaml, --live]
             periodSeconds: 2
             timeoutSeconds: 5
-            failureThreshold: 150
+            # Ten minutes, as under systemd: reading a large state takes its time.
+            failureThreshold: 300
           livenessProbe:
             exec:
               command: [/usr/bin/seatkeeper, health, --config, /etc/seatkeeper/seatkeeper.yaml, --live]
