@@ -140,8 +140,12 @@ bench: build peers-build ## measure beside etcd and Redis in turn, write docs/be
 	@bin/peers compare $(if $(RESUME),-resume) -seatkeeper bin/seatkeeper \
 	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
 
+.PHONY: third-party
+third-party: ## collect the licence texts of all that is linked into bin/third-party.txt, for packages and images
+	@mkdir -p bin && CGO_ENABLED=0 GOOS=linux deploy/third-party.sh ./cmd/seatkeeper > bin/third-party.txt
+
 .PHONY: packages
-packages: build $(TOOLS)/nfpm ## Debian and RPM packages for amd64 and arm64 in bin/packages
+packages: build third-party $(TOOLS)/nfpm ## Debian and RPM packages for amd64 and arm64 in bin/packages
 	@rm -rf bin/packages && mkdir -p bin/packages/completion
 	@bin/seatkeeper completion bash > bin/packages/completion/seatkeeper.bash
 	@bin/seatkeeper completion zsh > bin/packages/completion/_seatkeeper
@@ -186,11 +190,11 @@ image-check: ## build the image twice, and run it in an otherwise empty root (ro
 	@cd tools/image && go vet . && go test -count=1 .
 
 .PHONY: image
-image: $(TOOLS)/image ## container images for amd64 and arm64 in bin/image, for docker load; needs no Docker
+image: third-party $(TOOLS)/image ## container images for amd64 and arm64 in bin/image, for docker load; needs no Docker
 	@rm -rf bin/image && mkdir -p bin/image
 	@for arch in amd64 arm64; do \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/image/seatkeeper-$$arch ./cmd/seatkeeper && \
-	  $(TOOLS)/image -binary bin/image/seatkeeper-$$arch -arch $$arch -version $(VERSION) -out bin/image/seatkeeper-$(VERSION)-linux-$$arch.tar || exit 1; \
+	  $(TOOLS)/image -binary bin/image/seatkeeper-$$arch -licences bin/third-party.txt -arch $$arch -version $(VERSION) -out bin/image/seatkeeper-$(VERSION)-linux-$$arch.tar || exit 1; \
 	done
 
 .PHONY: check

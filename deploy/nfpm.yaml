@@ -63,6 +63,8 @@ contents:
     file_info: {mode: 0644}
   - {src: deploy/prometheus/rules.yml, dst: /usr/share/doc/seatkeeper/prometheus-rules.yml, file_info: {mode: 0644}}
   - {src: deploy/grafana/seatkeeper.json, dst: /usr/share/doc/seatkeeper/grafana.json, file_info: {mode: 0644}}
+  - {src: bin/third-party.txt, dst: /usr/share/doc/seatkeeper/copyright, file_info: {mode: 0644}}
+  - {src: docs/alarms.md, dst: /usr/share/doc/seatkeeper/alarms.md, file_info: {mode: 0644}}
   - {src: docs/metrics.md, dst: /usr/share/doc/seatkeeper/metrics.md, file_info: {mode: 0644}}
   - {src: docs/runbook.md, dst: /usr/share/doc/seatkeeper/RUNBOOK.md, file_info: {mode: 0644}}
   - {src: docs/agent.md, dst: /usr/share/doc/seatkeeper/agent.md, file_info: {mode: 0644}}

@@ -3,6 +3,7 @@ package deploy_test
 import (
 	"archive/tar"
 	"bytes"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
 	"io"
@@ -68,6 +69,20 @@ func TestDebianPackageHasAllThatItsDocumentsName(t *testing.T) {
 	for _, script := range []string{"postinst", "prerm", "postrm"} {
 		if out, err := exec.Command("sh", "-n", filepath.Join(root, "DEBIAN", script)).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v %s", script, err, out)
+		}
+	}
+}
+
+func TestPackagesHoldTheLicenceOfEveryModuleInTheProgram(t *testing.T) {
+	root := unpacked(t)
+	texts, err := os.ReadFile(filepath.Join(root, "usr/share/doc/seatkeeper/copyright"))
+	program, infoErr := buildinfo.ReadFile(filepath.Join(root, "usr/bin/seatkeeper"))
+	if err := errors.Join(err, infoErr); err != nil || len(program.Deps) == 0 {
+		t.Fatal("no texts, or no modules: ", err)
+	}
+	for _, m := range program.Deps {
+		if !bytes.Contains(texts, fmt.Appendf(nil, "= %s@%s: ", m.Path, m.Version)) {
+			t.Errorf("%s is missing", m.Path)
 		}
 	}
 }
@@ -140,6 +155,7 @@ var inPackages = map[string]string{
 	"usr/lib/systemd/user/seatkeeper-agent.service": "0644", "usr/lib/sysusers.d/seatkeeper.conf": "0644",
 	"usr/share/bash-completion/completions/seatkeeper": "0644", "usr/share/fish/vendor_completions.d/seatkeeper.fish": "0644",
 	"usr/share/doc/seatkeeper/RUNBOOK.md": "0644", "usr/share/doc/seatkeeper/agent.md": "0644",
+	"usr/share/doc/seatkeeper/copyright": "0644", "usr/share/doc/seatkeeper/alarms.md": "0644",
 	"usr/share/doc/seatkeeper/configuration.md": "0644", "usr/share/doc/seatkeeper/install.md": "0644",
 	"usr/share/doc/seatkeeper/metrics.md": "0644", "usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
 	"usr/share/doc/seatkeeper/examples/client.sh": "0755", "usr/share/doc/seatkeeper/examples/sidecar.yaml": "0644",

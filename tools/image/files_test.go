@@ -18,11 +18,12 @@ import (
 var inImage = map[string]string{
 	"etc/": "0755 0:0", "etc/group": "0644 0:0", "etc/passwd": "0644 0:0", "etc/seatkeeper/": "0755 0:0",
 	"tmp/": "1777 0:0", "usr/": "0755 0:0", "usr/bin/": "0755 0:0", "usr/bin/seatkeeper": "0755 0:0",
+	"usr/share/": "0755 0:0", "usr/share/doc/": "0755 0:0", "usr/share/doc/seatkeeper/": "0755 0:0", "usr/share/doc/seatkeeper/copyright": "0644 0:0",
 	"var/": "0755 0:0", "var/lib/": "0755 0:0", "var/lib/seatkeeper/": "0700 65532:65532",
 }
 
 func TestImageHoldsTheseFilesAndNoOthers(t *testing.T) {
-	img, err := build([]byte("the program"), "arm64", "v1.2.3")
+	img, err := build([]byte("the program"), []byte("its licences"), "arm64", "v1.2.3")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +64,7 @@ func TestImageHoldsTheseFilesAndNoOthers(t *testing.T) {
 
 // How the image is run is said in its documents, the chart and the compose file.
 func TestImageIsRunAsItsDocumentsSay(t *testing.T) {
-	img, err := build([]byte("the program"), "arm64", "v1.2.3")
+	img, err := build([]byte("the program"), []byte("its licences"), "arm64", "v1.2.3")
 	if err != nil {
 		t.Fatal(err)
 	}

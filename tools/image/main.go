@@ -33,17 +33,18 @@ var epoch = time.Unix(0, 0).UTC()
 
 func main() {
 	binary := flag.String("binary", "", "the static binary")
+	licences := flag.String("licences", "", "the licence texts of what is linked into it")
 	arch := flag.String("arch", "", "amd64 or arm64")
 	version := flag.String("version", "", "the image's tag")
 	out := flag.String("out", "", "the tarball to write")
 	flag.Parse()
-	if err := write(*binary, *arch, *version, *out); err != nil {
+	if err := write(*binary, *licences, *arch, *version, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
 		os.Exit(1)
 	}
 }
 
-func write(binary, arch, version, out string) error {
+func write(binary, licences, arch, version, out string) error {
 	tag, err := name.NewTag("seatkeeper:"+version, name.WeakValidation)
 	if err != nil {
 		return err
@@ -52,7 +53,11 @@ func write(binary, arch, version, out string) error {
 	if err != nil {
 		return err
 	}
-	img, err := build(program, arch, version)
+	texts, err := os.ReadFile(licences)
+	if err != nil {
+		return err
+	}
+	img, err := build(program, texts, arch, version)
 	if err != nil {
 		return err
 	}
@@ -94,8 +99,8 @@ func static(path, arch string) ([]byte, error) {
 }
 
 // build makes the image: one layer, and how it is run.
-func build(program []byte, arch, version string) (v1.Image, error) {
-	files, err := layer(program)
+func build(program, licences []byte, arch, version string) (v1.Image, error) {
+	files, err := layer(program, licences)
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +143,7 @@ func config(img v1.Image, arch, version string) *v1.ConfigFile {
 }
 
 // layer is the file system: the binary, its user, and folders that it may write to.
-func layer(program []byte) ([]byte, error) {
+func layer(program, licences []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	var errs []error
@@ -158,6 +163,10 @@ func layer(program []byte) ([]byte, error) {
 	dir("usr", 0o755, 0)
 	dir("usr/bin", 0o755, 0)
 	file("usr/bin/seatkeeper", 0o755, program)
+	dir("usr/share", 0o755, 0)
+	dir("usr/share/doc", 0o755, 0)
+	dir("usr/share/doc/seatkeeper", 0o755, 0)
+	file("usr/share/doc/seatkeeper/copyright", 0o644, licences)
 	dir("var", 0o755, 0)
 	dir("var/lib", 0o755, 0)
 	// A new volume takes over owner and mode from here.

@@ -39,7 +39,7 @@ func program(t *testing.T) string {
 func image(t *testing.T, binary, version string) string {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "seatkeeper.tar")
-	if err := write(binary, "amd64", version, out); err != nil {
+	if err := write(binary, os.DevNull, "amd64", version, out); err != nil {
 		t.Fatal(err)
 	}
 	return out
@@ -73,7 +73,7 @@ func TestImageTakesStaticBinariesOfItsMachineOnly(t *testing.T) {
 		{"no tag", "/bin/sh", "amd64", "a b", "tag"},
 	} {
 		out := filepath.Join(t.TempDir(), "x.tar")
-		err := write(c.binary, c.arch, c.version, out)
+		err := write(c.binary, os.DevNull, c.arch, c.version, out)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want an error with %q", c.name, err, c.want)
 		}

@@ -1,0 +1,29 @@
+#!/bin/sh
+# third-party.sh [BUILD-FLAG...] PACKAGE...: prints the licence texts of Go and of all modules
+# linked into the packages. It fails if one has none, because it could not be passed on then.
+set -eu
+export LC_ALL=C
+
+# texts NAME DIR: all below DIR, because some modules hold code of others under its own licence.
+texts() {
+  files=$(cd "$2" && find . -name testdata -prune -o -type f ! -name '*.go' \
+    \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' -o -iname patents \) -print | sort)
+  if [ -z "$files" ]; then
+    echo "$1 has no licence text in $2" >&2
+    exit 1
+  fi
+  echo "$files" | while read -r file; do
+    printf '\n======== %s: %s\n\n' "$1" "${file#./}"
+    cat "$2/$file"
+  done
+}
+
+modules=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' "$@")
+echo 'Seatkeeper contains the software below, unchanged. To get the source of a module:'
+echo 'go mod download -json MODULE@VERSION'
+printf '\n======== %s: LICENSE\n\n' "$(go env GOVERSION)"
+# Some distributions move Go's own; the modules that it vendors have the same.
+cat "$(go env GOROOT)/LICENSE" 2>/dev/null || cat "$(go env GOROOT)/src/vendor/golang.org/x/sys/LICENSE"
+echo "$modules" | sort -u | while read -r module dir; do
+  [ -z "$module" ] || texts "$module" "$dir"
+done
