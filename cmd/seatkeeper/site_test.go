@@ -174,7 +174,7 @@ func (s *site) install(changes ...string) {
 	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
 	s.sh(adapt(blocks[0] + blocks[1]))
 	s.until(on("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
-	s.sh(blocks[2] + "\nseatkeeper checkout cad --user ann --host ws1")
+	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")
 }
 
 // setUp follows "Set up another machine".

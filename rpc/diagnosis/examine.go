@@ -39,6 +39,9 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	if d.node == nil {
 		return nil, errNoNode
 	}
+	if d.process.CheckFiles != nil {
+		d.process.CheckFiles()
+	}
 	node := d.node
 	var alarms []lease.Alarm
 	st := node.ReadStale(func(b *lease.Book) { alarms = b.Raised("") })

@@ -44,6 +44,8 @@ type Process struct {
 	Settings func() []Setting
 	// Certificates are the node's own, first, and those of its CA.
 	Certificates func() []*x509.Certificate
+	// CheckFiles brings the node's alarms about its files up to date, in bounded time.
+	CheckFiles func()
 	// Log is what Monitor reads.
 	Log *logbook.Book
 }

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -75,7 +76,11 @@ func (d *Doctor) judgeHandshake(v *Visit) {
 		d.Fail("tls", v.address, v.address+" speaks plain text, and was asked by https", "write its address without https://, or set tls.cert, tls.key and tls.ca on the node")
 		return
 	}
-	d.Fail("tls", v.address, fmt.Sprintf("no TLS handshake with %s: %v", v.address, v.tlsErr), "on that host: seatkeeper doctor --config FILE looks at its certificate and key")
+	do := "on that host: seatkeeper doctor --config FILE looks at its certificate and key"
+	if errors.Is(v.tlsErr, context.DeadlineExceeded) {
+		do = "if seatkeeper doctor --config FILE gets an answer on that host, large packets are lost on the way (MTU): ping -M do -s 1472 HOST tries it"
+	}
+	d.Fail("tls", v.address, fmt.Sprintf("no TLS handshake with %s: %v", v.address, v.tlsErr), do)
 }
 
 // judgeChain looks at what the node shows. It returns false where a client would refuse it.

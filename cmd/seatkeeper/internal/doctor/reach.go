@@ -132,6 +132,11 @@ func (d *Doctor) judgeCauses(nodes []*Visit, names map[string]string) (explained
 			}
 		}
 	}
+	for id := range moved {
+		for _, p := range d.node(id).GetProbes() {
+			explained[p] = explained[p] || p.Port == "gossip_udp" // the answers go to where it was
+		}
+	}
 	return explained
 }
 

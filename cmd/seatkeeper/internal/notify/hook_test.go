@@ -43,11 +43,14 @@ func TestACommandGetsTheNoticeAsDataAndNoSecret(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("SEATKEEPER_GOSSIP_KEY", "secret")
 	run := func(ctx context.Context, command string) error {
-		var hook config.Notify
-		if _, wrong := config.DecodeYAML([]byte("command: "+command), &hook); wrong != nil {
-			t.Fatal(wrong)
+		if err := os.WriteFile("node.yaml", []byte("notify:\n  command: "+command), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		return Deliver(ctx, hook, sample)
+		l, err := config.Load("node.yaml", os.LookupEnv, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return Deliver(ctx, l.Notify, sample)
 	}
 	err := run(t.Context(), `(cat; echo "$SEATKEEPER_NOTICE_TEXT$SEATKEEPER_GOSSIP_KEY") >out`)
 	body, _ := json.Marshal(sample)

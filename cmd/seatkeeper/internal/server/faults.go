@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
@@ -16,28 +18,44 @@ import (
 // How often a node looks for what it would otherwise notice at its next start, or under load.
 const (
 	fileLook = 2 * time.Second
+	fileWait = time.Second
 	pathLook = 10 * time.Second
 	// pathTries in a row must fail: a path that only loses packets now and then has no MTU hole.
 	pathTries = 3
 )
 
-// watchFaults keeps the node's alarms about itself current until ctx ends. Each check has its own
-// goroutine, so that a hung disk hides nothing else.
-func watchFaults(ctx context.Context, node *cluster.Node, dataDir string, keys *certs.Files) {
-	watch := func(kind string, every time.Duration, check func() error) {
+// watchFaults keeps the node's alarms about itself current until ctx ends.
+func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func()) {
+	repeat := func(every time.Duration, check func()) {
 		for {
 			select {
 			case <-time.After(every):
-				node.SetFault(kind, check())
+				check()
 			case <-ctx.Done():
 				return
 			}
 		}
 	}
-	go watch(cluster.FaultDataDir, fileLook, func() error { return storage.CheckPresent(dataDir, node.ID()) })
-	go watch(cluster.FaultMTU, pathLook, func() error { return checkPaths(ctx, node) })
-	if keys != nil {
-		go watch(cluster.FaultCertificate, fileLook, keys.Check)
+	go repeat(fileLook, checkFiles)
+	go repeat(pathLook, func() { node.SetFault(cluster.FaultMTU, checkPaths(ctx, node)) })
+}
+
+// fileChecker returns what updates the alarms about the node's files. A hung disk costs it one
+// goroutine, and its callers fileWait.
+func fileChecker(node *cluster.Node, dataDir string, keys *certs.Files) func() {
+	var checking singleflight.Group
+	check := func() (any, error) {
+		if keys != nil {
+			node.SetFault(cluster.FaultCertificate, keys.Check())
+		}
+		node.SetFault(cluster.FaultDataDir, storage.CheckPresent(dataDir, node.ID()))
+		return nil, nil
+	}
+	return func() {
+		select {
+		case <-checking.DoChan("", check):
+		case <-time.After(fileWait):
+		}
 	}
 }
 

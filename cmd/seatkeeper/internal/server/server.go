@@ -127,6 +127,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: book},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
+	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
 	if keys != nil {
 		served.TLS, served.PeerTLS, served.PeerName = keys.API(), keys.DialNode, l.TLS.NodeName()
 		served.Diagnosis.Certificates = keys.Shown
@@ -138,7 +139,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	node.SetTrustedKeys(l.TrustedKeys)
-	watchFaults(watching, node, l.DataDir, keys)
+	watchFaults(watching, node, served.Diagnosis.CheckFiles)
 	go notify.New(node, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if l.Backups.Dir != "" {
 		keeper, err := newBackupKeeper(&l.Backups, node, log.Named("backup"), registry)
