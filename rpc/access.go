@@ -3,7 +3,6 @@ package rpc
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"regexp"
@@ -14,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -103,12 +103,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	text := ""
 	switch id, digest := by.GetTokenId(), by.GetTokenDigest(); {
 	case id == "" && len(digest) == 0:
-		var id [access.IDBytes]byte
-		var secret [access.SecretBytes]byte
-		rand.Read(id[:])
-		rand.Read(secret[:])
-		text = access.Text(id, secret)
-		x.ID, x.Digest, _ = access.Parse(text)
+		text = auth.Mint(&x)
 	case !hexID.MatchString(id) || len(digest) != len(x.Digest):
 		return nil, "", apierror.Invalid("token_id has 16 hexadecimal digits, token_digest the 32 bytes of a SHA-256")
 	default:

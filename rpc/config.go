@@ -14,6 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
+	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
 // Limits of the API, each with its reason. Those an operator may want to change
@@ -94,6 +95,8 @@ type Config struct {
 	// ConfirmReset says (nil) that whoever has the machine of this node asked for an admin's
 	// token with this id and digest, at most once for each. Nil: nobody can.
 	ConfirmReset func(tokenID string, digest []byte) error
+	// SignIn is the OpenID Connect provider, if there is one.
+	SignIn signin.Config
 
 	// Diagnosis is what those who look for trouble are told beside what the node knows.
 	Diagnosis diagnosis.Process

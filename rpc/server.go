@@ -29,6 +29,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 	"github.com/seatkeeper/seatkeeper/rpc/reports"
+	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
 // Server serves the API of one node.
@@ -108,10 +109,12 @@ func New(cfg Config) (*Server, error) {
 		}
 	}
 	local := gateway.NewInProcess(s.intercept)
+	signIn := signin.New(cfg.SignIn, cfg.Node, callerOf, cfg.Logger)
 	for _, r := range []grpc.ServiceRegistrar{s.grpc, local} {
 		pb.RegisterSeatsServer(r, &seats{s: s})
 		pb.RegisterClusterServer(r, &clusterService{s: s})
 		pb.RegisterAccessServer(r, &accessService{s: s})
+		pb.RegisterSignInServer(r, signIn)
 		pb.RegisterBorrowingServer(r, &borrowing{s: s})
 		pb.RegisterHistoryServer(r, s.reports)
 		pb.RegisterPoliciesServer(r, &policyService{s: s})

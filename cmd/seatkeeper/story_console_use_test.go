@@ -136,7 +136,7 @@ func TestDashboardByRole(t *testing.T) {
 	signOut := func() {
 		t.Helper()
 		p.do(chromedp.Click(chromedp.ID("leave")))
-		p.waitFor("the door", `document.getElementById('door').open && !sessionStorage.length`)
+		p.waitFor("the door", `document.getElementById('door').open && !localStorage.getItem('seatkeeper-token')`)
 	}
 
 	p.do(chromedp.Navigate("http://" + s.Nodes[0].API + "/ui/#allocations?search=ann"))

@@ -38,6 +38,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		pb.RegisterSeatsHandlerClient(ctx, api, pb.NewSeatsClient(conn)),
 		pb.RegisterClusterHandlerClient(ctx, api, pb.NewClusterClient(conn)),
 		pb.RegisterAccessHandlerClient(ctx, api, pb.NewAccessClient(conn)),
+		pb.RegisterSignInHandlerClient(ctx, api, pb.NewSignInClient(conn)),
 		pb.RegisterBorrowingHandlerClient(ctx, api, pb.NewBorrowingClient(conn)),
 		pb.RegisterHistoryHandlerClient(ctx, api, pb.NewHistoryClient(conn)),
 		pb.RegisterPoliciesHandlerClient(ctx, api, pb.NewPoliciesClient(conn)),

@@ -3,9 +3,13 @@
 
 const STORE = 'seatkeeper-token';
 
+// The tabs of a browser share the token. It is no cookie, which other ports of the host would get too.
 export const token = {
-  get: () => sessionStorage.getItem(STORE) ?? '',
-  set: (value) => (value ? sessionStorage.setItem(STORE, value) : sessionStorage.removeItem(STORE)),
+  get: () => localStorage.getItem(STORE) ?? '',
+  /** @param {string} value */
+  set: (value) => (value ? localStorage.setItem(STORE, value) : localStorage.removeItem(STORE)),
+  /** @param {() => void} listener is called when another tab signs in or out */
+  onChange: (listener) => addEventListener('storage', (e) => { if (e.key === STORE || e.key === null) listener(); }),
 };
 
 // Problem is a refusal of the API.

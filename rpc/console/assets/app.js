@@ -9,7 +9,7 @@ import { leases } from './leases.js';
 import { licences } from './licences.js';
 import { cluster } from './cluster.js';
 import { waiting, policy } from './more.js';
-import { signIn } from './signin.js';
+import { signIn, signOut } from './signin.js';
 
 const $ = (id) => document.getElementById(id);
 
@@ -49,7 +49,7 @@ class App {
     window.addEventListener('popstate', () => { if (location.hash === this.at) this.route(); }); // another page of the same list
     document.addEventListener('keydown', (e) => this.key(e));
     document.querySelector('.skip').addEventListener('click', (e) => { e.preventDefault(); $('main').focus(); });
-    $('leave').addEventListener('click', () => { token.set(''); location.reload(); });
+    $('leave').addEventListener('click', signOut);
     $('leave').hidden = !token.get();
     this.door = signIn((value) => { token.set(value); location.reload(); });
     document.body.append(this.door.el);

@@ -45,6 +45,7 @@ type Config struct {
 	DebugLogFile string    `yaml:"debug_log_file"`
 	TLS          TLS       `yaml:"tls"`
 	ACL          ACL       `yaml:"acl"`
+	OIDC         OIDC      `yaml:"oidc"`
 	Insecure     bool      `yaml:"insecure"`
 	Limits       Limits    `yaml:"limits"`
 	Snapshots    Snapshots `yaml:"snapshots"`
@@ -218,6 +219,7 @@ func Default() Config {
 		Gossip:          Gossip{Bind: loopback(GossipPort)},
 		BootstrapExpect: 1,
 		TLS:             TLS{ClientCerts: ClientCertsNone, PeerName: DefaultPeerName},
+		OIDC:            defaultOIDC(),
 		Log:             Log{Level: "info", Format: "text"},
 		Limits: Limits{
 			InFlightPerTenant: admission.DefaultInFlight, InFlightShared: admission.DefaultInFlightShared,
@@ -279,6 +281,7 @@ func (c *Config) Validate() []Problem {
 	}
 	c.validateMembership(bad)
 	c.validateTLS(bad)
+	c.OIDC.validate(c.ACL, bad)
 	for i, k := range c.TrustedKeys {
 		if _, err := license.VendorOf(k); err != nil {
 			bad(fmt.Sprintf("trusted_keys[%d]", i), "%v", err)

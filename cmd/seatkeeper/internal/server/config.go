@@ -235,6 +235,23 @@ tls:
 acl:
   required: {{.ACL.Required}}
 
+# People sign in to the dashboard by OpenID Connect. The lists are values of roles_claim.
+# oidc:
+#   issuer: https://id.example.com
+#   client_id: seatkeeper
+#   client_secret: ""
+#   ca: ""
+#   scopes: [profile, email]
+#   valid_for: 12h
+#   name_claim: preferred_username
+#   roles_claim: groups
+#   admins: [licence-admins]
+#   operators: []
+#   viewers: [staff]
+#   vendors: []
+#   tenant_claim: ""
+#   all_tenants: []
+
 # A server that other hosts can reach needs TLS, and tokens or client certificates. It
 # starts without them only with true.
 insecure: {{.Insecure}}

@@ -76,6 +76,10 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	defer signal.Stop(stopped)
 	reloads, stopReloads := a.CatchReloads()
 	defer stopReloads()
+	signIn, err := l.OIDC.Settings()
+	if err != nil {
+		return cli.Exitf(cli.ExitConfig, "%w", err)
+	}
 
 	log := NewLogger(l.Log, a.Stderr)
 	book := logbook.New(log.GetLevel())
@@ -123,7 +127,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Node: node, Version: cli.BuildVersion(), TrustedKeys: l.TrustedKeys,
 		Limits: inFlight(&l.Limits), Connections: l.Limits.Connections, Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
 		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // four exchanges on a new connection
-		TokensRequired: l.ACL.Required, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
+		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: book},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}

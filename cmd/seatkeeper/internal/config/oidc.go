@@ -1,0 +1,82 @@
+package config
+
+import (
+	"crypto/x509"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/rpc/signin"
+)
+
+// OIDC lets people sign in to the dashboard by OpenID Connect; see signin.Config.
+type OIDC struct {
+	Issuer       string   `yaml:"issuer"`
+	ClientID     string   `yaml:"client_id"`
+	ClientSecret string   `yaml:"client_secret" secret:"true"`
+	CA           string   `yaml:"ca"`
+	Scopes       []string `yaml:"scopes"`
+	ValidFor     string   `yaml:"valid_for"`
+	NameClaim    string   `yaml:"name_claim"`
+	RolesClaim   string   `yaml:"roles_claim"`
+	Admins       []string `yaml:"admins"`
+	Operators    []string `yaml:"operators"`
+	Viewers      []string `yaml:"viewers"`
+	Vendors      []string `yaml:"vendors"`
+	TenantClaim  string   `yaml:"tenant_claim"`
+	AllTenants   []string `yaml:"all_tenants"`
+}
+
+// maxSignIn bounds how long a person keeps a role that the provider has taken away.
+const maxSignIn = 30 * 24 * time.Hour
+
+func defaultOIDC() OIDC {
+	return OIDC{Scopes: []string{"profile", "email"}, ValidFor: "12h", NameClaim: "preferred_username", RolesClaim: "groups"}
+}
+
+func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
+	hasRoles := len(slices.Concat(o.Admins, o.Operators, o.Viewers, o.Vendors)) > 0
+	if o.Issuer == "" && o.ClientID == "" && !hasRoles {
+		return
+	}
+	if u, err := url.Parse(o.Issuer); err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && (u.Scheme != "http" || !IsLoopback(u.Hostname())) {
+		bad("oidc.issuer", "give the provider's https:// address, exactly as it names itself")
+	}
+	if !acl.Required {
+		bad("oidc.issuer", "needs acl.required: true, or a cluster without tokens would let everybody in")
+	}
+	if o.ClientID == "" {
+		bad("oidc.client_id", "must be the id under which the provider knows this cluster")
+	}
+	if d, err := time.ParseDuration(o.ValidFor); err != nil || d < time.Minute || d > maxSignIn {
+		bad("oidc.valid_for", "%q: use 1m to %.0fh", o.ValidFor, maxSignIn.Hours())
+	}
+	if !hasRoles || o.RolesClaim == "" {
+		bad("oidc.roles_claim", "nobody could sign in: list values of this claim in oidc.admins, operators, viewers or vendors")
+	}
+	if len(o.AllTenants) > 0 && o.TenantClaim == "" {
+		bad("oidc.all_tenants", "needs oidc.tenant_claim: without it everybody acts for all tenants")
+	}
+}
+
+// Settings reads the file that a valid OIDC names.
+func (o *OIDC) Settings() (signin.Config, error) {
+	cfg := signin.Config{Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Rules: signin.Rules{
+		NameClaim: o.NameClaim, RolesClaim: o.RolesClaim, TenantClaim: o.TenantClaim, AllTenants: o.AllTenants,
+		Admins: o.Admins, Operators: o.Operators, Viewers: o.Viewers, Vendors: o.Vendors,
+	}}
+	cfg.ValidFor, _ = time.ParseDuration(o.ValidFor)
+	if o.CA == "" {
+		return cfg, nil
+	}
+	pem, err := files.ReadLimited(o.CA, maxConfigBytes)
+	if err != nil {
+		return cfg, fmt.Errorf("oidc.ca: %s: %s", o.CA, files.Message(err))
+	}
+	if cfg.Roots = x509.NewCertPool(); !cfg.Roots.AppendCertsFromPEM(pem) {
+		return cfg, fmt.Errorf("oidc.ca: %s holds no certificate: give a PEM file", o.CA)
+	}
+	return cfg, nil
+}

@@ -1,0 +1,25 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestHalfASignInIsRefused(t *testing.T) {
+	for want, change := range map[string]func(*Config){
+		"https://":       func(c *Config) { c.OIDC.Issuer = "http://id.example.com" },
+		"oidc.issuer":    func(c *Config) { c.OIDC.Issuer = "" },
+		"acl.required":   func(c *Config) { c.ACL.Required = false },
+		"oidc.client_id": func(c *Config) { c.OIDC.ClientID = "" },
+		"1m to 720h":     func(c *Config) { c.OIDC.ValidFor = "0s" },
+		"nobody could":   func(c *Config) { c.OIDC.Viewers = nil },
+		"tenant_claim":   func(c *Config) { c.OIDC.AllTenants = []string{"it"} },
+	} {
+		c := Default()
+		c.ACL.Required, c.OIDC.Issuer, c.OIDC.ClientID, c.OIDC.Viewers = true, "https://id.example.com", "seats", []string{"staff"}
+		change(&c)
+		if found := c.Validate(); len(found) != 1 || !strings.Contains(found[0].Message, want) {
+			t.Errorf("%v, want one problem with %q", found, want)
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package signin
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+)
+
+const (
+	// providerTimeout leaves a request time to make the token afterwards.
+	providerTimeout = 7 * time.Second
+	// maxAtOnce bounds the calls that wait for the provider: anybody may begin one.
+	maxAtOnce = 4
+	// maxAnswer bounds an answer of the provider; thousands of groups fit.
+	maxAnswer = 1 << 20
+)
+
+// Config is how this cluster is registered with a provider. Without an Issuer there is none.
+type Config struct {
+	Issuer, ClientID, ClientSecret string
+	// Roots sign the provider's certificate; nil: those of the system.
+	Roots *x509.CertPool
+	// Scopes are asked for in addition to openid.
+	Scopes []string
+	// ValidFor is how long a sign-in lasts.
+	ValidFor time.Duration
+	Rules
+}
+
+// provider is looked up at the first sign-in, so that a node starts while it is down.
+type provider struct {
+	Config
+	client     *http.Client
+	turns      chan struct{}
+	discovered atomic.Pointer[oidc.Provider]
+}
+
+func newProvider(cfg Config) *provider {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig = &tls.Config{RootCAs: cfg.Roots}
+	return &provider{Config: cfg, turns: make(chan struct{}, maxAtOnce),
+		client: &http.Client{Transport: boundedAnswers{transport}, Timeout: providerTimeout}}
+}
+
+type boundedAnswers struct{ next http.RoundTripper }
+
+func (b boundedAnswers) RoundTrip(r *http.Request) (*http.Response, error) {
+	answer, err := b.next.RoundTrip(r)
+	if err == nil {
+		answer.Body = http.MaxBytesReader(nil, answer.Body, maxAnswer)
+	}
+	return answer, err
+}
+
+// use calls fn with the settings of a flow that returns to redirect.
+func (p *provider) use(ctx context.Context, redirect string, fn func(context.Context, *oauth2.Config) error) error {
+	if p.Issuer == "" {
+		return apierror.Invalid("there is no provider: set oidc.issuer on all nodes, or use a token")
+	}
+	if u, err := url.Parse(redirect); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+		return apierror.Invalid("redirect_uri: want the address of the dashboard, such as https://node-1:7800/ui/")
+	}
+	select {
+	case p.turns <- struct{}{}:
+		defer func() { <-p.turns }()
+	default:
+		return apierror.Overloaded("too many sign-ins at once: try again")
+	}
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, p.client), providerTimeout)
+	defer cancel()
+	if p.discovered.Load() == nil {
+		found, err := oidc.NewProvider(ctx, p.Issuer)
+		if err != nil {
+			return fmt.Errorf("discovery: %w", err)
+		}
+		p.discovered.Store(found)
+	}
+	scopes := slices.Compact(slices.Sorted(slices.Values(append([]string{oidc.ScopeOpenID}, p.Scopes...))))
+	return fn(ctx, &oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: p.discovered.Load().Endpoint(), RedirectURL: redirect, Scopes: scopes})
+}
+
+// nonceOf ties an ID token to the browser that knows the verifier, also where a provider ignores PKCE.
+func nonceOf(verifier string) string {
+	sum := sha256.Sum256([]byte("nonce " + verifier))
+	return base64.RawURLEncoding.EncodeToString(sum[:])
+}
+
+// redeem trades a code for verified claims.
+func (p *provider) redeem(ctx context.Context, flow *oauth2.Config, code, verifier string) (claims, error) {
+	granted, err := flow.Exchange(ctx, code, oauth2.VerifierOption(verifier))
+	if err != nil {
+		return nil, err
+	}
+	found := p.discovered.Load()
+	raw, _ := granted.Extra("id_token").(string)
+	id, err := found.Verifier(&oidc.Config{ClientID: p.ClientID}).Verify(ctx, raw)
+	if err != nil {
+		return nil, err
+	}
+	signed, err := readClaims(id)
+	switch party, named := signed["azp"]; {
+	case err != nil:
+		return nil, err
+	case id.Nonce != nonceOf(verifier):
+		return nil, errors.New("the ID token is of another sign-in")
+	case named && party != p.ClientID:
+		return nil, errors.New("the ID token was issued to another client")
+	case id.Subject == "":
+		return nil, errors.New("the ID token has no subject")
+	case !p.lacksAny(signed) || found.UserInfoEndpoint() == "":
+		return signed, nil
+	}
+	info, err := found.UserInfo(ctx, oauth2.StaticTokenSource(granted))
+	if err != nil {
+		return nil, fmt.Errorf("user info: %w", err)
+	}
+	if info.Subject != id.Subject {
+		return nil, errors.New("the user info is of another person")
+	}
+	all, err := readClaims(info)
+	if err == nil {
+		maps.Copy(all, signed)
+	}
+	return all, err
+}

@@ -1,0 +1,160 @@
+package signin
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/hashicorp/go-hclog"
+	"golang.org/x/oauth2"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+var rules = Rules{NameClaim: "name", RolesClaim: "realm.roles", Admins: []string{"it"}, Viewers: []string{"staff"},
+	TenantClaim: "https://example.com/tenant", AllTenants: []string{"it"}}
+
+func roles(names ...any) map[string]any { return map[string]any{"roles": names} }
+
+// tokenNode is a leader that keeps only tokens.
+type tokenNode struct {
+	table *access.Table
+	now   lease.Calendar
+}
+
+func (n *tokenNode) Access() (*access.Table, lease.Calendar) { return n.table, n.now }
+func (n *tokenNode) Read(context.Context, func(*lease.Book)) (fsm.Status, error) {
+	return fsm.Status{}, nil
+}
+func (n *tokenNode) Propose(_ context.Context, cmd lease.Command) (a cluster.Applied, err error) {
+	n.now++
+	a.Reply = &lease.Reply{}
+	switch c := cmd.(type) {
+	case fsm.CreateToken:
+		n.table, a.Reply.Refusal = n.table.Create(c.Token, c.First, n.now)
+	case fsm.RevokeToken:
+		n.table, a.Reply.Refusal = n.table.Revoke(c.ID, n.now)
+	}
+	return a, nil
+}
+
+// rig has a provider that returns the code as the ID token, so that a test can make wrong ones. The
+// story in cmd/seatkeeper has a real provider.
+type rig struct {
+	*Service
+	t    *testing.T
+	node *tokenNode
+	key  *rsa.PrivateKey
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func newRig(t *testing.T) *rig {
+	key := must(rsa.GenerateKey(rand.Reader, 2048))
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		self := "https://" + r.Host
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(map[string]any{
+			"/.well-known/openid-configuration": claims{"issuer": self, "authorization_endpoint": self, "token_endpoint": self + "/token", "jwks_uri": self + "/keys", "userinfo_endpoint": self + "/info"},
+			"/keys":                             jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public()}}},
+			"/token":                            claims{"access_token": "a", "id_token": r.FormValue("code")},
+			"/info":                             claims{"sub": "7", "realm": roles("staff")},
+		}[r.URL.Path])
+	}))
+	t.Cleanup(server.Close)
+	cfg := Config{Issuer: server.URL, ClientID: "seats", Roots: x509.NewCertPool(), ValidFor: time.Hour, Rules: rules}
+	cfg.Roots.AddCert(server.Certificate())
+	node, first := &tokenNode{}, access.Token{Role: access.Admin}
+	auth.Mint(&first)
+	must(node.Propose(t.Context(), fsm.CreateToken{Token: first, First: true}))
+	return &rig{New(cfg, node, func(context.Context) auth.Caller { return auth.Caller{Token: &first} }, hclog.NewNullLogger()), t, node, key}
+}
+
+// signIn goes through the flow as ann, with some claims changed or, if nil, left out.
+func (r *rig) signIn(changed claims) (*access.Token, error) {
+	const page = "http://localhost/ui/"
+	start := must(r.SignInStart(r.t.Context(), &pb.SignInStartRequest{RedirectUri: page}))
+	asked := must(url.Parse(start.Url)).Query()
+	if asked.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(start.Verifier) || asked.Get("state") != start.State {
+		r.t.Errorf("no PKCE or no state in %s", start.Url)
+	}
+	c := claims{"iss": r.provider.Issuer, "aud": "seats", "sub": "7", "exp": time.Now().Add(time.Hour).Unix(), "nonce": asked.Get("nonce"),
+		"name": "ann", "realm": roles("staff"), rules.TenantClaim: "lab"}
+	maps.Copy(c, changed)
+	maps.DeleteFunc(c, func(_ string, v any) bool { return v == nil })
+	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: r.key}, nil))
+	code := must(must(signer.Sign(must(json.Marshal(c)))).CompactSerialize())
+	answer, err := r.SignInFinish(r.t.Context(), &pb.SignInFinishRequest{RedirectUri: page, Code: code, Verifier: start.Verifier})
+	token, _ := r.node.table.Judge(answer.GetSecret(), r.node.now)
+	return token, err
+}
+
+func TestClaimsGiveNameRoleAndTenant(t *testing.T) {
+	r := newRig(t)
+	for want, changed := range map[string]claims{
+		"ann viewer lab":           nil,
+		"ann admin ":               {"realm": roles("staff", 5, "it")},
+		"kim viewer lab":           {"name": "kim", "realm": nil}, // from the user info
+		"a@example.com viewer lab": {"name": "line\nbreak", "email": "a@example.com", "email_verified": true},
+		"7 viewer lab":             {"name": nil, "email": "boss@example.com"},
+	} {
+		if token, err := r.signIn(changed); err != nil || fmt.Sprintf("%s %s %s", token.User, token.Role, token.Tenant) != want {
+			t.Errorf("%+v, %v; want %s", token, err, want)
+		}
+	}
+}
+
+func TestWhatTheProviderDoesNotVouchForGetsNoToken(t *testing.T) {
+	r := newRig(t)
+	for _, changed := range []claims{
+		{"iss": "other"}, {"aud": "other"}, {"azp": "other"}, {"exp": 1}, {"nonce": nonceOf("other")}, {"nonce": nil}, {"sub": nil},
+		{"sub": "8", "realm": nil}, {"realm": roles("guests", "IT")}, {"realm": "it"},
+		{rules.TenantClaim: nil}, {rules.TenantClaim: ""}, {rules.TenantClaim: []string{"lab", "acme"}},
+	} {
+		if _, err := r.signIn(changed); err == nil {
+			t.Errorf("let in with %v", changed)
+		}
+	}
+	r.key = must(rsa.GenerateKey(rand.Reader, 2048))
+	if _, err := r.signIn(nil); err == nil || len(r.node.table.List()) != 1 {
+		t.Errorf("signed by another key: %v, tokens %v", err, r.node.table.List())
+	}
+}
+
+func TestSignInsDoNotPileUp(t *testing.T) {
+	r := newRig(t)
+	must(r.SignOut(t.Context(), nil)) // the admin's token is of no sign-in, and stays
+	oldest := must(r.signIn(nil))
+	for range maxPerPerson {
+		must(r.signIn(nil))
+	}
+	if list := r.node.table.List(); len(list) != 1+maxPerPerson || slices.Contains(list, *oldest) {
+		t.Errorf("%d tokens, or the oldest is among them", len(list))
+	}
+	r.node.now += lease.Calendar(time.Hour.Milliseconds())
+	must(r.signIn(claims{"name": "kim"}))
+	if got, want := len(r.node.table.List()), 2+maxPerPerson-maxSwept; got != want {
+		t.Errorf("%d tokens after all have expired, want %d", got, want)
+	}
+}
