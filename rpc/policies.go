@@ -10,6 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -25,7 +26,7 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 		return nil, err
 	}
 	var p lease.Policy
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { p = b.Policy(tenant) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { p = mirrors.SitePolicy(b.Policy(tenant)) })
 	if err != nil {
 		return nil, err
 	}
@@ -49,12 +50,12 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 	if r.ExpectedVersion != nil {
 		cmd.Expected = r.GetExpectedVersion()
 	}
-	applied, err := h.s.replicate(ctx, cmd)
+	applied, stored, err := h.change(ctx, p.Tenant, func(old lease.Policy) (lease.ApplyPolicy, error) { return mirrors.ReplaceSitePolicy(old, cmd) })
 	if err != nil {
 		return nil, err
 	}
 	answer := &pb.PolicyApplyResponse{
-		Version: applied.Reply.PolicyVersion, Unchanged: applied.Reply.PolicySame,
+		Version: mirrors.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
 		RaftIndex: applied.Index, Term: applied.Term,
 	}
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { // this node has just applied it
@@ -77,7 +78,7 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	}
 	answer := &pb.PolicyCheckResponse{}
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
-		answer.Version = b.Policy(p.Tenant).Version
+		answer.Version = mirrors.SitePolicy(b.Policy(p.Tenant)).Version
 		for _, f := range b.ExplainPolicy(p) {
 			answer.Findings = append(answer.Findings, findingPB(f))
 		}

@@ -79,6 +79,7 @@ var MethodClasses = map[string]Class{
 	pb.Borrowing_RotateBorrowKey_FullMethodName:  Keeping,
 	pb.Policies_PolicyGet_FullMethodName:         Keeping,
 	pb.Policies_PolicyApply_FullMethodName:       Keeping,
+	pb.Policies_PolicyReserve_FullMethodName:     Keeping,
 	pb.Policies_PolicyCheck_FullMethodName:       Keeping,
 	pb.Queue_QueueLeave_FullMethodName:           Keeping,
 	pb.Queue_BookingCancel_FullMethodName:        Keeping,

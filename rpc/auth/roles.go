@@ -69,6 +69,8 @@ var Rules = map[string]Rule{
 	pb.Policies_PolicyApply_FullMethodName: {Roles: operators},
 	pb.Policies_PolicyCheck_FullMethodName: {Roles: watchers},
 
+	pb.Policies_PolicyReserve_FullMethodName: {Roles: operators}, // of a mirror
+
 	pb.History_Denials_FullMethodName:     {Roles: lookers},
 	pb.History_UsageSums_FullMethodName:   {Roles: lookers},
 	pb.History_Concurrency_FullMethodName: {Roles: lookers},

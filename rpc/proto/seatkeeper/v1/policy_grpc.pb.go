@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Policies_PolicyGet_FullMethodName   = "/seatkeeper.v1.Policies/PolicyGet"
-	Policies_PolicyApply_FullMethodName = "/seatkeeper.v1.Policies/PolicyApply"
-	Policies_PolicyCheck_FullMethodName = "/seatkeeper.v1.Policies/PolicyCheck"
+	Policies_PolicyGet_FullMethodName     = "/seatkeeper.v1.Policies/PolicyGet"
+	Policies_PolicyApply_FullMethodName   = "/seatkeeper.v1.Policies/PolicyApply"
+	Policies_PolicyReserve_FullMethodName = "/seatkeeper.v1.Policies/PolicyReserve"
+	Policies_PolicyCheck_FullMethodName   = "/seatkeeper.v1.Policies/PolicyCheck"
 )
 
 // PoliciesClient is the client API for Policies service.
@@ -34,6 +35,9 @@ type PoliciesClient interface {
 	PolicyGet(ctx context.Context, in *PolicyGetRequest, opts ...grpc.CallOption) (*PolicyGetResponse, error)
 	// PolicyApply puts a policy in the place of the tenant's, as a whole or not at all.
 	PolicyApply(ctx context.Context, in *PolicyApplyRequest, opts ...grpc.CallOption) (*PolicyApplyResponse, error)
+	// PolicyReserve sets how many seats a mirror keeps for the holders of another licence server.
+	// These reservations are no part of what PolicyGet shows and PolicyApply replaces. gRPC only.
+	PolicyReserve(ctx context.Context, in *PolicyReserveRequest, opts ...grpc.CallOption) (*PolicyReserveResponse, error)
 	// PolicyCheck says what each rule means and what it would come to now, and changes nothing.
 	PolicyCheck(ctx context.Context, in *PolicyCheckRequest, opts ...grpc.CallOption) (*PolicyCheckResponse, error)
 }
@@ -66,6 +70,16 @@ func (c *policiesClient) PolicyApply(ctx context.Context, in *PolicyApplyRequest
 	return out, nil
 }
 
+func (c *policiesClient) PolicyReserve(ctx context.Context, in *PolicyReserveRequest, opts ...grpc.CallOption) (*PolicyReserveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PolicyReserveResponse)
+	err := c.cc.Invoke(ctx, Policies_PolicyReserve_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *policiesClient) PolicyCheck(ctx context.Context, in *PolicyCheckRequest, opts ...grpc.CallOption) (*PolicyCheckResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PolicyCheckResponse)
@@ -86,6 +100,9 @@ type PoliciesServer interface {
 	PolicyGet(context.Context, *PolicyGetRequest) (*PolicyGetResponse, error)
 	// PolicyApply puts a policy in the place of the tenant's, as a whole or not at all.
 	PolicyApply(context.Context, *PolicyApplyRequest) (*PolicyApplyResponse, error)
+	// PolicyReserve sets how many seats a mirror keeps for the holders of another licence server.
+	// These reservations are no part of what PolicyGet shows and PolicyApply replaces. gRPC only.
+	PolicyReserve(context.Context, *PolicyReserveRequest) (*PolicyReserveResponse, error)
 	// PolicyCheck says what each rule means and what it would come to now, and changes nothing.
 	PolicyCheck(context.Context, *PolicyCheckRequest) (*PolicyCheckResponse, error)
 	mustEmbedUnimplementedPoliciesServer()
@@ -103,6 +120,9 @@ func (UnimplementedPoliciesServer) PolicyGet(context.Context, *PolicyGetRequest)
 }
 func (UnimplementedPoliciesServer) PolicyApply(context.Context, *PolicyApplyRequest) (*PolicyApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PolicyApply not implemented")
+}
+func (UnimplementedPoliciesServer) PolicyReserve(context.Context, *PolicyReserveRequest) (*PolicyReserveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PolicyReserve not implemented")
 }
 func (UnimplementedPoliciesServer) PolicyCheck(context.Context, *PolicyCheckRequest) (*PolicyCheckResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PolicyCheck not implemented")
@@ -164,6 +184,24 @@ func _Policies_PolicyApply_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Policies_PolicyReserve_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PolicyReserveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PoliciesServer).PolicyReserve(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Policies_PolicyReserve_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PoliciesServer).PolicyReserve(ctx, req.(*PolicyReserveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Policies_PolicyCheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PolicyCheckRequest)
 	if err := dec(in); err != nil {
@@ -196,6 +234,10 @@ var Policies_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PolicyApply",
 			Handler:    _Policies_PolicyApply_Handler,
+		},
+		{
+			MethodName: "PolicyReserve",
+			Handler:    _Policies_PolicyReserve_Handler,
 		},
 		{
 			MethodName: "PolicyCheck",

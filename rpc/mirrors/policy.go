@@ -1,0 +1,114 @@
+package mirrors
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	projectPrefix = "mirror:"
+	// versionGroup begins the name of an empty group that follows those of the site, and ends with the
+	// version of the site's policy. Stored there, it changes in one entry with the rules.
+	versionGroup = "mirror:site-version-"
+)
+
+var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
+
+// CheckName refuses a name that cannot be part of a project, a licence id and a label.
+func CheckName(name string) error {
+	if !nameForm.MatchString(name) {
+		return fmt.Errorf("%.60q: use 1 to 40 small letters, digits, _ and -", name)
+	}
+	return nil
+}
+
+// Project is the project and the instance id of a mirror's leases.
+func Project(mirror string) string { return projectPrefix + mirror }
+
+// split takes a stored policy apart.
+func split(stored lease.Policy) (site lease.Policy, reservations []lease.Rule) {
+	last := len(stored.Groups) - 1
+	if last < 0 {
+		return stored, nil
+	}
+	version, marked := strings.CutPrefix(stored.Groups[last].Name, versionGroup)
+	if !marked {
+		return stored, nil
+	}
+	site = stored
+	site.Version, _ = strconv.ParseUint(version, 10, 64)
+	site.Groups, site.Rules = append([]lease.PolicyGroup(nil), stored.Groups[:last]...), nil
+	for _, r := range stored.Rules {
+		if r.Kind == lease.RuleReserve && r.Who.Type == lease.SubjectProject && strings.HasPrefix(r.Who.Name, projectPrefix) {
+			reservations = append(reservations, r)
+		} else {
+			site.Rules = append(site.Rules, r)
+		}
+	}
+	return site, reservations
+}
+
+// join undoes split.
+func join(site lease.Policy, reservations []lease.Rule) lease.Policy {
+	site.Groups = append(slices.Clip(site.Groups), lease.PolicyGroup{Name: versionGroup + strconv.FormatUint(site.Version, 10)})
+	site.Rules = slices.Concat(site.Rules, reservations)
+	return site
+}
+
+// SitePolicy is a stored policy as an administrator applied it, with the version that it got then.
+func SitePolicy(stored lease.Policy) lease.Policy {
+	site, _ := split(stored)
+	return site
+}
+
+// ReplaceSitePolicy turns an administrator's command into one that keeps the reservations of mirrors.
+func ReplaceSitePolicy(stored lease.Policy, cmd lease.ApplyPolicy) (lease.ApplyPolicy, error) {
+	site, reservations := split(stored)
+	if cmd.Expected != lease.AnyVersion && cmd.Expected != site.Version {
+		return cmd, &lease.Refusal{Reason: lease.StaleRequest, Final: true, Message: fmt.Sprintf(
+			"the policy of tenant %s has version %d by now, not %d; nothing changed: look at it (policy show) and apply again", site.Tenant, site.Version, cmd.Expected)}
+	}
+	cmd.Expected, cmd.Policy.Version = stored.Version, site.Version
+	switch {
+	case reflect.DeepEqual(cmd.Policy, site):
+		cmd.Policy = stored
+	case len(reservations) > 0:
+		cmd.Policy.Version = stored.Version + 1
+		cmd.Policy = join(cmd.Policy, reservations)
+	}
+	return cmd, nil
+}
+
+// Reserved lists the seats that a mirror has reserved, by feature.
+func Reserved(stored lease.Policy, mirror string) map[string]int32 {
+	seats := map[string]int32{}
+	_, reservations := split(stored)
+	for _, r := range reservations {
+		if r.Who.Name == Project(mirror) {
+			seats[r.Feature] = int32(r.Seats)
+		}
+	}
+	return seats
+}
+
+// Reserve sets a mirror's reservations of the features in seats.
+func Reserve(stored lease.Policy, mirror string, seats map[string]int32) (next lease.Policy, changed bool) {
+	before := Reserved(stored, mirror)
+	after := maps.Clone(before)
+	maps.Copy(after, seats)
+	maps.DeleteFunc(after, func(_ string, n int32) bool { return n == 0 })
+	who := lease.Subject{Type: lease.SubjectProject, Name: Project(mirror)}
+	site, reservations := split(stored)
+	reservations = slices.DeleteFunc(reservations, func(r lease.Rule) bool { return r.Who == who })
+	for _, feature := range slices.Sorted(maps.Keys(after)) {
+		reservations = append(reservations, lease.Rule{Kind: lease.RuleReserve, Feature: feature, Who: who, Seats: int(after[feature])})
+	}
+	return join(site, reservations), !maps.Equal(before, after)
+}
