@@ -25,7 +25,7 @@ TEST_FLAGS := -timeout 20m -p 2
 TEST_FIRST := ./cmd/seatkeeper ./cluster ./bench ./jepsen/checker
 # Whose tests try a part of what they can in make test: make stories tries all of it, without
 # the race detector, which makes their loops eight times as long and has one goroutine to watch.
-SHORTENED := ./cluster/sim ./fsm ./jepsen/checker ./jepsen/report ./lease ./rpc
+SHORTENED := ./cluster/sim ./fsm ./jepsen/checker ./jepsen/report ./lease ./rpc ./rpc/mirror
 TOOLS := bin/tools
 # What so many calls carry that their encoding has generated code.
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto

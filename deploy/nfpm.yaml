@@ -31,6 +31,9 @@ contents:
   - src: deploy/systemd/seatkeeper-agent.user.service
     dst: /usr/lib/systemd/user/seatkeeper-agent.service
     file_info: {mode: 0644}
+  - src: deploy/systemd/seatkeeper-mirror@.service
+    dst: /usr/lib/systemd/system/seatkeeper-mirror@.service
+    file_info: {mode: 0644}
   - src: deploy/systemd/seatkeeper.sysusers
     dst: /usr/lib/sysusers.d/seatkeeper.conf
     file_info: {mode: 0644}

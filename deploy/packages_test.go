@@ -152,7 +152,7 @@ func ofRPM(t *testing.T, file string) map[string]packaged {
 var inPackages = map[string]string{
 	"usr/bin/seatkeeper": "0755", "usr/lib/seatkeeper/bin/lmutil": "", "usr/lib/seatkeeper/bin/lmstat": "",
 	"usr/lib/systemd/system/seatkeeper.service": "0644", "usr/lib/systemd/system/seatkeeper-agent.service": "0644",
-	"usr/lib/systemd/user/seatkeeper-agent.service": "0644", "usr/lib/sysusers.d/seatkeeper.conf": "0644",
+	"usr/lib/systemd/user/seatkeeper-agent.service": "0644", "usr/lib/sysusers.d/seatkeeper.conf": "0644", "usr/lib/systemd/system/seatkeeper-mirror@.service": "0644",
 	"usr/share/bash-completion/completions/seatkeeper": "0644", "usr/share/fish/vendor_completions.d/seatkeeper.fish": "0644",
 	"usr/share/doc/seatkeeper/RUNBOOK.md": "0644", "usr/share/doc/seatkeeper/agent.md": "0644",
 	"usr/share/doc/seatkeeper/copyright": "0644", "usr/share/doc/seatkeeper/alarms.md": "0644",

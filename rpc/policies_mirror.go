@@ -28,7 +28,7 @@ func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRe
 		if !changed {
 			return lease.ApplyPolicy{}, errSamePolicy
 		}
-		return lease.ApplyPolicy{Policy: next, Expected: old.Version}, nil
+		return lease.ApplyPolicy{Policy: next, Expected: old.Version, By: h.s.author(ctx)}, nil
 	})
 	if err != nil && !errors.Is(err, errSamePolicy) {
 		return nil, err

@@ -75,6 +75,9 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.Registerer.Register(metrics.NewLedger(cfg.Node.ReadStale, func() []lease.Alarm { return nodeAlarms(cfg.Node) })); err != nil {
 		return nil, err
 	}
+	if err := cfg.Registerer.Register(metrics.NewMirrors(cfg.Node.ReadStale)); err != nil {
+		return nil, err
+	}
 	if read := cfg.Diagnosis.Certificates; read != nil {
 		if err := cfg.Registerer.Register(metrics.NewCertificateEnds(read)); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
 // maxPoolSeries bounds the pools that /metrics shows one by one: ten series each are what
@@ -72,7 +73,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		pools = b.Pools("")
 		sessions, leases = b.Counts()
 		unleased, _ = b.Unleased()
-		alarms = b.Raised("")
+		alarms = append(b.Raised(""), mirrors.Alarms(b, "")...)
 	})
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)

@@ -89,18 +89,15 @@ func List(b *lease.Book, tenant string) (list []Mirror) {
 	return list
 }
 
-// Alarm is a problem of a mirror. Key stays the same while it lasts.
-type Alarm struct{ Tenant, Mirror, Key, Text string }
-
 // Alarms returns what is wrong with the mirrors of a tenant ("" = all).
-func Alarms(b *lease.Book, tenant string) (list []Alarm) {
+func Alarms(b *lease.Book, tenant string) (list []lease.Alarm) {
 	for _, m := range List(b, tenant) {
 		if m.Age > Abandoned {
 			m.Problems = map[string]string{"abandoned": fmt.Sprintf(
 				"not running for %v, so free seats are those of its last report: start it, or end it with seatkeeper mirror remove", m.Age.Round(time.Minute))}
 		}
 		for _, key := range slices.Sorted(maps.Keys(m.Problems)) {
-			list = append(list, Alarm{m.Tenant, m.Name, key, "mirror " + m.Name + ": " + m.Problems[key]})
+			list = append(list, lease.Alarm{Kind: "mirror", Subject: m.Tenant + "/" + m.Name + "/" + key, Text: "mirror " + m.Name + ": " + m.Problems[key]})
 		}
 	}
 	return list

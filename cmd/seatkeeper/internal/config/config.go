@@ -56,6 +56,7 @@ type Config struct {
 	Tracing      Tracing   `yaml:"tracing"`
 	Client       Client    `yaml:"client"`
 	Agent        Agent     `yaml:"agent"`
+	Mirror       Mirror    `yaml:"mirror"`
 }
 
 // Endpoint is one listening address and what others are told to dial.
@@ -235,6 +236,7 @@ func Default() Config {
 		Backups:   Backups{Every: "1h", Keep: 48},
 		Client:    Client{Addr: loopback(APIPort), Tenant: lease.DefaultTenant, Format: "table"},
 		Agent:     defaultAgent(),
+		Mirror:    defaultMirror(),
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
 const (
@@ -136,7 +137,9 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 	var pools []lease.PoolStatus
 	var alarms []lease.Alarm
 	var notes []lease.NoteRecord
-	st, err := n.node.Read(ctx, func(b *lease.Book) { pools, alarms, notes = b.Pools(""), b.Raised(""), b.Notes("") })
+	st, err := n.node.Read(ctx, func(b *lease.Book) {
+		pools, alarms, notes = b.Pools(""), append(b.Raised(""), mirrors.Alarms(b, "")...), b.Notes("")
+	})
 	if err != nil {
 		return nil, nil, st, err
 	}

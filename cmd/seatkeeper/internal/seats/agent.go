@@ -288,6 +288,11 @@ func writeToken(file string, data []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
+// Logger is the log of a client that runs as a service.
+func Logger(a *cli.App) *slog.Logger {
+	return AgentLogger(a.Cfg.Log.Format, a.Stderr, slogLevel(a.Cfg.Log.Level))
+}
+
 func AgentLogger(format string, w io.Writer, level slog.Leveler) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {

@@ -350,6 +350,24 @@ agent:
   in_flight_per_user: {{.Agent.InFlightPerUser}}
   waiting: {{.Agent.Waiting}}
   waiting_per_user: {{.Agent.WaitingPerUser}}
+
+# What seatkeeper mirror uses in addition to client, for one foreign server (docs/mirror.md).
+mirror:
+  # name: old
+  # command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
+  # lmstat, rlmstat or list.
+  format: {{.Mirror.Format}}
+  # Signs the licence for the mirrored pools. Without it, features names installed ones.
+  # key: /etc/seatkeeper/site.signer.key
+  # features: [solver]
+  # prefix: old.
+  every: {{.Mirror.Every}}
+  # So long after the last report, nothing new is granted.
+  stale: {{.Mirror.Stale}}
+  # Recognise a job by its user alone.
+  any_host: {{.Mirror.AnyHost}}
+  # Seats left free for people who ask the foreign server directly.
+  headroom_percent: {{.Mirror.Headroom}}
 `))
 
 func ConfigTemplate() (string, error) {

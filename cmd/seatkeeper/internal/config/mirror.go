@@ -1,0 +1,63 @@
+package config
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
+)
+
+// Mirror is what seatkeeper mirror needs in addition to client.
+type Mirror struct {
+	Name     string   `yaml:"name"`
+	Command  []string `yaml:"command"`
+	Format   string   `yaml:"format"`
+	Key      string   `yaml:"key"`
+	Features []string `yaml:"features"`
+	Prefix   string   `yaml:"prefix"`
+	Every    string   `yaml:"every"`
+	Stale    string   `yaml:"stale"`
+	AnyHost  bool     `yaml:"any_host"`
+	Headroom int      `yaml:"headroom_percent"`
+}
+
+func defaultMirror() Mirror { return Mirror{Format: string(report.Lmstat), Every: "30s", Stale: "3m"} }
+
+// Times reads Every and Stale; what is no time is 0.
+func (c *Mirror) Times() (every, stale time.Duration) {
+	every, _ = time.ParseDuration(c.Every)
+	stale, _ = time.ParseDuration(c.Stale)
+	return every, stale
+}
+
+// CheckMirror is Check for a mirror, which needs nothing that a server does.
+func (l *Loaded) CheckMirror() error {
+	var found []Problem
+	bad := func(key, format string, args ...any) {
+		found = append(found, Problem{Key: key, Message: key + ": " + fmt.Sprintf(format, args...)})
+	}
+	c := &l.Mirror
+	if err := mirrors.CheckName(c.Name); err != nil {
+		bad("mirror.name", "%v", err)
+	}
+	if len(c.Command) == 0 {
+		bad("mirror.command", "is missing: give program and arguments, such as [lmutil, lmstat, -a, -c, 27000@HOST]")
+	}
+	if err := report.Format(c.Format).Check(); err != nil {
+		bad("mirror.format", "%v", err)
+	}
+	if c.Key == "" && len(c.Features) == 0 {
+		bad("mirror.key", "is missing: give a signer key of seatkeeper license keygen, or name installed features in mirror.features")
+	}
+	if every, stale := c.Times(); every < time.Second || every > time.Hour {
+		bad("mirror.every", "%q: use 1s to 1h", c.Every)
+	} else if stale < 3*every || stale > 12*time.Hour {
+		bad("mirror.stale", "%q: use %v (three times mirror.every) to 12h", c.Stale, 3*every)
+	}
+	if c.Headroom < 0 || c.Headroom > 99 {
+		bad("mirror.headroom_percent", "%d: use 0 to 99", c.Headroom)
+	}
+	l.Log.validate(bad)
+	return l.refused(found)
+}

@@ -1,0 +1,6 @@
+package mirror
+
+import "os/exec"
+
+// endWithChildren leaves it at the command itself: Windows cannot kill a process group.
+func endWithChildren(*exec.Cmd) {}

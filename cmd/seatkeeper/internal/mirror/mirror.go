@@ -1,0 +1,101 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"os/exec"
+	"os/signal"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/rpc/mirror"
+	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
+)
+
+// Command is seatkeeper mirror.
+func Command(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "mirror",
+		Short: "Show the seats of a FlexNet, RLM or other server here, so that jobs can wait for them",
+		Long: `Reads what a foreign licence server lists, and keeps a lease for each holder that did not
+come through this cluster. Queue, bookings, usage and dashboard then work for its licences.
+
+  mirror:
+    name: old
+    command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
+    key: /etc/seatkeeper/site.signer.key
+
+Give this file with --config. A second process with the same file stands by. Leases and
+reservations stay when it stops. See docs/mirror.md.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a) },
+	}
+	cmd.AddCommand(checkCommand(a), &cobra.Command{
+		Use:   "remove NAME",
+		Short: "Take away the licence, leases, reservations and alarms of a mirror that was stopped",
+		Args:  cobra.ExactArgs(1),
+		RunE:  func(cmd *cobra.Command, args []string) error { return remove(cmd.Context(), a, args[0]) },
+	})
+	return cmd
+}
+
+func run(ctx context.Context, a *cli.App) error {
+	if err := a.Cfg.CheckMirror(); err != nil {
+		return err
+	}
+	c := &a.Cfg.Mirror
+	if _, err := exec.LookPath(c.Command[0]); err != nil {
+		return cli.Exitf(cli.ExitConfig, "mirror.command: %w: write it as [PROGRAM, ARGUMENT, …]", err)
+	}
+	cfg := mirror.Config{Logger: seats.Logger(a).With("mirror", c.Name), Name: c.Name, Format: report.Format(c.Format),
+		Features: c.Features, Prefix: c.Prefix, AnyHost: c.AnyHost, Headroom: c.Headroom,
+		Read: func(ctx context.Context) ([]byte, error) { return ask(ctx, c) }}
+	cfg.Every, cfg.Stale = c.Times()
+	if c.Key != "" {
+		key, err := files.ReadLimited(c.Key, files.MaxStateBytes)
+		if err != nil {
+			return cli.Exitf(cli.ExitConfig, "mirror.key %s: %s", c.Key, files.Message(err))
+		}
+		if cfg.SignerKey = strings.TrimSpace(string(key)); cfg.SignerKey == "" {
+			return cli.Exitf(cli.ExitConfig, "mirror.key %s is empty: make one with seatkeeper license keygen", c.Key)
+		}
+	}
+	conn, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	cfg.Client, cfg.Secret = conn.Client, cmp.Or(cfg.SignerKey, a.Cfg.Client.Token)
+	m, err := mirror.New(cfg)
+	if err != nil {
+		return cli.Exitf(cli.ExitConfig, "mirror.key %s: %w", c.Key, err)
+	}
+	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
+	defer stop()
+	cfg.Logger.Info("started; it stands by until no other process is active", "cluster", a.Cfg.Client.Addr)
+	return cli.APIError(m.Run(ctx))
+}
+
+func remove(ctx context.Context, a *cli.App, name string) error {
+	if err := mirrors.CheckName(name); err != nil {
+		return cli.Usagef("%w", err)
+	}
+	conn, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	m, err := mirror.New(mirror.Config{Client: conn.Client, Logger: seats.Logger(a), Name: name})
+	if err != nil {
+		return err
+	}
+	if err := m.Remove(ctx); err != nil {
+		return cli.APIError(err)
+	}
+	return a.Print(map[string]string{"removed": name}, func(t *cli.Table) { t.Text("nothing is left of mirror %s", name) })
+}

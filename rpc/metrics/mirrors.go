@@ -1,0 +1,30 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
+)
+
+type mirrorAges struct {
+	read func(func(*lease.Book)) fsm.Status
+	age  *prometheus.Desc
+}
+
+// NewMirrors collects the age of each mirror's report. It grows also while no mirror runs.
+func NewMirrors(read func(func(*lease.Book)) fsm.Status) prometheus.Collector {
+	return &mirrorAges{read, prometheus.NewDesc("seatkeeper_mirror_report_age_seconds",
+		"Time since the foreign server last answered its mirror.", []string{"tenant", "mirror"}, nil)}
+}
+
+func (c *mirrorAges) Describe(to chan<- *prometheus.Desc) { to <- c.age }
+
+func (c *mirrorAges) Collect(to chan<- prometheus.Metric) {
+	var list []mirrors.Mirror
+	c.read(func(b *lease.Book) { list = mirrors.List(b, "") })
+	for _, m := range list {
+		to <- prometheus.MustNewConstMetric(c.age, prometheus.GaugeValue, m.ReportAge.Seconds(), m.Tenant, m.Name)
+	}
+}

@@ -1,0 +1,106 @@
+package mirror
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// letGo returns the leases of outsiders that have left, and all that is kept of features which are no
+// longer mirrored. Sessions are not closed, because a closed one could not be opened again.
+func (m *Mirror) letGo(ctx context.Context, v *view) error {
+	mirrored, wanted := m.mirrored(v), m.sessions()
+	for session, l := range v.held {
+		if f := mirrored[l.Feature]; f != nil && (f.listed == nil || wanted[session]) {
+			continue
+		}
+		_, err := m.cfg.Client.Seats().Checkin(ctx, &pb.CheckinRequest{Tenant: m.tenant, SessionId: session, SessionSecret: m.sessionSecret()})
+		if client.ReasonOf(err) == lease.Forbidden { // of a process with another secret
+			_, err = m.cfg.Client.Cluster().Kill(ctx, &pb.KillRequest{Tenant: m.tenant, LeaseIds: []uint64{l.Id}})
+		}
+		if reason := client.ReasonOf(err); err != nil && reason != lease.SessionUnknown && reason != lease.TooSoon {
+			return err
+		}
+		delete(v.held, session)
+	}
+	ended := map[string]int32{}
+	for name := range v.reserved {
+		if mirrored[name] == nil && v.licensed[name] == 0 {
+			ended[name] = 0
+		}
+	}
+	return m.reserve(ctx, v, ended)
+}
+
+// renew ignores the single results: a lease that is lost is missing from the next view.
+func (m *Mirror) renew(ctx context.Context, v *view) error {
+	for sessions := range slices.Chunk(slices.Collect(maps.Keys(v.held)), lease.MaxRenewMany) {
+		ids, err := hex.DecodeString(strings.Join(sessions, ""))
+		if err != nil {
+			return err
+		}
+		secrets := []byte(strings.Repeat(m.sessionSecret(), len(sessions)))
+		if _, err := m.cfg.Client.Seats().RenewBatch(ctx, &pb.RenewBatchRequest{Tenant: m.tenant, SessionIds: ids, SessionSecrets: secrets}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// admit takes the leases that are missing. What it cannot do in one beat is left to the next, so that
+// the pulse goes on; the seats are reserved meanwhile.
+func (m *Mirror) admit(ctx context.Context, v *view, problems map[string]string) error {
+	begun := time.Now()
+	for name, f := range m.mirrored(v) {
+		var seatless []string
+		for _, o := range f.outsiders {
+			if v.held[o.session] != nil || v.total[name] == 0 || time.Since(begun) > beat {
+				continue
+			}
+			err := m.checkout(ctx, name, o)
+			refusal, _ := errors.AsType[*client.Error](err)
+			switch client.ReasonOf(err) {
+			case lease.NoSeats, lease.ReservedForOthers, lease.TooManyRequested:
+				seatless = append(seatless, fmt.Sprintf("%s (%d)", o.Name(), o.Count))
+			case lease.Excluded, lease.NotIncluded, lease.MaxReached, lease.SessionsExceeded:
+				problems["refused/"+name] = fmt.Sprintf("the seats of %s at the foreign server are reserved without a lease: %s", o.Name(), refusal.Message)
+			default:
+				if err != nil {
+					return err
+				}
+			}
+		}
+		if len(seatless) > 0 {
+			problems["outsider/"+name] = fmt.Sprintf("feature %s: nothing more is granted until seats come back; those promised to jobs were taken at the foreign server by %s", name, strings.Join(seatless, ", "))
+		}
+	}
+	return nil
+}
+
+// checkout asks for a preview first: an outsider has its seat, and must not show up among the denials.
+func (m *Mirror) checkout(ctx context.Context, feature string, o outsider) error {
+	items, project := []*pb.Item{{Feature: feature, Count: int32(o.Count)}}, mirrors.Project(m.cfg.Name)
+	preview, err := m.cfg.Client.Seats().Preview(ctx, &pb.PreviewRequest{Tenant: m.tenant, Items: items,
+		User: o.User, Host: o.Host, Display: o.Display, Project: project})
+	if err != nil {
+		return err
+	}
+	for _, it := range preview.Items {
+		if !it.Granted {
+			return &client.Error{Reason: lease.Reason(it.Reason), Message: it.Message}
+		}
+	}
+	_, err = m.cfg.Client.Seats().Checkout(ctx, &pb.CheckoutRequest{Tenant: m.tenant, Items: items,
+		User: o.User, Host: o.Host, Display: o.Display, Project: project, InstanceId: project, SessionId: o.session, SessionSecret: m.sessionSecret()})
+	return err
+}

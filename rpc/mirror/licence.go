@@ -1,0 +1,84 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// anyVersion covers what programs ask for. Versions are the foreign server's to judge: lmstat does not
+// even name those of an unused feature.
+const anyVersion = "9999.0"
+
+func (m *Mirror) licenceID() string { return "mirror-" + m.cfg.Name }
+
+// document writes a licence whose seats are not shared: the foreign server may count each program.
+func document(id, vendor, tenant string, counts map[string]int) []byte {
+	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: lease.CalendarOf(time.Now())}
+	for i, name := range slices.Sorted(maps.Keys(counts)) {
+		l.Entitlements = append(l.Entitlements, lease.Entitlement{
+			Feature: name, Version: anyVersion, Count: counts[name], Share: lease.ShareRule{MaxSessions: 1}, Serial: fmt.Sprintf("%s.%.64s.%d", id, tenant, i+1)})
+	}
+	return license.Format(l)
+}
+
+func licensable(feature string) bool {
+	_, err := license.Parse(document("trial", "trial", lease.DefaultTenant, map[string]int{feature: 1}))
+	return err == nil
+}
+
+func (m *Mirror) sign(counts map[string]int) ([]byte, error) {
+	named, ok := strings.CutPrefix(m.cfg.SignerKey, "PRIVATE+KEY+")
+	if !ok {
+		return nil, errors.New("no signer key: use the file NAME.signer.key of seatkeeper license keygen")
+	}
+	vendor, _, _ := strings.Cut(named, "+")
+	return license.Sign(document(m.licenceID(), vendor, m.tenant, counts), m.cfg.SignerKey)
+}
+
+// licences returns the seats of the mirror's licence, and the features that other licences serve now.
+func (m *Mirror) licences(ctx context.Context) (own map[string]int, others map[string]bool, err error) {
+	list, err := m.cfg.Client.Cluster().LicenseList(ctx, &pb.LicenseListRequest{Tenant: m.tenant})
+	own, others = map[string]int{}, map[string]bool{}
+	for _, l := range list.GetLicenses() {
+		for _, f := range l.Features {
+			if l.Id == m.licenceID() {
+				own[f.Feature] += int(f.Count)
+			} else if f.State == lease.Valid.String() || f.State == lease.InGrace.String() {
+				others[f.Feature] = true
+				for _, part := range f.GetPackage().GetComponents() {
+					others[part.Feature] = true
+				}
+			}
+		}
+	}
+	return own, others, err
+}
+
+// license installs the mirror's licence with these counts, or removes it if there are none.
+func (m *Mirror) license(ctx context.Context, v *view, counts map[string]int) (err error) {
+	installed := len(v.licensed) > 0
+	if len(counts) > 0 {
+		var file []byte
+		if file, err = m.sign(counts); err == nil {
+			_, err = m.cfg.Client.Cluster().LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: installed})
+		}
+	} else if installed {
+		_, err = m.cfg.Client.Cluster().LicenseRemove(ctx, &pb.LicenseRemoveRequest{Tenant: m.tenant, Id: m.licenceID()})
+	}
+	if err != nil {
+		return err
+	}
+	m.cfg.Logger.Info("licence changed", "features", len(counts))
+	v.licensed = counts
+	v.total, _, err = m.pools(ctx)
+	return err
+}

@@ -1,0 +1,222 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// forgetAfter is how long a feature that the server no longer lists keeps its pool, and so its queue:
+// a vendor's daemon may be down for a night.
+const forgetAfter = 24 * time.Hour
+
+// feature is what is known of one mirrored feature.
+type feature struct {
+	seen time.Time
+	// listed is nil until this process has seen it in a report. So long, what the process before it
+	// left in the cluster stays.
+	listed    *report.Feature
+	outsiders []outsider
+	explained map[match]bool
+}
+
+// view is what the cluster holds. All but held is by feature.
+type view struct {
+	total    map[string]int
+	licensed map[string]int  // by the mirror's licence
+	native   map[string]bool // by another one
+	reserved map[string]int32
+	held     map[string]*pb.LeaseEntry // the mirror's leases, by session
+}
+
+func (m *Mirror) look(ctx context.Context) (v *view, err error) {
+	v = &view{held: map[string]*pb.LeaseEntry{}}
+	if v.total, _, err = m.pools(ctx); err != nil {
+		return nil, err
+	}
+	if v.licensed, v.native, err = m.licences(ctx); err != nil {
+		return nil, err
+	}
+	if err = m.reserve(ctx, v, nil); err != nil {
+		return nil, err
+	}
+	leases, err := m.leases(ctx, &pb.LeasesRequest{Search: mirrors.Project(m.cfg.Name)})
+	for _, l := range leases {
+		if l.InstanceId == mirrors.Project(m.cfg.Name) && l.State != "lingering" {
+			v.held[l.SessionId] = l
+		}
+	}
+	return v, err
+}
+
+// reconcile makes the cluster agree with the last report. Seats are reserved before they come into
+// being or are returned, so that a job never gets one between two calls.
+func (m *Mirror) reconcile(ctx context.Context, o *observation, problems map[string]string) error {
+	v, err := m.look(ctx)
+	if err != nil {
+		return err
+	}
+	m.learn(v, o)
+	m.diagnose(v, problems)
+	if err := m.reserve(ctx, v, m.reservations(v)); err != nil {
+		return err
+	}
+	if counts := m.counts(v); m.cfg.SignerKey != "" && !maps.Equal(counts, v.licensed) {
+		if err := m.license(ctx, v, counts); err != nil {
+			problems["licence"] = "its licence was not installed: " + err.Error()
+		} else if err := m.reserve(ctx, v, m.reservations(v)); err != nil {
+			return err
+		}
+	}
+	if err := m.letGo(ctx, v); err != nil {
+		return err
+	}
+	if err := m.renew(ctx, v); err != nil {
+		return err
+	}
+	return m.admit(ctx, v, problems)
+}
+
+func (m *Mirror) selects(name string) bool {
+	foreign, ok := strings.CutPrefix(name, m.cfg.Prefix)
+	return ok && (len(m.cfg.Features) == 0 || slices.Contains(m.cfg.Features, foreign))
+}
+
+// learn updates the features from the cluster, the config and an observation, if there is one.
+func (m *Mirror) learn(v *view, o *observation) {
+	expected := slices.Collect(maps.Keys(v.licensed))
+	for _, name := range m.cfg.Features {
+		expected = append(expected, m.cfg.Prefix+name)
+	}
+	for _, name := range expected {
+		if m.features[name] == nil && m.selects(name) {
+			m.features[name] = &feature{seen: m.reported}
+		}
+	}
+	if o == nil {
+		return
+	}
+	m.reported = time.Now()
+	before := m.sessions()
+	known := func(session string) bool { return before[session] || v.held[session] != nil }
+	for name, listed := range o.features {
+		f := cmp.Or(m.features[name], &feature{})
+		m.features[name], f.seen, f.listed = f, m.reported, listed
+		f.outsiders = m.explain(name, f, o.grants[name], known)
+	}
+	if len(m.cfg.Features) == 0 {
+		maps.DeleteFunc(m.features, func(_ string, f *feature) bool { return time.Since(f.seen) > forgetAfter })
+	}
+}
+
+// sessions are those of all outsiders.
+func (m *Mirror) sessions() map[string]bool {
+	all := map[string]bool{}
+	for _, f := range m.features {
+		for _, o := range f.outsiders {
+			all[o.session] = true
+		}
+	}
+	return all
+}
+
+// obstacle says why a feature cannot be mirrored, and what to do; "" if it can.
+func (m *Mirror) obstacle(v *view, name string) string {
+	f := m.features[name]
+	switch signs := m.cfg.SignerKey != ""; {
+	case !signs && v.total[name] == 0:
+		return "it has no pool: install a licence for it, or set mirror.key"
+	case signs && v.native[name]:
+		return "another licence here has it too: set mirror.prefix, or leave it out of mirror.features"
+	case signs && v.licensed[name] == 0 && !licensable(name):
+		return "no licence can have this name: leave it out of mirror.features"
+	case signs && v.licensed[name] == 0 && f.listed != nil && f.listed.Total == report.NoTotal:
+		return "the list lacks its line total FEATURE COUNT"
+	}
+	return ""
+}
+
+// mirrored returns the features without an obstacle.
+func (m *Mirror) mirrored(v *view) map[string]*feature {
+	all := maps.Clone(m.features)
+	maps.DeleteFunc(all, func(name string, _ *feature) bool { return m.obstacle(v, name) != "" })
+	return all
+}
+
+func (m *Mirror) diagnose(v *view, problems map[string]string) {
+	var missing []string
+	for _, name := range slices.Sorted(maps.Keys(m.features)) {
+		if why := m.obstacle(v, name); why != "" {
+			problems["unmirrored/"+name] = fmt.Sprintf("feature %s is not mirrored, because %s", name, why)
+		} else if time.Since(m.features[name].seen) >= m.cfg.Stale {
+			missing = append(missing, name)
+		}
+	}
+	if time.Since(m.reported) >= m.cfg.Stale {
+		problems["closed"] = fmt.Sprintf("no report of the foreign server for %v or more, so nothing new is granted", m.cfg.Stale)
+		if m.failure != nil {
+			problems["closed"] += ": " + m.failure.Error()
+		}
+	} else if len(missing) > 0 {
+		problems["closed"] = "nothing new is granted of what the foreign server does not list: " + strings.Join(missing, ", ")
+	}
+}
+
+// capacity is how many seats the server has, those that it overdraws included, or else ours.
+func (f *feature) capacity(ours int) int {
+	if f.listed == nil || f.listed.Total == report.NoTotal {
+		return ours
+	}
+	return max(f.listed.Total, f.listed.InUse)
+}
+
+// counts are the seats that the mirror's licence should have.
+func (m *Mirror) counts(v *view) map[string]int {
+	counts := map[string]int{}
+	for name, f := range m.mirrored(v) {
+		if n := f.capacity(v.licensed[name]); n > 0 {
+			counts[name] = n
+		}
+	}
+	return counts
+}
+
+// reservations are the seats that jobs must not have.
+func (m *Mirror) reservations(v *view) map[string]int32 {
+	seats := map[string]int32{}
+	for name, f := range m.mirrored(v) {
+		ours := v.total[name]
+		theirs := f.capacity(ours)
+		all := min(max(ours, theirs), lease.MaxCount)
+		if time.Since(f.seen) >= m.cfg.Stale {
+			seats[name] = int32(all)
+		} else if f.listed != nil {
+			n := max(0, ours-theirs) + f.listed.Reserved + theirs*m.cfg.Headroom/100
+			for _, o := range f.outsiders {
+				n += o.Count
+			}
+			seats[name] = int32(min(n, all))
+		}
+	}
+	return seats
+}
+
+// reserve sends the reservations that differ from the view; with nil it only asks for them.
+func (m *Mirror) reserve(ctx context.Context, v *view, seats map[string]int32) error {
+	maps.DeleteFunc(seats, func(name string, n int32) bool { return v.reserved[name] == n })
+	if seats != nil && len(seats) == 0 {
+		return nil
+	}
+	answer, err := pb.NewPoliciesClient(m.cfg.Client).PolicyReserve(ctx, &pb.PolicyReserveRequest{Tenant: m.tenant, Mirror: m.cfg.Name, Seats: seats})
+	v.reserved = answer.GetSeats()
+	return err
+}

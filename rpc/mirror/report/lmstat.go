@@ -1,0 +1,79 @@
+package report
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+)
+
+var (
+	lmServer      = regexp.MustCompile(`^License server status: (.*)`)
+	lmFeature     = regexp.MustCompile(`^Users of (\S+): ?(.*)`)
+	lmTotals      = regexp.MustCompile(`^\(Total of (\d+) licenses? issued; Total of (\d+) (?:floating non-reserved )?licenses? in use\)`)
+	lmReserved    = regexp.MustCompile(`^\(Total of \d+ (?:licenses?|users?) queued; Total of (\d+) licenses? reserved\)`)
+	lmHolder      = regexp.MustCompile(`^(\S+) (\S+) (?:(.*?) )??(?:\(v[^ )]*\) )?(\(\S+/\d+ \d+\), start \S+ [\d/]+ [\d:]+)(.*)`)
+	lmCount       = regexp.MustCompile(`, (\d+) licenses?`)
+	lmReservation = regexp.MustCompile(`^(\d+) RESERVATIONs? for (\S+) (\S+)`)
+	lmQueued      = regexp.MustCompile(`\),? queued for \d+ license`)
+	lmTerms       = regexp.MustCompile(`^("\S+" v|vendor_string:|platforms:|(floating|nodelocked|uncounted nodelocked) license)`)
+	lmOtherPart   = regexp.MustCompile(`^(-{5}|NOTE:|Vendor daemon status|Feature usage info|Users of features served|lm(util|stat) - )`)
+)
+
+// lmstat reads the output of FlexNet's lmstat -a.
+type lmstat struct {
+	*Report
+	repeats
+	server  string
+	current string // the counted feature whose lines follow
+}
+
+func (p *lmstat) read(line string) (Fate, string) {
+	if m := lmServer.FindStringSubmatch(line); m != nil {
+		p.server, p.current = m[1], ""
+	}
+	if m := lmFeature.FindStringSubmatch(line); m != nil {
+		return p.readHeader(m[1], m[2])
+	}
+	if lmOtherPart.MatchString(line) || p.current == "" {
+		p.current = ""
+		return Skipped, "about no counted feature"
+	}
+	if m := lmHolder.FindStringSubmatch(line); m != nil {
+		h := Holder{User: m[1], Host: m[2], Display: m[3], Handle: m[4], Count: 1}
+		if count := lmCount.FindStringSubmatch(m[5]); count != nil {
+			h.Count = number(count[1])
+		}
+		return p.addHolder(p.current, h)
+	}
+	if m := lmReservation.FindStringSubmatch(line); m != nil {
+		return p.addHolder(p.current, Holder{User: "reserved:" + m[3], Count: number(m[1])})
+	}
+	if m := lmReserved.FindStringSubmatch(line); m != nil { // the second line of a header that leaves them out
+		p.feature(p.current).InUse += number(m[1])
+		return Counted, p.current + ": " + m[1] + " more in use"
+	}
+	switch {
+	case lmQueued.MatchString(line):
+		return Skipped, "waits there, and holds nothing"
+	case lmTerms.MatchString(line):
+		return Skipped, "terms of the licence"
+	}
+	return NotUnderstood, "if it holds seats, they count for the user " + Unlisted
+}
+
+func (p *lmstat) readHeader(name, rest string) (Fate, string) {
+	p.current = ""
+	m := lmTotals.FindStringSubmatch(rest)
+	switch {
+	case strings.HasPrefix(rest, "(Uncounted"):
+		return Skipped, name + " is uncounted"
+	case strings.HasPrefix(rest, "(Error"), strings.HasPrefix(rest, "Cannot get users"):
+		return Skipped, name + " is not served"
+	case m == nil:
+		return NotUnderstood, name + " is not mirrored"
+	case p.again(p.server + " " + name):
+		return Skipped, cmp.Or(p.server, "the server") + " has listed it before"
+	}
+	p.current = name
+	return p.addSeats(name, number(m[1]), number(m[2]))
+}

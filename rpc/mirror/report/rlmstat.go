@@ -1,0 +1,65 @@
+package report
+
+import (
+	"regexp"
+	"strings"
+)
+
+var (
+	rlmSection   = regexp.MustCompile(`^\S+ license (pool|usage) status on `)
+	rlmPool      = regexp.MustCompile(`^(\S+) v[^ :,]+(,.*)?$`)
+	rlmCount     = regexp.MustCompile(`^count: (\d+),(?: # res\w*: (\d+),)? inuse: (\d+)`)
+	rlmHolder    = regexp.MustCompile(`^(\S+) v[^ :]+(?: pool: \d+)?: (.+?)@([^ @]+) (\d+)/(\d+) (at .*?\(handle: \w+\))`)
+	rlmOtherPart = regexp.MustCompile(`^(-{5}|rlm status on |Setting license file path|rlmutil v)`)
+)
+
+// rlmstat reads the output of RLM's rlmstat -a: the pools of each vendor, then their holders.
+type rlmstat struct {
+	*Report
+	repeats
+	section string // pool, usage, repeated, or none
+	pool    string // the product whose count follows
+}
+
+func (p *rlmstat) read(line string) (Fate, string) {
+	if m := rlmSection.FindStringSubmatch(line); m != nil {
+		if p.section = m[1]; p.again(line) {
+			p.section = "repeated"
+		}
+		return Skipped, "heading"
+	}
+	if rlmOtherPart.MatchString(line) {
+		p.section = ""
+	}
+	if p.section == "repeated" {
+		return Skipped, "the server has listed it before"
+	}
+	product := p.pool
+	p.pool = ""
+	if m := rlmPool.FindStringSubmatch(line); m != nil {
+		p.pool = m[1]
+		return Skipped, "heading"
+	}
+	if m := rlmCount.FindStringSubmatch(line); m != nil && product != "" {
+		p.feature(product).Reserved += number(m[2])
+		return p.addSeats(product, number(m[1]), number(m[3]))
+	}
+	if m := rlmHolder.FindStringSubmatch(line); m != nil {
+		f := p.Features[m[1]]
+		if f == nil {
+			return Skipped, m[1] + " has no counted pool"
+		}
+		ofReserved := number(m[5])
+		f.Reserved = max(0, f.Reserved-ofReserved)
+		return p.addHolder(m[1], Holder{User: m[2], Host: m[3], Count: number(m[4]) + ofReserved, Handle: m[6]})
+	}
+	switch {
+	case strings.HasPrefix(line, "UNCOUNTED"):
+		return Skipped, product + " is uncounted"
+	case strings.Contains(line, "inuse:"):
+		return NotUnderstood, "this pool is not mirrored"
+	case p.section == "usage":
+		return NotUnderstood, "if it holds seats, they count for the user " + Unlisted
+	}
+	return Skipped, "about no seats"
+}

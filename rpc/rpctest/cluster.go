@@ -1,0 +1,134 @@
+package rpctest
+
+import (
+	"context"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/rpc"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// Cluster is one node that always leads. It takes no streams and lets no request wait.
+type Cluster struct {
+	// SignerKey is trusted.
+	SignerKey string
+	Metrics   *prometheus.Registry
+
+	t        *testing.T
+	node     *node
+	listener *bufconn.Listener
+}
+
+// Start serves until the test ends.
+func Start(t *testing.T) *Cluster {
+	signer, verifier, err := license.GenerateKey("site")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &Cluster{signer, prometheus.NewRegistry(), t, &node{founded: time.Now(), book: lease.NewBook()}, bufconn.Listen(1 << 16)}
+	server, err := rpc.New(rpc.Config{Node: c.node, TrustedKeys: []string{verifier}, Registerer: c.Metrics, Gatherer: c.Metrics})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = server.Serve(port{c.listener}) }()
+	t.Cleanup(func() { _ = server.Shutdown(t.Context()) })
+	return c
+}
+
+// port ends as a real one does; after any other error the server would try again.
+type port struct{ net.Listener }
+
+func (p port) Accept() (net.Conn, error) {
+	conn, err := p.Listener.Accept()
+	if err != nil {
+		return nil, net.ErrClosed
+	}
+	return conn, nil
+}
+
+// Client returns a new client, which is closed when the test ends.
+func (c *Cluster) Client() *client.Client {
+	sdk, err := client.New(client.Config{Addresses: []string{"rpctest.invalid"},
+		Dial:  func(ctx context.Context, _ string) (net.Conn, error) { return c.listener.DialContext(ctx) },
+		Clock: func() client.Instant { return client.Instant(time.Now().UnixNano()) }})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = sdk.Close(c.t.Context()) })
+	return sdk
+}
+
+// Apply gives a command to the ledger.
+func (c *Cluster) Apply(cmd lease.Command) *lease.Reply {
+	applied, _ := c.node.Propose(c.t.Context(), cmd)
+	return applied.Reply
+}
+
+// Read shows the ledger to fn.
+func (c *Cluster) Read(fn func(*lease.Book)) { c.node.ReadStale(fn) }
+
+// License installs seats of a feature that are not shared.
+func (c *Cluster) License(feature string, count int) {
+	if r := c.Apply(lease.InstallLicence{Licence: lease.Licence{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
+		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: feature, Profile: lease.DefaultProfile}}}}); r.Refusal != nil {
+		c.t.Fatal(r.Refusal)
+	}
+}
+
+type node struct {
+	rpc.Node // nil: what is not written out below is not served
+	founded  time.Time
+
+	mu    sync.Mutex
+	book  *lease.Book
+	index uint64
+}
+
+func (n *node) apply(cmd lease.Command) cluster.Applied {
+	n.index++
+	reply := n.book.Apply(n.index, cmd)
+	n.book.TakeEvents()
+	return cluster.Applied{Index: n.index, Term: 1, Now: n.book.Now(), Reply: &reply}
+}
+
+// ReadStale first does what a leader would have done since the last call.
+func (n *node) ReadStale(fn func(*lease.Book)) fsm.Status {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.book.Advance(lease.Time(time.Since(n.founded)), lease.CalendarOf(time.Now()))
+	n.apply(lease.Tick{})
+	for due := n.book.Due(1); len(due) > 0; due = n.book.Due(1) {
+		n.apply(due[0])
+	}
+	fn(n.book)
+	return fsm.Status{ClusterID: "rpctest", AppliedIndex: n.index, AppliedTerm: 1, Now: n.book.Now(), Calendar: n.book.Calendar(), LogVersion: fsm.LatestVersion}
+}
+
+func (n *node) Propose(_ context.Context, cmd lease.Command) (applied cluster.Applied, err error) {
+	n.ReadStale(func(*lease.Book) { applied = n.apply(cmd) })
+	return applied, nil
+}
+
+func (n *node) Read(_ context.Context, fn func(*lease.Book)) (fsm.Status, error) {
+	return n.ReadStale(fn), nil
+}
+
+func (*node) Access() (*access.Table, lease.Calendar) { return nil, 0 }
+func (*node) Leader() (fsm.Epoch, bool)               { return fsm.Epoch{Index: 1, Term: 1, Node: "n1"}, true }
+func (*node) Leading() bool                           { return true }
+func (*node) EntryTime() time.Duration                { return 0 }
+func (*node) Peers() []cluster.Peer                   { return nil }
+func (*node) ID() string                              { return "n1" }
+func (*node) Name() string                            { return "n1" }
+func (*node) Mark() fsm.Mark                          { return fsm.Mark{} }
