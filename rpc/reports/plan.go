@@ -11,6 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -58,7 +59,7 @@ func (s *Service) planInput(r *pb.PlanRequest) (in plan.Input, complete bool, er
 	if err != nil {
 		return in, false, err
 	}
-	s.node.ReadStale(func(b *lease.Book) { in.Pools, in.Policy = b.Pools(tenant), b.Policy(tenant) })
+	s.node.ReadStale(func(b *lease.Book) { in.Pools, in.Policy = b.Pools(tenant), mirrors.SitePolicy(b.Policy(tenant)) })
 	if r.GetPolicy() != nil {
 		trial, err := s.decodePolicy(span, r.GetPolicy())
 		if err != nil {

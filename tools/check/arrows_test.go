@@ -50,7 +50,7 @@ var arrows = []struct {
 	{"rpc/signin", []string{"lease", "fsm", "cluster", "rpc/proto", "rpc/apierror", "rpc/auth", "rpc/decode"}, "a sign-in ends in an ordinary token, so nothing else knows of providers"},
 	{"rpc/admission", []string{"lease", "rpc/proto", "rpc/apierror", "rpc/metrics"}, "load is judged without the ledger or the node"},
 	{"rpc/decode", []string{"lease", "rpc/proto", "rpc/apierror"}, "the form of a request depends on no state"},
-	{"rpc/reports", []string{"lease", "fsm", "cluster", "rpc/proto", "rpc/apierror", "rpc/decode"}, "reports read one node and change nothing"},
+	{"rpc/reports", []string{"rpc/mirrors", "lease", "fsm", "cluster", "rpc/proto", "rpc/apierror", "rpc/decode"}, "reports read one node and change nothing"},
 	{"rpc/apierror", []string{"lease", "fsm", "cluster", "rpc/proto"}, "it words the errors of all below, for all parts of the API"},
 	{"rpc/metrics", []string{"rpc/mirrors", "lease", "fsm", "rpc/proto", "rpc/apierror"}, "all parts of the API count here"},
 	{"rpc/diagnosis", []string{"rpc/mirrors", "lease", "fsm", "cluster", "rpc/proto", "rpc/apierror", "rpc/auth", "rpc/gateway", "rpc/logbook"}, "an examination reads one node and changes nothing"},
