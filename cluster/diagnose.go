@@ -119,5 +119,5 @@ func (n *Node) Reach(ctx context.Context) []transport.Reached {
 	if n.gossip == nil {
 		return nil
 	}
-	return transport.Dialer{TLS: n.cfg.RaftTLS}.Reach(ctx, n.located(), n.gossip, n.cfg.Join)
+	return transport.Dialer{TLS: n.cfg.RaftTLS}.Reach(ctx, n.advertised(), n.gossip, n.cfg.Join)
 }

@@ -42,6 +42,18 @@ func (n *Node) located() []raft.Server {
 	return servers
 }
 
+// advertised returns the members with the addresses that they claim, confirmed or not: a diagnosis has
+// to show one that does not work.
+func (n *Node) advertised() []raft.Server {
+	servers, members := n.located(), n.gossiped()
+	for i, s := range servers {
+		if at := slices.IndexFunc(members, func(m Member) bool { return m.ID == string(s.ID) }); at >= 0 {
+			servers[i].Address = serverOf(members[at]).Address
+		}
+	}
+	return servers
+}
+
 // addressChanges writes confirmed moves into the configuration, the leader's own too.
 func (n *Node) addressChanges() (changes []memberChange) {
 	servers := n.configuration().Servers
