@@ -80,3 +80,9 @@ func (b *Book) TakeEvents() []Event {
 	b.events = b.events[:0]
 	return taken
 }
+
+// SwapEvents is TakeEvents without a copy: the Book goes on in the memory of used.
+func (b *Book) SwapEvents(used []Event) (taken []Event) {
+	taken, b.events = b.events, used[:0]
+	return taken
+}

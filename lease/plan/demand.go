@@ -116,6 +116,13 @@ func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
 		at := max(d.Queued, in.From)
 		return try{at: at, waited: d.Date - at, queued: true, reason: reason}
 	}
+	principals := map[lease.Principal]*lease.Principal{}
+	shared := func(p lease.Principal) *lease.Principal { // so that the records can be freed
+		if principals[p] == nil {
+			principals[p] = new(p)
+		}
+		return principals[p]
+	}
 	list := make([]request, 0, len(in.Usage)+len(in.Denials))
 	for i := range in.Usage {
 		u := &in.Usage[i]
@@ -128,7 +135,7 @@ func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
 			end = max(end, in.To)
 		}
 		returned := u.Reason == lease.ReleasedNormal || u.Reason == lease.ReleasedClientExit || u.Reason == lease.ReleasedLingerOver
-		list = append(list, request{who: &u.Principal, session: u.Session, version: version, count: u.Count, tries: []try{t},
+		list = append(list, request{who: shared(u.Principal), session: u.Session, version: version, count: u.Count, tries: []try{t},
 			work: work{max(0, end-linger(u)-t.end()), returned}})
 	}
 	for i := range in.Denials {
@@ -142,7 +149,7 @@ func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
 		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no count and no policy would serve it
 			continue
 		}
-		list = append(list, request{who: &d.Principal, session: d.Session, version: d.Version, count: d.Count, tries: []try{t}})
+		list = append(list, request{who: shared(d.Principal), session: d.Session, version: d.Version, count: d.Count, tries: []try{t}})
 	}
 	list = slices.DeleteFunc(list, func(r request) bool { return r.first().at >= in.To })
 	slices.SortFunc(list, func(a, b request) int {

@@ -74,8 +74,11 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 	// The records say when each lease was lost or taken back.
 	policy = withRules(policy, func(k lease.RuleKind) bool { return k != lease.RuleProfile && k != lease.RuleMinKill })
 	policy.Tenant = lease.DefaultTenant
+	if len(policy.Rules)+len(policy.Groups) > 0 { // an empty one would cost time for nothing
+		setup = append(setup, lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion})
+	}
 	b := lease.NewBook()
-	for _, cmd := range append(setup, lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion}) {
+	for _, cmd := range setup {
 		if refusal := b.Apply(1, cmd).Refusal; refusal != nil {
 			return nil, errors.New(refusal.Message)
 		}

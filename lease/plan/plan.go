@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sort"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
@@ -15,6 +17,8 @@ import (
 const (
 	// MaxCounts bounds the replays that one plan asks for.
 	MaxCounts = 32
+	// replaysAtOnce is how many goroutines a plan takes from its node.
+	replaysAtOnce = 2
 	// tolerated is the share of refused requests that a recommended count stays below.
 	tolerated = 0.01
 	// fewRefusals is the number below which habits are a guess.
@@ -60,8 +64,8 @@ type Result struct {
 	Notes    []string
 }
 
-// Make replays the demand once for each count, and calls progress after each. Its errors are about
-// the input, or that of ctx.
+// Make replays the demand once for each count, and calls progress after each, from any goroutine.
+// Its errors are about the input, or that of ctx.
 func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	if len(in.Counts) > MaxCounts || slices.ContainsFunc(in.Counts, func(n int) bool { return n < 1 || n > lease.MaxCount }) {
 		return nil, fmt.Errorf("seats: give at most %d counts, each from 1 to %d", MaxCounts, lease.MaxCount)
@@ -75,20 +79,24 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 		return nil, err
 	}
 	d := newDemand(&in, linger)
+	in.Usage, in.Denials = nil, nil // the collector need not visit them during the replays
 	if len(d.habits.all.works) == 0 {
 		return nil, fmt.Errorf("this node has no record of a use of %s in that span: take a longer one", in.Feature)
 	}
-	outcomes := map[int]Outcome{}
-	enough := func(seats int) bool {
-		if _, done := outcomes[seats]; !done && err == nil {
-			outcomes[seats], err = d.replay(ctx, s, seats, *cmp.Or(in.Trial, &in.Policy))
-			progress()
-		}
-		return float64(outcomes[seats].Refused) < tolerated*float64(len(d.requests))
-	}
-	counts := slices.Sorted(slices.Values(in.Counts))
+	counts := slices.Compact(slices.Sorted(slices.Values(in.Counts)))
 	if len(counts) == 0 {
 		counts = countsAround(s.licensed())
+	}
+	run := func(seats int) (Outcome, error) {
+		defer progress()
+		return d.replay(ctx, s, seats, *cmp.Or(in.Trial, &in.Policy))
+	}
+	outcomes, err := replayAll(counts, run)
+	enough := func(seats int) bool {
+		if _, done := outcomes[seats]; !done && err == nil {
+			outcomes[seats], err = run(seats)
+		}
+		return float64(outcomes[seats].Refused) < tolerated*float64(len(d.requests))
 	}
 	r := &Result{From: d.from, To: d.to, Requests: len(d.requests), People: d.people, Licensed: s.licensed(), Recorded: d.recorded()}
 	r.Recommended = smallest(counts, enough)
@@ -102,6 +110,29 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	}
 	r.Notes = notes(&in, s, r)
 	return r, nil
+}
+
+func replayAll(counts []int, run func(seats int) (Outcome, error)) (map[int]Outcome, error) {
+	var group errgroup.Group
+	group.SetLimit(replaysAtOnce)
+	list := make([]Outcome, len(counts))
+	for i, seats := range counts {
+		group.Go(func() (err error) {
+			defer func() { // the caller could not recover it, and would end
+				if bug := recover(); bug != nil {
+					err = fmt.Errorf("the replay with %d seats met a bug: %v", seats, bug)
+				}
+			}()
+			list[i], err = run(seats)
+			return err
+		})
+	}
+	err := group.Wait()
+	outcomes := map[int]Outcome{}
+	for _, o := range list {
+		outcomes[o.Seats] = o
+	}
+	return outcomes, err
 }
 
 // countsAround goes from 40 % below a count to 40 % above it.

@@ -3,6 +3,7 @@ package plan
 import (
 	"container/heap"
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -64,11 +65,15 @@ type course struct {
 // maxDrawnTries bounds the tries beyond the recorded ones, for clients that never give up.
 const maxDrawnTries = 1000
 
+// yieldEvery so many commands, under a millisecond, a replay lets the real checkouts go first.
+const yieldEvery = 256
+
 // replay is one run of a demand through a ledger.
 type replay struct {
 	*demand
 	stock         stock
 	book          *lease.Book
+	events        []lease.Event // of the last command
 	index         uint64
 	now           millis
 	agenda        agenda
@@ -150,11 +155,13 @@ func (p *replay) do(a action, i int) {
 
 // apply gives the ledger a command and follows what it did, also to requests that wait.
 func (p *replay) apply(cmd lease.Command) *lease.Refusal {
-	p.index++
+	if p.index++; p.index%yieldEvery == 0 {
+		runtime.Gosched()
+	}
 	refusal := p.book.Apply(p.index, cmd).Refusal
-	events := p.book.TakeEvents()
-	for k := range events {
-		switch e := &events[k]; e.Kind {
+	p.events = p.book.SwapEvents(p.events)
+	for k := range p.events {
+		switch e := &p.events[k]; e.Kind {
 		case lease.Granted:
 			p.charges.Change(e.Charge, e.Count, true)
 			p.granted(requestOf(e.Session), e.Lease.ID)

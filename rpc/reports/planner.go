@@ -22,7 +22,7 @@ const (
 	planTimeout = 2 * time.Minute
 )
 
-// planner makes one plan at a time, on one goroutine, and keeps it until it is collected.
+// planner makes one plan at a time, and keeps it until it is collected.
 type planner struct {
 	mu  sync.Mutex
 	job *planJob
