@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
+	"github.com/goccy/go-yaml/token"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
@@ -52,6 +55,10 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	if err != nil {
 		return nil, wrong(err)
 	}
+	data = []byte(lineEnds.Replace(string(data)))
+	if p := notText(string(data)); p != nil {
+		return nil, p
+	}
 	tree, err := parser.ParseBytes(data, 0)
 	if err != nil {
 		return nil, wrong(err)
@@ -71,6 +78,30 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 		return nil, wrong(err)
 	}
 	return body, nil
+}
+
+// lineEnds are made LF, because the parser counts CRLF after a comment as two lines.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// notText finds a byte of another code page. The parser would replace it, and a garbled name matches
+// nobody. In a comment it does no harm.
+func notText(text string) *Problem {
+	const bad = "\x00\ufffd" // the second also finds what is no UTF-8
+	if !strings.ContainsAny(text, bad) {
+		return nil
+	}
+	comments := map[int]int{} // length in characters, by line
+	for _, tk := range lexer.Tokenize(text) {
+		if tk.Type == token.CommentType {
+			comments[tk.Position.Line] = utf8.RuneCountInString(tk.Value)
+		}
+	}
+	for i, line := range strings.Split(text, "\n") {
+		if at := strings.IndexAny(line, bad); at >= 0 && utf8.RuneCountInString(line[at:]) > comments[i+1] {
+			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: "a character that is not UTF-8: save the file as UTF-8"}
+		}
+	}
+	return nil
 }
 
 // yamlProblem puts a decoder's error into our words; of is what was to be decoded.
