@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -251,6 +253,8 @@ func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 // Peer is one member of the raft group.
 type Peer struct {
 	ID, Name, Address, APIAddress string
+	// LastAPIAddress is known also while the member is down, when APIAddress is empty.
+	LastAPIAddress string
 	// IP is where gossip finds it; "": nowhere, or it is this node.
 	IP            string
 	Voter, Leader bool
@@ -281,7 +285,24 @@ func (n *Node) Peers() []Peer {
 				p.Health = "left"
 			}
 		}
+		p.LastAPIAddress = cmp.Or(p.APIAddress, (*n.apiAddresses.Load())[p.ID])
 		peers = append(peers, p)
 	}
 	return peers
+}
+
+// rememberAPIAddresses keeps the addresses of members and of nodes that may become members.
+func (n *Node) rememberAPIAddresses() {
+	was, now := *n.apiAddresses.Load(), map[string]string{}
+	for id := range n.servers() {
+		now[id] = was[id]
+	}
+	for _, m := range n.gossiped() {
+		now[m.ID] = m.APIAddress
+	}
+	if n.apiAddresses.Store(&now); n.cfg.DataDir != "" && !maps.Equal(was, now) {
+		if err := storage.WriteAPIAddresses(n.cfg.DataDir, now); err != nil {
+			n.log.Warn("the members' API addresses are not kept in the data directory", "error", err)
+		}
+	}
 }

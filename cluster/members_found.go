@@ -44,6 +44,7 @@ func (n *Node) publishSelf(ctx context.Context) {
 		if !self.Founded && self.Founders != "" {
 			n.foundCluster()
 		}
+		n.rememberAPIAddresses()
 		select {
 		case <-ticker.C:
 		case <-n.gossip.Changed():

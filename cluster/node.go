@@ -91,13 +91,14 @@ type Node struct {
 	raftAddress    string
 	asker          asker // nil: members cannot be asked what they understand
 	dates          dates
-	buildReports   atomic.Pointer[[]report]        // what the members understand; nil: no upgrade is under way
-	tooOld         atomic.Pointer[[]string]        // alarms of those that may not join
-	dispute        atomic.Pointer[dispute]         // nil: the ledgers were not compared yet
-	savedTokens    atomic.Pointer[fsm.KnownTokens] // tokens known before the start; nil: they are applied again
-	storedVersion  uint32                          // the log version that the data directory is marked with; owned by watchVersions
-	founders       string                          // owned by publishSelf, as is the next
-	foundersWarned string                          // the last warning about founding
+	buildReports   atomic.Pointer[[]report]          // what the members understand; nil: no upgrade is under way
+	tooOld         atomic.Pointer[[]string]          // alarms of those that may not join
+	dispute        atomic.Pointer[dispute]           // nil: the ledgers were not compared yet
+	apiAddresses   atomic.Pointer[map[string]string] // by id; see Peer.LastAPIAddress
+	savedTokens    atomic.Pointer[fsm.KnownTokens]   // tokens known before the start; nil: they are applied again
+	storedVersion  uint32                            // the log version that the data directory is marked with; owned by watchVersions
+	founders       string                            // owned by publishSelf, as is the next
+	foundersWarned string                            // the last warning about founding
 	newClusterID   string
 	spent          atomic.Pointer[storage.SpentError] // why its data must never be served again
 
@@ -140,9 +141,12 @@ func New(cfg Config, parts Parts) (*Node, error) {
 	n.storedVersion = max(parts.storedVersion, fsm.FirstVersion)
 	n.SetLowSpace(cfg.LowSpace)
 	m.understands.Set(float64(n.fsm.Understands()))
+	var apiAddresses map[string]string
 	if n.cfg.DataDir != "" {
 		n.loadTokens()
+		apiAddresses = storage.ReadAPIAddresses(n.cfg.DataDir)
 	}
+	n.apiAddresses.Store(&apiAddresses)
 	if err := n.startRaft(parts); err != nil {
 		m.close()
 		return nil, err

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 
@@ -133,7 +134,7 @@ func (h *clusterService) nodes(ctx context.Context, st fsm.Status) []*pb.NodeSta
 			n = &pb.NodeStatus{Id: p.ID, Role: "unreachable"}
 		}
 		if n.GetAddress() == "" {
-			n.Address = p.APIAddress
+			n.Address = cmp.Or(p.APIAddress, p.LastAPIAddress)
 		}
 		out = append(out, n)
 	}
