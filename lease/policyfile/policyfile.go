@@ -24,6 +24,7 @@ const MaxBytes = 2 << 20
 type policyFile struct {
 	Tenant         string        `yaml:"tenant,omitempty"`
 	IgnoreCase     bool          `yaml:"ignore_case,omitempty"`
+	IgnoreCaseOf   []string      `yaml:"ignore_case_of,flow,omitempty"`
 	Groups         []policyGroup `yaml:"groups,omitempty"`
 	HostGroups     []policyGroup `yaml:"host_groups,omitempty"`
 	Include        []policyRule  `yaml:"include,omitempty"`
@@ -47,11 +48,13 @@ type policyGroup struct {
 	Name     string   `yaml:"name"`
 	Members  []string `yaml:"members,flow"`
 	Priority int      `yaml:"priority,omitempty"`
+	Vendor   string   `yaml:"vendor,omitempty"`
 }
 
 // policyRule has the keys of all kinds of rules; each kind takes some of them.
 type policyRule struct {
 	Feature   string `yaml:"feature,omitempty"`
+	Vendor    string `yaml:"vendor,omitempty"`
 	User      string `yaml:"user,omitempty"`
 	Host      string `yaml:"host,omitempty"`
 	Display   string `yaml:"display,omitempty"`
@@ -60,6 +63,7 @@ type policyRule struct {
 	Group     string `yaml:"group,omitempty"`
 	HostGroup string `yaml:"host_group,omitempty"`
 	Seats     *int   `yaml:"seats,omitempty"`
+	Per       string `yaml:"per,omitempty"`
 	Hours     *int   `yaml:"hours,omitempty"`
 	Time      string `yaml:"time,omitempty"`
 	Profile   string `yaml:"profile,omitempty"`
@@ -125,7 +129,7 @@ func Read(name string, data []byte) (*Source, error) {
 	}
 	places := map[string]*token.Token{}
 	noteTokens("", body, places)
-	s := &Source{Policy: lease.Policy{Tenant: doc.Tenant, FoldCase: doc.IgnoreCase}}
+	s := &Source{Policy: lease.Policy{Tenant: doc.Tenant, FoldCase: doc.IgnoreCase, FoldCaseOf: doc.IgnoreCaseOf}}
 	at := func(path string) Place {
 		tk := places[path]
 		if tk == nil {
@@ -138,7 +142,7 @@ func Read(name string, data []byte) (*Source, error) {
 		groups []policyGroup
 	}{{"groups", doc.Groups}, {"host_groups", doc.HostGroups}} {
 		for i, g := range list.groups {
-			s.Policy.Groups = append(s.Policy.Groups, lease.PolicyGroup{Name: g.Name, Hosts: list.key == "host_groups", Members: g.Members, Priority: g.Priority})
+			s.Policy.Groups = append(s.Policy.Groups, lease.PolicyGroup{Name: g.Name, Hosts: list.key == "host_groups", Members: g.Members, Priority: g.Priority, Vendor: g.Vendor})
 			s.OfGroup = append(s.OfGroup, at(fmt.Sprintf("%s[%d]", list.key, i)))
 		}
 	}
@@ -222,7 +226,10 @@ func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 
 // rule makes a rule of the kind; key is what is wrong.
 func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error) {
-	x = lease.Rule{Kind: k, Feature: r.Feature}
+	x = lease.Rule{Kind: k, Feature: r.Feature, Vendor: r.Vendor}
+	if x.Per, _ = lease.SubjectTypeOf(r.Per); x.Per == lease.Everybody && r.Per != "" {
+		return x, "per", fmt.Errorf("per %q: want user or host", r.Per)
+	}
 	for t, name := range r.subjects() {
 		if name == nil || *name == "" {
 			continue
@@ -328,9 +335,9 @@ func spanText(d time.Duration) string {
 
 // Write writes a policy as Read reads it.
 func Write(p lease.Policy) ([]byte, error) {
-	doc := policyFile{Tenant: p.Tenant, IgnoreCase: p.FoldCase}
+	doc := policyFile{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
-		x := policyGroup{Name: g.Name, Members: g.Members, Priority: g.Priority}
+		x := policyGroup{Name: g.Name, Members: g.Members, Priority: g.Priority, Vendor: g.Vendor}
 		if x.Members == nil {
 			x.Members = []string{}
 		}
@@ -346,7 +353,7 @@ func Write(p lease.Policy) ([]byte, error) {
 		if list == nil {
 			return nil, fmt.Errorf("a rule of kind %s is not known to this program: use a newer one", r.Kind)
 		}
-		x := policyRule{Feature: r.Feature}
+		x := policyRule{Feature: r.Feature, Vendor: r.Vendor, Per: r.Per.String()}
 		if names := x.subjects(); r.Who.Type != lease.Everybody && int(r.Who.Type) < len(names) {
 			*names[r.Who.Type] = r.Who.Name
 		}

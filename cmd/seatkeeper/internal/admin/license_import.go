@@ -19,6 +19,7 @@ import (
 type importFlags struct {
 	id, cluster, issued, tz, profile, vendor, out, account string
 	strict                                                 bool
+	optionsFiles                                           []string
 }
 
 func licenseImportCommand(a *cli.App) *cobra.Command {
@@ -48,6 +49,7 @@ documents: choose one with --vendor, or name a folder with --out DIR/.`,
 	flags.StringVar(&f.vendor, "vendor", "", "write the document of this vendor only")
 	flags.StringVar(&f.out, "out", "", "write the document here, or into this folder if it ends with / (default stdout)")
 	flags.StringVar(&f.account, "account", "", "write the account here (default stderr)")
+	flags.StringArrayVar(&f.optionsFiles, "options", nil, "an options file: lines that its rules select get pools of their own (may be repeated)")
 	flags.BoolVar(&f.strict, "strict", false, "end with an error if a line could not be taken over")
 	return cmd
 }
@@ -56,6 +58,14 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 	options, err := f.options(a.Cfg.Client.Tenant, time.Now())
 	if err != nil {
 		return err
+	}
+	options.Policy = &lease.Policy{}
+	for _, name := range f.optionsFiles {
+		src, _, err := readSoundPolicy(a, name, true)
+		if err != nil {
+			return err
+		}
+		options.Policy.Rules = append(options.Policy.Rules, src.Policy.Rules...)
 	}
 	var sources []license.Source
 	for _, name := range args {

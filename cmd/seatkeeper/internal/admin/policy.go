@@ -38,6 +38,7 @@ and how long seats live. It is one YAML document for each tenant, applied as a w
     - {feature: cad, group: designers, seats: 2}
   max:                           # hold at most so many, all together
     - {feature: cad, user: ann, seats: 1}
+    - {feature: cad, per: user, seats: 2}
   soft_limit:    [{feature: cad, seats: 8}]
   max_overdraft: [{feature: cad, seats: 1}]
   profile:       [{group: designers, lifespan: 30s, grace: 30s}]
@@ -59,6 +60,7 @@ include. check says what each rule means and what it would come to now.`,
 
 func policyApplyCommand(a *cli.App) *cobra.Command {
 	var fromOptions bool
+	var vendor string
 	var expected int64
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
@@ -69,7 +71,15 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			req := &pb.PolicyApplyRequest{Policy: policyMessage(src.Policy), Tenant: tenantOfPolicy(a, src)}
+			req := &pb.PolicyApplyRequest{Tenant: tenantOfPolicy(a, src)}
+			var merged mergedOptions
+			if fromOptions {
+				if merged, err = mergeOptions(cmd.Context(), a, args[0], vendor, src); err != nil {
+					return err
+				}
+				req.ExpectedVersion = &merged.version
+			}
+			req.Policy = policyMessage(src.Policy)
 			if cmd.Flags().Changed("expect-version") {
 				v := uint64(expected)
 				req.ExpectedVersion = &v
@@ -88,7 +98,8 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 					fmt.Fprintf(a.Stderr, "%s:%d:%d: %s: %s (%s)\n", args[0], l.Line, l.Column, l.Fate, l.Text, l.Becomes)
 				}
 			}
-			for _, w := range answer.Warnings {
+			merged.report(a, "removed")
+			for _, w := range ofFile(src, answer.Warnings) {
 				at := placeOf(src, w)
 				fmt.Fprintf(a.Stderr, "%s:%d:%d: warning: %s: %s\n", args[0], at.Line, at.Column, w.Means, w.Now)
 			}
@@ -101,7 +112,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&fromOptions, "from-options", false, "FILE is a FlexNet options file")
+	addOptionsFlags(cmd, &fromOptions, &vendor)
 	cmd.Flags().Int64Var(&expected, "expect-version", 0, "refuse if another version is in place (0: none)")
 	return cmd
 }
@@ -233,6 +244,7 @@ type checked struct {
 
 func policyCheckCommand(a *cli.App) *cobra.Command {
 	var fromOptions, offline bool
+	var vendor string
 	cmd := &cobra.Command{
 		Use:   "check FILE",
 		Short: "Say what each rule means and what it would come to now, changing nothing",
@@ -245,6 +257,13 @@ does without it. Exits 78 when the policy would be refused, 0 when it has warnin
 			src, account, err := readPolicy(a, args[0], fromOptions)
 			if err != nil {
 				return err
+			}
+			if fromOptions && !offline {
+				merged, err := mergeOptions(cmd.Context(), a, args[0], vendor, src)
+				if err != nil {
+					return withOfflineHint(err)
+				}
+				merged.report(a, "would remove")
 			}
 			list, err := checkPolicy(a, cmd, src, account, offline)
 			if err != nil {
@@ -270,7 +289,7 @@ does without it. Exits 78 when the policy would be refused, 0 when it has warnin
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&fromOptions, "from-options", false, "FILE is a FlexNet options file")
+	addOptionsFlags(cmd, &fromOptions, &vendor)
 	cmd.Flags().BoolVar(&offline, "offline", false, "do not ask the cluster")
 	return cmd
 }
@@ -345,13 +364,16 @@ func findings(a *cli.App, cmd *cobra.Command, src *policyfile.Source, offline bo
 	defer c.Close()
 	answer, err := pb.NewPoliciesClient(c.Client).PolicyCheck(cmd.Context(), &pb.PolicyCheckRequest{Policy: policyMessage(src.Policy), Tenant: tenantOfPolicy(a, src)})
 	if err != nil {
-		err = cli.APIError(err)
-		if cli.IsUnreachable(err) {
-			return nil, cli.Exitf(cli.ExitUnreachable, "%w (--offline checks without the cluster)", err)
-		}
-		return nil, err
+		return nil, withOfflineHint(cli.APIError(err))
 	}
-	return answer.Findings, nil
+	return ofFile(src, answer.Findings), nil
+}
+
+func withOfflineHint(err error) error {
+	if cli.IsUnreachable(err) {
+		return cli.Exitf(cli.ExitUnreachable, "%w (--offline checks without the cluster)", err)
+	}
+	return err
 }
 
 // policyMessage puts a policy into the API's words.

@@ -1,0 +1,108 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/policyfile"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const (
+	allVendors = "*"
+	// vendorRulesVersion is the log version from which a rule can name its vendor.
+	vendorRulesVersion = 4
+)
+
+func addOptionsFlags(cmd *cobra.Command, fromOptions *bool, vendor *string) {
+	cmd.Flags().BoolVar(fromOptions, "from-options", false, "FILE is a FlexNet options file: it replaces the rules for its vendor only")
+	cmd.Flags().StringVar(vendor, "vendor", "", "whose options file it is, '*' for all (default: found by its features and its name)")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if *vendor != "" && !*fromOptions {
+			return cli.Usagef("--vendor needs --from-options; in a policy file each rule names its vendor")
+		}
+		return nil
+	}
+}
+
+// mergedOptions says how an options file changes the policy in place.
+type mergedOptions struct {
+	file, vendor string
+	version      uint64 // of the policy in place
+	removed      []lease.Rule
+}
+
+// mergeOptions adds to src, which was read from an options file, what stays of the policy in place.
+func mergeOptions(ctx context.Context, a *cli.App, file, vendor string, src *policyfile.Source) (m mergedOptions, err error) {
+	c, err := a.Dial(0)
+	if err != nil {
+		return m, err
+	}
+	defer c.Close()
+	inPlace, err := pb.NewPoliciesClient(c.Client).PolicyGet(ctx, &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant})
+	if err != nil {
+		return m, cli.APIError(err)
+	}
+	old, err := policyOfMessage(inPlace.Policy)
+	if err != nil {
+		return m, err
+	}
+	status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: old.Tenant})
+	if err != nil {
+		return m, cli.APIError(err)
+	}
+	names := license.VendorNames{}
+	for _, p := range status.Pools {
+		names[p.Vendor] = append(append(names[p.Vendor], p.Feature), p.Packages...)
+	}
+	m = mergedOptions{file: file, version: old.Version}
+	switch candidates := names.Candidates(file, src.Policy.Rules); {
+	case vendor == allVendors, vendor == "" && (len(names) == 0 || status.LogVersion < vendorRulesVersion):
+	case vendor != "":
+		m.vendor = vendor
+	case len(candidates) == 1:
+		m.vendor = candidates[0]
+	default:
+		return m, cli.Exitf(cli.ExitConfig, "%s: neither its features nor its name show one vendor (licensed: %s): add --vendor NAME, or --vendor '*' for all; nothing changed",
+			file, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+	}
+	if m.vendor != "" && names[m.vendor] == nil {
+		fmt.Fprintf(a.Stderr, "%s: warning: no licence of vendor %s is installed\n", file, m.vendor)
+	}
+	src.Policy, m.removed = names.Merge(old, src.Policy, m.vendor)
+	if found := src.Policy.Faults(); len(found) > 0 && !isOfFile(src, found[0].Rule, found[0].Group) {
+		return m, cli.Exitf(cli.ExitConfig, "%s, together with the policy in place: %s; nothing changed", file, found[0].Message)
+	}
+	return m, nil
+}
+
+func (m mergedOptions) report(a *cli.App, removed string) {
+	switch {
+	case m.vendor != "":
+		fmt.Fprintf(a.Stderr, "%s: rules for the features of vendor %s\n", m.file, m.vendor)
+	case m.file != "":
+		fmt.Fprintf(a.Stderr, "%s: rules for the features of all vendors; --vendor NAME limits them to one\n", m.file)
+	}
+	for _, r := range m.removed {
+		fmt.Fprintf(a.Stderr, "%s: %s: %s\n", m.file, removed, r.Explain())
+	}
+}
+
+func isOfFile(src *policyfile.Source, rule, group int) bool {
+	return rule >= 0 && rule < len(src.OfRule) || group >= 0 && group < len(src.OfGroup)
+}
+
+// ofFile drops the findings about rules and groups that mergeOptions added.
+func ofFile(src *policyfile.Source, findings []*pb.PolicyFinding) []*pb.PolicyFinding {
+	return slices.DeleteFunc(slices.Clone(findings), func(f *pb.PolicyFinding) bool {
+		return int(f.Rule) >= len(src.OfRule) || int(f.Group) >= len(src.OfGroup)
+	})
+}
