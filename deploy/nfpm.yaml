@@ -47,6 +47,14 @@ contents:
   # Put this folder first in PATH for scripts that call FlexNet's tools.
   - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmutil, type: symlink}
   - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmstat, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmborrow, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmcksum, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmdiag, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmdown, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmhostid, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmremove, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmreread, type: symlink}
+  - {src: /usr/bin/seatkeeper, dst: /usr/lib/seatkeeper/bin/lmver, type: symlink}
   - src: bin/packages/completion/seatkeeper.bash
     dst: /usr/share/bash-completion/completions/seatkeeper
     file_info: {mode: 0644}

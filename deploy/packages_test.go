@@ -50,7 +50,7 @@ func TestDebianPackageHasAllThatItsDocumentsName(t *testing.T) {
 			t.Errorf("%s is empty", name)
 		}
 	}
-	for _, link := range []string{"lmutil", "lmstat"} {
+	for _, link := range []string{"lmutil", "lmstat", "lmborrow", "lmcksum", "lmdiag", "lmdown", "lmhostid", "lmremove", "lmreread", "lmver"} {
 		to, err := os.Readlink(filepath.Join(root, "usr/lib/seatkeeper/bin", link))
 		if err != nil || to != "/usr/bin/seatkeeper" {
 			t.Errorf("%s leads to %q (%v)", link, to, err)
@@ -151,6 +151,8 @@ func ofRPM(t *testing.T, file string) map[string]packaged {
 // inPackages are the files of every package but the manual pages, with modes that are not 0644.
 var inPackages = map[string]string{
 	"usr/bin/seatkeeper": "0755", "usr/lib/seatkeeper/bin/lmutil": "", "usr/lib/seatkeeper/bin/lmstat": "",
+	"usr/lib/seatkeeper/bin/lmborrow": "", "usr/lib/seatkeeper/bin/lmcksum": "", "usr/lib/seatkeeper/bin/lmdiag": "", "usr/lib/seatkeeper/bin/lmdown": "",
+	"usr/lib/seatkeeper/bin/lmhostid": "", "usr/lib/seatkeeper/bin/lmremove": "", "usr/lib/seatkeeper/bin/lmreread": "", "usr/lib/seatkeeper/bin/lmver": "",
 	"usr/lib/systemd/system/seatkeeper.service": "0644", "usr/lib/systemd/system/seatkeeper-agent.service": "0644",
 	"usr/lib/systemd/user/seatkeeper-agent.service": "0644", "usr/lib/sysusers.d/seatkeeper.conf": "0644", "usr/lib/systemd/system/seatkeeper-mirror@.service": "0644",
 	"usr/share/bash-completion/completions/seatkeeper": "0644", "usr/share/fish/vendor_completions.d/seatkeeper.fish": "0644",

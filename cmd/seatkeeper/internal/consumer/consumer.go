@@ -27,9 +27,10 @@ var (
 	reVendor   = regexp.MustCompile(`^  (\w+): UP (v[\d.]+)$`)
 	reFeature  = regexp.MustCompile(`^Users of (\S+):  \(Total of (\d+) (licenses?) issued;  Total of (\d+) (licenses?) in use\)$`)
 	reFree     = regexp.MustCompile(`^Users of (\S+):  \(Uncounted, node-locked\)$`)
+	reUnserved = regexp.MustCompile(`^Users of (\S+):  \(Error: \d+ licenses?, unsupported by licensed server\)$`)
 	reBlock    = regexp.MustCompile(`^  "(\S+)" v([\w.]+), vendor: (\w+), expiry: (\d{1,2}-[a-z]{3}-\d{1,4})$`)
 	reReserved = regexp.MustCompile(`^\t(?:1 RESERVATION|(\d+) RESERVATIONs) for (USER|HOST|DISPLAY|GROUP|HOST_GROUP|INTERNET|PROJECT) (\S+) \([A-Za-z0-9.-]+/\d+\)$`)
-	reUser     = regexp.MustCompile(`^    (\S+) ([A-Za-z0-9.-]+) (\S*) \(v([\w.]+)\) \(([A-Za-z0-9.-]+)/(\d+) (\d+)\), start (Mon|Tue|Wed|Thu|Fri|Sat|Sun) (\d{1,2})/(\d{1,2}) (\d{1,2}):(\d\d)(?:, (\d+) licenses)?(?:  \(linger: \d+ / \d+\))?$`)
+	reUser     = regexp.MustCompile(`^    ([!-~]+) ([A-Za-z0-9.-]+) ([!-~]*)(?: \S+:\S+)? \(v([\w.]+)\) \(([A-Za-z0-9.-]+)/(\d+) (\d+)\), start (Mon|Tue|Wed|Thu|Fri|Sat|Sun) (\d{1,2})/(\d{1,2}) (\d{1,2}):(\d\d)(?:, (\d+) licenses)?(?:  \(linger: \d+ / \d+\))?$`)
 	reQueued   = regexp.MustCompile(`^    (\S+) ([A-Za-z0-9.-]+) (\S*) ([\w.]+) \(v([\w.]+)\) \(([A-Za-z0-9.-]+)/(\d+) (\d+)\) queued for (\d+) licenses?$`)
 	reKind     = regexp.MustCompile(`^  (floating license|uncounted nodelocked license)$`)
 )
@@ -37,6 +38,9 @@ var (
 // consume fails on any line that a consumer would not know.
 func Read(text string) (*consumer, error) {
 	c := &consumer{Servers: map[string]bool{}, Vendors: map[string]string{}}
+	if strings.Count(text, "Feature usage info:") > 1 {
+		return nil, fmt.Errorf("the features have several headings, and only the first is read")
+	}
 	labels := map[string]bool{}
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	number := func(s string) int {
@@ -47,6 +51,9 @@ func Read(text string) (*consumer, error) {
 		return n
 	}
 	for i, l := range lines {
+		if (strings.HasPrefix(l, "Users of ") || reList.MatchString(l)) && (i == 0 || lines[i-1] != "") {
+			return nil, fmt.Errorf("line %d: no blank line before %q", i+1, l)
+		}
 		var f *SeenFeature
 		if len(c.Features) > 0 {
 			f = &c.Features[len(c.Features)-1]
@@ -70,7 +77,7 @@ func Read(text string) (*consumer, error) {
 			c.Servers[m[1]] = false
 		} else if m := reVendor.FindStringSubmatch(l); m != nil {
 			c.Vendors[m[1]] = m[2]
-			if lines[i-1] != "" || !strings.HasPrefix(lines[i-2], "Vendor daemon status (on ") && !strings.HasPrefix(lines[i-2], "  ") {
+			if !reVendor.MatchString(lines[i-1]) && (lines[i-1] != "" || !strings.HasPrefix(lines[i-2], "Vendor daemon status (on ")) {
 				return nil, fmt.Errorf("line %d: no blank line after the vendor's heading", i+1)
 			}
 		} else if m := reFeature.FindStringSubmatch(l); m != nil {
@@ -80,6 +87,8 @@ func Read(text string) (*consumer, error) {
 			c.Features = append(c.Features, SeenFeature{Name: m[1], Issued: number(m[2]), Used: number(m[4])})
 		} else if m := reFree.FindStringSubmatch(l); m != nil {
 			c.Features = append(c.Features, SeenFeature{Name: m[1], Used: -1})
+		} else if m := reUnserved.FindStringSubmatch(l); m != nil {
+			c.Features = append(c.Features, SeenFeature{Name: m[1]})
 		} else if m := reReserved.FindStringSubmatch(l); m != nil {
 			f.Reserved += number(m[1])
 		} else if m := reUser.FindStringSubmatch(l); m != nil {

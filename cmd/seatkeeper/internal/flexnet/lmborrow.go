@@ -31,7 +31,7 @@ func (u *lmutil) lmborrow(ctx context.Context, args []string) error {
 		writeBorrowed(u.stdout, seats)
 		return nil
 	case len(rest) > 1 && rest[0] == "-return":
-		return u.returnBorrowed(ctx, list, rest[len(rest)-1])
+		return u.onPath(list, untilDone, func(u *lmutil) error { return u.returnBorrowed(ctx, rest[len(rest)-1]) })
 	}
 	fmt.Fprint(u.stdout, lmborrowUsage)
 	return &cli.ExitError{Code: cli.ExitError1}
@@ -46,15 +46,11 @@ func (u *lmutil) borrowed() ([]*client.BorrowedSeat, error) {
 	return client.BorrowedSeats(dir)
 }
 
-func (u *lmutil) returnBorrowed(ctx context.Context, list, feature string) error {
+func (u *lmutil) returnBorrowed(ctx context.Context, feature string) error {
 	seats, err := u.borrowed()
 	if err != nil {
 		return u.fail(ctx, "lmborrow", err)
 	}
-	if err := u.connect(list, 0); err != nil {
-		return err
-	}
-	defer u.conn.Close()
 	fmt.Fprintln(u.stdout, "lmborrow - Seatkeeper lmstat-format view")
 	returned := 0
 	for _, s := range seats {

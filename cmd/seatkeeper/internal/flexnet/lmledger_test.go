@@ -96,7 +96,7 @@ func (l *ledger) step() {
 
 // state is what the API would answer.
 func (l *ledger) state() *lmState {
-	s := &lmState{now: l.b.Calendar().Time(), status: &pb.StatusResponse{Leader: "n", Nodes: []*pb.NodeStatus{{Id: "node-1", Address: "127.0.0.1:7800", Role: "leader"}}}}
+	s := &lmState{now: l.b.Calendar().Time(), status: &pb.StatusResponse{Leader: "n", LogVersion: l.b.LogVersion, Nodes: []*pb.NodeStatus{{Id: "node-1", Address: "127.0.0.1:7800", Role: "leader"}}}}
 	for _, p := range l.b.Pools("") {
 		x := &pb.PoolStatus{Feature: p.Feature, Version: p.Version, Vendor: p.Vendor, Total: int32(p.Total), InUse: int32(p.InUse), Reserved: int32(p.Reserved),
 			Drawn: int32(p.Drawn), Uncounted: p.Uncounted}
@@ -109,6 +109,9 @@ func (l *ledger) state() *lmState {
 	for _, x := range all {
 		s.leases = append(s.leases, &pb.LeaseEntry{Feature: x.Feature, Version: x.Version, Vendor: x.Vendor, User: x.Principal.User, Host: x.Principal.Host, Count: int32(x.Count),
 			Handle: uint32(x.Handle), Charge: x.Charge, State: x.State.String(), Since: x.Since.Time().Format(time.RFC3339), RemainingMs: uint32(x.Remaining.Milliseconds())})
+		if d := x.Drawn; d != nil {
+			s.leases[len(s.leases)-1].Draw = &pb.LeaseDraw{Id: d.ID, Feature: d.Feature, Version: d.Version, Seats: int32(d.Seats)}
+		}
 	}
 	for _, x := range l.b.Queue("", "", 1000) {
 		place := &pb.QueuePlace{User: x.Principal.User, Host: x.Principal.Host, Ticket: x.Ticket, Handle: uint32(x.Handle)}

@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -18,38 +21,124 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// maxLicenceFile bounds a file named by -c: licences are at most 256 KiB.
-const maxLicenceFile = 1 << 20
+// pathEntry is one licence system on a search path.
+type pathEntry struct {
+	text      string   // as it was written
+	addresses string   // as --addr takes them
+	missing   *lmError // why it names no server
+}
 
-// lmServers reads FlexNet's -c LIST: port@host entries, and licence files whose SERVER lines
-// name the servers, with commas, semicolons or colons between them. It returns API addresses
-// as --addr takes them; "" means the settings'. An error says that there is no such file.
-func lmServers(list string) (string, error) {
-	var servers []string
-	found := list == ""
-	for _, entry := range LmEntries(list) {
-		if strings.Contains(entry, "@") || hostAndPort.MatchString(entry) {
-			servers, found = append(servers, entry), true
+// searchPath returns the systems of -c LIST, else that of the settings, else those of FlexNet's variables.
+func (u *lmutil) searchPath(list string) []pathEntry {
+	if list == "" && u.Cfg.Origin["client.addr"] == "" {
+		list = u.pathVariables()
+	}
+	if list == "" {
+		return []pathEntry{{text: u.Cfg.Client.Addr, addresses: u.Cfg.Client.Addr}}
+	}
+	var path []pathEntry
+	for _, text := range LmEntries(list) {
+		for _, e := range systemsOf(text) {
+			e.addresses = lmSecured(e.addresses, u.Cfg.Client)
+			if e.missing != nil || !slices.ContainsFunc(path, func(x pathEntry) bool { return x.addresses == e.addresses }) {
+				path = append(path, e)
+			}
+		}
+	}
+	if len(path) == 0 {
+		return []pathEntry{{text: list, missing: lmNoFile}}
+	}
+	return path
+}
+
+// pathVariables joins every VENDOR_LICENSE_FILE and then LM_LICENSE_FILE.
+func (u *lmutil) pathVariables() string {
+	const general = "LM_LICENSE_FILE"
+	var names, values []string
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasSuffix(name, "_LICENSE_FILE") && name != general {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range append(names, general) {
+		if value, _ := u.LookupEnv(name); value != "" {
+			values = append(values, value)
+		}
+	}
+	return strings.Join(values, ";")
+}
+
+// systemsOf reads one entry of a path. In a folder each *.lic that names servers is a system.
+func systemsOf(text string) (found []pathEntry) {
+	inFolder, err := os.ReadDir(text)
+	if err != nil {
+		return []pathEntry{serversOf(text)}
+	}
+	none := pathEntry{text: text, missing: lmNoFile}
+	for _, file := range inFolder {
+		if !strings.EqualFold(filepath.Ext(file.Name()), ".lic") {
 			continue
 		}
-		if data, err := files.ReadLimited(entry, maxLicenceFile); err == nil {
-			servers, found = append(servers, ServerLines(data)...), true
+		if e := serversOf(filepath.Join(text, file.Name())); e.missing == lmNoServer {
+			none.missing = lmNoServer
+		} else {
+			found = append(found, e)
 		}
 	}
-	if !found {
-		return "", lmNoFile
+	if len(found) == 0 {
+		return []pathEntry{none}
 	}
-	return strings.Join(servers, ","), nil
+	return found
 }
 
-// LmEntries takes a list apart.
-func LmEntries(list string) []string {
-	return config.SplitList(strings.ReplaceAll(colonList.ReplaceAllString(list, "$1,$2"), ";", ","))
+// serversOf reads addresses and licence files that commas join into one system.
+func serversOf(text string) pathEntry {
+	parts := config.SplitList(text)
+	if _, err := os.Stat(text); err == nil {
+		parts = []string{text}
+	}
+	var servers []string
+	missing := lmNoFile
+	for _, part := range parts {
+		if isAddress(part) {
+			servers = append(servers, part)
+		} else if data, err := files.ReadLimited(part, license.MaxImportBytes); err == nil {
+			servers, missing = append(servers, ServerLines(data)...), lmNoServer
+		}
+	}
+	if len(servers) == 0 {
+		return pathEntry{text: text, missing: missing}
+	}
+	return pathEntry{text: text, addresses: strings.Join(servers, ",")}
 }
 
-// colonList finds where a colon stands between two entries, as it does on Unix: not in
-// host:port, C:/folder or https://host.
-var colonList = regexp.MustCompile(`([^,;:]{2}):(\d*@|/[^/])`)
+func isAddress(s string) bool {
+	return strings.Contains(s, "@") && !strings.ContainsAny(s, `/\`) || hostAndPort.MatchString(s)
+}
+
+// LmEntries cuts a search path into its licence systems, at colons and semicolons.
+func LmEntries(list string) (entries []string) {
+	for part := range strings.SplitSeq(list, ";") {
+		for i, piece := range strings.Split(part, ":") {
+			if i > 0 && colonInside(entries[len(entries)-1], piece) {
+				entries[len(entries)-1] += ":" + piece
+			} else {
+				entries = append(entries, strings.TrimSpace(piece))
+			}
+		}
+	}
+	return slices.DeleteFunc(entries, func(s string) bool { return s == "" })
+}
+
+// colonInside reports whether a colon is that of host:port, [::1], https://host or C:\folder.
+func colonInside(before, after string) bool {
+	before = strings.TrimSpace(before[strings.LastIndexByte(before, ',')+1:])
+	after, _, _ = strings.Cut(after, ",")
+	_, notPort := strconv.ParseUint(after, 10, 16)
+	drive := len(before) == 1 && before != "." && strings.IndexAny(after, `/\`) == 0
+	return notPort == nil || drive || before == "http" || before == "https" || strings.Count(before, "[") > strings.Count(before, "]")
+}
 
 // hostAndPort is an address as --addr takes it.
 var hostAndPort = regexp.MustCompile(`^(https?://.+|[^/\\]+:\d+)$`)
@@ -91,6 +180,7 @@ func (e *lmError) exit() error { return &cli.ExitError{Code: 256 + e.code} }
 var (
 	lmNoFile      = &lmError{-1, "Cannot find license file. (-1,359)"}
 	lmSyntax      = &lmError{-2, "Invalid license file syntax. (-2,413)"}
+	lmNoServer    = &lmError{-13, "No SERVER lines in license file. (-13,66)"}
 	lmNoFeature   = &lmError{-18, "License server system does not support this feature. (-18,327)"}
 	lmNeverOut    = &lmError{-41, "Feature was never checked out. (-41,219)"}
 	lmNotAdmin    = &lmError{-63, "You are not a license administrator. (-63,294)"}
@@ -102,7 +192,7 @@ var (
 )
 
 // probeTimeout bounds the look at why nobody answers.
-const probeTimeout = time.Second
+const probeTimeout = 500 * time.Millisecond
 
 // whyUnreachable finds the words for a cluster of which no node answers: those of its
 // first address.
@@ -110,9 +200,9 @@ func whyUnreachable(ctx context.Context, addresses []string) *lmError {
 	if len(addresses) == 0 {
 		return lmRefusedConn
 	}
-	address := strings.TrimPrefix(strings.TrimPrefix(addresses[0], "https://"), "http://")
-	if port, host, ok := strings.Cut(address, "@"); ok {
-		address = net.JoinHostPort(host, port)
+	address, _, err := client.HostPort(addresses[0])
+	if err != nil {
+		return lmHostDown
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

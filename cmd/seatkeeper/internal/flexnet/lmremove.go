@@ -9,6 +9,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -20,6 +21,7 @@ const lmremoveUsage = `usage: lmremove [-c license_file_list] feature user host 
 type lmHolder struct {
 	Feature, User, Host, display string
 	handle                       uint64 // of -h
+	server, port                 string // of -h
 }
 
 func ParseLmremove(args []string) (h lmHolder, list string, err error) {
@@ -32,6 +34,8 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 				return h, "", fmt.Errorf("-c needs a list such as 7800@node-1,7800@node-2")
 			}
 			list = args[i]
+		case strings.HasPrefix(args[i], "-c"):
+			list = args[i][2:]
 		case args[i] == "-h":
 			byHandle = true
 		case args[i] == "-help" || args[i] == "--help":
@@ -42,7 +46,7 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	}
 	switch {
 	case byHandle && len(words) == 4:
-		h.Feature = words[0]
+		h.Feature, h.server, h.port = words[0], words[1], words[2]
 		if h.handle, err = strconv.ParseUint(words[3], 10, 32); err != nil || h.handle == 0 {
 			return h, "", fmt.Errorf("%q is no handle: use the last number in the parentheses of lmstat -a", words[3])
 		}
@@ -56,29 +60,52 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	return h, list, nil
 }
 
-// names says whether the lease is the holder's, by the names as lmstat shows them.
+// names says whether the lease is the holder's, by the names as lmstat shows them: under its own
+// feature, or under the one that pays for it.
 func (h *lmHolder) names(l *pb.LeaseEntry) bool {
-	if lmFeatureName(l.Feature) != lmFeatureName(h.Feature) {
+	feature, handle := lmFeatureName(h.Feature), l.Handle
+	switch {
+	case l.Draw != nil && lmFeatureName(l.Draw.Feature) == feature:
+		handle += drawnHandles
+	case lmFeatureName(l.Feature) != feature:
 		return false
 	}
 	if h.handle != 0 {
-		return uint64(l.Handle) == h.handle
+		return uint64(handle) == h.handle
 	}
-	return lmUserName(l.User) == lmUserName(h.User) && lmHost(l.Host) == lmHost(h.Host) && lmDisplay(l.Display) == lmDisplay(h.display)
+	return (lmUserName(l.User) == h.User || flexnet.Word(l.User) == flexnet.Word(h.User)) && lmHost(l.Host) == lmHost(h.Host) && lmDisplay(l.Display) == lmDisplay(h.display)
 }
 
 // holding lists the leases that lmremove names.
 func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, error) {
-	all, err := admin.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant(), Handle: uint32(h.handle)})
+	req := &pb.LeasesRequest{Tenant: u.tenant()}
+	if h.handle < drawnHandles {
+		req.Handle = uint32(h.handle)
+	}
+	all, err := admin.AllLeases(ctx, u.conn, req)
 	if err != nil {
 		return nil, err
 	}
-	found := slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return !h.names(l) })
-	if h.handle != 0 && len(found) == 0 { // the cluster says so if it is a place in the queue
-		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{uint32(h.handle)}, DryRun: true})
+	found := slices.DeleteFunc(slices.Clone(all.Leases), func(l *pb.LeaseEntry) bool { return !h.names(l) })
+	switch {
+	case len(found) == 0 && req.Handle != 0: // the cluster says so if it is a place in the queue
+		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{req.Handle}, DryRun: true})
 		return nil, cli.APIError(err)
+	case len(found) > 0 && h.handle >= drawnHandles: // its seats are free when all that they pay for has ended
+		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
+	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return l.User != found[0].User }):
+		return nil, fmt.Errorf("several users are shown as %s: give the real name, or use -h", h.User)
 	}
 	return found, nil
+}
+
+// checkServer refuses a handle of another licence system, which would be somebody else's here.
+func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
+	status, err := u.status(ctx, admin.StatusTimeout)
+	if err == nil && !slices.ContainsFunc(lmNodes(facesOf(status.Nodes)), func(n lmNode) bool { return n.isCalled(h.server) && strconv.Itoa(n.Port) == h.port }) {
+		return lmNeverOut
+	}
+	return err
 }
 
 // lmremove takes back every lease of the feature that the holder has, lingering ones too.
@@ -93,11 +120,16 @@ func (u *lmutil) lmremove(ctx context.Context, args []string) error {
 		fmt.Fprint(u.stdout, lmremoveUsage)
 		return &cli.ExitError{Code: cli.ExitError1}
 	}
-	if err := u.connect(list, 0); err != nil {
-		return err
-	}
-	defer u.conn.Close()
 	fmt.Fprintln(u.stdout, strings.Replace(lmBanner, "lmutil", "lmremove", 1))
+	return u.onPath(list, untilDone, func(u *lmutil) error { return u.remove(ctx, h) })
+}
+
+func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
+	if h.handle != 0 && u.several {
+		if err := u.checkServer(ctx, h); err != nil {
+			return u.fail(ctx, "lmremove", err)
+		}
+	}
 	found, err := u.holding(ctx, h)
 	if err != nil {
 		return u.fail(ctx, "lmremove", err)
@@ -109,7 +141,7 @@ func (u *lmutil) lmremove(ctx context.Context, args []string) error {
 	for _, l := range found {
 		req.LeaseIds = append(req.LeaseIds, l.Id)
 	}
-	if h.handle != 0 { // with all that share the seat, for which lmstat shows one line
+	if h.handle != 0 && h.handle < drawnHandles { // with all that share the seat, for which lmstat shows one line
 		req.Handles = []uint32{uint32(h.handle)}
 	}
 	answer, err := u.conn.Cluster.Kill(ctx, req)

@@ -2,7 +2,6 @@ package flexnet
 
 import (
 	"cmp"
-	"context"
 	"net"
 	"regexp"
 	"slices"
@@ -10,12 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -47,19 +42,24 @@ func lmNodes(faces []nodeFace) []lmNode {
 	var out []lmNode
 	byAddress, labels := true, map[string]bool{}
 	for _, f := range faces {
+		if f.address == "" { // never seen by the node that answers: no reason to rename the others
+			continue
+		}
 		host, _, _ := net.SplitHostPort(f.address)
 		label, _, _ := strings.Cut(host, ".")
 		byAddress = byAddress && hostName.MatchString(host) && net.ParseIP(host) == nil && host != "localhost" && !labels[label]
 		labels[label] = true
 	}
-	clear(labels)
+	if !byAddress {
+		clear(labels)
+	}
 	for _, f := range faces {
 		host, port, _ := net.SplitHostPort(f.address)
 		n := lmNode{Host: host, Up: f.role != "unreachable", Master: f.role == "leader", Version: lmServerVersion(f.version)}
 		if n.Port, _ = strconv.Atoi(port); n.Port == 0 {
 			n.Port = config.APIPort
 		}
-		if !byAddress {
+		if !byAddress || host == "" {
 			n.Host = uniqueLabel(strings.ReplaceAll(lmHost(f.name), ".", "-"), labels)
 		}
 		out = append(out, n)
@@ -97,48 +97,16 @@ type lmState struct {
 	places []*pb.QueuePlace
 }
 
-// gatherState asks the leader or, when there is none, any node for what it knows itself.
-func gatherState(ctx context.Context, c *cli.Conn, tenant string) (*lmState, error) {
-	s := &lmState{now: time.Now()}
-	var err error
-	s.status, err = admin.LeaderStatus(ctx, c, &pb.StatusRequest{Tenant: tenant})
-	if err = cli.APIError(err); cli.IsUnreachable(err) {
-		ctx, cancel := context.WithTimeout(ctx, admin.StaleTimeout)
-		defer cancel()
-		var staleErr error
-		if s.status, staleErr = c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant, Stale: true}); staleErr == nil {
-			s.status.Leader = "" // whoever led does not answer
-			for _, n := range s.status.Nodes {
-				if n.Role == "leader" {
-					n.Role = "follower"
-				}
-			}
-			return s, nil
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	all, err := admin.AllLeases(ctx, c, &pb.LeasesRequest{Tenant: tenant})
-	if err != nil {
-		return nil, err
-	}
-	s.leases = all.Leases
-	queue, err := seats.AllPlaces(ctx, c, &pb.QueueListRequest{Tenant: tenant})
-	if err != nil {
-		return nil, err
-	}
-	s.places = queue.Places
-	return s, nil
-}
-
 // poolID is what a version block stands for: pools that differ in less are shown as one.
 type poolID struct{ vendor, feature, version string }
 
 // systemOf makes of the answers what lmstat shows.
 func systemOf(s *lmState) *lmSystem {
-	out := &lmSystem{Now: s.now, Nodes: lmNodes(facesOf(s.status.Nodes))}
+	out := &lmSystem{Nodes: lmNodes(facesOf(s.status.Nodes))}
 	down := s.status.Leader == ""
+	const drawsVersion = 4 // a leader of an older build does not say who draws
+	namesDraws := s.status.LogVersion >= drawsVersion || slices.ContainsFunc(s.leases, func(l *pb.LeaseEntry) bool { return l.Draw != nil })
+	drawn := map[uint32]bool{}
 	pools := map[poolID]*lmPool{}
 	for _, p := range s.status.Pools {
 		f := out.vendor(p.Vendor, down).feature(p.Feature)
@@ -150,15 +118,22 @@ func systemOf(s *lmState) *lmSystem {
 			f.Pools = append(f.Pools, q)
 		}
 		if p.Uncounted {
-			f.Uncounted = true
+			f.Uncounted = f.Uncounted || p.Total > 0
 		} else {
 			q.Issued += int(p.Total)
 		}
 		q.Reservations = append(q.Reservations, reservationsOf(p)...)
+		if p.Drawn > 0 && !namesDraws {
+			q.Reservations = append(q.Reservations, lmReservation{int(p.Drawn), "GROUP", "other_features"})
+		}
 	}
 	for _, l := range chargesOf(s.leases) {
 		if q := pools[poolID{l.Vendor, l.Feature, l.Version}]; q != nil {
 			q.Users = append(q.Users, userOf(l, s.now))
+		}
+		if q := pools[poolID{l.Vendor, l.Draw.GetFeature(), l.Draw.GetVersion()}]; q != nil && !drawn[l.Draw.Id] {
+			drawn[l.Draw.Id] = true
+			q.Users = append(q.Users, drawerOf(l, s.now))
 		}
 	}
 	for _, p := range s.places {
@@ -196,8 +171,7 @@ func (s *lmSystem) poolFor(it *pb.Item) (best *lmPool) {
 }
 
 // reservationsOf are what of a pool is kept: by the policy for those it names, and by
-// bookings, which stand together as GROUP bookings. Seats that pay for other features, as
-// tokens or as seats of a suite, stand as GROUP other_features: nobody is shown with them.
+// bookings, which stand together as GROUP bookings.
 func reservationsOf(p *pb.PoolStatus) (list []lmReservation) {
 	booked := int(p.Reserved)
 	for _, r := range p.ReservedFor {
@@ -208,9 +182,6 @@ func reservationsOf(p *pb.PoolStatus) (list []lmReservation) {
 	}
 	if booked > 0 {
 		list = append(list, lmReservation{booked, "GROUP", "bookings"})
-	}
-	if p.Drawn > 0 {
-		list = append(list, lmReservation{int(p.Drawn), "GROUP", "other_features"})
 	}
 	return list
 }
@@ -227,7 +198,7 @@ func lmReservedType(who string) string {
 func lmReservedName(who, name string) string {
 	switch lmReservedType(who) {
 	case "USER", "DISPLAY", "PROJECT", "INTERNET":
-		return flexnet.Word(name)
+		return lmWord(name)
 	case "HOST":
 		return lmHost(name)
 	}
@@ -258,7 +229,8 @@ func chargesOf(leases []*pb.LeaseEntry) []*pb.LeaseEntry {
 			continue
 		}
 		one := &pb.LeaseEntry{User: l.User, Host: l.Host, Display: l.Display, Handle: l.Handle, Since: l.Since, Count: l.Count,
-			Vendor: l.Vendor, Feature: l.Feature, Version: l.Version, Until: l.Until, RemainingMs: l.RemainingMs, State: l.State}
+			Vendor: l.Vendor, Feature: l.Feature, Version: l.Version, Until: l.Until, RemainingMs: l.RemainingMs, State: l.State,
+			RequestedVersion: l.RequestedVersion, Draw: l.Draw}
 		first[k] = one
 		out = append(out, one)
 	}
@@ -272,7 +244,7 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 		since = now
 	}
 	u := lmUser{User: lmUserName(l.User), Host: lmHost(l.Host), Display: lmDisplay(l.Display), Handle: uint64(l.Handle),
-		Since: since.In(now.Location()), Count: int(l.Count)}
+		Since: since.In(now.Location()), Count: int(l.Count), Version: l.RequestedVersion}
 	switch l.State {
 	case "borrowed", "quarantined", "lingering":
 		u.Linger = time.Duration(l.RemainingMs) * time.Millisecond
@@ -282,6 +254,30 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 		}
 	}
 	return u
+}
+
+// drawnHandles is added to the handle of a lease on its second line, under the feature that pays for it:
+// no two lines show the same. The ledger's own handles have fewer digits.
+const drawnHandles = 100_000_000
+
+func drawerOf(l *pb.LeaseEntry, now time.Time) lmUser {
+	u := userOf(l, now)
+	u.PaysFor, u.Version = lmFeatureName(l.Draw.Feature+":"+l.Feature), ""
+	u.Count, u.Handle = int(l.Draw.Seats), u.Handle+drawnHandles
+	return u
+}
+
+// countLicensed notes for each feature how many seats its licences name, in force or not.
+func (s *lmSystem) countLicensed(licences []lmLicence) {
+	count := map[[2]string]int{}
+	for _, l := range licences {
+		count[[2]string{l.Vendor, l.Feature}] += l.Count
+	}
+	for _, d := range s.Vendors {
+		for _, f := range d.Features {
+			f.Licensed = count[[2]string{d.Name, f.Name}]
+		}
+	}
 }
 
 // vendor and feature find or make what a row belongs to.

@@ -1,21 +1,26 @@
 package flexnet
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // lmstatFlags are lmstat's, in any order and combined.
 type lmstatFlags struct {
 	all, licences, servers, vendors, active, version, seconds, help bool
+	daemons, noUsers                                                bool
 	feature, licence, server, vendor                                string
 	features                                                        bool // -f, with or without a name
 	list                                                            string
@@ -24,13 +29,15 @@ type lmstatFlags struct {
 
 // lmstatUsage is printed by -help and after a flag that lmstat does not have.
 const lmstatUsage = `usage: lmstat [-a] [-c license_file_list] [-f [feature]] [-i [feature]] [-s [server]]
-              [-S [vendor]] [-t timeout_value] [-asec] [-A] [-v] [-help]
+              [-S [vendor]] [-t timeout_value] [-asec] [-A] [-lm] [-vd] [--no-user-info] [-v] [-help]
 
   -a            everything                  -f [feature]  users of a feature, or of all
   -A            features in use only        -i [feature]  what the licences say
   -asec         -a, start times to a second -s [server]   servers only
   -c LIST       port@host,port@host         -S [vendor]   a vendor's features
   -t SECONDS    how long to try             -v            version
+  -lm           servers only                -vd           servers and vendors
+  --no-user-info  totals without users      -proj, -old   accepted, without effect
 `
 
 // lmOption takes a flag's value if the next argument is one.
@@ -42,7 +49,19 @@ func lmOption(args []string, i *int) string {
 	return ""
 }
 
+// detachValues makes two arguments of -c@host and -sHOST.
+func detachValues(args []string) (out []string) {
+	for _, arg := range args {
+		if len(arg) > 2 && arg[0] == '-' && strings.IndexByte("cfisSt", arg[1]) >= 0 {
+			out, arg = append(out, arg[:2]), arg[2:]
+		}
+		out = append(out, arg)
+	}
+	return out
+}
+
 func ParseLmstat(args []string) (f lmstatFlags, err error) {
+	args = detachValues(args)
 	for i := 0; i < len(args); i++ {
 		switch arg := args[i]; arg {
 		case "-a":
@@ -70,6 +89,13 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 				return f, fmt.Errorf("-t %q: seconds, 1 to 3600", v)
 			}
 			f.timeout = time.Duration(n) * time.Second
+		case "-lm":
+			f.servers = true
+		case "-vd":
+			f.daemons = true
+		case "--no-user-info":
+			f.noUsers = true
+		case "-proj", "-old":
 		case "-v":
 			f.version = true
 		case "-help", "--help", "-h":
@@ -83,9 +109,9 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 
 // View is what the flags ask for: the servers alone, the vendors too, or the features.
 func (f *lmstatFlags) View() lmView {
-	v := lmView{Feature: f.feature, Vendor: lmVendorOrNone(f.vendor), Active: f.active && !f.all, Seconds: f.seconds}
+	v := lmView{Feature: f.feature, Vendor: lmVendorOrNone(f.vendor), Active: f.active && !f.all, Seconds: f.seconds, NoUsers: f.noUsers}
 	features := f.all || f.active || f.features || f.vendors
-	v.ServersOnly = f.servers && !features
+	v.ServersOnly = f.servers && !features && !f.daemons
 	v.NoFeatures = !features
 	if f.all {
 		v.Feature, v.Vendor = "", ""
@@ -94,6 +120,11 @@ func (f *lmstatFlags) View() lmView {
 		v.Feature = lmFeatureName(f.feature)
 	}
 	return v
+}
+
+// wantsStatus is false for -i alone.
+func (f *lmstatFlags) wantsStatus() bool {
+	return !f.licences || f.servers || f.daemons || !f.View().NoFeatures
 }
 
 func lmVendorOrNone(s string) string {
@@ -116,37 +147,99 @@ func (u *lmutil) lmstat(ctx context.Context, args []string) error {
 		fmt.Fprintf(u.stdout, "lmstat %s build %s %s\n", lmToolVersion(), lmBuild(), lmArch())
 		return nil
 	}
-	if err := u.connect(f.list, f.timeout); err != nil {
-		return err
+	return u.writeReports(ctx, u.askAll(ctx, &f), &f)
+}
+
+// lmReport is what one entry of the search path answered.
+type lmReport struct {
+	pathEntry
+	state    *lmState
+	licences []lmLicence
+	err      error
+}
+
+// askAll asks all systems at once, so that their time limits do not add up. A cluster that stands on the
+// path twice is reported once, since programs add the reports up.
+func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport) {
+	path := u.searchPath(f.list)
+	u.several, u.timeout = len(path) > 1, f.timeout
+	all := make([]lmReport, len(path))
+	var asking sync.WaitGroup
+	for i, e := range path {
+		asking.Go(func() {
+			r := &all[i]
+			one, err := u.connect(e)
+			if err == nil {
+				defer one.conn.Close()
+				err = one.gather(ctx, f, r)
+			}
+			if r.pathEntry, r.err = e, err; cli.IsUnreachable(err) {
+				r.err = one.why(ctx, err)
+			}
+		})
 	}
-	defer u.conn.Close()
-	if f.licences {
-		list, err := u.licences(ctx)
-		if err != nil {
-			return u.statusError(ctx, err)
+	asking.Wait()
+	for i, r := range all {
+		covers := func(x lmReport) bool { return x.covers(r) }
+		if r.err == nil && !slices.ContainsFunc(all[:i], covers) || r.err != nil && !slices.ContainsFunc(all, covers) {
+			reports = append(reports, r)
 		}
-		list = onlyFeature(list, f.licence)
-		writeLicences(u.stdout, u.now(), list)
-		if f.licence != "" && len(list) == 0 {
-			return u.noSuch(f.licence, lmNoFeature)
-		}
-		return nil
 	}
-	state, err := gatherState(ctx, u.conn, u.tenant())
-	if err != nil {
-		return u.statusError(ctx, err)
-	}
-	state.now = u.now()
-	system := systemOf(state)
-	view := f.View()
-	system.narrow(f.server)
-	writeSystem(u.stdout, system, view)
+	return reports
+}
+
+// covers reports whether another entry leads to the same cluster, also to a node of it that is down.
+func (r lmReport) covers(other lmReport) bool {
 	switch {
-	case state.status.Leader == "" && !view.ServersOnly:
+	case r.err != nil:
+		return false
+	case other.err == nil:
+		return r.state.status.ClusterId == other.state.status.ClusterId
+	}
+	address, _, err := client.HostPort(other.addresses)
+	return err == nil && slices.ContainsFunc(r.state.status.Nodes, func(n *pb.NodeStatus) bool { return n.Address == address })
+}
+
+// writeReports fails only if no system has what was asked for.
+func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstatFlags) error {
+	lmHeading(u.stdout, u.now())
+	var failure error
+	var served []*lmSystem
+	var licences []lmLicence
+	view, answered := f.View(), false
+	for i, r := range reports {
+		if i > 0 && f.wantsStatus() {
+			fmt.Fprintln(u.stdout, lmBetweenSystems)
+		}
+		if r.err != nil {
+			failure = cmp.Or(failure, u.statusError(ctx, r))
+			continue
+		}
+		if licences, answered = append(licences, onlyFeature(r.licences, f.licence)...), true; !f.wantsStatus() {
+			continue
+		}
+		system := systemOf(r.state)
+		system.countLicensed(r.licences)
+		system.narrow(f.server)
+		writeSystem(u.stdout, system, view)
+		if r.state.status.Leader != "" || view.ServersOnly {
+			served = append(served, system)
+		}
+	}
+	if !answered {
+		return failure
+	}
+	if f.licences {
+		writeLicences(u.stdout, licences)
+	}
+	switch {
+	case f.wantsStatus() && len(served) == 0:
 		return lmVendorGone.exit()
-	case view.Vendor != "" && !slices.ContainsFunc(system.Vendors, func(d *lmVendor) bool { return d.Name == view.Vendor }):
+	case f.licence != "" && len(licences) == 0:
+		return u.noSuch(f.licence, lmNoFeature)
+	case view.Vendor != "" && !slices.ContainsFunc(served, func(s *lmSystem) bool { return s.hasVendor(view.Vendor) }):
 		return u.noSuch(view.Vendor, lmVendorGone)
-	case view.Feature != "" && !system.has(view.Feature):
+	case view.Feature != "" && !slices.ContainsFunc(served, func(s *lmSystem) bool { return s.has(view.Feature) }):
 		return u.noSuch(view.Feature, lmNoFeature)
 	}
 	return nil
@@ -164,8 +257,7 @@ func (s *lmSystem) narrow(server string) {
 		return
 	}
 	for _, n := range s.Nodes {
-		label, _, _ := strings.Cut(n.Host, ".")
-		if n.Host == server || label == server {
+		if n.isCalled(server) {
 			s.Nodes = []lmNode{n}
 			return
 		}
@@ -183,35 +275,24 @@ func (s *lmSystem) has(feature string) bool {
 	return false
 }
 
-// statusError tells in lmstat's words that the cluster could not be asked.
-func (u *lmutil) statusError(ctx context.Context, err error) error {
-	why := u.why(ctx, err)
-	lmHeading(u.stdout, u.now())
-	if why == nil {
-		fmt.Fprintf(u.stdout, "Error getting status: %s\n", cli.OneLine(err.Error()))
-		return &cli.ExitError{Code: cli.ExitError1}
-	}
-	fmt.Fprintf(u.stdout, "Error getting status: %v\n", why)
-	return why.exit()
+func (s *lmSystem) hasVendor(name string) bool {
+	return slices.ContainsFunc(s.Vendors, func(d *lmVendor) bool { return d.Name == name })
 }
 
-// licences lists the lines of all installed licences.
-func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
-	answer, err := u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant()})
-	if err != nil {
-		return nil, cli.APIError(err)
+// statusError says in lmstat's words that a system could not be asked.
+func (u *lmutil) statusError(ctx context.Context, r lmReport) error {
+	text, exit := cli.OneLine(r.err.Error()), error(&cli.ExitError{Code: cli.ExitError1})
+	var settings *cli.ExitError
+	if why := u.why(ctx, r.err); why != nil {
+		text, exit = why.text, why.exit()
+	} else if errors.As(r.err, &settings) && (settings.Code == cli.ExitConfig || settings.Code == cli.ExitUsage) {
+		exit = r.err
 	}
-	var list []lmLicence
-	for _, l := range answer.Licenses {
-		for _, f := range l.Features {
-			x := lmLicence{lmFeatureName(f.Feature), lmVersionOf(f.Version), lmVendorName(l.Vendor), int(f.Count), lmExpiry(f.Expiry, f.Lineage.GetTz())}
-			if f.Uncounted {
-				x.Count = 0
-			}
-			list = append(list, x)
-		}
+	fmt.Fprintf(u.stdout, "\nError getting status: %s\n", text)
+	if u.several || r.missing != nil {
+		fmt.Fprintf(u.stdout, "License path: %s\n", r.text)
 	}
-	return list, nil
+	return exit
 }
 
 func onlyFeature(list []lmLicence, name string) []lmLicence {

@@ -1,12 +1,14 @@
 package flexnet
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
@@ -18,9 +20,10 @@ import (
 // lmBanner is our first line, in the place where others have theirs.
 const lmBanner = "lmutil - Seatkeeper lmstat-format view"
 
+var lmBetweenSystems = strings.Repeat("-", 76)
+
 // lmSystem is a licence server system as lmstat shows it.
 type lmSystem struct {
-	Now     time.Time // on this host's clock
 	Nodes   []lmNode
 	Vendors []*lmVendor
 }
@@ -32,6 +35,11 @@ type lmNode struct {
 	Up      bool
 	Master  bool
 	Version string // v[\d.]+
+}
+
+func (n lmNode) isCalled(name string) bool {
+	label, _, _ := strings.Cut(n.Host, ".")
+	return name == n.Host || name == label
 }
 
 // lmVendor is one vendor and its features. Down: seats cannot be had just now.
@@ -46,6 +54,7 @@ type lmVendor struct {
 type lmFeature struct {
 	Name      string
 	Uncounted bool
+	Licensed  int // also by lines that have expired or not begun
 	Pools     []*lmPool
 }
 
@@ -70,6 +79,8 @@ type lmReservation struct {
 type lmUser struct {
 	User, Host, Display string
 	Handle              uint64
+	Version             string // asked for; empty: any
+	PaysFor             string // units:ansa, if the seats are drawn by another feature
 	Since               time.Time
 	Count               int
 	// Linger is what is left of a time that no heartbeat moves and LingerOf how long that
@@ -110,8 +121,8 @@ func plural(n int, noun string) string {
 
 // lmView is what of a system is asked for.
 type lmView struct {
-	// ServersOnly leaves the vendors out, NoFeatures their features.
-	ServersOnly, NoFeatures bool
+	// ServersOnly leaves the vendors out, NoFeatures their features, NoUsers all but the totals.
+	ServersOnly, NoFeatures, NoUsers bool
 	// Feature and Vendor narrow it; empty means all.
 	Feature, Vendor string
 	// Active leaves out features that nobody uses or waits for.
@@ -133,18 +144,16 @@ func lmHeading(w io.Writer, now time.Time) {
 	fmt.Fprintf(w, "%s\nFlexible License Manager status on %s\n", lmBanner, now.Format("Mon 1/2/2006 15:04"))
 }
 
-// writeSystem writes lmstat's answer.
+// writeSystem writes the report of one system.
 func writeSystem(w io.Writer, s *lmSystem, v lmView) {
 	p := &lmPrinter{w: w, view: v}
-	lmHeading(w, s.Now)
 	p.servers(s)
 	if v.ServersOnly {
 		return
 	}
-	for _, d := range s.Vendors {
-		if v.Vendor == "" || d.Name == v.Vendor {
-			p.vendor(s, d)
-		}
+	vendors := slices.DeleteFunc(slices.Clone(s.Vendors), func(d *lmVendor) bool { return v.Vendor != "" && d.Name != v.Vendor })
+	if len(vendors) > 0 {
+		p.vendors(vendors, s.master())
 	}
 }
 
@@ -153,7 +162,7 @@ func (p *lmPrinter) servers(s *lmSystem) {
 	for _, n := range s.Nodes {
 		list = append(list, strconv.Itoa(n.Port)+"@"+n.Host)
 	}
-	p.line("License server status: %s", strings.Join(list, ","))
+	p.line("\nLicense server status: %s", strings.Join(list, ","))
 	if len(s.Nodes) > 0 {
 		p.line("    License file(s) on %s: floating.lic:", s.Nodes[0].Host)
 	}
@@ -171,24 +180,25 @@ func (p *lmPrinter) servers(s *lmSystem) {
 	}
 }
 
-func (p *lmPrinter) vendor(s *lmSystem, d *lmVendor) {
-	at := s.master()
-	p.line("")
-	p.line("Vendor daemon status (on %s):", at.Host)
-	p.line("")
-	if d.Down {
-		p.line("  %s: The desired vendor daemon is down. (-97,121)", d.Name)
+func (p *lmPrinter) vendors(list []*lmVendor, at lmNode) {
+	p.line("\nVendor daemon status (on %s):\n", at.Host)
+	for _, d := range list {
+		if d.Down {
+			p.line("  %s: %v", d.Name, lmVendorGone)
+		} else {
+			p.line("  %s: UP %s", d.Name, d.Version)
+		}
+	}
+	if p.view.NoFeatures || list[0].Down {
 		return
 	}
-	p.line("  %s: UP %s", d.Name, d.Version)
-	if p.view.NoFeatures {
-		return
-	}
-	p.line("Feature usage info:")
-	p.line("")
-	for _, f := range d.Features {
-		if p.wants(f) {
-			p.feature(d, f, at)
+	p.line("Feature usage info:\n")
+	for _, d := range list {
+		for _, f := range d.Features {
+			if p.wants(f) {
+				p.feature(d, f, at)
+				p.line("")
+			}
 		}
 	}
 }
@@ -224,13 +234,17 @@ func (p *lmPrinter) feature(d *lmVendor, f *lmFeature, at lmNode) {
 		issued += q.Issued
 		used += q.inUse()
 	}
-	if f.Uncounted {
+	switch {
+	case f.Uncounted:
 		p.line("Users of %s:  (Uncounted, node-locked)", f.Name)
-	} else {
+	case issued == 0 && used == 0: // checks would take 0 of 0 for a full pool
+		p.line("Users of %s:  (Error: %s, unsupported by licensed server)", f.Name, licences(f.Licensed))
+		return
+	default:
 		p.line("Users of %s:  (Total of %s issued;  Total of %s in use)", f.Name, licences(issued), licences(used))
 	}
 	for _, q := range f.Pools {
-		if q.lines() > 0 {
+		if q.lines() > 0 && !p.view.NoUsers {
 			p.pool(d, f, q, at)
 		}
 	}
@@ -273,7 +287,8 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 	if u.LingerOf > 0 {
 		more += fmt.Sprintf("  (linger: %d / %d)", int64(u.Linger/time.Second), int64(u.LingerOf/time.Second))
 	}
-	p.line("    %s %s %s (v%s) (%s/%d %d), start %s%s", u.User, u.Host, u.Display, q.Version, at.Host, at.Port, u.Handle, start, more)
+	p.line("    %s %s %s (v%s) (%s/%d %d), start %s%s", u.User, u.Host, strings.TrimSpace(u.Display+" "+u.PaysFor), cmp.Or(u.Version, q.Version),
+		at.Host, at.Port, u.Handle, start, more)
 }
 
 // lmLicence is one line of an installed licence.
@@ -284,8 +299,7 @@ type lmLicence struct {
 }
 
 // writeLicences writes lmstat -i: what is licensed, not what is in use.
-func writeLicences(w io.Writer, now time.Time, list []lmLicence) {
-	lmHeading(w, now)
+func writeLicences(w io.Writer, list []lmLicence) {
 	fmt.Fprint(w, `
 NOTE: lmstat -i does not give information from the server,
       but only reads the license file.  For this reason,
@@ -315,15 +329,25 @@ func lmExpiry(rfc3339, tz string) string {
 // Names in lines that other programs take apart at blanks. What cannot stand there is
 // replaced; lmremove and lmborrow know a holder by the replaced name too.
 
-func lmUserName(s string) string    { return flexnet.Word(s) }
-func lmFeatureName(s string) string { return flexnet.Word(s) }
+func lmUserName(s string) string    { return lmWord(s) }
+func lmFeatureName(s string) string { return lmWord(s) }
+
+// lmWord is one word of ASCII, which is all that the patterns of exporters match.
+func lmWord(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII {
+			return '_'
+		}
+		return r
+	}, flexnet.Word(s))
+}
 
 // lmDisplay is a display in one word; none shows as a dash, so that columns stay.
 func lmDisplay(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return flexnet.Word(s)
+	return lmWord(s)
 }
 
 // lmHost is a host name in letters, digits, dashes and dots.

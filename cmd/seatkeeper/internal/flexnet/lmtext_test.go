@@ -36,7 +36,6 @@ func richSystem() *lmSystem {
 		return time.Date(2025, month, day, hour, minute, 7, 0, time.UTC)
 	}
 	return &lmSystem{
-		Now: at(2, 10, 11, 26),
 		Nodes: []lmNode{
 			{Host: "node-1.example.com", Port: 7800, Up: true, Version: "v1.0"},
 			{Host: "node-2.example.com", Port: 7800, Up: true, Master: true, Version: "v1.0"},
@@ -62,7 +61,7 @@ func richSystem() *lmSystem {
 				{Name: "post", Pools: []*lmPool{{Version: "1.0", Expiry: "1-mar-2026", Issued: 20, Users: []lmUser{
 					{User: "kim", Host: "laptop-7", Display: "-", Handle: 77, Since: at(5, 23, 5, 59), Count: 16, Linger: 885098 * time.Second, LingerOf: 1340160 * time.Second},
 				}}}},
-				{Name: "old_tool", Pools: []*lmPool{{Version: "1.0", Expiry: "1-jan-2024"}}},
+				{Name: "old_tool", Licensed: 4, Pools: []*lmPool{{Version: "1.0", Expiry: "1-jan-2024"}}},
 			}},
 			{Name: "other_co", Version: "v1.0", Features: []*lmFeature{{Name: "cad", Pools: []*lmPool{{Version: "1.0", Expiry: lmNever, Issued: 3}}}}},
 		},
@@ -91,12 +90,14 @@ func TestLmstatTextIsThatOfTheFormat(t *testing.T) {
 	} {
 		t.Run(c.file, func(t *testing.T) {
 			var out bytes.Buffer
+			lmHeading(&out, time.Date(2025, 2, 10, 11, 26, 0, 0, time.UTC))
 			writeSystem(&out, c.system, c.view)
 			golden(t, c.file, out.String())
 		})
 	}
 	var out bytes.Buffer
-	writeLicences(&out, richSystem().Now, []lmLicence{
+	lmHeading(&out, time.Date(2025, 2, 10, 11, 26, 0, 0, time.UTC))
+	writeLicences(&out, []lmLicence{
 		{"cad", "2026.0", "acme", 10, "31-dec-2027"}, {"mesh", "1.0", "acme", 1, lmNever},
 		{"a_feature_name_longer_than_its_column", "1.0", "acme", 0, lmNever},
 	})
@@ -129,7 +130,7 @@ func TestHeaderSaysWhatTheLinesComeTo(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		name := func() string { return names[rng.IntN(len(names))] }
-		s := &lmSystem{Now: time.Unix(rng.Int64N(2e9), 0).UTC(), Nodes: lmNodes(randomNodes(rng))}
+		s := &lmSystem{Nodes: lmNodes(randomNodes(rng))}
 		for i := range 1 + rng.IntN(2) {
 			d := &lmVendor{Name: lmVendorName(name() + fmt.Sprint(i)), Version: "v1.2"}
 			for k := range rng.IntN(5) {

@@ -1,12 +1,12 @@
 package flexnet
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
-	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +26,10 @@ func LmList(args []string) (list string, rest []string) {
 			list = args[i]
 			continue
 		}
+		if value, ok := strings.CutPrefix(args[i], "-c"); ok && strings.ContainsAny(value, "@./") {
+			list = value
+			continue
+		}
 		rest = append(rest, args[i])
 	}
 	return list, rest
@@ -40,20 +44,31 @@ func (u *lmutil) lmver(context.Context, []string) error {
 // lmhostid prints what FlexNet would take for this machine's host id. Licences here are
 // bound to a cluster at most, never to a machine.
 func (u *lmutil) lmhostid(_ context.Context, args []string) error {
-	kind := "-ether"
-	if len(args) > 0 {
-		kind = args[len(args)-1]
+	id, bare := strings.Join(etherIDs(), " "), false
+	for _, arg := range args {
+		switch arg {
+		case "-n":
+			bare = true
+		case "-ether", "-utf8":
+		case "-hostname":
+			id = "HOSTNAME=" + config.OSHost()
+		case "-user":
+			id = "USER=" + config.OSUser()
+		case "-display":
+			display, _ := u.LookupEnv("DISPLAY")
+			id = "DISPLAY=" + cmp.Or(display, "/dev/tty")
+		case "-internet", "v4":
+			id = "INTERNET=" + outwardAddress()
+		default:
+			return cli.Exitf(cli.ExitError1, "lmhostid: %.40q is no host id that is known here: use -ether, -hostname, -user, -display or -internet, and -n for the id alone", arg)
+		}
 	}
-	var id string
-	switch kind {
-	case "-hostname":
-		id = "HOSTNAME=" + config.OSHost()
-	case "-user":
-		id = "USER=" + config.OSUser()
-	case "-internet":
-		id = "INTERNET=" + outwardAddress()
-	default:
-		id = strings.Join(etherIDs(), " ")
+	if bare {
+		if strings.Contains(id, " ") {
+			id = strconv.Quote(id)
+		}
+		fmt.Fprintln(u.stdout, id)
+		return nil
 	}
 	fmt.Fprintf(u.stdout, "lmhostid - Seatkeeper lmstat-format view\nThe FlexNet host ID of this machine is %q\n", id)
 	fmt.Fprintln(u.stdout, "Seatkeeper's licences are not bound to a machine; a licence may name a cluster (seatkeeper license request).")
@@ -86,40 +101,19 @@ func (u *lmutil) lmdown(context.Context, []string) error {
 	return &cli.ExitError{Code: cli.ExitNotAllowed}
 }
 
-// lmreread installs the signed licence file that -c names. Otherwise there is nothing to
-// read: licences are part of the cluster's state.
+// lmreread changes nothing: licences are part of the cluster's state, and -c only says which server is meant.
 func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	list, _ := LmList(args)
 	fmt.Fprintln(u.stdout, "lmreread - Seatkeeper lmstat-format view")
-	var file []byte
-	if list != "" && !strings.Contains(list, "@") {
-		var err error
-		if file, err = files.ReadLimited(list, maxLicenceFile); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return u.fail(ctx, "lmreread", err)
-		}
-		if err != nil {
-			return u.fail(ctx, "lmreread", lmNoFile)
-		}
-		list = strings.Join(ServerLines(file), ",")
-	}
-	if err := u.connect(list, 0); err != nil {
-		return err
-	}
-	defer u.conn.Close()
-	if file == nil {
+	defer fmt.Fprintln(u.stdout, "A changed file is installed by: seatkeeper license apply FILE --replace (a FlexNet file after seatkeeper license import)")
+	return u.onPath(list, everySystem, func(u *lmutil) error {
 		installed, err := u.licences(ctx)
 		if err != nil {
 			return u.fail(ctx, "lmreread", err)
 		}
-		fmt.Fprintf(u.stdout, "nothing to read again: %s installed in the cluster. A changed file is installed by: seatkeeper license apply FILE --replace\n", plural(len(installed), "feature line"))
+		fmt.Fprintf(u.stdout, "nothing to read again: %s installed in the cluster.\n", plural(len(installed), "feature line"))
 		return nil
-	}
-	answer, err := u.conn.Cluster.LicenseApply(ctx, &pb.LicenseApplyRequest{File: file, Replace: true})
-	if err != nil {
-		return u.fail(ctx, "lmreread", cli.APIError(err))
-	}
-	fmt.Fprintf(u.stdout, "licence %s of %s is installed: %s\n", answer.License.Id, answer.License.Vendor, plural(len(answer.License.Features), "feature line"))
-	return nil
+	})
 }
 
 // lmcksum lists the lines of the file that -c names, FlexNet's or our own, else those of the
@@ -131,16 +125,14 @@ func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 	if list != "" && !strings.Contains(list, "@") {
 		return u.lmcksumFile(ctx, list)
 	}
-	if err := u.connect(list, 0); err != nil {
-		return err
-	}
-	defer u.conn.Close()
-	lines, err := u.licences(ctx)
-	if err != nil {
-		return u.fail(ctx, "lmcksum", err)
-	}
-	writeCksums(u.stdout, lines)
-	return nil
+	return u.onPath(list, everySystem, func(u *lmutil) error {
+		lines, err := u.licences(ctx)
+		if err != nil {
+			return u.fail(ctx, "lmcksum", err)
+		}
+		writeCksums(u.stdout, lines)
+		return nil
+	})
 }
 
 func writeCksums(w io.Writer, lines []lmLicence) {
@@ -208,15 +200,15 @@ func (u *lmutil) lmdiag(ctx context.Context, args []string) error {
 	var only string
 	for _, word := range rest {
 		if !strings.HasPrefix(word, "-") {
-			only, _, _ = strings.Cut(word, ":")
+			only, _, _, _ = lease.SplitSelector(word)
 		}
 	}
-	if err := u.connect(list, 0); err != nil {
-		return err
-	}
-	defer u.conn.Close()
+	return u.onPath(list, everySystem, func(u *lmutil) error { return u.diagnose(ctx, only) })
+}
+
+func (u *lmutil) diagnose(ctx context.Context, only string) error {
 	const rule = "-----------------------------------------------------"
-	fmt.Fprintf(u.stdout, "lmdiag - Seatkeeper lmstat-format view\n%s\nLicense file: %s\n%s\n", rule, u.Cfg.Client.Addr, rule)
+	fmt.Fprintf(u.stdout, "lmdiag - Seatkeeper lmstat-format view\n%s\nLicense file: %s\n%s\n", rule, u.settings.Addr, rule)
 	lines, err := u.licences(ctx)
 	if err != nil {
 		return u.fail(ctx, "lmdiag", err)
@@ -234,11 +226,11 @@ func (u *lmutil) lmdiag(ctx context.Context, args []string) error {
 			return u.fail(ctx, "lmdiag", cli.APIError(err))
 		}
 		if answer.Granted {
-			fmt.Fprintf(u.stdout, "  floating license\n  This license can be checked out\n%s\n", rule)
+			fmt.Fprintf(u.stdout, "  floating license\n\nThis license can be checked out\n%s\n", rule)
 			continue
 		}
 		for _, it := range answer.Items {
-			fmt.Fprintf(u.stdout, "  floating license\n  This license cannot be checked out because:\n    %s (%s)\n%s\n", it.Message, it.Reason, rule)
+			fmt.Fprintf(u.stdout, "  floating license\n\nThis license cannot be checked out because:\n    %s (%s)\n%s\n", it.Message, it.Reason, rule)
 		}
 	}
 	if only != "" && len(shown) == 0 {

@@ -1,6 +1,7 @@
 package flexnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ var lmTools = []lmTool{
 	{"lmdown", "says what to use instead", (*lmutil).lmdown},
 	{"lmhostid", "this machine's host id", (*lmutil).lmhostid},
 	{"lmremove", "take a user's seat back", (*lmutil).lmremove},
-	{"lmreread", "licences are always current; installs the file named by -c", (*lmutil).lmreread},
+	{"lmreread", "licences are always current; changes nothing", (*lmutil).lmreread},
 	{"lmstat", "who uses what", (*lmutil).lmstat},
 	{"lmver", "version of this program", (*lmutil).lmver},
 }
@@ -70,9 +71,13 @@ func isLmTool(name string) bool {
 // lmutil is one run of one of the tools.
 type lmutil struct {
 	*cli.App
-	stdout io.Writer
-	conn   *cli.Conn
-	now    func() time.Time
+	stdout  io.Writer
+	now     func() time.Time
+	timeout time.Duration // of -t
+	// several says that the search path has more than one licence system; settings and conn are for one.
+	several  bool
+	settings config.Client
+	conn     *cli.Conn
 }
 
 func LmutilCommand(a *cli.App) *cobra.Command {
@@ -82,8 +87,9 @@ func LmutilCommand(a *cli.App) *cobra.Command {
 		Long: `FlexNet's flags, text and exit codes (256 - |code|), for scripts, exporters and schedulers
 that know them. Linked or copied under the name lmutil, lmstat, lmremove… the program
 is that tool. Servers come from -c port@host,port@host, else from --addr or
-SEATKEEPER_ADDR, else from LM_LICENSE_FILE. Names that would break a line are shown with "_" (hosts: "-") for what
-cannot stand there, and are understood in that form.
+SEATKEEPER_ADDR, else from VENDOR_LICENSE_FILE and LM_LICENSE_FILE. A colon separates
+licence systems. Names are shown with "_" (hosts: "-") for what is not ASCII or would break
+a line, and are understood in that form.
 
 Tools:
 ` + lmToolList(),
@@ -160,34 +166,56 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 
 func (u *lmutil) tenant() string { return u.Cfg.Client.Tenant }
 
-// connect prepares calls to the servers of -c LIST, or of the settings, or of FlexNet's own
-// variable where there is neither.
-func (u *lmutil) connect(list string, timeout time.Duration) error {
-	addresses, err := lmServers(list)
-	if list == "" && u.Cfg.Origin["client.addr"] == "" {
-		known, _ := u.LookupEnv("LM_LICENSE_FILE")
-		addresses, _ = lmServers(known) // it may name files that are not here
+// connect returns the run for one licence system, whose conn the caller closes.
+func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
+	one := *u
+	one.settings = u.Cfg.Client
+	if one.settings.Addr = e.addresses; e.missing != nil {
+		return &one, e.missing
 	}
-	if err != nil {
-		fmt.Fprintf(u.stdout, "%v\n", lmNoFile)
-		return lmNoFile.exit()
+	var err error
+	one.conn, err = cli.DialCluster(one.settings, cmp.Or(u.timeout, cli.CallTimeout))
+	return &one, err
+}
+
+// How far a tool goes along the search path.
+const (
+	everySystem = false
+	untilDone   = true
+)
+
+// onPath runs a tool on the licence systems of the search path. It fails only if all of them do.
+func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error) (failure error) {
+	path, done := u.searchPath(list), false
+	u.several = len(path) > 1
+	for _, e := range path {
+		one, err := u.connect(e)
+		if e.missing != nil {
+			fmt.Fprintf(u.stdout, "%v\nLicense path: %s\n", e.missing, e.text)
+			err = e.missing.exit()
+		} else if err == nil {
+			err = tool(one)
+			one.conn.Close()
+		}
+		if failure, done = cmp.Or(failure, err), done || err == nil; done && stopWhenDone {
+			break
+		}
 	}
-	if addresses != "" {
-		u.Cfg.Client.Addr = lmSecured(addresses, u.Cfg.Client)
+	if done {
+		return nil
 	}
-	if timeout == 0 {
-		timeout = cli.CallTimeout
-	}
-	u.conn, err = cli.DialCluster(u.Cfg.Client, timeout)
-	return err
+	return failure
 }
 
 // why words an error of the API as FlexNet would; nil if it has no word for it. FlexNet knows
 // no access tokens: what is wrong with them goes to stderr.
 func (u *lmutil) why(ctx context.Context, err error) *lmError {
+	var worded *lmError
 	switch {
+	case errors.As(err, &worded):
+		return worded
 	case cli.IsUnreachable(err):
-		return whyUnreachable(ctx, config.SplitList(u.Cfg.Client.Addr))
+		return whyUnreachable(ctx, config.SplitList(u.settings.Addr))
 	case cli.ReasonOf(err) == string(lease.Forbidden), cli.ReasonOf(err) == string(client.Unauthenticated):
 		fmt.Fprintf(u.Stderr, "seatkeeper: %s\n", cli.OneLine(err.Error()))
 		return lmNotAdmin
@@ -197,10 +225,7 @@ func (u *lmutil) why(ctx context.Context, err error) *lmError {
 
 // fail prints an error as the tool of this name does and gives its exit code.
 func (u *lmutil) fail(ctx context.Context, tool string, err error) error {
-	why := (*lmError)(nil)
-	if !errors.As(err, &why) {
-		why = u.why(ctx, err)
-	}
+	why := u.why(ctx, err)
 	if why == nil {
 		fmt.Fprintf(u.stdout, "%s failed: %s\n", tool, cli.OneLine(err.Error()))
 		return &cli.ExitError{Code: cli.ExitError1}

@@ -2,11 +2,13 @@ package flexnet
 
 import (
 	"bytes"
+	"context"
 	"os"
-	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -29,6 +31,9 @@ func TestLmstatTakesItsFlagsInAnyOrder(t *testing.T) {
 		{"-s -a", lmstatFlags{servers: true, all: true}, lmView{}},
 		{"-asec", lmstatFlags{all: true, seconds: true}, lmView{Seconds: true}},
 		{"-i cad", lmstatFlags{licences: true, licence: "cad"}, lmView{NoFeatures: true}},
+		{"-c@n1 -sn2", lmstatFlags{list: "@n1", servers: true, server: "n2"}, lmView{ServersOnly: true, NoFeatures: true}},
+		{"-lm -vd", lmstatFlags{servers: true, daemons: true}, lmView{NoFeatures: true}},
+		{"-a --no-user-info -proj -old", lmstatFlags{all: true, noUsers: true}, lmView{NoUsers: true}},
 		{"-v", lmstatFlags{version: true}, lmView{NoFeatures: true}},
 	} {
 		got, err := ParseLmstat(strings.Fields(c.args))
@@ -57,58 +62,105 @@ func TestLinksMakeToolsOfTheProgram(t *testing.T) {
 	}
 }
 
-func TestServerListsOfFlexNetAreUnderstood(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "site.lic")
-	text := "\ufeffSERVER n1.example.com ANY 7800\r\nserver n2 001122334455\r\nVENDOR acme\r\nUSE_SERVER\r\nSERVER this_host ANY 7820 x\r\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+// pathOf writes each system of a search path as its addresses or its error number.
+func pathOf(t *testing.T, list string) string {
+	cfg, err := config.Load("", os.LookupEnv, nil)
+	if err != nil {
 		t.Fatal(err)
 	}
-	for list, want := range map[string]string{
-		"":                        "",
-		"7800@n1":                 "7800@n1",
-		"7800@n1,7810@n2":         "7800@n1,7810@n2",
-		"7800@n1:7810@n2:@n3":     "7800@n1,7810@n2,@n3",
-		"7800@n1;7810@n2":         "7800@n1,7810@n2",
-		file:                      "n1.example.com:7800,n2:7800,localhost:7820",
-		"7810@n2:" + file:         "7810@n2,n1.example.com:7800,n2:7800,localhost:7820",
-		file + ":7810@n2":         "n1.example.com:7800,n2:7800,localhost:7820,7810@n2",
-		"https://n1:7800":         "https://n1:7800",
-		"/no/such.lic,7800@n1":    "7800@n1",
-		"n1:7800":                 "n1:7800",
-		"7800@10.0.0.1,7800@host": "7800@10.0.0.1,7800@host",
-	} {
-		if got, err := lmServers(list); err != nil || got != want {
-			t.Errorf("-c %s: %q %v, want %q", list, got, err, want)
+	var systems []string
+	for _, e := range (&lmutil{App: &cli.App{LookupEnv: os.LookupEnv, Cfg: cfg}}).searchPath(list) {
+		if e.missing != nil {
+			e.addresses = strconv.Itoa(e.missing.code)
 		}
+		systems = append(systems, e.addresses)
 	}
-	for _, list := range []string{"/no/such/file.lic", "nosuch.lic", `C:\flex\nosuch.lic`, ","} {
-		if got, err := lmServers(list); err == nil {
-			t.Errorf("-c %s, which is not there, is taken as %q", list, got)
+	return strings.Join(systems, " ")
+}
+
+func clearSearchPath(t *testing.T) {
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasSuffix(name, "_LICENSE_FILE") || strings.HasPrefix(name, "SEATKEEPER_") {
+			t.Setenv(name, "")
 		}
 	}
 }
 
-// Scripts that name the servers in FlexNet's own variable find them; our settings come first.
-func TestServersComeFromFlexNetsVariableToo(t *testing.T) {
-	for _, c := range []struct{ variable, setting, want string }{
-		{"7800@127.0.0.1:7810@127.0.0.1", "", "7800@127.0.0.1,7810@127.0.0.1"},
-		{"7800@127.0.0.1", "127.0.0.1:7900", "127.0.0.1:7900"},
-		{"/no/such.lic", "", config.Default().Client.Addr},
-		{"", "", config.Default().Client.Addr},
+func TestServerListsOfFlexNetAreUnderstood(t *testing.T) {
+	clearSearchPath(t)
+	t.Chdir(t.TempDir())
+	for name, text := range map[string]string{
+		"a.lic": "\ufeffSERVER n1.example.com ANY 7800\r\nserver n2 001122334455\r\nVENDOR acme\r\nUSE_SERVER\r\nSERVER this_host ANY 7820 x\r\n",
+		"b.lic": "SERVER b ANY 1", "copy.lic": "SERVER b ANY 1", "local.lic": "FEATURE f v 1 permanent 0", "old.bak": "SERVER old ANY 1",
 	} {
-		env := map[string]string{"LM_LICENSE_FILE": c.variable, "SEATKEEPER_ADDR": c.setting}
-		a := &cli.App{LookupEnv: func(name string) (string, bool) { v, ok := env[name]; return v, ok }}
-		var err error
-		if a.Cfg, err = config.Load("", a.LookupEnv, nil); err != nil {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		u := &lmutil{App: a}
-		if err := u.connect("", 0); err != nil {
-			t.Fatal(err)
+	}
+	for list, want := range map[string]string{
+		"7800@n1,7810@n2":                    "7800@n1,7810@n2",
+		"7800@n1:7810@n2:@n3":                "7800@n1 7810@n2 @n3",
+		"7800@n1;7810@n2":                    "7800@n1 7810@n2",
+		".":                                  "n1.example.com:7800,n2:7800,localhost:7820 b:1",
+		"7810@n2:b.lic:1@c":                  "7810@n2 b:1 1@c",
+		"https://n1:7800,[::1]:7800:n2:7800": "https://n1:7800,[::1]:7800 n2:7800",
+		"/no/such.lic,7800@n1":               "7800@n1",
+		"/no/such.lic:7800@n1":               "-1 7800@n1",
+		`C:\flex\nosuch.lic`:                 "-1",
+		",":                                  "-1",
+		t.TempDir():                          "-1",
+		"local.lic":                          "-13",
+	} {
+		if got := pathOf(t, list); got != want {
+			t.Errorf("-c %s: %q, want %q", list, got, want)
 		}
-		u.conn.Close()
-		if got := u.Cfg.Client.Addr; got != c.want {
-			t.Errorf("LM_LICENSE_FILE=%s SEATKEEPER_ADDR=%s: %s, want %s", c.variable, c.setting, got, c.want)
+	}
+}
+
+func TestServersComeFromFlexNetsVariablesToo(t *testing.T) {
+	clearSearchPath(t)
+	for _, c := range []struct{ name, value, want string }{
+		{"LM_LICENSE_FILE", "", config.Default().Client.Addr},
+		{"LM_LICENSE_FILE", "/no/such.lic", "-1"},
+		{"LM_LICENSE_FILE", "1@a:2@b", "1@a 2@b"},
+		{"MLM_LICENSE_FILE", "2@b", "2@b 1@a"},
+		{"SEATKEEPER_ADDR", "c:3", "c:3"},
+	} {
+		t.Setenv(c.name, c.value)
+		if got := pathOf(t, ""); got != c.want {
+			t.Errorf("after %s=%s: %s, want %s", c.name, c.value, got, c.want)
+		}
+	}
+}
+
+func TestWithoutALeaderANodeThatHangsCostsNoTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hangs := func(ctx context.Context) (string, error) {
+			<-ctx.Done()
+			return "", cli.Exitf(cli.ExitUnreachable, "no answer")
+		}
+		answers := func(context.Context) (string, error) { return "licences", nil }
+		began := time.Now()
+		got, err := leaderOrAny(t.Context(), licencesWait, hangs, []func(context.Context) (string, error){hangs, answers})
+		if took := time.Since(began); got != "licences" || err != nil || took > time.Second {
+			t.Errorf("%q, %v after %v", got, err, took)
+		}
+	})
+}
+
+func TestLmhostidGivesTheIDAloneOrNone(t *testing.T) {
+	var out bytes.Buffer
+	u := &lmutil{stdout: &out}
+	if u.lmhostid(t.Context(), []string{"-hostname", "-n"}) != nil || u.lmhostid(t.Context(), []string{"-vsn"}) == nil || out.String() != "HOSTNAME="+config.OSHost()+"\n" {
+		t.Error(out.String())
+	}
+}
+
+func TestThePackagesLinkEveryTool(t *testing.T) {
+	text, err := os.ReadFile("../../../../deploy/nfpm.yaml")
+	for _, tool := range lmTools {
+		if !bytes.Contains(text, []byte("/usr/lib/seatkeeper/bin/"+tool.name+",")) {
+			t.Errorf("no link for %s (%v)", tool.name, err)
 		}
 	}
 }
@@ -159,7 +211,7 @@ func TestLmremoveKnowsHoldersByTheNamesShown(t *testing.T) {
 func TestLmstatSaysWhatATokenIsMissing(t *testing.T) {
 	var out, stderr bytes.Buffer
 	u := &lmutil{App: &cli.App{Stderr: &stderr}, stdout: &out, now: time.Now}
-	_ = u.statusError(t.Context(), &cli.Refused{Reason: "unauthenticated", Message: "this cluster wants a token; set SEATKEEPER_TOKEN"})
+	_ = u.statusError(t.Context(), lmReport{err: &cli.Refused{Reason: "unauthenticated", Message: "this cluster wants a token; set SEATKEEPER_TOKEN"}})
 	if !strings.Contains(out.String(), "(-63,294)") || stderr.String() != "seatkeeper: unauthenticated: this cluster wants a token; set SEATKEEPER_TOKEN\n" {
 		t.Errorf("stdout %s\nstderr %s", out.String(), stderr.String())
 	}
@@ -188,6 +240,7 @@ func TestServersAreNamedByLabelsOfTheirOwn(t *testing.T) {
 		{"addresses are no names", []nodeFace{{"node-1", "127.0.0.1:7800", "leader", ""}, {"node-2", "127.0.0.1:7810", "follower", ""}}, []string{"node-1", "node-2"}},
 		{"one label twice", []nodeFace{{"node-1", "n1.a:7800", "leader", ""}, {"node-2", "n1.b:7800", "follower", ""}}, []string{"node-1", "node-2"}},
 		{"underscores", []nodeFace{{"node_1", "n_1.a:7800", "leader", ""}, {"node-2", "n2:7800", "follower", ""}}, []string{"node-1", "node-2"}},
+		{"one never seen", []nodeFace{{"a", "n1.lab:1", "leader", ""}, {"b", "", "unreachable", ""}}, []string{"n1.lab", "b"}},
 		{"one name twice", []nodeFace{{"n", "", "leader", ""}, {"n", "", "unreachable", ""}}, []string{"n", "n-2"}},
 	} {
 		var got []string

@@ -1,0 +1,146 @@
+package flexnet
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// Asking one cluster, in bounded time also when it has no leader.
+
+// licencesWait is how long the leader is waited for where every node knows the answer.
+const licencesWait = 800 * time.Millisecond
+
+// leaderOrAny returns the leader's answer or, if there is none after wait, the first of any node. The
+// nodes are asked side by side while the wait ends, so one that hangs costs no time.
+func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(context.Context) (T, error), nodes []func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		answer T
+		err    error
+	}
+	results := make(chan result, len(nodes))
+	for _, ask := range nodes {
+		defer time.AfterFunc(max(wait-admin.StaleTimeout, wait/4), func() {
+			answer, err := ask(ctx)
+			results <- result{answer, err}
+		}).Stop()
+	}
+	waiting, stop := context.WithTimeout(ctx, wait)
+	defer stop()
+	answer, err := leader(waiting)
+	if err = cli.APIError(err); !cli.IsUnreachable(err) {
+		return answer, err
+	}
+	for range nodes {
+		if r := <-results; r.err == nil {
+			return r.answer, nil
+		}
+	}
+	return answer, err
+}
+
+// eachNode makes one call for each address of the system.
+func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn) (T, error)) (calls []func(context.Context) (T, error)) {
+	for _, address := range config.SplitList(settings.Addr) {
+		one := settings
+		one.Addr = address
+		calls = append(calls, func(ctx context.Context) (none T, err error) {
+			c, err := cli.DialCluster(one, cli.CallTimeout)
+			if err != nil {
+				return none, err
+			}
+			defer c.Close()
+			return ask(ctx, c)
+		})
+	}
+	return calls
+}
+
+// status names no leader if it is one node's own.
+func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
+	defer cancel()
+	return leaderOrAny(ctx, wait, func(ctx context.Context) (*pb.StatusResponse, error) {
+		return admin.LeaderStatus(ctx, u.conn, &pb.StatusRequest{Tenant: u.tenant()})
+	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.StatusResponse, error) {
+		status, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: u.tenant(), Stale: true})
+		if err != nil {
+			return nil, err
+		}
+		status.Leader = ""
+		for _, n := range status.Nodes {
+			if n.Role == "leader" {
+				n.Role = "follower"
+			}
+		}
+		return status, nil
+	}))
+}
+
+// licences lists the lines of all installed licences.
+func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
+	defer cancel()
+	answer, err := leaderOrAny(ctx, licencesWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
+		return u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant()})
+	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.LicenseListResponse, error) {
+		answer, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant(), Stale: true})
+		if err == nil && len(answer.Licenses) == 0 {
+			return nil, lmVendorGone // a node that started without a leader has not applied its log
+		}
+		return answer, err
+	}))
+	if err != nil {
+		return nil, err
+	}
+	var list []lmLicence
+	for _, l := range answer.Licenses {
+		for _, f := range l.Features {
+			x := lmLicence{lmFeatureName(f.Feature), lmVersionOf(f.Version), lmVendorName(l.Vendor), int(f.Count), lmExpiry(f.Expiry, f.Lineage.GetTz())}
+			if f.Uncounted {
+				x.Count = 0
+			}
+			list = append(list, x)
+		}
+	}
+	return list, nil
+}
+
+// gather asks for what the flags need.
+func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err error) {
+	s := &lmState{}
+	switch r.state = s; {
+	case f.wantsStatus():
+		s.status, err = u.status(ctx, min(cmp.Or(u.timeout, admin.StatusTimeout), admin.StatusTimeout))
+	case u.several: // to recognise a cluster that is named twice
+		s.status, err = u.status(ctx, licencesWait)
+	}
+	if err != nil {
+		return err
+	}
+	usage := s.status.GetLeader() != "" && !f.View().NoFeatures
+	if f.licences || usage && slices.ContainsFunc(s.status.Pools, func(p *pb.PoolStatus) bool { return p.Total == 0 }) {
+		if r.licences, err = u.licences(ctx); err != nil && f.licences {
+			return err
+		}
+	}
+	if !usage {
+		return nil
+	}
+	all, err := admin.AllLeases(ctx, u.conn, &pb.LeasesRequest{Tenant: u.tenant()})
+	if err != nil {
+		return err
+	}
+	queue, err := seats.AllPlaces(ctx, u.conn, &pb.QueueListRequest{Tenant: u.tenant()})
+	s.now, s.leases, s.places = u.now(), all.Leases, queue.GetPlaces()
+	return err
+}
