@@ -12,8 +12,7 @@ import (
 //	1  everything up to the first release
 //	2  the corrected rules of package lease, and licences that bound a user's sessions
 //	3  the cluster key, and licences that name their customer
-//	4  notes, bookings that wait, who changed a licence or policy, and the version that a lease was asked for with
-//	4  notes, who changed a licence or policy, and the version that a lease was asked for with
+//	4  notes, bookings that wait, who changed a licence or policy, and the version that a lease was asked for with;
 //	   rules for vendors, packages, attributes and each user; feature names with "/", ":" and "#"
 const LatestVersion = lease.LatestLogVersion
 

@@ -56,3 +56,27 @@ func TestARuleFollowsTheLinesOfAPool(t *testing.T) {
 	w.wait(2 * time.Second)
 	w.must(as(checkout(2, "hook", 1), "ann", "b"))
 }
+
+func TestSeatsInUseAreReadAnewWhenTheLogVersionRisesTo4(t *testing.T) {
+	studio := bundle("studio", 4, true, part("paint", 1), part("post", 1))
+	studio.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskDisplay, MaxSessions: 2, Total: 2}
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "kit", user("ann"), 1), rule(lease.RuleReserve, "kit", user("bob"), 2)}},
+		studio, bundle("kit", 4, false, part("hook", 1)))
+	w.equal("version 3", w.SetLogVersion(3), nil)
+	for n := byte(1); n <= 3; n++ {
+		w.must(as(and(checkout(n, "paint", 1), "hook", 1), "ann", "h"))
+	}
+	w.equal("version 4", w.SetLogVersion(4), nil)
+	w.equal("ledger", w.Check(), nil)
+	w.equal("each keeps its seat of the suite", w.used("studio"), 3)
+	w.refused(lease.MaxReached, as(checkout(4, "hook", 1), "ann", "h"))
+	w.refused(lease.ReservedForOthers, as(checkout(4, "hook", 1), "eve", "h"))
+	w.must(checkout(2, "post", 1))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.must(lease.CheckIn{Session: session(3)})
+	w.must(as(checkout(4, "paint", 1), "ann", "h"))
+	w.equal("a new session joins an old seat", w.used("studio"), 1)
+	w.must(lease.CheckIn{Session: session(2)})
+	w.must(lease.CheckIn{Session: session(4)})
+	w.equal("all came back", w.used("studio"), 0)
+}

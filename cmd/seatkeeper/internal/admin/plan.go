@@ -21,6 +21,7 @@ func PlanCommand(a *cli.App) *cobra.Command {
 	var seats, policy string
 	var fromOptions bool
 	req := &pb.PlanRequest{}
+	var vendor string
 	cmd := &cobra.Command{
 		Use:   "plan FEATURE",
 		Short: "How many seats would have been enough: recorded demand, replayed",
@@ -46,6 +47,11 @@ or a cap.`,
 				if err != nil {
 					return err
 				}
+				if fromOptions {
+					if _, err := mergeOptions(cmd.Context(), a, policy, vendor, src); err != nil {
+						return err
+					}
+				}
 				req.Policy, req.Tenant = policyMessage(src.Policy), tenantOfPolicy(a, src)
 			}
 			return runPlan(cmd.Context(), a, req)
@@ -56,7 +62,7 @@ or a cap.`,
 	f.StringVar(&span.until, "until", "", "until when: as --since")
 	f.StringVar(&seats, "seats", "", "counts to try, as 6..14 or 50,75,100; default: around the licensed count")
 	f.StringVar(&policy, "policy", "", "try this policy file instead of the policy in place")
-	f.BoolVar(&fromOptions, "from-options", false, "the policy is a FlexNet options file")
+	addOptionsFlags(cmd, &fromOptions, &vendor)
 	f.Float64Var(&req.Price, "price", 0, "price of one seat, to show costs")
 	return cmd
 }

@@ -89,6 +89,9 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer c.Close()
+			if err := refuseTooNew(cmd.Context(), c.Cluster, req.Tenant, src.Policy); err != nil {
+				return err
+			}
 			answer, err := pb.NewPoliciesClient(c.Client).PolicyApply(cmd.Context(), req)
 			if err != nil {
 				return cli.APIError(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
@@ -23,7 +24,7 @@ const (
 )
 
 func addOptionsFlags(cmd *cobra.Command, fromOptions *bool, vendor *string) {
-	cmd.Flags().BoolVar(fromOptions, "from-options", false, "FILE is a FlexNet options file: it replaces the rules for its vendor only")
+	cmd.Flags().BoolVar(fromOptions, "from-options", false, "the policy is a FlexNet options file: it replaces the rules for its vendor only")
 	cmd.Flags().StringVar(vendor, "vendor", "", "whose options file it is, '*' for all (default: found by its features and its name)")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if *vendor != "" && !*fromOptions {
@@ -94,6 +95,20 @@ func (m mergedOptions) report(a *cli.App, removed string) {
 	for _, r := range m.removed {
 		fmt.Fprintf(a.Stderr, "%s: %s: %s\n", m.file, removed, r.Explain())
 	}
+}
+
+// refuseTooNew refuses a policy that the cluster is too old for: a leader of an older build would drop
+// the fields that it does not know, and one vendor's rules would reach all.
+func refuseTooNew(ctx context.Context, cluster pb.ClusterClient, tenant string, p lease.Policy) error {
+	entry, err := fsm.EncodeCommand(lease.ApplyPolicy{Policy: p})
+	if err != nil || entry.Needs() == fsm.FirstVersion {
+		return err
+	}
+	status, err := cluster.Status(ctx, &pb.StatusRequest{Tenant: tenant})
+	if err == nil && status.LogVersion < entry.Needs() {
+		return cli.Exitf(cli.ExitError1, "vendor, per and ignore_case_of need log version %d, the cluster has %d: upgrade all nodes first; nothing changed", entry.Needs(), status.LogVersion)
+	}
+	return cli.APIError(err)
 }
 
 func isOfFile(src *policyfile.Source, rule, group int) bool {
