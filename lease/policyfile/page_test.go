@@ -1,4 +1,4 @@
-package admin
+package policyfile
 
 import (
 	"os"
@@ -6,13 +6,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
 
 // docs/policy.md has a row for each section and each field of a rule. Its examples make one policy.
 func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../../../docs/policy.md")
+	text, err := os.ReadFile("../../docs/policy.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +24,7 @@ func TestEverySectionOfAPolicyIsDocumented(t *testing.T) {
 		policy += row[1] + ": " + row[2] + "\n"
 	}
 	compareKeys(t, listed, reflect.TypeFor[policyFile]())
-	src, err := policyfile.Read("docs/policy.md", []byte(policy))
+	src, err := Read("docs/policy.md", []byte(policy))
 	if err != nil {
 		t.Fatal(err)
 	}
