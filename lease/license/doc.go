@@ -78,7 +78,7 @@
 //	supersedes        names of features of this vendor and tenant: their lines with an
 //	                  earlier date of issue count no more from this line's start on
 //	variant           any text; seats of different variants are kept in pools of their own
-//	attribute         KEY=value, by which rules may select the line; there may be several
+//	#@attribute       KEY=value, by which rules may select the line; there may be several
 //
 // # Dates
 //

@@ -87,6 +87,6 @@ func formatTerms(e *lease.Entitlement, line func(key, value string)) {
 	some(len(e.Supersedes) > 0, "supersedes", strings.Join(e.Supersedes, " "))
 	some(e.Variant != "", "variant", e.Variant)
 	for _, a := range e.Attributes {
-		line("attribute", a)
+		line(attributeKey, a)
 	}
 }

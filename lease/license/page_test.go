@@ -31,7 +31,7 @@ func TestEveryFieldOfALicenceIsDocumented(t *testing.T) {
 
 func compareRows[T lease.Licence | lease.Entitlement](t *testing.T, part, page string, keys []key[T]) {
 	var listed []string
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(page, -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([#@a-z-]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(page, -1) {
 		listed = append(listed, row[1])
 		at := slices.IndexFunc(keys, func(k key[T]) bool { return k.name == row[1] })
 		if at < 0 {
@@ -44,5 +44,16 @@ func compareRows[T lease.Licence | lease.Entitlement](t *testing.T, part, page s
 		if !slices.Contains(listed, k.name) {
 			t.Errorf("docs/licences.md does not list the field %s of the %s", k.name, part)
 		}
+	}
+}
+
+// Programs that check their seats read the licence with the SDK that they were built with.
+func TestAttributesAreCommentsToEarlierReaders(t *testing.T) {
+	l := lease.Licence{ID: "l", Vendor: "acme", Tenant: "default", Entitlements: []lease.Entitlement{{Feature: "cad", Version: "1.0", Count: 1, Serial: "s"}}}
+	without := Format(l)
+	l.Entitlements[0].Attributes = []string{"SN=4711"}
+	with := Format(l)
+	if seen := regexp.MustCompile(`(?m)^#.*\n`).ReplaceAll(with, nil); !slices.Equal(seen, without) || slices.Equal(with, without) {
+		t.Errorf("with an attribute:\n%s\nwithout:\n%s", with, without)
 	}
 }

@@ -12,6 +12,9 @@ const (
 	formatName    = "seatkeeper-license/"
 	formatVersion = "1"
 	formatLine    = formatName + formatVersion
+	// attributeKey is a comment to programs with an earlier SDK, which refuse a licence with an unknown
+	// key. They lose nothing, because an attribute neither grants nor restricts.
+	attributeKey = "#@attribute"
 )
 
 // Parse reads an unsigned document. Text of the licence stays empty. An error is a
@@ -69,7 +72,7 @@ var featureKeys = []key[lease.Entitlement]{
 	{name: "min-checkout", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.MinCheckout, err = parseFloor(v); return err }},
 	{name: "issued", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Issued, err = ParseDay(v); return err }},
 	{name: "supersedes", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Supersedes, err = parseNames(v); return err }},
-	{name: "attribute", optional: true, repeated: true, set: addAttribute},
+	{name: attributeKey, optional: true, repeated: true, set: addAttribute},
 	{name: "variant", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Variant, err = parseVariant(v); return err }},
 }
 
@@ -170,7 +173,7 @@ func (p *parser) line(number int, text string) error {
 	if err := checkLine(number, text); err != nil {
 		return err
 	}
-	if text[0] == '#' {
+	if text[0] == '#' && !strings.HasPrefix(text, attributeKey+":") {
 		return nil
 	}
 	kv, err := splitPair(number, text)
