@@ -46,6 +46,7 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	for _, n := range w.nodes {
 		n.who.HistoryTrouble = "it has a gap" // all were moved
 	}
+	w.nodes[1].stalled.Store(true)
 	code, r := w.examine(nil)
 	if code != 0 || r.Failed != 0 || r.Warnings != 0 || r.Reached != 3 {
 		t.Errorf("exit code %d\n%s", code, r)

@@ -16,12 +16,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
@@ -46,6 +48,7 @@ type doctorNode struct {
 	closed  bool          // nothing listens
 	silent  bool          // takes connections and never answers
 	foreign bool          // a web server of somebody else
+	stalled atomic.Bool   // its next probes all time out
 	tls     *tls.Config
 
 	address string
@@ -55,6 +58,13 @@ type doctorNode struct {
 func (n *doctorNode) Examine(context.Context, *pb.ExamineRequest) (*pb.ExamineResponse, error) {
 	if n.old {
 		return nil, status.Error(codes.Unimplemented, "unknown service seatkeeper.v1.Diagnosis")
+	}
+	if n.stalled.Swap(false) {
+		who := proto.CloneOf(n.who)
+		for _, p := range who.Probes {
+			p.Error = "i/o timeout"
+		}
+		return who, nil
 	}
 	return n.who, n.refuse
 }

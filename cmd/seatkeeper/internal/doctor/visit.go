@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -188,6 +189,7 @@ func (v *Visit) examine(ctx context.Context) {
 	v.Who, v.whoErr = api.Examine(bounded, &pb.ExamineRequest{Probe: true})
 	cancel()
 	v.took = time.Since(start)
+	confirmProbes(link.With(ctx), api, v.Who.GetProbes())
 	if v.First == nil || v.whoErr != nil {
 		return
 	}
@@ -195,6 +197,25 @@ func (v *Visit) examine(ctx context.Context) {
 	case <-apart.C:
 		v.Second = readClock(link.With(ctx), api)
 	case <-ctx.Done():
+	}
+}
+
+// confirmProbes has the node try again if a probe failed, and keeps the better result of each: a
+// machine that stalls for a second is no firewall.
+func confirmProbes(ctx context.Context, api pb.DiagnosisClient, probes []*pb.PeerProbe) {
+	failed := func(p *pb.PeerProbe) bool { return p.Error != "" || p.DropsLargePackets }
+	if !slices.ContainsFunc(probes, failed) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, examineBound)
+	defer cancel()
+	again, _ := api.Examine(ctx, &pb.ExamineRequest{Probe: true}) // without an answer the first one stands
+	for i, p := range probes {
+		for _, o := range again.GetProbes() {
+			if whom(o) == whom(p) && o.Port == p.Port && !failed(o) && (failed(p) || o.TookUs < p.TookUs) {
+				probes[i] = o
+			}
+		}
 	}
 }
 
