@@ -275,7 +275,7 @@ func labelled(t *testing.T, rules []alertRule, scrapes ...series) {
 			}
 			if m := regexp.MustCompile("\\| `" + name + "` \\| [a-z]+ \\| ([a-z, ]*) \\|").FindSubmatch(doc); !found && slices.Contains(unseen, r.Alert) && m != nil {
 				found = true
-				for l := range strings.SplitSeq(string(m[1]), ", ") {
+				for l := range strings.SplitSeq("job, namespace, cluster, "+string(m[1]), ", ") {
 					there[l] = true
 				}
 			}
