@@ -69,6 +69,8 @@ var siteFaults = []siteFault{
 		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*one MTU`, not: "firewall|hung", alarm: "(MTU)", mend: "ip link set node-3 mtu 1500"},
 	{name: "data directory gone", plant: on("mv /var/lib/seatkeeper /var/lib/moved", 3),
 		finding: `FAIL  disk/gone: node node-3.*move it back`, not: "broken disk", alarm: "data directory is gone", mend: on("mv /var/lib/moved /var/lib/seatkeeper", 3)},
+	{name: "half of the seats end", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,
+		finding: `WARN  licence: 5 of 10 seats of mesh 1.0 end in . days.*ask the vendor`, mend: applyLines("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
 	{name: "Raft port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7801", finding: `FAIL  api: \S+ is a Raft port.*7800`, not: "hung|tls"},
 
 	{name: "gossip port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7802", finding: `FAIL  api: \S+ is a gossip port.*7800`, not: "hung|tls"},
@@ -105,8 +107,6 @@ var siteFaults = []siteFault{
 	{name: "no vote", plant: fourthNode(""), finding: `WARN  quorum/vote: node node-4.*bootstrap_expect.*restart it`, mend: removeFourthNode},
 	{name: "two nodes of one name", plant: fourthNode("s/^name: .*/name: node-3/"),
 		finding: `FAIL  cluster/name: two nodes are called node-3.*name of its own`, alarm: "two nodes are called", mend: removeFourthNode},
-	{name: "half of the seats end", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)),
-		finding: `WARN  licence: 5 of 10 seats of mesh 1.0 end in . days.*ask the vendor`, mend: applyLines("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
 	{name: "all seats taken", plant: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*all 5 seats.*seatkeeper leases`, mend: "seatkeeper kill --user bob"},
 	{name: "missed heartbeats", plant: applyLines("L-4", "brief", "expiry: never\nprofile: lifespan 1s grace 1s") + strings.Repeat("seatkeeper checkout brief --user eve --host laptop\n", 2),
 		finding: `WARN  clients: .*eve@laptop \(2\).*sleep`},
@@ -129,7 +129,7 @@ func TestDoctorNamesTheFaultsOfASite(t *testing.T) {
 	s.lead(1)
 	faults := siteFaults
 	if !*doctorInFull {
-		faults = faults[:4]
+		faults = faults[:5]
 	}
 	for _, f := range faults {
 		passed := t.Run(f.name, func(t *testing.T) {

@@ -166,8 +166,9 @@ func (d *Doctor) askLeader(ctx context.Context) {
 	if !d.anyWho() {
 		return // that was said
 	}
-	c, err := cli.DialCluster(d.client, licenceBound)
+	c, err := d.dialCluster()
 	if err != nil {
+		d.warn("licence", "", "the leader cannot be asked: "+err.Error(), "correct that setting")
 		return
 	}
 	defer c.Close()
@@ -176,6 +177,19 @@ func (d *Doctor) askLeader(ctx context.Context) {
 	d.judgeLicences(ctx, c.Cluster)
 	d.judgeVotes(ctx, c.Client.Membership())
 	d.judgeClients(ctx, c.Cluster)
+}
+
+// dialCluster goes by the nodes that answered: on a node the settings may name none.
+func (d *Doctor) dialCluster() (*cli.Conn, error) {
+	var addresses []string
+	for _, v := range d.nodes() {
+		if v.Who.ClusterId == d.cluster() {
+			addresses = append(addresses, v.given)
+		}
+	}
+	settings := d.client
+	settings.Addr = cmp.Or(strings.Join(addresses, ","), settings.Addr)
+	return cli.DialCluster(settings, licenceBound)
 }
 
 func (d *Doctor) report() *Report {

@@ -52,7 +52,7 @@ func (d *Doctor) clusterAsNamed(ctx context.Context, line string) string {
 
 // askClusterKey needs no leader. If it fails, other findings say why.
 func (d *Doctor) askClusterKey(ctx context.Context) string {
-	c, err := cli.DialCluster(d.client, licenceBound)
+	c, err := d.dialCluster()
 	if err != nil {
 		return ""
 	}
