@@ -50,10 +50,8 @@ func (t *termSeats) serves(old *termSeats) bool {
 	return CompareVersions(t.key.Version, old.key.Version) >= 0
 }
 
-// renews reports whether t came in the place of old, and not in addition to it.
-func (t *termSeats) renews(old *termSeats) bool {
-	newer := t.start > old.start || t.issued > old.issued || !old.serves(t)
-	return newer && t.begins() >= old.end-RenewalOverlapDays*msPerDay
+func (t *termSeats) newerThan(old *termSeats) bool {
+	return t.start > old.start || t.issued > old.issued || !old.serves(t)
 }
 
 // countEnds derives the Ends of all pools. It is the one rule for every warning of licence dates.
@@ -62,13 +60,20 @@ func (b *Book) countEnds(before map[vendorFeature]Calendar) {
 		slices.SortStableFunc(terms, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
 		})
+		uncounted := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return !t.key.Uncounted })
+		begun := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.standing == NotYet || t.standing == Superseded })
+		slices.Reverse(begun) // the newest is the likeliest to serve
 		ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
 		slices.SortStableFunc(ending, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
 		})
 		for _, old := range ending {
+			// Each end is later than the last, so a line that begins too early for it renews no more.
+			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
+				terms = terms[1:]
+			}
 			// Lines that are over take their renewals too, or these would count a second time.
-			if seats := takeRenewals(old, terms); seats > 0 && missed(old, terms) {
+			if seats := takeRenewals(old, terms); seats > 0 && !outlasted(old, uncounted) && missed(old, begun) {
 				b.state[old.pool].addEnd(old, seats)
 			}
 		}
@@ -76,31 +81,32 @@ func (b *Book) countEnds(before map[vendorFeature]Calendar) {
 }
 
 // takeRenewals uses up the seats that renew those of old, and returns how many are left without.
-func takeRenewals(old *termSeats, terms []*termSeats) (left int) {
+func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	left = old.seats
-	for _, t := range terms {
-		switch {
-		case t.spare == 0 || !t.continues(old):
-		case t.key.Uncounted && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of):
-			return 0
-		case t.renews(old):
+	for _, t := range recent {
+		if t.spare > 0 && t.continues(old) && t.newerThan(old) {
 			n := min(left, t.spare)
 			if left, t.spare = left-n, t.spare-n; left == 0 {
-				return 0
+				break
 			}
 		}
 	}
 	return left
 }
 
+// outlasted reports whether an uncounted line of any age goes on serving, at no new cost.
+func outlasted(old *termSeats, uncounted []*termSeats) bool {
+	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
+		return t.continues(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
+	})
+}
+
 // missed reports whether an end still matters: it is to come, or it was the last of its feature.
-func missed(old *termSeats, terms []*termSeats) bool {
+func missed(old *termSeats, begun []*termSeats) bool {
 	if old.standing != Expired {
 		return old.standing != Superseded
 	}
-	return !slices.ContainsFunc(terms, func(t *termSeats) bool {
-		return t.serves(old) && (t.standing == Valid || t.standing == InGrace || t.standing == Expired && t.end > old.end)
-	})
+	return !slices.ContainsFunc(begun, func(t *termSeats) bool { return (t.standing != Expired || t.end > old.end) && t.serves(old) })
 }
 
 func (st *poolState) addEnd(t *termSeats, seats int) {
