@@ -328,7 +328,7 @@ func TestAFollowerLeavesATokenItDoesNotKnowToTheLeader(t *testing.T) {
 	node.give(t, access.Token{Role: access.Admin})
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
 	fresh := access.Text([8]byte{9}, [32]byte{9})
-	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+fresh); r.status != http.StatusTemporaryRedirect {
+	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+fresh, "X-Seatkeeper-Forward", "0"); r.status != http.StatusTemporaryRedirect {
 		t.Errorf("%d %s", r.status, r.text)
 	}
 }
@@ -340,7 +340,7 @@ func TestAFollowerLeavesTheFirstTokenToTheLeader(t *testing.T) {
 	a := startAPI(t, node, func(c *Config) { c.TokensRequired = true })
 	node.set(func() { node.leading, node.epoch.Node, node.epoch.APIAddress = false, "n2-00000002", "192.0.2.1:7800" })
 	first := access.Text([8]byte{9}, [32]byte{9})
-	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+first); r.status != http.StatusTemporaryRedirect {
+	if r := a.call(t, "GET", "/v1/status", "", "Authorization", "Bearer "+first, "X-Seatkeeper-Forward", "0"); r.status != http.StatusTemporaryRedirect {
 		t.Errorf("%d %s", r.status, r.text)
 	}
 	if r := a.call(t, "GET", "/v1/status", ""); r.status != http.StatusUnauthorized {
@@ -399,8 +399,8 @@ func TestTokenUnknownToAFollowerIsJudgedByTheLeader(t *testing.T) {
 		{"one of the leader's", known, []string{"X-Seatkeeper-Forward", "1"}, http.StatusOK},
 		{"one of nobody", access.Text([8]byte{77}, [32]byte{77}), []string{"X-Seatkeeper-Forward", "1"}, http.StatusUnauthorized},
 		{"garbage", "letmein", []string{"X-Seatkeeper-Forward", "1"}, http.StatusUnauthorized},
-		{"garbage, not to be forwarded", "letmein", nil, http.StatusUnauthorized},
-		{"one of the leader's, not to be forwarded", known, nil, http.StatusTemporaryRedirect},
+		{"garbage, not to be forwarded", "letmein", []string{"X-Seatkeeper-Forward", "0"}, http.StatusUnauthorized},
+		{"one of the leader's, not to be forwarded", known, []string{"X-Seatkeeper-Forward", "0"}, http.StatusTemporaryRedirect},
 	} {
 		got := follower.call(t, http.MethodGet, "/v1/leases", "", append([]string{"Authorization", "Bearer " + c.text}, c.headers...)...)
 		if got.status != c.want {

@@ -20,7 +20,8 @@
 //	redirect   the answer of a node that does not lead: 307 with Location for JSON,
 //	           UNAVAILABLE with a NotLeader detail for gRPC
 //	forward    what the node does instead when the caller asks for it (header
-//	           X-Seatkeeper-Forward: 1): it calls the leader itself, one hop only
+//	           X-Seatkeeper-Forward: 1, the default for most JSON calls): it calls the
+//	           leader itself, one hop only
 //	stale      answered from this node's own state, without asking the leader
 //	ticket     the right of one request to be worked on; a request that waits for
 //	           seats gives its ticket back while it sleeps

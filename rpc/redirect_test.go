@@ -51,7 +51,7 @@ func TestFollowerRedirectsJSONWith307(t *testing.T) {
 		{http.MethodPost, "/v1/kill", `{"user":"nobody"}`},
 		{http.MethodPost, "/v1/operator/transfer-leader", `{}`},
 	} {
-		got := follower.call(t, c.method, c.path, c.body)
+		got := follower.call(t, c.method, c.path, c.body, "X-Seatkeeper-Forward", "0")
 		wantRefusal(t, got, http.StatusTemporaryRedirect, apierror.NotLeader, leader.addr)
 		if to := got.header.Get("Location"); to != "http://"+leader.addr+c.path {
 			t.Errorf("Location %q", to)
@@ -63,6 +63,21 @@ func TestFollowerRedirectsJSONWith307(t *testing.T) {
 		follow.CheckRedirect = nil // curl -L
 		if got := callWith(t, follow, c.method, "http://"+follower.addr+c.path, c.body); got.status != 200 {
 			t.Errorf("%s followed: %d %s", c.path, got.status, got.text)
+		}
+	}
+}
+
+func TestFollowerForwardsForCallersThatMayNotFollow(t *testing.T) {
+	_, follower := startPair(t)
+	for agent, want := range map[string]int{
+		"Python-urllib/3.11": 200, "python-requests/2.32": 200, "Java-http-client/17": 200, "node": 200, "": 200,
+		"curl/8.5.0": 307, "Go-http-client/1.1": 307,
+	} {
+		if got := follower.post(t, "/v1/checkout", `{"feature":"cad","user":"ann","host":"ws1"}`, "User-Agent", agent); got.status != want {
+			t.Errorf("POST by %q: %d %s, want %d", agent, got.status, got.text, want)
+		}
+		if got := follower.call(t, http.MethodGet, "/v1/leases", "", "User-Agent", agent); got.status != 200 {
+			t.Errorf("GET by %q: %d %s", agent, got.status, got.text)
 		}
 	}
 }

@@ -193,6 +193,7 @@ func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, an
 	if err != nil {
 		return err
 	}
+	req.Header.Set("X-Seatkeeper-Forward", "0") // a node's own answer is judged
 	resp, err := a.client.Do(req)
 	if err != nil {
 		reason := client.UnknownOutcome

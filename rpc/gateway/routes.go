@@ -34,7 +34,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 		runtime.WithWriteContentLength(),
 	)
 	ctx := context.Background()
-	return headAsGet(api), errors.Join(
+	return headAsGet(forwardByDefault(api)), errors.Join(
 		pb.RegisterSeatsHandlerClient(ctx, api, pb.NewSeatsClient(conn)),
 		pb.RegisterClusterHandlerClient(ctx, api, pb.NewClusterClient(conn)),
 		pb.RegisterAccessHandlerClient(ctx, api, pb.NewAccessClient(conn)),
