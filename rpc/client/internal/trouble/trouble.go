@@ -13,7 +13,7 @@ var certificateTrouble = regexp.MustCompile(`x509: |remote error: tls: .*(certif
 var timeIsOver = regexp.MustCompile(`context (deadline exceeded|canceled)`)
 
 // turnedAway finds what Unix and Windows say at once where there is no server, or no network.
-var turnedAway = regexp.MustCompile(`connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host`)
+var turnedAway = regexp.MustCompile(`(?i)connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host`)
 
 // brokeOff finds what gRPC says of a connection that ended under a request.
 var brokeOff = regexp.MustCompile(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
