@@ -1,0 +1,76 @@
+package main
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// borrow keeps the handle, where the SDK ends the lease and has the next checkout find the
+// borrowed seat. Other threads must see no gap between the two, so every seat that shares the
+// lease is bridged, for no longer than both the old lease and the term allow.
+func (s *seat) borrow(term time.Duration) error {
+	l, err := s.granted()
+	if err != nil {
+		return err
+	}
+	if term <= 0 {
+		return invalid("the time to borrow for must be above 0")
+	}
+	s.session.borrowing.Lock()
+	defer s.session.borrowing.Unlock()
+	defer s.session.announce()
+
+	until := client.SystemClock().Add(min(term, l.Remaining()))
+	var sharing []*client.Lease
+	for _, other := range s.session.allSeats() {
+		if shared, err := other.granted(); err == nil && shared.Ref() == l.Ref() {
+			sharing = append(sharing, shared)
+			other.bridge(until)
+			defer other.bridge(0)
+		}
+	}
+	borrowed, err := l.Borrow(s.ctx, term, s.session.config.BorrowFolder)
+	if err != nil {
+		return err
+	}
+	borrowed.Release()
+	for _, shared := range sharing {
+		if failed := shared.Retake(s.session.ctx); client.ReasonOf(failed) != client.Closed {
+			err = cmp.Or(err, failed)
+		}
+	}
+	return err
+}
+
+func (s *seat) bridge(until client.Instant) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.bridgedUntil = until
+}
+
+// bridged is how long the seat is valid although borrow has ended its lease. The caller holds mu.
+func (s *seat) bridged() time.Duration {
+	if s.bridgedUntil == 0 {
+		return 0
+	}
+	if reason := string(s.lease.Reason()); reason != "" && reason != lease.Borrowed.String() {
+		return 0
+	}
+	return max(0, s.bridgedUntil.Sub(client.SystemClock()))
+}
+
+func (s *seat) returnBorrowed() error {
+	l, err := s.granted()
+	if err != nil {
+		return err
+	}
+	borrowed := l.Borrowed()
+	if borrowed == nil {
+		return invalid("the seat of %s is not borrowed: check it in instead", l.Feature())
+	}
+	defer s.session.announce()
+	return s.session.client.ReturnBorrowed(s.ctx, borrowed)
+}

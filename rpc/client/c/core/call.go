@@ -1,0 +1,160 @@
+package main
+
+/*
+#include <stdlib.h>
+#include "call.h"
+
+static inline void finish(call *c) { c->finish(c); }
+
+// A listener stays in C's memory: its context may be any number, which Go must not take for a pointer.
+static inline listener *copy_listener(const listener *l) {
+	listener *copy = malloc(sizeof *l);
+	if (copy) *copy = *l;
+	return copy;
+}
+
+static inline void notify(listener *l, seatkeeper_seat seat, seatkeeper_state state) {
+	l->run(l->callback, seat, state, l->context);
+}
+*/
+import "C"
+
+import (
+	"errors"
+	"strings"
+	"time"
+	"unsafe"
+)
+
+// state is a seatkeeper_state.
+type state int32
+
+const (
+	lost     state = C.SEATKEEPER_LOST
+	active   state = C.SEATKEEPER_ACTIVE
+	expiring state = C.SEATKEEPER_EXPIRING
+	pending  state = C.SEATKEEPER_PENDING
+)
+
+// maxOptions is far more than there are names and vendor keys.
+const maxOptions = 256
+
+// maxMillis, ten years, stands for every longer time, so that no sum of times overflows.
+const maxMillis = 10 * 365 * 24 * 60 * 60 * 1000
+
+func duration(millis int64) time.Duration {
+	return time.Duration(max(-1, min(millis, maxMillis))) * time.Millisecond
+}
+
+//export seatkeeper_core_begin
+func seatkeeper_core_begin(c *C.call) {
+	if c.op == C.OP_REMAINING || c.op == C.OP_WAIT && c.millis == 0 {
+		answer(c) // asked in loops, and only reads the clock
+	} else {
+		go answer(c)
+	}
+}
+
+func answer(c *C.call) {
+	if err := carryOut(c); err != nil {
+		reason, message := describe(err)
+		writeString(c.error.reason[:], reason)
+		writeString(c.error.message[:], message)
+	}
+	C.finish(c)
+}
+
+func carryOut(c *C.call) error {
+	switch c.op {
+	case C.OP_OPEN:
+		set, err := parseOptions(readStrings(c.options))
+		if err != nil {
+			return err
+		}
+		id, err := openSession(set)
+		c.result, c.keep_signals = C.uint64_t(id), C.bool(set.keepSignals)
+		return err
+	case C.OP_CLOSE:
+		if s := sessions.find(handle(c.handle)); s != nil {
+			return s.close(!bool(c.from_callback))
+		}
+		return nil
+	case C.OP_CLOSE_ALL:
+		closeAll()
+		return nil
+	case C.OP_REQUEST:
+		s := sessions.find(handle(c.handle))
+		if s == nil {
+			return errSessionClosed
+		}
+		id, err := s.request(C.GoString(c.text), int(c.number), duration(int64(c.millis)))
+		c.result = C.uint64_t(id)
+		return err
+	}
+	if s := seats.find(handle(c.handle)); s != nil {
+		return carryOutForSeat(c, s)
+	}
+	if c.op == C.OP_CHECKIN {
+		return nil
+	}
+	return errSeatClosed
+}
+
+func carryOutForSeat(c *C.call, s *seat) error {
+	switch c.op {
+	case C.OP_CHECKIN:
+		return s.checkIn(!bool(c.from_callback))
+	case C.OP_REMAINING:
+		c.result = C.uint64_t(s.remaining().Milliseconds())
+	case C.OP_WAIT:
+		now, why := s.wait(state(c.number), duration(int64(c.millis)))
+		c.result = C.uint64_t(now)
+		return why
+	case C.OP_ON_CHANGE:
+		if c.listener.callback == nil {
+			return invalid("the callback is NULL")
+		}
+		l := C.copy_listener(c.listener)
+		if l == nil {
+			return errors.New("out of memory")
+		}
+		go func() {
+			defer C.free(unsafe.Pointer(l))
+			s.watch(func(now state) { C.notify(l, C.seatkeeper_seat(s.id), C.seatkeeper_state(now)) })
+		}()
+	case C.OP_RENEW:
+		return s.renew()
+	case C.OP_BORROW:
+		return s.borrow(duration(int64(c.millis)))
+	case C.OP_RETURN:
+		return s.returnBorrowed()
+	case C.OP_DETAIL:
+		text, err := s.detail(C.GoString(c.text))
+		if err != nil {
+			return err
+		}
+		if c.buffer == nil || c.size <= C.size_t(len(text)) {
+			return invalid("the detail needs a buffer of %d bytes", len(text)+1)
+		}
+		writeString(unsafe.Slice(c.buffer, len(text)+1), text)
+	}
+	return nil
+}
+
+// readStrings reads a list that ends with NULL, but no further than shows that it is too long.
+func readStrings(next **C.char) (list []string) {
+	for next != nil && *next != nil && len(list) <= maxOptions {
+		list = append(list, C.GoString(*next))
+		next = (**C.char)(unsafe.Add(unsafe.Pointer(next), unsafe.Sizeof(*next)))
+	}
+	return list
+}
+
+// writeString copies as many whole characters as fit before the final NUL.
+func writeString(buffer []C.char, text string) {
+	text = strings.ToValidUTF8(text[:min(len(text), len(buffer)-1)], "")
+	for i := range len(text) {
+		buffer[i] = C.char(text[i])
+	}
+	buffer[len(text)] = 0
+}

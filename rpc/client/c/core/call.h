@@ -1,0 +1,48 @@
+/* What the C half of the library asks of the Go half. */
+#ifndef SEATKEEPER_CALL_H
+#define SEATKEEPER_CALL_H
+
+#include "../include/seatkeeper.h"
+
+typedef enum {
+    OP_OPEN,
+    OP_CLOSE,
+    OP_CLOSE_ALL,
+    OP_REQUEST,
+    OP_CHECKIN,
+    OP_REMAINING,
+    OP_WAIT,
+    OP_ON_CHANGE,
+    OP_RENEW,
+    OP_BORROW,
+    OP_RETURN,
+    OP_DETAIL,
+} operation;
+
+typedef struct {
+    seatkeeper_callback callback;
+    void *context;
+    /* Runs the callback on a thread that is marked as being in one. */
+    void (*run)(seatkeeper_callback, seatkeeper_seat, seatkeeper_state, void *);
+} listener;
+
+/* A call lies on the stack of its caller, which sleeps until finish. */
+typedef struct call {
+    operation op;
+    uint64_t handle;
+    const char *const *options;
+    const char *text;
+    int32_t number;
+    int64_t millis;
+    char *buffer;
+    size_t size;
+    const listener *listener;
+    bool from_callback;
+
+    uint64_t result;
+    bool keep_signals;
+    seatkeeper_error error;
+    void (*finish)(struct call *);
+} call;
+
+#endif

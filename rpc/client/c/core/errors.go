@@ -1,0 +1,49 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+var (
+	errSessionClosed = &client.Error{Reason: client.Closed, Message: "the session is closed, or was never opened"}
+	errSeatClosed    = &client.Error{Reason: client.Closed, Message: "the seat is closed, or was never granted"}
+	errPending       = &client.Error{Reason: lease.InQueue, Message: "the seat is not granted yet"}
+)
+
+func invalid(format string, args ...any) error {
+	return &client.Error{Reason: lease.Invalid, Message: fmt.Sprintf(format, args...)}
+}
+
+// describe gives every error a reason, and one line without Go's words about contexts.
+func describe(err error) (reason, message string) {
+	reason, message = cmp.Or(string(offline.CodeOf(err)), "system"), err.Error()
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		reason, message = string(e.Reason), cmp.Or(e.Message, message)
+		message = strings.NewReplacer("context deadline exceeded", "no answer in time", "context canceled", "cancelled").Replace(message)
+	}
+	return reason, strings.ReplaceAll(message, "\n", "; ")
+}
+
+var lossWords = map[string]string{
+	lease.ReleasedMissedHeartbeat.String(): "the licence server was not reached in time",
+	lease.ReleasedByAdmin.String():         "an operator took it back",
+	string(lease.SessionUnknown):           "the licence server no longer knows this program",
+	string(lease.Fenced):                   "another run of the program took it over",
+	string(offline.Expired):                "the time that it was borrowed for is over",
+	string(offline.ClockBack):              "this machine's clock was set back",
+}
+
+// loss words why a lease is not valid.
+func loss(l *client.Lease) error {
+	// Only a lease that was lost by silence can have come back since the caller looked.
+	reason := cmp.Or(string(l.Reason()), lease.ReleasedMissedHeartbeat.String())
+	why := cmp.Or(lossWords[reason], strings.ReplaceAll(reason, "_", " "))
+	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " is lost: " + why}
+}

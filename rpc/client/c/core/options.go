@@ -1,0 +1,66 @@
+package main
+
+import (
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// settings are what the options of seatkeeper_open come to.
+type settings struct {
+	client      client.Config
+	session     client.SessionConfig
+	keepSignals bool
+}
+
+func parseOptions(options []string) (set settings, err error) {
+	if len(options) > maxOptions {
+		return set, invalid("more than %d options: end the list with NULL", maxOptions)
+	}
+	var servers string
+	c, s := &set.client, &set.session
+	fields := map[string]any{
+		"servers": &servers, "env_prefix": &c.EnvPrefix, "token": &c.Token, "tenant": &c.Tenant,
+		"ca_cert": &c.CACert, "client_cert": &c.ClientCert, "client_key": &c.ClientKey,
+		"forward": &c.Forward, "timeout_ms": &c.CallTimeout,
+		"vendor_key": &c.VendorKeys, "require_bound": &c.RequireBound, "refuse_forked": &c.RefuseForked,
+		"application": &s.Application, "state_file": &s.StateFile, "borrow_folder": &s.BorrowFolder,
+		"user": &s.Principal.User, "host": &s.Principal.Host, "project": &s.Principal.Project,
+		"instance_id": &s.InstanceID, "booking": &s.Booking, "keep_signals": &set.keepSignals,
+	}
+	for i, option := range options {
+		name, value, ok := strings.Cut(option, "=")
+		if !ok || !utf8.ValidString(option) {
+			return set, invalid("option %d: want name=value in UTF-8", i+1) // not quoted: it may be a token
+		}
+		switch field := fields[name].(type) {
+		case *string:
+			*field = value
+		case *[]string:
+			*field = append(*field, value)
+		case *bool:
+			if *field, err = strconv.ParseBool(value); err != nil {
+				return set, invalid("option %s=%.40q: want true or false", name, value)
+			}
+		case *time.Duration:
+			millis, err := strconv.ParseInt(value, 10, 64)
+			if err != nil || millis <= 0 {
+				return set, invalid("option %s=%.40q: want a whole number above 0", name, value)
+			}
+			*field = duration(millis)
+		default:
+			return set, invalid("there is no option %.40q: check its spelling", name)
+		}
+	}
+	c.Addresses = strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	s.FreshIfInUse = true // a second copy of the program gets seats of its own
+	if s.BorrowFolder == "" {
+		s.BorrowFolder, _ = client.BorrowFolder() // without one nothing was borrowed
+	}
+	set.client, err = c.WithEnv()
+	return set, err
+}

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// seat is one checkout, from its request to its check-in.
+type seat struct {
+	id      handle
+	session *session
+	ctx     context.Context // ends when closing begins
+	cancel  context.CancelFunc
+
+	answered chan struct{} // closed when one of the next two is set
+	lease    *client.Lease
+	refusal  error
+
+	mu sync.Mutex
+	// bridgedUntil is set while the lease is exchanged for a borrowed one: see borrow.
+	bridgedUntil client.Instant
+
+	watched atomic.Bool
+}
+
+// granted returns the lease, or why there is none.
+func (s *seat) granted() (*client.Lease, error) {
+	select {
+	case <-s.answered:
+		if s.ctx.Err() == nil {
+			return s.lease, s.refusal
+		}
+	default:
+		if s.ctx.Err() == nil {
+			return nil, errPending
+		}
+	}
+	return nil, errSeatClosed
+}
+
+// state has an error for a seat that is not valid.
+func (s *seat) state() (state, error) {
+	l, err := s.granted()
+	if err == errPending {
+		return pending, err
+	}
+	if err != nil {
+		return lost, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch now := l.State(); {
+	case now == client.Expiring:
+		return expiring, nil
+	case now == client.Active, s.bridged() > 0:
+		return active, nil
+	case s.ctx.Err() != nil:
+		return lost, errSeatClosed
+	}
+	return lost, loss(l)
+}
+
+func (s *seat) remaining() time.Duration {
+	l, err := s.granted()
+	if err != nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(l.Remaining(), s.bridged())
+}
+
+func (s *seat) wait(known state, timeout time.Duration) (state, error) {
+	var over <-chan time.Time
+	if timeout > 0 {
+		over = time.After(timeout)
+	}
+	for {
+		changed := s.session.nextChange() // before the look, so that none is missed
+		if now, why := s.state(); now != known || timeout == 0 {
+			return now, why
+		}
+		select {
+		case <-changed:
+		case <-s.ctx.Done():
+			return lost, errSeatClosed
+		case <-over:
+			return s.state()
+		}
+	}
+}
+
+// callbackTurn is held during a callback. There is one for all seats, so that a callback may
+// close any seat without waiting for that seat's callback.
+var callbackTurn = make(chan struct{}, 1)
+
+// watch reports the state and its changes until the seat is closed.
+func (s *seat) watch(callback func(state)) {
+	s.watched.Store(true)
+	for now, _ := s.state(); s.ctx.Err() == nil; now, _ = s.wait(now, -1) {
+		callbackTurn <- struct{}{}
+		if s.ctx.Err() == nil {
+			callback(now)
+		}
+		<-callbackTurn
+	}
+}
+
+func (s *seat) awaitCallback() {
+	if s.watched.Load() {
+		callbackTurn <- struct{}{}
+		<-callbackTurn
+	}
+}
+
+func (s *seat) checkIn(awaitCallback bool) error {
+	s.cancel()
+	defer s.session.forget(s, awaitCallback)
+	<-s.answered
+	if s.lease == nil {
+		return nil
+	}
+	return s.lease.Close()
+}
+
+func (s *seat) renew() error {
+	l, err := s.granted()
+	if err != nil {
+		return err
+	}
+	defer s.session.announce()
+	if borrowed := l.Borrowed(); borrowed != nil && l.Valid() {
+		return s.session.client.RenewBorrowed(s.ctx, borrowed, 0)
+	}
+	if l.Valid() {
+		if err := l.Session().Renew(s.ctx); l.Valid() {
+			return err
+		}
+	}
+	return l.Retake(s.ctx)
+}
+
+func (s *seat) detail(name string) (string, error) {
+	l, err := s.granted()
+	if err != nil {
+		return "", err
+	}
+	licence, expires := l.Licence(), ""
+	if !licence.Expires.IsZero() {
+		// A licence whose last day is 9999-12-31 ends in a year that few languages can read.
+		last := time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+		expires = time.Unix(min(licence.Expires.Unix(), last.Unix()), 0).UTC().Format(time.RFC3339)
+	}
+	value, known := map[string]any{
+		"feature": l.Feature(), "version": l.Version(), "count": l.Count(),
+		"lease_id": uint64(l.ID()), "fencing_token": uint64(l.Token()), "borrowed": l.Borrowed() != nil,
+		"license_id": licence.ID, "customer": licence.Customer, "vendor": licence.Vendor,
+		"variant": licence.Variant, "expires": expires,
+	}[name]
+	if !known {
+		return "", invalid("there is no detail %.40q: check its spelling", name)
+	}
+	return fmt.Sprint(value), nil
+}

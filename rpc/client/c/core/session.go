@@ -1,0 +1,157 @@
+package main
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// closeTimeout is that of Lease.Close: a program that ends does not wait longer.
+const closeTimeout = 2 * time.Second
+
+// session is a client with one session of the SDK.
+type session struct {
+	id     handle
+	client *client.Client
+	config client.SessionConfig
+	ctx    context.Context // ends when closing begins
+	cancel context.CancelFunc
+	// opened holds the SDK's session, or nil before the first checkout. Resuming uses the network,
+	// so it belongs to a call that can be cancelled, and this is a lock that can.
+	opened chan *client.Session
+	// borrowing lets one borrow at a time exchange leases.
+	borrowing sync.Mutex
+
+	mu      sync.Mutex
+	seats   map[*seat]bool
+	changed chan struct{} // closed and replaced when a seat may have changed
+}
+
+func openSession(set settings) (handle, error) {
+	c, err := client.New(set.client)
+	if err != nil {
+		return 0, err
+	}
+	s := &session{id: newHandle(), client: c, config: set.session, opened: make(chan *client.Session, 1),
+		seats: map[*seat]bool{}, changed: make(chan struct{})}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.config.OnStateChange = func(client.Change) { s.announce() }
+	s.opened <- nil
+	sessions.add(s.id, s)
+	return s.id, nil
+}
+
+func (s *session) announce() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+func (s *session) nextChange() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.changed
+}
+
+func (s *session) allSeats() []*seat {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.seats))
+}
+
+// request makes a pending seat and checks it out in the background.
+func (s *session) request(feature string, count int, wait time.Duration) (handle, error) {
+	item, err := client.ParseItem(feature)
+	switch {
+	case err != nil:
+		return 0, err
+	case !utf8.ValidString(feature):
+		return 0, invalid("feature %.60q: want UTF-8", feature)
+	case count < 1:
+		return 0, invalid("count %d: want 1 or more", count)
+	case wait < 0:
+		return 0, invalid("the time to wait is negative: want 0 or more")
+	}
+	item.Count = count
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return 0, errSessionClosed
+	}
+	asked := &seat{id: newHandle(), session: s, answered: make(chan struct{})}
+	asked.ctx, asked.cancel = context.WithCancel(s.ctx)
+	s.seats[asked] = true
+	seats.add(asked.id, asked)
+	go func() {
+		asked.lease, asked.refusal = s.checkout(asked.ctx, item, wait)
+		close(asked.answered)
+		s.announce()
+	}()
+	return asked.id, nil
+}
+
+func (s *session) checkout(ctx context.Context, item client.Item, wait time.Duration) (*client.Lease, error) {
+	sdk, err := s.openOnce(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leases, err := sdk.CheckoutWait(ctx, wait, item)
+	if err != nil {
+		return nil, err
+	}
+	if len(leases) != 1 {
+		return nil, &client.Error{Reason: client.UnknownOutcome, Message: "the server did not answer one feature with one lease"}
+	}
+	return leases[0], nil
+}
+
+func (s *session) openOnce(ctx context.Context) (sdk *client.Session, err error) {
+	select {
+	case sdk = <-s.opened:
+	case <-ctx.Done():
+		return nil, errSeatClosed
+	}
+	if sdk == nil {
+		sdk, err = s.client.OpenSession(ctx, s.config)
+	}
+	s.opened <- sdk
+	return sdk, err
+}
+
+// forget ends the handle of a seat whose context has ended.
+func (s *session) forget(closed *seat, awaitCallback bool) {
+	if awaitCallback {
+		closed.awaitCallback()
+	}
+	seats.remove(closed.id)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.seats, closed)
+}
+
+func (s *session) close(awaitCallback bool) error {
+	s.cancel()
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	err := s.client.Close(ctx)
+	for _, closed := range s.allSeats() {
+		s.forget(closed, awaitCallback)
+	}
+	sessions.remove(s.id)
+	return err
+}
+
+func closeAll() {
+	var closing sync.WaitGroup
+	for s := range sessions.all {
+		closing.Go(func() { _ = s.close(false) }) // else the seats come back by expiry
+	}
+	closing.Wait()
+}

@@ -1,0 +1,15 @@
+#include <seatkeeper.h>
+#include <stdio.h>
+
+int main(void) {
+    seatkeeper_error error;
+    seatkeeper_session session = seatkeeper_open(NULL, &error);
+    seatkeeper_seat seat = session ? seatkeeper_checkout(session, "cad", 1, 0, &error) : 0;
+    if (!seat) {
+        fprintf(stderr, "no licence: %s\n", error.message);
+        return 1;
+    }
+    for (int step = 0; step < 3 && seatkeeper_valid(seat); step++)
+        puts("working");
+    seatkeeper_close(session, NULL);
+}

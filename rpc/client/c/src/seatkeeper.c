@@ -1,0 +1,241 @@
+/*
+ * The functions of seatkeeper.h. Each hands a call to the library's own thread and sleeps until
+ * it is answered. So Go never runs on a thread of the host, where it would change the signal
+ * stack and mask, and where a handler of the host could land on a goroutine's small stack.
+ */
+#include "platform.h"
+
+#include "../core/call.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+void seatkeeper_core_begin(call *c);
+
+typedef struct queued_call {
+    call call; /* first: finish finds the rest by its address */
+    struct queued_call *next;
+    pthread_cond_t answered;
+    bool done;
+} queued_call;
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t arrived = PTHREAD_COND_INITIALIZER, survived = PTHREAD_COND_INITIALIZER;
+static queued_call *first, *last;
+static bool ending;
+
+static atomic_bool running;
+static _Thread_local bool in_callback, is_ending_thread;
+
+static const seatkeeper_error no_error = {"", ""};
+static const seatkeeper_error not_open = {"closed", "no session was opened"};
+static const seatkeeper_error not_started = {
+    "system", "the library cannot start: raise the limits on threads, files or memory"};
+
+/* Not _Thread_local: with Go in it, dlopen has only about a kilobyte for the library's. */
+static pthread_key_t error_key;
+static bool has_error_key;
+
+static void make_error_key(void) { has_error_key = pthread_key_create(&error_key, free) == 0; }
+
+static seatkeeper_error *thread_error(void) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, make_error_key);
+    if (!has_error_key)
+        return NULL;
+    seatkeeper_error *error = pthread_getspecific(error_key);
+    if (!error) {
+        error = calloc(1, sizeof *error);
+        if (pthread_setspecific(error_key, error) != 0) {
+            free(error);
+            return NULL;
+        }
+    }
+    return error;
+}
+
+static bool fail(const seatkeeper_error *what, seatkeeper_error *error) {
+    seatkeeper_error *kept = thread_error();
+    if (kept)
+        *kept = *what;
+    if (error)
+        *error = *what;
+    return false;
+}
+
+static void *serve(void *unused) {
+    for (;;) {
+        pthread_mutex_lock(&lock);
+        while (!first)
+            pthread_cond_wait(&arrived, &lock);
+        queued_call *next = first;
+        first = next->next;
+        pthread_mutex_unlock(&lock);
+        seatkeeper_core_begin(&next->call);
+    }
+    return unused;
+}
+
+static void finish(call *c) {
+    queued_call *queued = (queued_call *)c;
+    pthread_mutex_lock(&lock);
+    queued->done = true;
+    pthread_cond_signal(&queued->answered);
+    pthread_mutex_unlock(&lock);
+}
+
+static void hand_over(queued_call *queued) {
+    int cancel_state;
+    pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel_state);
+    pthread_cond_init(&queued->answered, NULL);
+    pthread_mutex_lock(&lock);
+    *(first ? &last->next : &first) = queued;
+    last = queued;
+    pthread_cond_signal(&arrived);
+    while (!queued->done)
+        pthread_cond_wait(&queued->answered, &lock);
+    while (ending && !is_ending_thread)
+        pthread_cond_wait(&survived, &lock);
+    if (last == queued)
+        last = NULL;
+    pthread_mutex_unlock(&lock);
+    pthread_cond_destroy(&queued->answered);
+    pthread_setcancelstate(cancel_state, &cancel_state);
+}
+
+static bool perform(call *c, seatkeeper_error *error) {
+    const seatkeeper_error *gone = seatkeeper_platform_gone();
+    if (gone)
+        return fail(gone, error);
+    if (!running)
+        return c->op == OP_CLOSE || c->op == OP_CHECKIN ||
+               fail(c->op == OP_OPEN ? &not_started : &not_open, error);
+    c->finish = finish;
+    c->from_callback = in_callback;
+    queued_call queued = {.call = *c};
+    hand_over(&queued);
+    *c = queued.call;
+    return !c->error.reason[0] || fail(&c->error, error);
+}
+
+static uint64_t result_of(call *c, seatkeeper_error *error) {
+    perform(c, error);
+    return c->result;
+}
+
+static void set_ending(bool value) {
+    pthread_mutex_lock(&lock);
+    ending = is_ending_thread = value;
+    pthread_cond_broadcast(&survived);
+    pthread_mutex_unlock(&lock);
+}
+
+void seatkeeper_begin_ending(void) {
+    set_ending(true);
+    seatkeeper_close_all();
+}
+
+void seatkeeper_cancel_ending(void) { set_ending(false); }
+
+static void start(void) {
+    running = seatkeeper_platform_start(serve);
+    atexit(seatkeeper_close_all);
+}
+
+const char *seatkeeper_version(void) { return SEATKEEPER_VERSION; }
+
+const seatkeeper_error *seatkeeper_last_error(void) {
+    const seatkeeper_error *error = thread_error();
+    return error ? error : &no_error;
+}
+
+seatkeeper_session seatkeeper_open(const char *const *options, seatkeeper_error *error) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    if (!seatkeeper_platform_gone())
+        pthread_once(&once, start);
+    call c = {.op = OP_OPEN, .options = options};
+    if (perform(&c, error) && !c.keep_signals)
+        seatkeeper_platform_hook_signals();
+    return c.result;
+}
+
+bool seatkeeper_close(seatkeeper_session session, seatkeeper_error *error) {
+    return perform(&(call){.op = OP_CLOSE, .handle = session}, error);
+}
+
+void seatkeeper_close_all(void) {
+    if (running && !seatkeeper_platform_gone())
+        perform(&(call){.op = OP_CLOSE_ALL}, NULL);
+}
+
+seatkeeper_seat seatkeeper_request(seatkeeper_session session, const char *feature, int32_t count,
+                                   int64_t wait_ms, seatkeeper_error *error) {
+    call c = {
+        .op = OP_REQUEST, .handle = session, .text = feature, .number = count, .millis = wait_ms};
+    return result_of(&c, error);
+}
+
+seatkeeper_seat seatkeeper_checkout(seatkeeper_session session, const char *feature, int32_t count,
+                                    int64_t wait_ms, seatkeeper_error *error) {
+    seatkeeper_seat seat = seatkeeper_request(session, feature, count, wait_ms, error);
+    seatkeeper_error refusal = no_error;
+    if (!seat || seatkeeper_wait(seat, SEATKEEPER_PENDING, -1, &refusal) != SEATKEEPER_LOST)
+        return seat;
+    seatkeeper_checkin(seat, NULL);
+    fail(&refusal, error);
+    return 0;
+}
+
+bool seatkeeper_checkin(seatkeeper_seat seat, seatkeeper_error *error) {
+    return perform(&(call){.op = OP_CHECKIN, .handle = seat}, error);
+}
+
+bool seatkeeper_valid(seatkeeper_seat seat) {
+    seatkeeper_state state = seatkeeper_wait(seat, SEATKEEPER_LOST, 0, NULL);
+    return state == SEATKEEPER_ACTIVE || state == SEATKEEPER_EXPIRING;
+}
+
+int64_t seatkeeper_remaining_ms(seatkeeper_seat seat) {
+    return (int64_t)result_of(&(call){.op = OP_REMAINING, .handle = seat}, NULL);
+}
+
+seatkeeper_state seatkeeper_wait(seatkeeper_seat seat, seatkeeper_state known, int64_t timeout_ms,
+                                 seatkeeper_error *error) {
+    call c = {.op = OP_WAIT, .handle = seat, .number = (int32_t)known, .millis = timeout_ms};
+    return (seatkeeper_state)result_of(&c, error);
+}
+
+static void run_callback(seatkeeper_callback callback, seatkeeper_seat seat, seatkeeper_state state,
+                         void *context) {
+    in_callback = true;
+    callback(seat, state, context);
+    in_callback = false;
+}
+
+bool seatkeeper_on_change(seatkeeper_seat seat, seatkeeper_callback callback, void *context,
+                          seatkeeper_error *error) {
+    listener l = {callback, context, run_callback};
+    return perform(&(call){.op = OP_ON_CHANGE, .handle = seat, .listener = &l}, error);
+}
+
+bool seatkeeper_renew(seatkeeper_seat seat, seatkeeper_error *error) {
+    return perform(&(call){.op = OP_RENEW, .handle = seat}, error);
+}
+
+bool seatkeeper_borrow(seatkeeper_seat seat, int64_t term_ms, seatkeeper_error *error) {
+    return perform(&(call){.op = OP_BORROW, .handle = seat, .millis = term_ms}, error);
+}
+
+bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *error) {
+    return perform(&(call){.op = OP_RETURN, .handle = seat}, error) &&
+           seatkeeper_checkin(seat, error);
+}
+
+bool seatkeeper_detail(seatkeeper_seat seat, const char *name, char *buffer, size_t size,
+                       seatkeeper_error *error) {
+    if (buffer && size > 0)
+        buffer[0] = '\0';
+    call c = {.op = OP_DETAIL, .handle = seat, .text = name, .buffer = buffer, .size = size};
+    return perform(&c, error);
+}

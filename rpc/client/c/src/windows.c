@@ -1,0 +1,57 @@
+/* Start, exit and console events on Windows, where the loader starts Go's runtime. */
+#include "platform.h"
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <windows.h>
+
+static void *(*serve_calls)(void *);
+static _Atomic(HANDLE) serving_thread;
+static atomic_bool ctrl_c_ends_process;
+
+/* Go's threads cannot be stopped, so FreeLibrary must not take their code away. */
+__attribute__((constructor)) static void pin_module(void) {
+    HMODULE module;
+    GetModuleHandleExW(GET_MODULE_HANDLE_EX_FLAG_PIN | GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS,
+                       (LPCWSTR)&serve_calls, &module);
+}
+
+static DWORD WINAPI run(void *unused) {
+    serve_calls(unused);
+    return 0;
+}
+
+bool seatkeeper_platform_start(void *(*serve)(void *)) {
+    serve_calls = serve;
+    serving_thread = CreateThread(NULL, 0, run, NULL, 0, NULL);
+    return serving_thread != NULL;
+}
+
+/* Windows ends all other threads before it runs the exit hooks and destructors of DLLs. */
+const seatkeeper_error *seatkeeper_platform_gone(void) {
+    static const seatkeeper_error exiting = {"closed", "the process is ending"};
+    return serving_thread && WaitForSingleObject(serving_thread, 0) == WAIT_OBJECT_0 ? &exiting
+                                                                                     : NULL;
+}
+
+static BOOL WINAPI on_console_event(DWORD event) {
+    bool from_keyboard = event == CTRL_C_EVENT || event == CTRL_BREAK_EVENT;
+    if (event == CTRL_CLOSE_EVENT || (from_keyboard && ctrl_c_ends_process)) {
+        seatkeeper_begin_ending();
+        seatkeeper_cancel_ending(); /* the next handler may wait for the program's threads */
+    }
+    return FALSE;
+}
+
+void seatkeeper_platform_hook_signals(void) {
+    static atomic_flag hooked = ATOMIC_FLAG_INIT;
+    if (!atomic_flag_test_and_set(&hooked))
+        SetConsoleCtrlHandler(on_console_event, TRUE);
+}
+
+void seatkeeper_close_on_signal(int number) {
+    if (number == SIGINT) {
+        ctrl_c_ends_process = true;
+        seatkeeper_platform_hook_signals();
+    }
+}

@@ -1,0 +1,13 @@
+#include <iostream>
+#include <seatkeeper.hpp>
+
+int main() {
+    try {
+        auto seat = seatkeeper::checkout("cad");
+        for (int step = 0; step < 3 && seat.valid(); step++)
+            std::cout << "working\n";
+    } catch (const seatkeeper::error &error) {
+        std::cerr << "no licence: " << error.what() << '\n';
+        return 1;
+    }
+}

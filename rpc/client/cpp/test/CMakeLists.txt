@@ -1,0 +1,11 @@
+cmake_minimum_required(VERSION 3.16)
+project(seatkeeper_test CXX)
+
+set(CMAKE_CXX_STANDARD 17)
+set(CMAKE_NO_SYSTEM_FROM_IMPORTED ON) # warnings in our headers count
+add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
+
+find_package(Seatkeeper REQUIRED)
+link_libraries(Seatkeeper::seatkeeper)
+add_executable(example ../example.cpp)
+add_executable(driver driver.cpp)
