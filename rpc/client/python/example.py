@@ -1,0 +1,9 @@
+import seatkeeper
+
+try:
+    with seatkeeper.checkout("cad") as seat:
+        for _ in range(3):
+            seat.ensure_valid()
+            print("working")
+except seatkeeper.SeatkeeperError as error:
+    raise SystemExit(f"no licence: {error}") from None

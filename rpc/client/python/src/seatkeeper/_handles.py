@@ -1,0 +1,130 @@
+"""What the blocking classes and those for asyncio share."""
+
+from __future__ import annotations
+
+import ctypes
+import enum
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
+
+from ._errors import SeatkeeperError
+from ._native import DETAIL_SIZE, PENDING, call, encode, library, milliseconds
+from ._options import Options, spell
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+class State(enum.Enum):
+    LOST = 0
+    ACTIVE = 1
+    EXPIRING = 2
+    """A heartbeat was missed; the program may go on during the grace."""
+
+
+@dataclass(frozen=True)
+class Details:
+    """What was granted, and by which licence."""
+
+    feature: str
+    version: str
+    count: int
+    lease_id: int
+    fencing_token: int
+    borrowed: bool
+    license_id: str
+    customer: str
+    vendor: str
+    variant: str
+    expires: datetime | None
+
+
+class Handle:
+    _number: int
+
+    def __reduce__(self) -> str:
+        # In another process the number would name another seat.
+        raise TypeError("seats and sessions cannot be copied: check out in each process")
+
+
+class SessionHandle(Handle):
+    def __init__(self, **options: Unpack[Options]) -> None:
+        texts = [*map(encode, spell(options)), None]
+        self._number = call("open", (ctypes.c_char_p * len(texts))(*texts))
+
+    def _request(self, feature: str, count: int, wait: float | timedelta) -> int:
+        if ctypes.c_int32(count).value != count:
+            raise SeatkeeperError("invalid", f"count {count} is out of range")
+        return call("request", self._number, encode(feature), count, milliseconds(wait))
+
+    def _close(self) -> None:
+        library().seatkeeper_close(self._number, None)
+
+
+class SeatHandle(Handle):
+    def __init__(self, number: int) -> None:
+        self._number = number
+        self._own_session: SessionHandle | None = None
+
+    @property
+    def valid(self) -> bool:
+        """Whether the program may go on. Reads the clock, not the network."""
+        return bool(library().seatkeeper_valid(self._number))
+
+    def __bool__(self) -> bool:
+        return self.valid
+
+    def ensure_valid(self) -> None:
+        """Raise why the seat is not valid."""
+        call("wait", self._number, 0, 0)
+
+    @property
+    def state(self) -> State:
+        return State(library().seatkeeper_wait(self._number, 0, 0, None))
+
+    @property
+    def remaining(self) -> timedelta:
+        """How long the seat stays valid if nothing more is heard from the cluster."""
+        return timedelta(milliseconds=library().seatkeeper_remaining_ms(self._number))
+
+    def details(self) -> Details:
+        """Return what was granted, and by which licence."""
+        expires = self._detail("expires").replace("Z", "+00:00")
+        return Details(
+            feature=self._detail("feature"),
+            version=self._detail("version"),
+            count=int(self._detail("count")),
+            lease_id=int(self._detail("lease_id")),
+            fencing_token=int(self._detail("fencing_token")),
+            borrowed=self._detail("borrowed") == "true",
+            license_id=self._detail("license_id"),
+            customer=self._detail("customer"),
+            vendor=self._detail("vendor"),
+            variant=self._detail("variant"),
+            expires=datetime.fromisoformat(expires) if expires else None,
+        )
+
+    def _detail(self, name: str) -> str:
+        buffer = ctypes.create_string_buffer(DETAIL_SIZE)
+        call("detail", self._number, encode(name), buffer, DETAIL_SIZE)
+        return buffer.value.decode()
+
+    def _granted(self, within_ms: int) -> bool:
+        return call("wait", self._number, PENDING, within_ms) != PENDING
+
+    def _change(self, known: State, within_ms: int) -> State | None:
+        """Return the state if there is nothing more to wait for."""
+        try:
+            state = State(call("wait", self._number, known.value, within_ms))
+        except SeatkeeperError as error:
+            state = State.LOST
+            if error.reason in ("closed", "after_fork"):
+                return state
+        return None if state is known else state
+
+    def _close(self) -> None:
+        if self._own_session:
+            self._own_session._close()
+        else:
+            library().seatkeeper_checkin(self._number, None)

@@ -1,0 +1,79 @@
+"""libseatkeeper through ctypes."""
+
+import atexit
+import ctypes
+import functools
+import math
+import sys
+from ctypes import POINTER, c_bool, c_char, c_char_p, c_int32, c_int64, c_size_t, c_uint64
+from datetime import timedelta
+from pathlib import Path
+
+from ._errors import BY_REASON, SeatkeeperError
+
+PENDING = 3
+DETAIL_SIZE = 1024
+
+
+class Error(ctypes.Structure):
+    _fields_ = (("reason", c_char * 64), ("message", c_char * 960))
+
+    def exception(self) -> SeatkeeperError:
+        reason = self.reason.decode()
+        return BY_REASON.get(reason, SeatkeeperError)(reason, self.message.decode())
+
+
+_ERROR = POINTER(Error)
+_SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
+    "version": (c_char_p, []),
+    "open": (c_uint64, [POINTER(c_char_p), _ERROR]),
+    "close": (c_bool, [c_uint64, _ERROR]),
+    "close_all": (None, []),
+    "request": (c_uint64, [c_uint64, c_char_p, c_int32, c_int64, _ERROR]),
+    "checkin": (c_bool, [c_uint64, _ERROR]),
+    "valid": (c_bool, [c_uint64]),
+    "remaining_ms": (c_int64, [c_uint64]),
+    "wait": (c_int32, [c_uint64, c_int32, c_int64, _ERROR]),
+    "renew": (c_bool, [c_uint64, _ERROR]),
+    "borrow": (c_bool, [c_uint64, c_int64, _ERROR]),
+    "return": (c_bool, [c_uint64, _ERROR]),
+    "detail": (c_bool, [c_uint64, c_char_p, c_char_p, c_size_t, _ERROR]),
+}
+
+
+@functools.cache
+def library() -> ctypes.CDLL:
+    """Load at first use, so that a program may import the package and then fork."""
+    suffix = {"win32": "dll", "darwin": "dylib"}.get(sys.platform, "so")
+    loaded = ctypes.CDLL(str(Path(__file__).with_name(f"libseatkeeper.{suffix}")))
+    for name, signature in _SIGNATURES.items():
+        function = getattr(loaded, f"seatkeeper_{name}")
+        function.restype, function.argtypes = signature
+    # After a KeyboardInterrupt, Python ends without the exit hooks of C.
+    atexit.register(loaded.seatkeeper_close_all)
+    return loaded
+
+
+def call(name: str, *arguments: object) -> int:
+    """Call a function that reports failure as zero, and raise its error."""
+    error = Error()
+    result: int = getattr(library(), f"seatkeeper_{name}")(*arguments, error)
+    if not result:
+        raise error.exception()
+    return result
+
+
+def encode(text: str) -> bytes:
+    if "\0" in text:
+        raise SeatkeeperError("invalid", "a name or option contains a NUL character")
+    return text.encode(errors="surrogatepass")  # the library refuses what is not UTF-8
+
+
+def milliseconds(time: float | timedelta) -> int:
+    seconds = time.total_seconds() if isinstance(time, timedelta) else time
+    return math.ceil(max(min(seconds * 1000, 2**62), -1))  # ctypes would wrap around
+
+
+def version() -> str:
+    """Return the release of the library, which is that of the server it was built with."""
+    return bytes(library().seatkeeper_version()).decode()
