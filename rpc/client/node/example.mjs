@@ -1,0 +1,10 @@
+import { checkout } from "seatkeeper";
+
+try {
+  const seat = await checkout("cad");
+  for (let step = 0; step < 3 && seat.valid; step++) console.log("working");
+  await seat.close();
+} catch (error) {
+  console.error(`no licence: ${error.message}`);
+  process.exitCode = 1;
+}

@@ -1,0 +1,10 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+import { native } from "./native.js";
+
+export { SeatkeeperError } from "./error.js";
+export type { CheckoutOptions, SessionOptions } from "./options.js";
+export { type Details, Seat, type State } from "./seat.js";
+export { checkout, Session } from "./session.js";
+
+/** The release of the library, which is that of the server it was built with. */
+export const version: string = native.version();
