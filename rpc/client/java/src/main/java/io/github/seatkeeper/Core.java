@@ -1,0 +1,103 @@
+package io.github.seatkeeper;
+
+import com.sun.jna.Library;
+import com.sun.jna.Native;
+import com.sun.jna.Platform;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.function.ToLongFunction;
+
+/** libseatkeeper through JNA, which finds it in the jar. */
+final class Core {
+  /** A bool of C is a byte here: JNA's boolean has 32 bits. */
+  interface Functions extends Library {
+    String seatkeeper_version();
+
+    long seatkeeper_open(String[] options, byte[] error);
+
+    byte seatkeeper_close(long session, byte[] error);
+
+    void seatkeeper_close_all();
+
+    long seatkeeper_request(long session, String feature, int count, long waitMs, byte[] error);
+
+    byte seatkeeper_checkin(long seat, byte[] error);
+
+    byte seatkeeper_valid(long seat);
+
+    long seatkeeper_remaining_ms(long seat);
+
+    int seatkeeper_wait(long seat, int known, long timeoutMs, byte[] error);
+
+    byte seatkeeper_renew(long seat, byte[] error);
+
+    byte seatkeeper_borrow(long seat, long termMs, byte[] error);
+
+    byte seatkeeper_return(long seat, byte[] error);
+
+    byte seatkeeper_detail(long seat, String name, byte[] buffer, long size, byte[] error);
+  }
+
+  static final Functions C =
+      Native.load(
+          Platform.isWindows() ? "libseatkeeper" : "seatkeeper",
+          Functions.class,
+          Map.of(Library.OPTION_STRING_ENCODING, "UTF-8"));
+
+  static final int PENDING = 3;
+  static final int DETAIL_SIZE = 1024;
+
+  // The layout of seatkeeper_error.
+  private static final int ERROR_SIZE = 1024;
+  private static final int MESSAGE_OFFSET = 64;
+
+  /** A thread notices an interrupt only between calls into C. */
+  private static final long SLICE_MS = 100;
+
+  static {
+    // Elsewhere the library's own hook runs later, so the program's hooks still have their seats.
+    if (Platform.isWindows()) {
+      Runtime.getRuntime().addShutdownHook(new Thread(C::seatkeeper_close_all, "seatkeeper"));
+    }
+  }
+
+  private Core() {}
+
+  /** Calls a function that reports failure as zero. */
+  static long call(ToLongFunction<byte[]> function) throws SeatkeeperException {
+    byte[] error = new byte[ERROR_SIZE];
+    long result = function.applyAsLong(error);
+    if (result == 0) {
+      throw new SeatkeeperException(
+          read(error), read(Arrays.copyOfRange(error, MESSAGE_OFFSET, ERROR_SIZE)));
+    }
+    return result;
+  }
+
+  /** Waits for one slice at most and returns the state; throws if that is lost. */
+  static int waitBriefly(long seat, int known, long mostMs)
+      throws SeatkeeperException, InterruptedException {
+    if (Thread.interrupted()) {
+      throw new InterruptedException();
+    }
+    return (int) call(error -> C.seatkeeper_wait(seat, known, Math.min(mostMs, SLICE_MS), error));
+  }
+
+  static String read(byte[] buffer) {
+    return Native.toString(buffer, StandardCharsets.UTF_8);
+  }
+
+  static void refuseNul(String text) throws SeatkeeperException {
+    if (text.indexOf('\0') >= 0) {
+      throw new SeatkeeperException("invalid", "a name or option contains a NUL character");
+    }
+  }
+
+  /** Unlike toMillis, this does not overflow. */
+  static long millis(Duration time) {
+    return TimeUnit.MILLISECONDS.convert(time);
+  }
+}
