@@ -1,0 +1,76 @@
+using System.Runtime.InteropServices;
+
+namespace Seatkeeper;
+
+/// <summary>libseatkeeper through P/Invoke. A bool of C is a byte here.</summary>
+internal static partial class Native
+{
+    internal const SeatState Pending = (SeatState)3;
+    internal const int DetailSize = 1024;
+
+    /// <summary>How long a wait goes without a look at its seat or its cancellation.</summary>
+    internal const int LongestPauseMs = 100;
+
+    private const string Library = "libseatkeeper";
+    private const int MessageOffset = 64; // in seatkeeper_error
+
+    /// <summary>The error of this thread's last call, so no await may lie between the two.</summary>
+    internal static SeatkeeperException LastError()
+    {
+        var error = seatkeeper_last_error();
+        return new(Marshal.PtrToStringUTF8(error)!, Marshal.PtrToStringUTF8(error + MessageOffset)!);
+    }
+
+    internal static T Checked<T>(T result) where T : struct =>
+        result.Equals(default(T)) ? throw LastError() : result;
+
+    internal static string CString(string text) =>
+        text is null || text.Contains('\0')
+            ? throw new SeatkeeperException("invalid", "a name or option is null or contains a NUL character")
+            : text;
+
+    internal static long Milliseconds(TimeSpan time) =>
+        time == Timeout.InfiniteTimeSpan ? long.MaxValue : (long)Math.Ceiling(time.TotalMilliseconds);
+
+    [LibraryImport(Library)]
+    internal static partial nint seatkeeper_version();
+
+    [LibraryImport(Library)]
+    internal static partial nint seatkeeper_last_error();
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    internal static partial ulong seatkeeper_open(string?[] options, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial byte seatkeeper_close(ulong session, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial void seatkeeper_close_all();
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    internal static partial ulong seatkeeper_request(ulong session, string feature, int count, long waitMs, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial byte seatkeeper_checkin(ulong seat, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial byte seatkeeper_valid(ulong seat);
+
+    [LibraryImport(Library)]
+    internal static partial long seatkeeper_remaining_ms(ulong seat);
+
+    [LibraryImport(Library)]
+    internal static partial SeatState seatkeeper_wait(ulong seat, SeatState known, long timeoutMs, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial byte seatkeeper_renew(ulong seat, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial byte seatkeeper_borrow(ulong seat, long termMs, nint error = 0);
+
+    [LibraryImport(Library)]
+    internal static partial byte seatkeeper_return(ulong seat, nint error = 0);
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    internal static partial byte seatkeeper_detail(ulong seat, string name, [Out] byte[] buffer, nuint size, nint error = 0);
+}
