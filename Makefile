@@ -244,6 +244,8 @@ cross: ## build binary and SDK for every platform
 	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build ./rpc/client; \
 	done
 
+include rpc/client/clients.mk
+
 .PHONY: clean
 clean: ## remove what was built
 	@rm -rf bin

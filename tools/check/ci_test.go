@@ -80,10 +80,7 @@ func TestEveryStepOfCIHasABound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	makefile, err := os.ReadFile("Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
+	makefile := makeRules(t)
 	steps := regexp.MustCompile(`(?m)^step (.*)$`).FindAllStringSubmatch(string(run), -1)
 	for _, s := range steps {
 		m := regexp.MustCompile(`^(\d+)(?: -j2)?((?: [a-z][a-z-]*)+)(?: #.*)?$`).FindStringSubmatch(s[1])
