@@ -374,7 +374,7 @@ func (j *judge) served(b *lease.Book) {
 }
 
 // onlyCheckoutsServed says whether a checkout might get what the booking at a place cannot: seats of
-// a suite, or seats that its user shares or left lingering.
+// a suite, seats that its user shares or left lingering, or what other bookings keep of a cap.
 func (j *judge) onlyCheckoutsServed(p lease.Place, b *lease.Book) bool {
 	wants := func(feature string) bool {
 		return slices.ContainsFunc(p.Items, func(it lease.Item) bool { return it.Feature == feature })
@@ -384,7 +384,8 @@ func (j *judge) onlyCheckoutsServed(p lease.Place, b *lease.Book) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(b.Pools(p.Tenant), func(x lease.PoolStatus) bool { return x.Draw.Suite && wants(x.Feature) })
+	return slices.ContainsFunc(b.Pools(p.Tenant), func(x lease.PoolStatus) bool { return x.Draw.Suite && wants(x.Feature) }) ||
+		p.Aside && len(j.is.bookings) > 0
 }
 
 // silent says whether somebody with whom a place's client may share was not heard: it gets that place when it

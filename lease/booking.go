@@ -329,6 +329,10 @@ func (b *Book) endBooking(slot uint32) {
 		b.markForService(l.Payer)
 		b.markOtherVersions(l.Pool)
 		b.markOtherVersions(l.Payer)
+		if len(b.queue.ofBooking) > 0 { // for these its seats counted under caps
+			b.markAfterReturn(l.Pool)
+			b.markAfterReturn(l.Payer)
+		}
 	}
 	*b.bookings.Edit(b.gen, slot) = nil
 	b.booking.slots.Put(slot)

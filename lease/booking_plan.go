@@ -47,6 +47,9 @@ func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) 
 				continue
 			}
 			r := b.jobForbidden(req.who, append(slices.Clip(lines), line))
+			if r == nil && req.books != nil {
+				r = b.cappedWithBookings(req.who, &line)
+			}
 			if ok = r == nil; ok {
 				break
 			}
@@ -144,6 +147,56 @@ func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 		}
 	}
 	return nil
+}
+
+// cappedWithBookings refuses an item for now if a cap would stop its job once the other booked jobs
+// under that cap have taken their seats. It looks at all bookings, but only where a cap applies.
+func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
+	for _, pool := range [...]uint32{line.Pool, line.Payer} {
+		x := b.rulesOf(pool)
+		if x == nil {
+			continue
+		}
+		for _, rule := range x.rules[RuleMax] {
+			r := &x.tenant.policy.Rules[rule]
+			unknown := r.Per == SubjectUser && who.User == "" || r.Per == SubjectHost && who.Host == ""
+			if unknown || !who.is.has(x.tenant.who[rule]) {
+				continue
+			}
+			booked, held := b.bookedUnderCap(b.pools.At(pool).feature(), rule, who.Principal), x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
+			if booked > 0 && held+booked+b.seatsKeptBy(line, pool) > r.Seats {
+				return refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held and %d booked; wait until one comes back",
+					x.feature, x.tenant.subjectText(int(rule), who.Principal), r.Seats, held, booked)
+			}
+		}
+	}
+	return nil
+}
+
+// bookedUnderCap counts the seats of a feature that are booked, not leased, and known to count
+// under a cap together with those of a principal.
+func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
+	for _, pool := range b.poolsByFeature[feature] {
+		x := b.rulesOf(pool)
+		if x == nil || b.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
+			continue
+		}
+		counts := func(who Principal) bool {
+			return x.tenant.capShareOf(rule, &who) == x.tenant.capShareOf(rule, &with) && b.match(feature.tenant, who).is.has(x.tenant.who[rule])
+		}
+		b.bookings.All(func(_ uint32, r **BookingRecord) bool {
+			if *r == nil {
+				return true
+			}
+			for k := range (*r).Lines {
+				if n := b.seatsKeptBy(&(*r).Lines[k], pool); n > 0 && counts((*r).Only) {
+					seats += n
+				}
+			}
+			return true
+		})
+	}
+	return seats
 }
 
 // mayExempt reports whether a reservation or allow list could turn out to match a job whose

@@ -113,6 +113,20 @@ func TestABookingDoesNotWaitForWhatSeatsWouldNotMend(t *testing.T) {
 	w.bookingsAre("acapped")
 }
 
+func TestJobsUnderACapAreBookedOneAfterAnother(t *testing.T) {
+	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}}, feature("cad", 3))
+	of := func(user, id string) lease.HoldBooking {
+		c := job(id, "cad")
+		c.Only.User = user
+		return c
+	}
+	w.must(of("bob", "a"))
+	w.must(of("ann", "b"))
+	w.refused(lease.InQueue, of("ann", "c"))
+	w.must(lease.CancelBooking{ID: "b"})
+	w.bookingsAre("ac")
+}
+
 func TestSeatsStayTheJobsBetweenItsPrograms(t *testing.T) {
 	for _, linger := range []time.Duration{0, time.Minute} {
 		cad := feature("cad", 1)

@@ -49,6 +49,9 @@ func (b *Book) recordDenials(req *request, plans []plan, refusal *Refusal) {
 
 // recordDenial emits one Denied event.
 func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
+	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingIsNoDenial) {
+		return
+	}
 	b.events = append(b.events, Event{
 		Kind: Denied, At: b.Now(), Date: b.Calendar(), Tenant: req.Tenant, Session: req.Session.ID, Principal: req.who.Principal,
 		Feature: item.Feature, Version: item.Version, Count: item.Count, Vendor: b.vendorOf(req.Tenant, item.Feature),

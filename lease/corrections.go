@@ -29,6 +29,9 @@ const (
 	rulesSelectLines = 4
 	// hostStandsForDisplay: sessions without a display share by their host. Before, they did not share.
 	hostStandsForDisplay = 4
+	// unknownBookingIsNoDenial: programs inherit the name of a booking that their job may not have, and
+	// ask again without it. Before, the first answer was recorded as a denial.
+	unknownBookingIsNoDenial = 4
 	// requestedVersionIsKept: a lease has the version that was asked for. Before, only its pool's.
 	requestedVersionIsKept = 4
 )
