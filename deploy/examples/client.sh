@@ -11,8 +11,10 @@ feature=$1
 shift
 agent() { curl --silent --show-error --fail-with-body --unix-socket "$socket" "$@"; }
 
-# 1. Take a seat, waiting up to a minute for a free one.
-if ! answer=$(agent --data "{\"feature\":\"$feature\",\"pid\":$$,\"wait_ms\":60000}" http://agent/v1/checkout); then
+# 1. Take a seat, waiting up to a minute for a free one. A job uses what was booked for it.
+booking=$(printf %s "${SEATKEEPER_BOOKING:-}" | sed 's/["\\]/\\&/g')
+job="\"booking\":\"$booking\",\"booking_optional\":true"
+if ! answer=$(agent --data "{\"feature\":\"$feature\",\"pid\":$$,\"wait_ms\":60000,$job}" http://agent/v1/checkout); then
 	echo "no seat of $feature: $answer" >&2
 	exit 75
 fi

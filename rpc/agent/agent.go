@@ -219,6 +219,7 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 	} else if ttl, err = r.ttl(a.cfg.DefaultTTL); err != nil {
 		return nil, false, err
 	}
+	r.Booking, r.BookingOptional = bookingOf(c, r)
 	principal, err := a.principal(c, r)
 	if err != nil {
 		return nil, false, err
@@ -261,7 +262,7 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 		id = hex.EncodeToString(raw[:])
 	}
 	h = a.newHolder(record{ID: id, Kind: k, UID: c.uid, Principal: principal, Instance: r.InstanceID, Booking: r.Booking,
-		Process: p, TTLMillis: ttl.Milliseconds()})
+		BookingOptional: r.BookingOptional, Process: p, TTLMillis: ttl.Milliseconds()})
 	a.holders[id] = h
 	if k == byProcess && a.processes[p] == nil {
 		a.processes[p] = h

@@ -107,7 +107,8 @@ func (h *holder) save() error {
 // open opens the session, or resumes it.
 func (h *holder) open(ctx context.Context, resumed client.SavedSession) (*client.Session, error) {
 	return h.a.cfg.Client.OpenSession(ctx, client.SessionConfig{
-		Principal: h.rec.Principal, InstanceID: h.rec.Instance, Booking: h.rec.Booking, BorrowFolder: h.a.cfg.BorrowFolder,
+		Principal: h.rec.Principal, InstanceID: h.rec.Instance, BorrowFolder: h.a.cfg.BorrowFolder,
+		Booking: h.rec.Booking, BookingOptional: h.rec.BookingOptional,
 		Remember: h.remember, Resumed: resumed, OnStateChange: h.leaseChanged,
 	})
 }

@@ -22,17 +22,18 @@ const maxRecord = 1 << 20
 
 // record is what the next run of the agent needs to know of one holder.
 type record struct {
-	Version   int             `json:"version"`
-	ID        string          `json:"id"`
-	Kind      kind            `json:"kind"`
-	UID       int             `json:"uid"`
-	Principal lease.Principal `json:"principal"`
-	Instance  string          `json:"instance_id,omitempty"`
-	Booking   string          `json:"booking,omitempty"`
-	Process   process         `json:"process"`
-	TTLMillis int64           `json:"ttl_ms,omitempty"`
-	Session   savedSession    `json:"session"`
-	Leases    []lostView      `json:"leases,omitempty"`
+	Version         int             `json:"version"`
+	ID              string          `json:"id"`
+	Kind            kind            `json:"kind"`
+	UID             int             `json:"uid"`
+	Principal       lease.Principal `json:"principal"`
+	Instance        string          `json:"instance_id,omitempty"`
+	Booking         string          `json:"booking,omitempty"`
+	BookingOptional bool            `json:"booking_optional,omitempty"`
+	Process         process         `json:"process"`
+	TTLMillis       int64           `json:"ttl_ms,omitempty"`
+	Session         savedSession    `json:"session"`
+	Leases          []lostView      `json:"leases,omitempty"`
 	// Borrowed are those of the leases that stand for borrowed seats: the cluster does not name them.
 	Borrowed []item `json:"borrowed,omitempty"`
 }

@@ -30,6 +30,8 @@ type checkoutRequest struct {
 	Project       string `json:"project"`
 	InstanceID    string `json:"instance_id"`
 	Booking       string `json:"booking"`
+	// BookingOptional is that of client.SessionConfig.
+	BookingOptional bool `json:"booking_optional"`
 	// SessionID names a session of before, or one that the caller minted (32 hexadecimal
 	// digits), so that asking again after a lost answer takes nothing more.
 	SessionID string `json:"session_id"`

@@ -27,7 +27,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 	if len(items) == 0 || len(items) > lease.MaxItems {
 		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout names 1 to 64 features", Final: true}
 	}
-	if s.cfg.BorrowFolder == "" || s.cfg.Booking != "" {
+	if s.cfg.BorrowFolder == "" || !s.cfg.BookingOptional {
 		return s.fromCluster(ctx, wait, partial, items)
 	}
 	var leases []*Lease

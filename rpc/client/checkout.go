@@ -58,7 +58,7 @@ func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease,
 func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
 	ctx, cancel := s.within(ctx, wait)
 	defer cancel()
-	w := &wish{items: items, partial: partial}
+	w := &wish{items: items, partial: partial, booking: s.cfg.Booking}
 	doubt := false // a try that nobody answered may have taken the seats
 	defer func() {
 		if w.asked {
@@ -81,6 +81,9 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 			return leases, refused, err
 		case w.again:
 			w.again = false
+			continue
+		case e.Reason == lease.BookingUnknown && s.cfg.BookingOptional && w.booking != "":
+			w.booking = ""
 			continue
 		case len(w.passed) > 0 && (e.Reason == Unreachable || slices.Contains(maybeElsewhere, e.Reason)):
 			return nil, nil, w.rejected // no other cluster has it
@@ -230,6 +233,7 @@ func waitable(e *Error) bool {
 type wish struct {
 	items   []Item
 	partial bool
+	booking string
 	asked   bool
 	ticket  uint64 // of its place in the queue
 	// rejected is why seats that it got were given back, again says that another try may do better,
@@ -248,7 +252,7 @@ func (s *Session) request(n numbering, w *wish, left time.Duration) *pb.Checkout
 	return &pb.CheckoutRequest{Items: wireItems(w.items), User: p.User, Host: p.Host, Display: p.Display,
 		VendorDefined: p.VendorDefined, Project: p.Project, InstanceId: s.cfg.InstanceID, Tenant: s.c.cfg.Tenant,
 		SessionId: n.id, SessionSecret: n.secret, Incarnation: n.incarnation, Seq: n.seq,
-		QueueMs: uint32(left.Milliseconds()), Booking: s.cfg.Booking, Partial: w.partial}
+		QueueMs: uint32(left.Milliseconds()), Booking: w.booking, Partial: w.partial}
 }
 
 // checkoutOnce asks once, without waiting at the node. With time left a refusal that waits for

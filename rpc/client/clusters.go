@@ -41,7 +41,7 @@ func aboutSeats(method string) bool {
 }
 
 // maybeElsewhere are the refusals that another vendor's cluster may give, those first that say most.
-var maybeElsewhere = []lease.Reason{lease.LicenseExpired, lease.NotStarted, lease.BadVersion, lease.Forbidden,
+var maybeElsewhere = []lease.Reason{lease.BookingUnknown, lease.LicenseExpired, lease.NotStarted, lease.BadVersion, lease.Forbidden,
 	lease.NoFeature, lease.SessionUnknown, Unauthenticated}
 
 // passOver says whether the search goes on without the cluster that gave this verdict.

@@ -56,6 +56,34 @@ func TestAnotherClustersVerdictCostsNoSeat(t *testing.T) {
 	})
 }
 
+func TestAnInheritedBookingIsUsedWhereItExists(t *testing.T) {
+	t.Setenv(EnvBooking, "job")
+	bubble(t, func(t *testing.T) {
+		a, b, cfg := twoClusters(t, "a:1", "b:1")
+		var named string
+		onlyMesh := b.before
+		a.before = func(_ string, req any) error {
+			if r, ok := req.(*pb.CheckoutRequest); ok && r.Booking != "" {
+				return problem(codes.NotFound, lease.BookingUnknown, true, 0)
+			}
+			return nil
+		}
+		b.before = func(addr string, req any) error {
+			if r, ok := req.(*pb.CheckoutRequest); ok {
+				named = r.Booking
+			}
+			return onlyMesh(addr, req)
+		}
+		_, s := a.open(t, cfg, SessionConfig{})
+		take(t, s, "mesh")
+		if named != "job" {
+			t.Errorf("the cluster that has the booking was asked for %q", named)
+		}
+		_, s = a.open(t, cfg, SessionConfig{})
+		take(t, s, "cad")
+	})
+}
+
 func TestClustersAreAskedInTurn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		a, b, cfg := twoClusters(t, "b:1", "a:2", "down:1")

@@ -29,6 +29,7 @@ const (
 	EnvClientKey    = "SEATKEEPER_CLIENT_KEY"
 	EnvForward      = "SEATKEEPER_FORWARD"       // 1 or true
 	EnvBorrowFolder = "SEATKEEPER_BORROW_FOLDER" // read by BorrowFolder
+	EnvBooking      = "SEATKEEPER_BOOKING"       // read by OpenSession
 	// FlexNet's names, in seconds (the count in tries).
 	EnvCheckInterval = "LM_A_CHECK_INTERVAL"
 	EnvRetryCount    = "LM_A_RETRY_COUNT"

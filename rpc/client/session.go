@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -39,11 +40,13 @@ type SessionConfig struct {
 	FreshIfInUse bool
 
 	// BorrowFolder, if set, is where checkouts look for a borrowed seat before they ask the cluster,
-	// unless there is a Booking. The package-level Checkout sets it to BorrowFolder().
+	// unless a Booking is required. The package-level Checkout sets it to BorrowFolder().
 	BorrowFolder string
 
-	// Booking names the booking whose seats the session's checkouts use.
-	Booking string
+	// Booking names the booking whose seats the session's checkouts use; by default that of EnvBooking,
+	// which is optional. BookingOptional asks like anybody else when there is no such booking.
+	Booking         string
+	BookingOptional bool
 	// OnQueued, if set, is told where a checkout stands in the queue, from 1, each time it
 	// has asked: some times a minute.
 	OnQueued func(position int)
@@ -119,6 +122,9 @@ type Session struct {
 func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, error) {
 	if c.ctx.Err() != nil {
 		return nil, closedError("client")
+	}
+	if cfg.Booking == "" {
+		cfg.Booking, cfg.BookingOptional = os.Getenv(EnvBooking), true
 	}
 	cfg.Principal = fillPrincipal(cfg.Principal)
 	s := &Session{c: c, cfg: cfg, wake: make(chan struct{}, 1), exited: make(chan struct{}), left: make(chan struct{}), calls: make(chan struct{}, 1),
