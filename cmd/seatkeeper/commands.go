@@ -57,7 +57,7 @@ defaults ("seatkeeper config show" says which). Exit codes: 0 ok, 1 error, 2 usa
 	}
 	grouped("cluster", dev.DevCommand(a), server.ServerCommand(a), server.ConfigCommand(a), admin.TLSCommand(a), server.HealthCommand(a))
 	grouped("seats", seats.RunCommand(a), seats.CheckoutCommand(a), seats.CheckinCommand(a), seats.RenewCommand(a),
-		seats.PreviewCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
+		seats.PreviewCommand(a), seats.FreeCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
 	grouped("look", admin.StatusCommand(a), top.TopCommand(a), admin.LeasesCommand(a), admin.KillCommand(a), admin.UsageCommand(a), admin.DenialsCommand(a), admin.PlanCommand(a),
 		admin.LicenseCommand(a), admin.MembersCommand(a), admin.OperatorCommand(a), admin.SnapshotCommand(a), dev.BenchCommand(a))
 	grouped("seats", mirror.Command(a))

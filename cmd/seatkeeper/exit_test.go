@@ -48,7 +48,7 @@ func TestExitCodeOfEachReason(t *testing.T) {
 func TestOnlyCommandsThatCanWaitOfferIt(t *testing.T) {
 	for line, want := range map[string]bool{
 		"checkout cad": true, "run cad -- true": true, "run cad --wait 1s -- true": false,
-		"borrow cad": false, "booking create cad": false, "preview cad": false,
+		"borrow cad": false, "booking create cad": true, "preview cad": false,
 	} {
 		cmd, args, err := rootCommand((&cli.App{Flags: map[string]string{}})).Find(strings.Fields(line))
 		if err == nil {

@@ -149,6 +149,9 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 	row("NOTES", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
 	for _, p := range pools {
 		total, free := fmt.Sprint(p.Total), fmt.Sprint(max(0, p.Total-p.InUse-p.Reserved-p.HeldBack))
+		if p.Free != nil { // older nodes leave it out
+			free = fmt.Sprint(*p.Free)
+		}
 		if p.Uncounted {
 			total, free = "uncounted", ""
 		}

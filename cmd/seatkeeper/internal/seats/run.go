@@ -2,11 +2,13 @@ package seats
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,7 +49,8 @@ SEATKEEPER_FENCING_TOKEN (comma lists, in the order of the features).
 
 If the seats are lost while CMD runs (the cluster was out of reach beyond grace, or an
 operator took them back) one line on stderr says so, and CMD goes on; with
---on-lost=term it is sent SIGTERM, on Linux also when run itself is killed.
+--on-lost=term it is sent SIGTERM, on Linux also when run itself is killed. While CMD
+goes on, run waits for the seats again, unless an operator or the idle timeout took them.
 
 With --idle-file FILE the age of that file is told as the time that nobody has worked with
 CMD; where a policy has an idle timeout, the seats are then taken back, as said above.
@@ -122,12 +125,13 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 		InstanceID: o.seats.instanceID,
 		Principal: lease.Principal{User: o.seats.user, Host: o.seats.host, Display: o.seats.display,
 			VendorDefined: o.seats.vendorDefined, Project: o.seats.project},
-		StateFile:     o.state,
-		BorrowFolder:  folder,
-		Booking:       o.seats.booking,
-		OnQueued:      queuePrinter(a),
-		Idle:          idleSince(o.idle),
-		OnStateChange: func(c client.Change) { leaseChanged(a, c, o.onLost, signals) },
+		StateFile:       o.state,
+		BorrowFolder:    folder,
+		Booking:         o.seats.booking,
+		BookingOptional: o.seats.bookingOptional,
+		OnQueued:        queuePrinter(a),
+		Idle:            idleSince(o.idle),
+		OnStateChange:   func(c client.Change) { leaseChanged(a, c, o.onLost, signals) },
 	})
 	if err != nil {
 		return signals.orElse(cli.APIError(err))
@@ -147,7 +151,44 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 		fmt.Fprintf(a.Stderr, "seatkeeper: running on what was borrowed until %s\n", until.Local().Format(time.DateTime))
 		env = append(env, "SEATKEEPER_BORROWED_UNTIL="+until.UTC().Format(time.RFC3339))
 	}
+	if o.onLost == "warn" {
+		var keepers sync.WaitGroup
+		defer keepers.Wait()
+		running, ended := context.WithCancel(ctx)
+		defer ended()
+		for i, l := range leases {
+			keepers.Go(func() { regain(running, a, session, l, items[i]) })
+		}
+	}
 	return runCommandUnder(a, signals, path, command, env)
+}
+
+// regain takes a seat again whenever it was lost by accident, so that CMD does not run uncounted.
+// It waits in the queue: a busy pool has no free seat for a request that does not.
+func regain(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease, item client.Item) {
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.Lost():
+		}
+		if why := string(l.Reason()); why == lease.ReleasedByAdmin.String() || why == lease.ReleasedTimeout.String() {
+			return
+		}
+		got, err := s.CheckoutWait(ctx, lease.MaxWait, item)
+		if err == nil {
+			if got[0].ID() != l.ID() && l.Borrowed() == nil { // else leaseChanged has reported it
+				fmt.Fprintf(a.Stderr, "seatkeeper: took a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
+			}
+			l = got[0]
+			continue
+		}
+		if e := (*client.Error)(nil); errors.As(err, &e) && e.Final && ctx.Err() == nil {
+			fmt.Fprintf(a.Stderr, "seatkeeper: cannot take a seat of %s again: %s\n", item.Feature, cli.OneLine(e.Message))
+			return
+		}
+		pause(ctx, retryPause)
+	}
 }
 
 // borrowedUntil is when the first of the borrowed seats among leases ends; zero if there is none.

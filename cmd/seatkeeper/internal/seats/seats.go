@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -22,17 +23,20 @@ type seatFlags struct {
 	user, host, display, vendorDefined, project string
 	instanceID                                  string
 	booking                                     string
+	bookingOptional                             bool // it is the environment's
 	partial                                     bool
 }
 
+const countHelp = "seats of each feature that is not written FEATURE=N"
+
 func (f *seatFlags) add(cmd *cobra.Command) {
-	cmd.Flags().IntVarP(&f.count, "count", "n", 1, "seats of each feature")
+	cmd.Flags().IntVarP(&f.count, "count", "n", 1, countHelp)
 	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user to take seats for")
 	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host to take seats for")
 	cmd.Flags().StringVar(&f.display, "display", "", "display (default $DISPLAY)")
 	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "the application's own share key")
 	cmd.Flags().StringVar(&f.project, "project", "", "project (default $LM_PROJECT)")
-	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (seatkeeper booking create)")
+	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if there is such a booking)")
 }
 
 // fill takes what no flag gave from the environment.
@@ -40,23 +44,33 @@ func (f *seatFlags) fill(a *cli.App) {
 	if f.display == "" {
 		f.display, _ = a.LookupEnv("DISPLAY")
 	}
+	if f.booking == "" {
+		f.booking, f.bookingOptional = a.LookupEnv(client.EnvBooking)
+	}
 	if f.project == "" {
 		f.project, _ = a.LookupEnv("LM_PROJECT")
 	}
 }
 
-// ParseItems reads FEATURE[:VERSION] words, each perhaps a comma list.
+// ParseItems reads FEATURE[:VERSION][=N] words, each perhaps a comma list; count is for those without N.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	if count < 1 || count > lease.MaxCount {
 		return nil, cli.Usagef("-n %d: ask for 1 to %d seats", count, lease.MaxCount)
 	}
 	var items []*pb.Item
 	for _, part := range config.SplitList(strings.Join(words, ",")) {
-		feature, version := lease.SplitItem(part)
+		name, number, counted := strings.Cut(part, "=")
+		seats, err := strconv.Atoi(number)
+		if !counted {
+			seats = count
+		} else if err != nil || seats < 1 || seats > lease.MaxCount {
+			return nil, cli.Usagef("%q: write FEATURE=N with 1 to %d seats", part, lease.MaxCount)
+		}
+		feature, version := lease.SplitItem(name)
 		if feature == "" || len(feature) > lease.MaxNameLen {
 			return nil, cli.Usagef("%q is no feature: write FEATURE or FEATURE:VERSION", part)
 		}
-		items = append(items, &pb.Item{Feature: feature, Version: version, Count: int32(count)})
+		items = append(items, &pb.Item{Feature: feature, Version: version, Count: int32(seats)})
 	}
 	if len(items) == 0 {
 		return nil, cli.Usagef("no feature named: write FEATURE or FEATURE:VERSION")
@@ -159,6 +173,13 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 			return err
 		}
 		answer, err = checkoutWaiting(ctx, a, c, req, wait, true)
+	}
+	if client.ReasonOf(err) == lease.BookingUnknown && seats.bookingOptional {
+		if req.Seq, err = s.next(); err != nil {
+			return err
+		}
+		req.Booking = ""
+		answer, err = checkoutWaiting(ctx, a, c, req, wait, s.file != "" || !s.minted)
 	}
 	if err != nil {
 		return s.explain(err)
@@ -336,11 +357,16 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer c.Close()
-			answer, err := c.Seats.Preview(cmd.Context(), &pb.PreviewRequest{
+			req := &pb.PreviewRequest{
 				Items: items, User: seats.user, Host: seats.host, Display: seats.display,
 				VendorDefined: seats.vendorDefined, Project: seats.project, SessionId: session, Tenant: a.Cfg.Client.Tenant,
 				Booking: seats.booking,
-			})
+			}
+			answer, err := c.Seats.Preview(cmd.Context(), req)
+			if err == nil && seats.bookingOptional && cli.ReasonOf(previewVerdict(answer)) == string(lease.BookingUnknown) {
+				req.Booking = ""
+				answer, err = c.Seats.Preview(cmd.Context(), req)
+			}
 			if err != nil {
 				return cli.APIError(err)
 			}

@@ -1,0 +1,232 @@
+package seats
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// bookingPlace is how long the place of a waiting booking outlives each request: long enough to find
+// a new leader. So long a waiter that was killed may keep seats from others.
+const bookingPlace = 20 * time.Second
+
+func BookingCommand(a *cli.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "booking",
+		Short: "Keep seats for a job that is about to start",
+		Long: `A job scheduler books seats when it decides to start a job; they are kept from everybody
+else until the job's checkout, which names the booking, turns them into leases. What is
+not used by the end of the booking is free again.`,
+	}
+	cmd.AddCommand(bookingCreateCommand(a), bookingExtendCommand(a), bookingListCommand(a), bookingCancelCommand(a))
+	return cmd
+}
+
+func bookingCreateCommand(a *cli.App) *cobra.Command {
+	var count int
+	var span, wait time.Duration
+	var user, host, project string
+	cmd := &cobra.Command{
+		Use:   "create JOB FEATURE[:VERSION][=N]… --for 10m [--wait 2h]",
+		Short: "Book seats of all features or of none, from now on",
+		Long: `Exits 0 when the seats are kept, 75 when not enough are free now. The same booking again
+is answered again, so a scheduler may repeat it; it is not made longer.
+
+With --wait it stands in the queue like a checkout, and --for counts from the answer, also
+of a repetition. Programs find the seats by SEATKEEPER_BOOKING=JOB.`,
+		Example: `  seatkeeper booking create job-4711 solver=4 mesh --for 15m --wait 2h --user ann
+  SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return cli.Usagef("write seatkeeper booking create JOB FEATURE --for 10m")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			items, err := ParseItems(args[1:], count)
+			if err != nil {
+				return err
+			}
+			if err := checkBookingSpan(span); err != nil {
+				return err
+			}
+			if _, err := waitMillis(wait); err != nil {
+				return err
+			}
+			if wait > 0 {
+				return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], Items: items, User: user, Host: host, Project: project}, span, wait)
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			answer, err := c.Client.Queue().BookingCreate(cmd.Context(), &pb.BookingCreateRequest{
+				Id: args[0], Items: items, ForMs: uint64(span.Milliseconds()), User: user, Host: host, Project: project, Tenant: a.Cfg.Client.Tenant,
+			})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+		},
+	}
+	cmd.Flags().IntVarP(&count, "count", "n", 1, countHelp)
+	cmd.Flags().DurationVar(&span, "for", 0, "how long from now (1s to 168h)")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for free seats")
+	cmd.Flags().StringVar(&user, "user", "", "only this user may use it")
+	cmd.Flags().StringVar(&host, "host", "", "only this host may use it")
+	cmd.Flags().StringVar(&project, "project", "", "only this project may use it")
+	return cmd
+}
+
+func checkBookingSpan(span time.Duration) error {
+	if span < lease.MinBooking || span > lease.MaxBooking {
+		return cli.Usagef("--for %s: a booking lasts %s to %s", span, lease.MinBooking, lease.MaxBooking)
+	}
+	return nil
+}
+
+func bookingExtendCommand(a *cli.App) *cobra.Command {
+	var span time.Duration
+	cmd := &cobra.Command{
+		Use:   "extend JOB --for 10m",
+		Short: "Let a booking end so long from now",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkBookingSpan(span); err != nil {
+				return err
+			}
+			// One that still waits must not lose its place by this.
+			return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], QueueMs: uint32(bookingPlace.Milliseconds())}, span, 0)
+		},
+	}
+	cmd.Flags().DurationVar(&span, "for", 0, "how long from now (1s to 168h)")
+	return cmd
+}
+
+// holdBooking has a booking last for span, after waiting for its seats, and prints it.
+func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, span, wait time.Duration) error {
+	c, err := a.Dial(min(wait, waitPoll))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, signals := RelaySignals(ctx)
+	defer signals.Stop()
+	req.Tenant, req.ForMs = a.Cfg.Client.Tenant, uint64(span.Milliseconds())
+	until := time.Now().Add(wait)
+	if wait > 0 {
+		req.QueueMs = uint32(bookingPlace.Milliseconds())
+	}
+	answer, err := c.Client.Queue().BookingHold(ctx, req)
+	if reason := client.ReasonOf(err); wait > 0 && (reason == lease.InQueue || reason == lease.Overloaded) {
+		answer, err = awaitBooking(ctx, a, c, req, until, err)
+	}
+	if err != nil {
+		return signals.orElse(cli.APIError(err))
+	}
+	return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+}
+
+// awaitBooking asks again after a refusal, also through an outage, until the seats are booked or the
+// time is over. The last request gives up the place, and so does a signal.
+func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingHoldRequest, until time.Time, refusal error) (answer *pb.BookingHoldResponse, err error) {
+	report, queued := queuePrinter(a), false
+	var e *client.Error
+	for err = refusal; errors.As(err, &e) && !e.Final && req.QueueMs > 0 && ctx.Err() == nil; {
+		if e.Reason == lease.InQueue {
+			queued = true
+			report(e.Position)
+		} else {
+			pause(ctx, min(retryPause, time.Until(until)))
+		}
+		left := max(0, time.Until(until))
+		if req.WaitMs = uint32(min(left, waitPoll).Milliseconds()); left <= waitPoll {
+			req.QueueMs = 0
+		}
+		answer, err = c.Client.Queue().BookingHold(ctx, req)
+	}
+	if err != nil && ctx.Err() != nil && queued {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTimeout)
+		defer cancel()
+		_, _ = c.Client.Queue().BookingCancel(ctx, &pb.BookingCancelRequest{Id: req.Id, Tenant: req.Tenant}) // else the place runs out
+	}
+	return answer, err
+}
+
+func drawBookings(t *cli.Table, list []*pb.Booking) {
+	t.Row("JOB", "FEATURE", "VERSION", "BOOKED", "USED", "FOR", "SINCE", "ENDS IN")
+	for _, b := range list {
+		var who []string
+		for _, s := range []string{b.User, b.Host, b.Project} {
+			if s != "" {
+				who = append(who, s)
+			}
+		}
+		for _, it := range b.Items {
+			t.Row(b.Id, it.Feature, it.Version, it.Count, it.Used, strings.Join(who, " "), b.Since, cli.Millis(b.RemainingMs))
+		}
+	}
+}
+
+func bookingListCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the bookings and how much of them is used",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			answer, req := &pb.BookingListResponse{}, &pb.BookingListRequest{Tenant: a.Cfg.Client.Tenant}
+			for {
+				page, err := c.Client.Queue().BookingList(cmd.Context(), req)
+				if err != nil {
+					return cli.APIError(err)
+				}
+				answer.Bookings = append(answer.Bookings, page.Bookings...)
+				answer.RaftIndex, answer.Term = page.RaftIndex, page.Term
+				if req.PageToken = page.NextPageToken; req.PageToken == "" {
+					return a.Print(answer, func(t *cli.Table) { drawBookings(t, answer.Bookings) })
+				}
+			}
+		},
+	}
+}
+
+func bookingCancelCommand(a *cli.App) *cobra.Command {
+	var takeBack, ifExists bool
+	cmd := &cobra.Command{
+		Use:   "cancel JOB",
+		Short: "End a booking or its wait; what its job has leased stays leased",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			answer, err := c.Client.Queue().BookingCancel(cmd.Context(), &pb.BookingCancelRequest{Id: args[0], Tenant: a.Cfg.Client.Tenant, TakeBack: takeBack})
+			if ifExists && client.ReasonOf(err) == lease.BookingUnknown {
+				return nil
+			}
+			if err != nil {
+				return cli.APIError(err)
+			}
+			return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
+		},
+	}
+	cmd.Flags().BoolVar(&takeBack, "take-back", false, "the job is over: also end the leases that killed programs left on the booked seats")
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "exit 0 if there is no such booking")
+	return cmd
+}

@@ -1,0 +1,82 @@
+package seats
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+func FreeCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "free FEATURE[:VERSION]",
+		Short: "Print how many seats anybody could have now",
+		Long: `Prints one number, in every output format: the seats that are not in use, reserved, booked
+or claimed in the queue. It exits 0 also when that is 0, and prints nothing when it fails.
+"seatkeeper preview" says what a certain user could have.`,
+		Example:           `  [ "$(seatkeeper free solver)" -ge 4 ] && echo enough`,
+		Args:              featureArgs,
+		ValidArgsFunction: a.CompleteFeatures,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			items, err := ParseItems(args, 1)
+			if err != nil {
+				return err
+			}
+			if len(items) > 1 || items[0].Count > 1 || lease.CheckVersion(items[0].Version) != nil {
+				return cli.Usagef("name one feature, such as solver or solver:2026.0")
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			tenant := a.Cfg.Client.Tenant
+			if tenant == "" { // that of a checkout; status would list all
+				me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
+				if err != nil {
+					return cli.APIError(err)
+				}
+				tenant = cmp.Or(me.Tenant, lease.DefaultTenant)
+			}
+			status, err := c.Cluster.Status(cmd.Context(), &pb.StatusRequest{Tenant: tenant})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			free, err := freeSeats(status.Pools, items[0])
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(a.Stdout, free)
+			return err
+		},
+	}
+}
+
+// freeSeats adds up the pools that serve an item. Of those that the same tokens pay for, the
+// largest counts.
+func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
+	err = cli.Refusal(lease.NoFeature, "no licence has the feature "+wantsText([]*pb.Item{it}), true)
+	byPayer := map[string]int64{}
+	for _, p := range pools {
+		switch {
+		case p.Feature != it.Feature || p.GetTerms().GetSuite() || lease.CompareVersions(p.Version, it.Version) < 0:
+			continue
+		case p.Free == nil:
+			return 0, cli.Refusal(client.NotUpgraded, "the leader is too old to say what is free: upgrade it, or use seatkeeper preview", true)
+		case p.Draw == nil:
+			free += int64(*p.Free)
+		default:
+			byPayer[p.Draw.Feature] = max(byPayer[p.Draw.Feature], int64(*p.Free))
+		}
+		err = nil
+	}
+	for _, n := range byPayer {
+		free += n
+	}
+	return free, err
+}
