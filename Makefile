@@ -181,6 +181,10 @@ drill: packages cleanroot ## work through the runbook on machines with the Debia
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@
 
+.PHONY: slurm
+slurm: ## run JOBS=500 jobs for five seats under Slurm, then as many for mirrored seats (root: slurmctld, slurmd, munge)
+	@SEATKEEPER_SLURM_JOBS=$(or $(JOBS),500) go test -vet=off -count=1 -v -timeout 1h -run TestSlurm ./cmd/seatkeeper
+
 .PHONY: chart
 chart: image ## check chart and compose file by their tools' own code, follow their pages with the image (root)
 	@cd tools/chart && go vet . && go test -count=1 .
@@ -198,11 +202,15 @@ image: third-party $(TOOLS)/image ## container images for amd64 and arm64 in bin
 	done
 
 .PHONY: check
-check: fmt vet staticcheck gen-check cross arrows guards test ## all checks: format, vet, staticcheck, generated code, platforms, arrows, race, short simulation
+check: fmt shellcheck vet staticcheck gen-check cross arrows guards test ## all checks: format, vet, staticcheck, generated code, platforms, arrows, race, short simulation
 
 .PHONY: fmt
 fmt: ## check the format of all Go files
 	@bad=$$(gofmt -l $(GO_FILES)); if [ -n "$$bad" ]; then echo "not formatted (run gofmt -w): $$bad" >&2; exit 1; fi
+
+.PHONY: shellcheck
+shellcheck: ## check all shell files: those named so, and those that begin so
+	@{ git ls-files -co --exclude-standard -- '*.sh'; git grep --untracked -InE '^#!.*[/ ](ba)?sh( |$$)' | sed -n 's/:1:#!.*//p'; } | sort -u | xargs shellcheck -x
 
 .PHONY: vet
 vet: ## run go vet

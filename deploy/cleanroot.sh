@@ -9,18 +9,21 @@ usage() { sed -n '2,4s/^# *//p' "$0" >&2; exit 2; }
 
 # mirror_of prints where this machine's apt has a suite from.
 mirror_of() {
+  # shellcheck disable=SC2016 # apt expands it
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $1" 'Component: main' | sed -n 1p
 }
 
 make_root() {
   local file=$1 with=${2:-} suite mirror work
   command -v debootstrap >/dev/null || { echo "debootstrap is missing: apt-get install debootstrap" >&2; exit 1; }
+  # shellcheck source=/dev/null
   suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
   mirror=$(mirror_of "$suite")
   [ -n "$mirror" ] || { apt-get update -qq && mirror=$(mirror_of "$suite"); }
   [ -n "$mirror" ] || { echo "apt knows no mirror of $suite: see /etc/apt/sources.list.d" >&2; exit 1; }
   mkdir -p "$(dirname "$file")"
   work=$(mktemp -d "$file.XXXXXX")
+  # shellcheck disable=SC2064 # work is local, and gone by then
   trap "rm -rf --one-file-system '$work'" EXIT
   # What is made here may be made again: nobody waits for the disk.
   mkdir -p "$work/root/etc/dpkg/dpkg.cfg.d"

@@ -83,6 +83,20 @@ contents:
   - {src: docs/install.md, dst: /usr/share/doc/seatkeeper/install.md, file_info: {mode: 0644}}
   - {src: deploy/examples/client.sh, dst: /usr/share/doc/seatkeeper/examples/client.sh, file_info: {mode: 0755}}
   - {src: deploy/examples/sidecar.yaml, dst: /usr/share/doc/seatkeeper/examples/sidecar.yaml, file_info: {mode: 0644}}
+  # The scripts of job schedulers are run from here, and documents may be left out of an installation.
+  - {dst: /usr/share/seatkeeper, type: dir}
+  - {src: deploy/examples/jobs.sh, dst: /usr/share/seatkeeper/jobs.sh, file_info: {mode: 0644}}
+  - {dst: /usr/share/seatkeeper/slurm, type: dir}
+  - {src: deploy/examples/slurm/*, dst: /usr/share/seatkeeper/slurm/, file_info: {mode: 0755}}
+  - {dst: /usr/share/seatkeeper/pbs, type: dir}
+  - {src: deploy/examples/pbs/*, dst: /usr/share/seatkeeper/pbs/, file_info: {mode: 0755}}
+  - {dst: /usr/share/seatkeeper/lsf, type: dir}
+  - {src: deploy/examples/lsf/*, dst: /usr/share/seatkeeper/lsf/, file_info: {mode: 0755}}
+  - {dst: /usr/share/seatkeeper/gridengine, type: dir}
+  - {src: deploy/examples/gridengine/*, dst: /usr/share/seatkeeper/gridengine/, file_info: {mode: 0755}}
+  - {dst: /usr/share/seatkeeper/ci, type: dir}
+  - {src: deploy/examples/ci/*, dst: /usr/share/seatkeeper/ci/, file_info: {mode: 0644}}
+  - {src: docs/schedulers.md, dst: /usr/share/doc/seatkeeper/schedulers.md, file_info: {mode: 0644}}
 scripts:
   postinstall: deploy/systemd/postinstall.sh
   preremove: deploy/systemd/preremove.sh

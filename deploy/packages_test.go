@@ -161,6 +161,7 @@ var inPackages = map[string]string{
 	"usr/share/doc/seatkeeper/configuration.md": "0644", "usr/share/doc/seatkeeper/install.md": "0644",
 	"usr/share/doc/seatkeeper/metrics.md": "0644", "usr/share/doc/seatkeeper/grafana.json": "0644", "usr/share/doc/seatkeeper/prometheus-rules.yml": "0644",
 	"usr/share/doc/seatkeeper/examples/client.sh": "0755", "usr/share/doc/seatkeeper/examples/sidecar.yaml": "0644",
+	"usr/share/doc/seatkeeper/schedulers.md": "0644", "usr/share/seatkeeper/jobs.sh": "0644",
 }
 
 // Each package of each machine: these files, this owner, these modes, one date, and a manual
@@ -187,6 +188,12 @@ func TestPackagesHoldTheseFilesAndNoOthers(t *testing.T) {
 			want[zsh], want["etc/seatkeeper/"] = "0644", "0750"
 			for _, page := range pages {
 				want["usr/share/man/man1/"+page+".gz"] = "0644"
+			}
+			for folder, mode := range map[string]string{"slurm": "0755", "pbs": "0755", "lsf": "0755", "gridengine": "0755", "ci": "0644"} {
+				files, _ := filepath.Glob("examples/" + folder + "/*")
+				for _, name := range files {
+					want["usr/share/seatkeeper/"+folder+"/"+filepath.Base(name)] = mode
+				}
 			}
 			holds(t, read(t, file), want)
 		})

@@ -83,7 +83,7 @@ func resolve(root *cobra.Command, words []string) error {
 func documents(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
-	for _, pattern := range []string{"README.md", "docs/*.md", "deploy/examples/*"} {
+	for _, pattern := range []string{"README.md", "docs/*.md", "deploy/examples/*.*", "deploy/examples/*/*"} {
 		found, err := filepath.Glob(filepath.Join("../..", pattern))
 		if err != nil {
 			t.Fatal(err)
