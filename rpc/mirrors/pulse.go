@@ -89,6 +89,9 @@ func List(b *lease.Book, tenant string) (list []Mirror) {
 	return list
 }
 
+// AlarmKind is the kind of all alarms of mirrors.
+const AlarmKind = "mirror"
+
 // Alarms returns what is wrong with the mirrors of a tenant ("" = all).
 func Alarms(b *lease.Book, tenant string) (list []lease.Alarm) {
 	for _, m := range List(b, tenant) {
@@ -97,7 +100,7 @@ func Alarms(b *lease.Book, tenant string) (list []lease.Alarm) {
 				"not running for %v, so free seats are those of its last report: start it, or end it with seatkeeper mirror remove", m.Age.Round(time.Minute))}
 		}
 		for _, key := range slices.Sorted(maps.Keys(m.Problems)) {
-			list = append(list, lease.Alarm{Kind: "mirror", Subject: m.Tenant + "/" + m.Name + "/" + key, Text: "mirror " + m.Name + ": " + m.Problems[key]})
+			list = append(list, lease.Alarm{Kind: AlarmKind, Subject: m.Tenant + "/" + m.Name + "/" + key, Text: "mirror " + m.Name + ": " + m.Problems[key]})
 		}
 	}
 	return list

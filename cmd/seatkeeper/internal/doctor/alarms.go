@@ -8,6 +8,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -32,6 +33,7 @@ var verdicts = map[string]Finding{
 	lease.AlarmCalendar:  {Do: "the runbook, A clock is wrong"},
 	lease.AlarmRestored:  {Do: "wait: seats that were granted before may still be in use"},
 	lease.AlarmSoftLimit: {Do: "the runbook, Who holds all the seats"},
+	mirrors.AlarmKind:    {Do: "read the log of the mirror, and run seatkeeper mirror check with its config file"},
 	lease.AlarmOverUse:   {Do: "wait until they are returned, or take them back (runbook, Who holds all the seats)"},
 	lease.AlarmGrace:     {Do: renewLicence},
 	lease.AlarmRevoked:   {Do: "wait, or see that the borrower has stopped"},
