@@ -189,6 +189,16 @@ slurm: ## run JOBS=500 jobs for five seats under Slurm, then as many for mirrore
 chart: image ## check chart and compose file by their tools' own code, follow their pages with the image (root)
 	@cd tools/chart && go vet . && go test -count=1 .
 
+# A folder with kube-apiserver and etcd.
+KUBERNETES ?= bin/kubernetes/bin
+
+.PHONY: kubernetes
+kubernetes: $(KUBERNETES) ## send 1,000 pods through the gate on a real API server on loopback (needs micromamba, or KUBERNETES=folder)
+	@go test -vet=off -count=1 -v ./cmd/seatkeeper -run TestPodsTakeTurns -pods 1000 -kubernetes $(abspath $(KUBERNETES))
+
+bin/kubernetes/bin:
+	@micromamba create -y -q -p $(CURDIR)/bin/kubernetes -c conda-forge kubernetes-server=1.34 etcd
+
 .PHONY: image-check
 image-check: ## build the image twice, and run it in an otherwise empty root (root)
 	@cd tools/image && go vet . && go test -count=1 .

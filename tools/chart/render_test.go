@@ -30,6 +30,7 @@ type rendered struct {
 	account  *corev1.ServiceAccount
 	monitor  *serviceMonitor // nil: none
 	notes    string
+	gate     string
 }
 
 // serviceMonitor is what the chart uses of the Prometheus operator's type.
@@ -84,6 +85,10 @@ func render(values string) (*rendered, error) {
 	}
 	r := &rendered{services: map[string]*corev1.Service{}}
 	for name, text := range files {
+		if path.Base(name) == "gate.yaml" {
+			r.gate = text
+			continue
+		}
 		if path.Base(name) == "NOTES.txt" {
 			r.notes = text
 			continue

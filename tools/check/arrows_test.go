@@ -114,6 +114,8 @@ var commands = map[string][]string{
 	"doctor":   {"files", "config", "certs", "cli", "admin"},
 	"top":      {"files", "config", "cli", "admin"},
 	"mirror":   {"files", "config", "cli", "seats"},
+	"gate":     {"files", "cli", "seats"},
+	"kubetest": {"cli"},
 	"dev":      {"files", "config", "cli", "server"},
 	"consumer": nil,
 }

@@ -87,6 +87,25 @@ serviceMonitor:
   # the default is that of the nodes, with which Prometheus could pass for a node.
   certSecret: ""
 
+# Holds pods back until their seats are booked: docs/schedulers.md, "Kubernetes".
+gate:
+  enabled: false
+  # Of this Kubernetes cluster; no other one that uses the tenant may have it.
+  name: ""
+  # Where the gate may list, watch and patch pods; empty: everywhere.
+  namespaces: []
+  tenant: default
+  # Secret with an operator's token under the key "token".
+  tokenSecret: ""
+  # Secret with tls.crt and tls.key, if clients must show a certificate.
+  certSecret: ""
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
+    limits:
+      memory: 256Mi
+
 serviceAccount:
   annotations: {}
 podAnnotations: {}

@@ -17,6 +17,12 @@ app.kubernetes.io/name: {{ .Chart.Name }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* Another name than that of the nodes, which services and policies select. */}}
+{{- define "seatkeeper.gateSelector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}-gate
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
 {{- define "seatkeeper.labels" -}}
 {{ include "seatkeeper.selector" . }}
 app.kubernetes.io/version: {{ .Values.image.tag | default .Chart.AppVersion | quote }}

@@ -26,6 +26,11 @@ spec:
       {{- with .Values.networkPolicy.clients }}
       from:
         {{- toYaml . | nindent 8 }}
+        {{- if dig "gate" "enabled" false $.Values.AsMap }}
+        - podSelector:
+            matchLabels:
+              {{- include "seatkeeper.gateSelector" $ | nindent 14 }}
+        {{- end }}
       {{- end }}
   egress:
     - to:

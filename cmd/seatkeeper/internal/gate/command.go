@@ -1,0 +1,123 @@
+package gate
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"net/http"
+	"net/url"
+	"os/signal"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
+	// maxCABytes is enough for the bundle of a whole system.
+	maxCABytes = 1 << 20
+)
+
+// nameForm leaves space for a namespace and a UID in the id of a booking.
+var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
+
+type options struct {
+	name, server, tokenFile, caFile string
+	namespaces                      []string
+}
+
+// Command is seatkeeper gate.
+func Command(a *cli.App) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{
+		Use:   "kubernetes",
+		Short: "Lift the scheduling gates of pods when their seats are booked",
+		Long: `Watches pods that have the scheduling gate seatkeeper.dev/seats and an annotation of the same
+name, such as "cad=2,solver". It queues them, lifts the gate when the seats are booked, and
+returns the seats when the pod ends. Bookings stay when the gate stops.
+
+It needs an operator's token, and the right to list, watch and patch pods. In a pod it uses
+the service account. See docs/schedulers.md.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), a) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; no other one of the tenant may have it")
+	f.StringSliceVar(&o.namespaces, "namespace", nil, "namespaces to serve, comma separated (default all)")
+	f.StringVar(&o.server, "server", "", "URL of the API server, outside a pod")
+	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the token for the API server")
+	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file of the API server")
+	parent := &cobra.Command{
+		Use:   "gate",
+		Short: "Hold jobs back until their seats are there",
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	parent.AddCommand(cmd)
+	return parent
+}
+
+func (o options) run(ctx context.Context, a *cli.App) error {
+	if !nameForm.MatchString(o.name) { // no default: gates of one name cancel each other's bookings
+		return cli.Usagef("--name %q: name this Kubernetes cluster with 1 to 20 small letters, digits and -", o.name)
+	}
+	kube, err := o.apiServer(a)
+	if err != nil {
+		return err
+	}
+	conn, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, stop := signal.NotifyContext(ctx, cli.StopSignals...)
+	defer stop()
+	log := seats.Logger(a)
+	log.Info("started", "server", kube.server, "cluster", a.Cfg.Client.Addr)
+	if len(o.namespaces) == 0 {
+		o.namespaces = []string{""}
+	}
+	gates, ctx := errgroup.WithContext(ctx)
+	for _, namespace := range o.namespaces {
+		g := &gate{kube: kube, queue: conn.Client.Queue(), log: log, name: o.name, namespace: namespace, tenant: cmp.Or(conn.Client.Tenant(), lease.DefaultTenant)}
+		gates.Go(func() error { return g.run(ctx) })
+	}
+	if err = gates.Wait(); statusOf(err) != 0 {
+		return cli.Exitf(cli.ExitNotAllowed, "%w; let the gate list, watch and patch pods", err)
+	}
+	return cli.APIError(err)
+}
+
+func (o options) apiServer(a *cli.App) (*kubernetes, error) {
+	if host, _ := a.LookupEnv("KUBERNETES_SERVICE_HOST"); o.server == "" && host != "" {
+		port, _ := a.LookupEnv("KUBERNETES_SERVICE_PORT")
+		o.server = "https://" + net.JoinHostPort(host, cmp.Or(port, "443"))
+		o.tokenFile, o.caFile = cmp.Or(o.tokenFile, serviceAccount+"token"), cmp.Or(o.caFile, serviceAccount+"ca.crt")
+	}
+	if u, err := url.Parse(o.server); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
+		return nil, cli.Usagef("--server %q: outside a pod, give the URL of the API server or of kubectl proxy", o.server)
+	}
+	// Pings find a watch whose connection has died without a word.
+	transport := &http.Transport{ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 30 * time.Second}}
+	if o.caFile != "" {
+		pem, err := files.ReadLimited(o.caFile, maxCABytes)
+		if err != nil {
+			return nil, cli.Exitf(cli.ExitConfig, "--server-cacert %s: %s", o.caFile, files.Message(err))
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, cli.Exitf(cli.ExitConfig, "--server-cacert %s: want a certificate in PEM form", o.caFile)
+		}
+	}
+	return &kubernetes{http: &http.Client{Transport: transport}, server: strings.TrimSuffix(o.server, "/"), tokenFile: o.tokenFile}, nil
+}

@@ -1,0 +1,239 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+	"github.com/seatkeeper/seatkeeper/rpc/rpctest"
+)
+
+// world is a cluster with two seats of cad, and an API server.
+type world struct {
+	*rpctest.Cluster
+	*kubetest.Client
+	t *testing.T
+}
+
+func bubble(t *testing.T, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		port, server := pipes{make(chan net.Conn), t.Context()}, &http.Server{Handler: kubetest.NewFake()}
+		go func() { _ = server.Serve(port) }()
+		t.Cleanup(func() { _ = server.Close() })
+		transport := &http.Transport{DialContext: port.dial}
+		w := &world{rpctest.Start(t), &kubetest.Client{T: t, URL: "http://kubernetes.invalid", HTTP: &http.Client{Transport: transport}}, t}
+		w.License("cad", 2)
+		test(t, w)
+	})
+}
+
+// pipes is a port in memory. With bufconn, a deadline that net/http has taken back may still strike.
+type pipes struct {
+	conns chan net.Conn
+	test  context.Context
+}
+
+func (pipes) Addr() net.Addr { return &net.UnixAddr{} }
+func (pipes) Close() error   { return nil }
+
+func (p pipes) Accept() (net.Conn, error) {
+	select {
+	case conn := <-p.conns:
+		return conn, nil
+	case <-p.test.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
+	near, far := net.Pipe()
+	select {
+	case p.conns <- far:
+		return near, nil
+	case <-p.test.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// mortal passes a gate's calls on to both sides, and kills it before it hears the answer to the last.
+type mortal struct {
+	grpc.ClientConnInterface
+	transport http.RoundTripper
+	calls     atomic.Int64
+	kill      func()
+}
+
+func (m *mortal) count() {
+	if m.calls.Add(-1) == 0 {
+		m.kill()
+	}
+}
+
+func (m *mortal) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
+	defer m.count()
+	return m.ClientConnInterface.Invoke(ctx, method, args, reply)
+}
+
+func (m *mortal) RoundTrip(r *http.Request) (*http.Response, error) {
+	defer m.count()
+	return m.transport.RoundTrip(r)
+}
+
+const immortal = 0
+
+// start runs a gate for so many calls. life ends with it.
+func (w *world) start(calls int) (life context.Context, left *atomic.Int64) {
+	life, kill := context.WithCancel(w.t.Context())
+	m := &mortal{ClientConnInterface: w.Cluster.Client(), transport: w.HTTP.Transport, kill: kill}
+	m.calls.Store(int64(calls))
+	g := &gate{kube: &kubernetes{http: &http.Client{Transport: m}, server: w.URL}, queue: pb.NewQueueClient(m),
+		log: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), name: "prod", tenant: lease.DefaultTenant}
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := g.run(life); err != nil {
+			w.t.Error(err)
+		}
+	})
+	w.t.Cleanup(running.Wait)
+	return life, &m.calls
+}
+
+// ungated lists the live pods without a gate a second from now, and checks that each has its booking.
+func (w *world) ungated() (names []string) {
+	w.t.Helper()
+	time.Sleep(time.Second)
+	synctest.Wait()
+	booked := map[string]bool{}
+	w.Read(func(b *lease.Book) {
+		for _, x := range b.ListBookings("", 100) {
+			booked[x.ID] = x.Remaining > term-extendEvery-time.Minute
+		}
+	})
+	for _, p := range w.List() {
+		if p.MayRun() {
+			if names = append(names, p.Metadata.Name); !booked[p.Metadata.Annotations[bookingKey]] {
+				w.t.Fatalf("%s runs without a lasting booking", p.Metadata.Name)
+			}
+		}
+	}
+	return names
+}
+
+func (w *world) want(ungated string, bookings, places int) {
+	w.t.Helper()
+	got, booked, queued := strings.Join(w.ungated(), " "), 0, 0
+	w.Read(func(b *lease.Book) { booked, queued = b.BookingCounts(), b.QueueCounts() })
+	if got != ungated || booked != bookings || queued != places {
+		w.t.Errorf("[%s] run, %d bookings, %d places; want [%s], %d, %d", got, booked, queued, ungated, bookings, places)
+	}
+}
+
+func TestAGateKilledAfterAnyCallDoublesAndKeepsNothing(t *testing.T) {
+	for calls, killed := 1, true; killed && !t.Failed(); calls++ {
+		bubble(t, func(t *testing.T, w *world) {
+			for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
+				w.Create(name, "cad")
+			}
+			life, left := w.start(calls)
+			w.ungated()
+			w.Finish("a", "Succeeded")
+			w.Delete("d")
+			w.ungated()
+			w.Delete("b")
+			w.Create("b", "cad") // another pod of the same name
+			w.ungated()
+			killed = life.Err() != nil
+			left.Store(immortal) // if it has got so far, two gates run from here on
+			w.start(immortal)
+			w.want("c e", 2, 2)
+			for _, name := range []string{"c", "e", "f", "b"} {
+				w.Finish(name, "Failed")
+			}
+			if w.want("", 0, 0); t.Failed() || !killed {
+				t.Logf("after call %d", calls)
+			}
+		})
+	}
+}
+
+func TestProgramsUseThePodsSeatsAndLoseThemWithIt(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.Create("a", " cad:1.0 = 2 ")
+		w.Create("b", "cad=2")
+		w.start(immortal)
+		time.Sleep(extendEvery + 2*time.Minute)
+		w.want("a", 1, 1)
+		if r := w.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: []lease.Item{{Feature: "cad", Count: 2}},
+			Booking: w.List()[0].Metadata.Annotations[bookingKey]}); r.Refusal != nil {
+			t.Fatal(r.Refusal)
+		}
+		w.Patch("a", `{"metadata":{"deletionTimestamp":"2030-01-01T00:00:00Z"},"spec":{"nodeName":"n1"}}`)
+		w.want("a", 1, 1)
+		w.Delete("a")
+		w.want("b", 1, 0)
+	})
+}
+
+func TestPodsShareTheQueueWithOthers(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		const other = "k8s:prod-2:default:1"
+		w.Apply(lease.MakeBooking{ID: other, Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour})
+		w.License("mesh", 1)
+		for i := range maxPlaces + 5 {
+			w.Create(fmt.Sprintf("p%03d", i), "cad")
+		}
+		w.Create("z", "mesh")
+		w.start(immortal)
+		w.want("z", 2, maxPlaces)
+		w.Apply(lease.CancelBooking{ID: other})
+		w.want("p000 p001 z", 3, maxPlaces)
+	})
+}
+
+func TestAPodThatCannotBeServedSaysWhyAndHoldsNobodyUp(t *testing.T) {
+	for seats, why := range map[string]string{"": "write FEATURE", "cad=0": "write FEATURE", "cad=two": "write FEATURE",
+		"cad=3": "too_many_requested", "cad,cad": "twice", "cda": "no_feature"} {
+		bubble(t, func(t *testing.T, w *world) {
+			w.Create("a", seats)
+			w.Create("b", "cad")
+			w.start(immortal)
+			w.want("b", 1, 0)
+			if got := w.List()[0].Metadata.Annotations[refusedKey]; !strings.Contains(got, why) {
+				t.Errorf("%q: %q, want %q", seats, got, why)
+			}
+			w.Patch("a", `{"metadata":{"annotations":{"seatkeeper.dev/seats":"cad=2"}}}`)
+			w.want("b", 1, 1)
+			if got := w.List()[0].Metadata.Annotations[refusedKey]; got != "" {
+				t.Errorf("still refused: %s", got)
+			}
+			w.Patch("a", `{"metadata":{"annotations":{"seatkeeper.dev/seats":"cad=1"}}}`)
+			w.want("a b", 2, 0)
+		})
+	}
+}
+
+func TestOtherGatesGoFirstAndAPodWithoutOneIsCounted(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world) {
+		w.Create("a", "cad")
+		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"},{"name":"example.com/quota"}]}}`)
+		w.Create("b", "cad")
+		w.Patch("b", `{"spec":{"schedulingGates":null}}`)
+		w.start(immortal)
+		w.want("b", 1, 0)
+		w.Patch("a", `{"spec":{"schedulingGates":[{"name":"seatkeeper.dev/seats"}]}}`)
+		w.want("a b", 2, 0)
+	})
+}

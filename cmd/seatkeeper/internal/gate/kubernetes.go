@@ -1,0 +1,164 @@
+package gate
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+)
+
+const (
+	// requestTimeout is what an API server allows itself for one request.
+	requestTimeout = time.Minute
+	// watchTime is how long changes are followed before all is listed again.
+	watchTime = 10 * time.Minute
+	// unfinished leaves out the pods of past jobs. A watch reports one that finishes as deleted.
+	unfinished = "status.phase!=Succeeded,status.phase!=Failed"
+)
+
+// kubernetes is the three calls that the gate makes to an API server.
+type kubernetes struct {
+	http   *http.Client
+	server string
+	// tokenFile is read for each request, because the kubelet replaces the token. Empty: none.
+	tokenFile string
+}
+
+// statusError is a refusal of the API server.
+type statusError struct {
+	Code    int
+	Message string
+}
+
+func (e *statusError) Error() string {
+	return fmt.Sprintf("Kubernetes answers %d: %s", e.Code, e.Message)
+}
+
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.Code
+	}
+	return 0
+}
+
+func podsPath(namespace string) string {
+	if namespace == "" {
+		return "/api/v1/pods"
+	}
+	return "/api/v1/namespaces/" + url.PathEscape(namespace) + "/pods"
+}
+
+func (k *kubernetes) send(ctx context.Context, method, path string, patch []byte) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, method, k.server+path, bytes.NewReader(patch))
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("User-Agent", "seatkeeper-gate")
+	if patch != nil {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	if k.tokenFile != "" {
+		token, err := files.ReadLimited(k.tokenFile, files.MaxStateBytes)
+		if err != nil {
+			return nil, err
+		}
+		req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	}
+	resp, err := k.http.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode == http.StatusOK {
+		return resp.Body, nil
+	}
+	defer resp.Body.Close()
+	refusal := &statusError{resp.StatusCode, http.StatusText(resp.StatusCode)}
+	_ = json.NewDecoder(io.LimitReader(resp.Body, files.MaxStateBytes)).Decode(refusal) // a proxy sends no JSON
+	return nil, refusal
+}
+
+func (k *kubernetes) call(ctx context.Context, method, path string, patch []byte, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	body, err := k.send(ctx, method, path, patch)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	err = json.NewDecoder(body).Decode(answer)
+	_, _ = io.Copy(io.Discard, body) // or HTTP/1 would not use the connection again
+	return err
+}
+
+// list visits the pods as they are now, and returns the version from which to watch.
+func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod)) (version string, err error) {
+	for query := (url.Values{"fieldSelector": {unfinished}, "limit": {"500"}}); ; {
+		var page struct {
+			Kind     string
+			Metadata struct{ ResourceVersion, Continue string }
+			Items    []pod
+		}
+		if err := k.call(ctx, http.MethodGet, podsPath(namespace)+"?"+query.Encode(), nil, &page); err != nil {
+			return "", err
+		}
+		if page.Kind != "PodList" { // it would pass for an empty one, and all seats be returned
+			return "", fmt.Errorf("%s sends no list of pods: check --server", k.server)
+		}
+		for _, p := range page.Items {
+			visit(&p)
+		}
+		if page.Metadata.Continue == "" {
+			return page.Metadata.ResourceVersion, nil
+		}
+		query.Set("continue", page.Metadata.Continue)
+	}
+}
+
+// change is one event of a watch.
+type change struct {
+	Type   string
+	Object pod
+}
+
+// watch sends the changes since a version, until the server ends it.
+func (k *kubernetes) watch(ctx context.Context, namespace, version string, to chan<- *change) error {
+	ctx, cancel := context.WithTimeout(ctx, watchTime+requestTimeout)
+	defer cancel()
+	query := url.Values{"fieldSelector": {unfinished}, "watch": {"true"}, "resourceVersion": {version}, "timeoutSeconds": {fmt.Sprint(watchTime.Seconds())}}
+	body, err := k.send(ctx, http.MethodGet, podsPath(namespace)+"?"+query.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	for stream := json.NewDecoder(body); ; {
+		var c change
+		if err := stream.Decode(&c); errors.Is(err, io.EOF) || c.Type == "ERROR" { // the version is too old
+			return nil
+		} else if err != nil {
+			return err
+		}
+		select {
+		case to <- &c:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// fields is an object of a JSON merge patch, in which nil removes a field.
+type fields = map[string]any
+
+// patch fails with a conflict if the pod has changed, or is another one of the same name.
+func (k *kubernetes) patch(ctx context.Context, p *pod, annotations, spec fields) (patched *pod, err error) {
+	body, _ := json.Marshal(fields{"metadata": fields{"resourceVersion": p.Metadata.ResourceVersion, "annotations": annotations}, "spec": spec}) // of strings
+	patched = &pod{}
+	return patched, k.call(ctx, http.MethodPatch, podsPath(p.Metadata.Namespace)+"/"+url.PathEscape(p.Metadata.Name), body, patched)
+}

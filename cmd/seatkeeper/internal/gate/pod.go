@@ -1,0 +1,70 @@
+package gate
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+const (
+	// seatsKey names the scheduling gate, and the annotation that says which seats a pod needs.
+	seatsKey = "seatkeeper.dev/seats"
+	// The gate writes these two annotations.
+	bookingKey = "seatkeeper.dev/booking"
+	refusedKey = "seatkeeper.dev/refused"
+)
+
+// pod is what the gate reads of one.
+type pod struct {
+	Metadata struct {
+		Namespace, Name, UID, ResourceVersion string
+		CreationTimestamp, DeletionTimestamp  string
+		Annotations                           map[string]string
+	}
+	Spec struct {
+		NodeName        string
+		SchedulingGates []schedulingGate
+	}
+	Status struct{ Phase string }
+}
+
+type schedulingGate struct{ Name string }
+
+func (p *pod) String() string { return p.Metadata.Namespace + "/" + p.Metadata.Name }
+
+func (p *pod) gated() bool { return slices.Contains(p.Spec.SchedulingGates, schedulingGate{seatsKey}) }
+
+// heldByOthers is true while seats would lie idle behind another controller's gate.
+func (p *pod) heldByOthers() bool {
+	return slices.ContainsFunc(p.Spec.SchedulingGates, func(g schedulingGate) bool { return g.Name != seatsKey })
+}
+
+func (p *pod) needsSeats() bool { return p.gated() || p.Metadata.Annotations[seatsKey] != "" }
+
+// ended is false for a pod that is being deleted from a node: its programs may still run.
+func (p *pod) ended() bool {
+	return p.Status.Phase == "Succeeded" || p.Status.Phase == "Failed" || p.Metadata.DeletionTimestamp != "" && p.Spec.NodeName == ""
+}
+
+// items reads "cad=2, solver:2026.0".
+func (p *pod) items() (items []*pb.Item, err error) {
+	for part := range strings.SplitSeq(p.Metadata.Annotations[seatsKey], ",") {
+		name, count, counted := strings.Cut(part, "=")
+		n := 1
+		if counted {
+			n, err = strconv.Atoi(strings.TrimSpace(count))
+		}
+		feature, version := lease.SplitItem(strings.TrimSpace(name))
+		if err != nil || n < 1 || n > lease.MaxCount || feature == "" {
+			return nil, fmt.Errorf("annotation %s: %.60q: write FEATURE[:VERSION][=COUNT], and a comma between two", seatsKey, part)
+		}
+		if items = append(items, &pb.Item{Feature: feature, Version: version, Count: int32(n)}); len(items) > lease.MaxItems {
+			return nil, fmt.Errorf("annotation %s: name %d features at most", seatsKey, lease.MaxItems)
+		}
+	}
+	return items, nil
+}

@@ -1,0 +1,131 @@
+{{- /* With --reuse-values an older release has no key gate. */}}
+{{- if dig "gate" "enabled" false .Values.AsMap }}
+{{- $name := printf "%s-gate" (include "seatkeeper.name" .) }}
+{{- if and .Values.acl.required (not .Values.gate.tokenSecret) }}
+{{- fail "gate.tokenSecret: name a Secret with an operator's token under the key token" }}
+{{- end }}
+{{- if and .Values.tls.enabled (eq .Values.tls.clientCerts "required") (not .Values.gate.certSecret) }}
+{{- fail "gate.certSecret: name a Secret with a client certificate, since tls.clientCerts is required" }}
+{{- end }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "seatkeeper.gateSelector" . | nindent 4 }}
+{{- range $namespace := .Values.gate.namespaces | default (list "") }}
+{{- $kind := empty $namespace | ternary "ClusterRole" "Role" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}
+metadata:
+  name: {{ $name }}-{{ $.Release.Namespace }}
+  {{- with $namespace }}
+  namespace: {{ quote . }}
+  {{- end }}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch, patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: {{ $kind }}Binding
+metadata:
+  name: {{ $name }}-{{ $.Release.Namespace }}
+  {{- with $namespace }}
+  namespace: {{ quote . }}
+  {{- end }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: {{ $kind }}
+  name: {{ $name }}-{{ $.Release.Namespace }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ $name }}
+    namespace: {{ quote $.Release.Namespace }}
+{{- end }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "seatkeeper.gateSelector" . | nindent 4 }}
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      {{- include "seatkeeper.gateSelector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "seatkeeper.gateSelector" . | nindent 8 }}
+    spec:
+      serviceAccountName: {{ $name }}
+      enableServiceLinks: false
+      {{- range $key, $value := pick .Values "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" }}
+      {{- with $value }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: gate
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - gate
+            - kubernetes
+            - --name={{ required "gate.name: name this Kubernetes cluster" .Values.gate.name }}
+            - --addr={{ ternary "https" "http" .Values.tls.enabled }}://{{ include "seatkeeper.name" . }}.{{ .Release.Namespace }}.svc:7800
+            - {{ printf "--tenant=%s" .Values.gate.tenant | quote }}
+            {{- range .Values.gate.namespaces }}
+            - --namespace={{ . }}
+            {{- end }}
+            {{- if .Values.tls.enabled }}
+            - --cacert=/etc/seatkeeper/gate/ca.crt
+            {{- end }}
+            {{- if .Values.gate.certSecret }}
+            - --client-cert=/etc/seatkeeper/gate/tls.crt
+            - --client-key=/etc/seatkeeper/gate/tls.key
+            {{- end }}
+          env:
+            - {name: SEATKEEPER_LOG_FORMAT, value: json}
+            {{- if .Values.gate.tokenSecret }}
+            - {name: SEATKEEPER_TOKEN_FILE, value: /etc/seatkeeper/gate/token}
+            {{- end }}
+          resources:
+            {{- toYaml .Values.gate.resources | nindent 12 }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - {name: secrets, mountPath: /etc/seatkeeper/gate, readOnly: true}
+      volumes:
+        - name: secrets
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- if .Values.tls.enabled }}
+              # Not the nodes' key.
+              - secret:
+                  name: {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "seatkeeper.name" .)) }}
+                  items: [{key: ca.crt, path: ca.crt}]
+              {{- end }}
+              {{- with .Values.gate.tokenSecret }}
+              - secret:
+                  name: {{ quote . }}
+                  items: [{key: token, path: token}]
+              {{- end }}
+              {{- with .Values.gate.certSecret }}
+              - secret:
+                  name: {{ quote . }}
+                  items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+              {{- end }}
+{{- end }}
