@@ -60,6 +60,7 @@ func openBrowser(t *testing.T) *page {
 	if err := chromedp.Listen(ctx, p.hear); err != nil {
 		t.Fatal(err)
 	}
+	p.inZone("UTC")
 	t.Cleanup(func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -107,7 +108,7 @@ func (p *page) ofTheDead(e *log.Entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at, err := url.Parse(e.URL)
-	return err == nil && p.dead != "" && at.Host == p.dead && (at.Path == "/ui/events" || strings.HasPrefix(at.Path, "/v1/")) &&
+	return err == nil && p.dead != "" && at.Host == p.dead && (at.Path == "/ui/events" || at.Path == "/ui/icon.svg" || strings.HasPrefix(at.Path, "/v1/")) &&
 		e.Source == log.EntrySourceNetwork && strings.HasPrefix(e.Text, "Failed to load resource: net::ERR_")
 }
 
@@ -140,7 +141,9 @@ func eval[T any](p *page, expression string) T {
 
 // shown is the text of the page, as far as it can be had.
 func (p *page) shown() string {
-	text, _ := chromedp.Run(p.ctx, chromedp.Evaluate[string](`document.body.innerText`))
+	ctx, cancel := context.WithTimeout(p.ctx, patience)
+	defer cancel()
+	text, _ := chromedp.Run(ctx, chromedp.Evaluate[string](`document.body.innerText`))
 	return text
 }
 
@@ -174,11 +177,7 @@ func (p *page) look(width, height int64, dark bool) {
 		scheme = "dark"
 	}
 	p.do(chromedp.EmulateViewport(width, height))
-	_, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
-		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	p.emulate(emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
 }
 
 // screenshot keeps what the page looks like when SEATKEEPER_SCREENSHOTS names a folder.

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -18,22 +19,28 @@ import (
 // openPage serves the dashboard over an API that gives these answers, and returns its address.
 func openPage(t *testing.T, answers map[string]proto.Message) string {
 	t.Helper()
+	server := httptest.NewServer(cannedAPI(t, answers))
+	t.Cleanup(server.Close)
+	return server.URL + console.Path
+}
+
+// cannedAPI serves the dashboard, these answers, and empty ones for what else it asks.
+func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
+	t.Helper()
+	all := map[string]proto.Message{"/v1/whoami": &pb.WhoAmIResponse{}, "/v1/notes": &pb.NoteListResponse{}, "/v1/tenants": &pb.TenantListResponse{},
+		"/v1/denials": &pb.DenialsResponse{}, "/v1/usage/concurrency": &pb.ConcurrencyResponse{},
+		"/v1/queue": &pb.QueueListResponse{}, "/v1/bookings": &pb.BookingListResponse{}}
+	maps.Copy(all, answers)
 	api := http.NewServeMux()
-	for path, answer := range answers {
+	for path, answer := range all {
 		data, err := cli.APIJSON.Marshal(answer)
 		if err != nil {
 			t.Fatal(err)
 		}
 		api.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(data) })
 	}
-	stopping := make(chan struct{})
-	api.Handle(console.Path, console.New(api, stopping))
-	server := httptest.NewServer(api)
-	t.Cleanup(func() {
-		close(stopping)
-		server.Close()
-	})
-	return server.URL + console.Path
+	api.Handle(console.Path, console.New(api, t.Context().Done()))
+	return api
 }
 
 // What a kill comes to is said before it: a borrowed seat stays in use, a shared one is taken from all.
@@ -42,7 +49,7 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 	t.Parallel()
 	p := openBrowser(t)
 	lent, shared := entry(1, "cad", "kim", "laptop", 1), entry(2, "cad", "ann", "ws1", 1)
-	lent.State, lent.Until = "borrowed", proto.String("2026-12-28T12:00:00Z")
+	lent.State, lent.Until = "borrowed", proto.String("2126-12-28T12:00:00Z")
 	shared.Sharers = 2
 	revoked := proto.CloneOf(lent)
 	revoked.State = "quarantined"
@@ -50,7 +57,6 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader"}}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{lent, shared}},
 		"/v1/kill":   &pb.KillResponse{Killed: []*pb.LeaseEntry{revoked}},
-		"/v1/whoami": &pb.WhoAmIResponse{},
 	})
 	defer p.leave()
 	p.do(chromedp.Navigate(ui + "#allocations"))
@@ -58,9 +64,10 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.see("#kill", "3 sessions share this seat, and all lose it. The seat is free at once")
 	p.do(chromedp.Click("//button[text()='Keep it']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill", "It stays in use until 2026-12-28")
+	p.see("#kill", "It stays in use until 2126-12-28")
 	p.confirmKill()
-	p.waitFor("no word of a seat taken back", `document.getElementById('said').textContent.startsWith('Revoked: cad of kim stays in use until 2026-12-28')`)
+	p.waitFor("no word of a seat taken back", `document.getElementById('said').textContent.startsWith('Revoked: cad of kim stays in use until 2126-12-28')`)
+	p.waitFor("the same for eyes", `document.getElementById('said').offsetWidth > 100`)
 }
 
 // Two tenants have a feature of the same name. Whose it is stands wherever both are shown.
@@ -73,28 +80,27 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	ui := openPage(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T00:00:00Z", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader", Address: "127.0.0.1:1"}},
 			Pools: []*pb.PoolStatus{
-				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Expiry: "2027-01-01T08:00:00Z", Tz: "-08:00"},
+				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Ends: []*pb.PoolEnd{{Seats: 1, At: "2027-01-01T08:00:00Z", Tz: "-08:00"}}},
 				{Tenant: "default", Feature: "cad", Version: "1.0", Total: 1, InUse: 1},
 				{Tenant: "default", Feature: "mesh", Version: "1.0", Total: 2, Reserved: 2},
 				{Tenant: "default", Feature: "solver", Version: "1.0", Total: 2, Reserved: 2, ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "ann", Seats: 2}}},
 			}},
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{mine, theirs}},
-		"/v1/whoami": &pb.WhoAmIResponse{},
 	})
 	defer p.leave()
 	p.look(1440, 900, false)
 
 	p.do(chromedp.Navigate(ui))
 	for text, to := range map[string]string{
-		"cad of tenant acme: no seat is free":                          "#allocations?feature=cad&tenant=acme",
-		"cad of tenant default: no seat is free":                       "#allocations?feature=cad&tenant=default",
-		"cad 1.0 of tenant acme: licence ends in 12 days (2026-12-31)": "#licences",
-		"mesh of tenant default: all seats are reserved":               "#waiting",
-		"solver of tenant default: all seats are reserved":             "#policy",
+		"cad of tenant acme: no seat is free":                                   "#allocations?feature=cad&tenant=acme",
+		"cad of tenant default: no seat is free":                                "#allocations?feature=cad&tenant=default",
+		"cad 1.0 of tenant acme: licence ends in 11 days (last day 2026-12-31)": "#licences",
+		"mesh of tenant default: all seats are reserved":                        "#waiting",
+		"solver of tenant default: all seats are reserved":                      "#policy",
 	} {
 		p.see(`.findings a[href="`+to+`"]`, text)
 	}
-	p.see("td.ends", "2026-12-31, in 12 days")
+	p.see("td.ends", "2026-12-31")
 	p.screenshot("tenants-overview")
 
 	p.do(chromedp.Navigate(ui + "#allocations"))

@@ -109,13 +109,9 @@ func TestDashboardInARealBrowser(t *testing.T) {
 		p.see(".tile .value", "17")
 		p.see("#link", "Live")
 		p.see(".tile .value", "No")
-		for _, section := range []string{"overview", "allocations", "waiting", "licences", "cluster", "policy"} {
-			p.do(chromedp.Navigate(ui + "#" + section))
-			p.waitFor("nothing to be read any more", `![...document.querySelectorAll('#main .empty')].some((e) => e.checkVisibility() && e.textContent === 'Reading…')`)
-			p.screenshot(section + "-empty-light")
-			p.look(1360, 900, true)
-			p.screenshot(section + "-empty-dark")
-			p.look(1360, 900, false)
+		for _, section := range sections {
+			p.open(section)
+			p.count(".empty.error", "", 0)
 		}
 		p.do(chromedp.Navigate(ui + "#overview"))
 	})
@@ -146,18 +142,12 @@ func TestDashboardInARealBrowser(t *testing.T) {
 	t.Run("no motion", func(t *testing.T) { p.t = t; testConsoleMotion(t, p) })
 	t.Run("every section", func(t *testing.T) {
 		p.t = t
-		for _, section := range []string{"overview", "allocations", "waiting", "licences", "cluster", "policy"} {
-			p.do(chromedp.Navigate(ui + "#" + section))
-			p.waitFor("the section "+section, `document.querySelector('nav a[aria-current]')?.hash === '#`+section+`'`)
-			p.see("#link", "Live")
-			p.waitFor("nothing to be read any more", `![...document.querySelectorAll('#main .empty')].some((e) => e.checkVisibility() && e.textContent === 'Reading…')`)
+		for _, section := range sections {
+			p.open(section)
 			if n := eval[int](p, `document.querySelectorAll('td img, td script, td b, td i:not(.used, .late, .kept)').length`); n != 0 || eval[bool](p, `'owned' in window`) {
 				t.Errorf("%s: %d elements came out of a name", section, n)
 			}
 			p.namesAll(section, 8) // the links to the sections, at least
-			p.screenshot(section + "-light")
-			p.look(1360, 900, true)
-			p.screenshot(section + "-dark")
 			p.look(1100, 800, false)
 			if cut := eval[string](p, `[...document.querySelectorAll('button.kill, .level, td.ends')].filter((e) => e.checkVisibility()).filter((e) => {
 				const r = e.getBoundingClientRect();
@@ -170,7 +160,6 @@ func TestDashboardInARealBrowser(t *testing.T) {
 			if wide := eval[int](p, `document.documentElement.scrollWidth`); wide > 360 {
 				t.Errorf("%s is %d pixels wide on a screen of 360", section, wide)
 			}
-			p.screenshot(section + "-phone")
 			p.look(1360, 900, false)
 		}
 	})
@@ -230,7 +219,7 @@ func testConsoleKill(t *testing.T, p *page, s *story) {
 	p.see("#kill button.danger", "Take back from user")
 	p.screenshot("kill")
 	p.do(chromedp.KeyEvent(kb.Escape))
-	p.waitFor("the dialog's end", `!document.getElementById('kill').open`)
+	p.waitFor("the dialog's end", `!document.getElementById('kill')?.open`)
 	if n := s.inUse(t, "mesh"); n != 2 {
 		t.Fatalf("after Escape %d seats of mesh are in use, want 2", n)
 	}
@@ -252,8 +241,8 @@ func (p *page) killed() {
 	p.t.Helper()
 	p.waitFor("the dialog's end", `(() => {
 		const [dialog, yes] = [document.getElementById('kill'), document.querySelector('#kill button.danger')];
-		if (dialog.open && !yes.disabled && dialog.querySelector('.error').textContent) yes.click();
-		return !dialog.open;
+		if (dialog?.open && !yes.disabled && dialog.querySelector('.error').textContent) yes.click();
+		return !dialog?.open;
 	})()`)
 }
 
@@ -290,7 +279,7 @@ func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 			t.Errorf("no focus is to be seen on %s", eval[string](p, `document.activeElement.outerHTML.slice(0, 80)`))
 		}
 	}
-	if name := eval[string](p, `document.activeElement.getAttribute('aria-label')`); !strings.Contains(name, "Take solver back from kim on ws9") {
+	if name := eval[string](p, `document.activeElement.getAttribute('aria-label')`); !strings.Contains(name, "Take back solver from kim on ws9") {
 		t.Fatalf("Tab leads to %q, want the button that takes kim's seat back", name)
 	}
 	p.do(chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.ID("kill")))
@@ -332,14 +321,16 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 		return err
 	})
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui+"#waiting"))
-	p.see("tbody tr", "too_many_requested")
-	p.see("tbody tr", "<b>greedy</b>")
 	p.see("[aria-label=Queue] tbody tr", "2 × mesh")
 	p.see("[aria-label=Bookings] tbody tr", "nightly-7")
-	for _, name := range hostile[:4] {
+	for _, name := range []string{hostile[0], hostile[1], hostile[3]} {
 		p.waitFor(name, fmt.Sprintf(`[...document.querySelectorAll('td')].some((e) => e.textContent === %s)`, quoteJS(name)))
 	}
-	p.do(chromedp.Navigate(ui + "#policy"))
+	p.open("denials")
+	p.see("tbody tr", "too_many_requested")
+	p.see("tbody tr", "<b>greedy</b>")
+	p.see("td", hostile[2])
+	p.open("policy")
 	p.see("tbody tr", "user ann")
 	p.see("tbody tr", "<i>bob</i>")
 	p.do(chromedp.Navigate(ui))

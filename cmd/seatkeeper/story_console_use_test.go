@@ -84,9 +84,9 @@ func testConsoleAddresses(t *testing.T, p *page, ui string) {
 	p.do(chromedp.Click("//nav//a[text()='Allocations']"))
 	p.see("tbody tr", "cad")
 	p.do(chromedp.Click("//button[text()='User']"))
-	p.waitFor("the order by user", `(() => { const users = [...document.querySelectorAll('tbody td:nth-child(2)')].map((e) => e.textContent); return users.length > 2 && users.every((u, i) => !i || users[i - 1].localeCompare(u, 'en', { numeric: true }) <= 0); })()`)
+	p.waitFor("the order by user", `(() => { const users = [...document.querySelectorAll('tbody td:nth-child(2)')].map((e) => e.textContent); return users.length > 2 && users.every((u, i) => !i || users[i - 1] <= u); })()`)
 	p.do(chromedp.NavigateBack())
-	p.waitFor("the overview again, as it was", `document.querySelector('nav a[aria-current]')?.hash === '#overview' && document.querySelector('th[aria-sort=descending]')`)
+	p.waitFor("the overview again, as it was", `document.querySelector('nav a[aria-current]')?.text === 'Overview' && document.querySelector('th[aria-sort=descending]')`)
 }
 
 // testConsoleMotion: who wants none gets none.
@@ -249,8 +249,15 @@ func testConsolePages(t *testing.T, p *page) {
 	p.do(chromedp.NavigateBack())
 	p.see(".card .head", "1–50 of 10,000")
 	p.do(chromedp.Click("//button[text()='User']"))
-	p.see(".card .head", "this page sorted")
-	p.do(chromedp.Click("//button[text()='User']"), chromedp.Click("//button[text()='User']"))
+	p.press("User")
+	p.see("tbody tr:first-child", "user-9999") // of all leases, not of the page
+	p.open("allocations?page=3")
+	p.see(".card .head", "101–150 of 10,000")
+	p.look(360, 740, false)
+	p.script(`document.querySelector('.orders select').id = 'order'`)
+	p.fill("order", "-user")
+	p.see("tbody tr:first-child", "user-9999")
+	p.look(1360, 900, false)
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('size'); s.value = '250'; s.dispatchEvent(new Event('change')) })()`))
 	p.see(".card .head", "1–250 of 10,000")
 	p.do(chromedp.Reload())

@@ -101,7 +101,7 @@ func TestColoursAreReadableInBothModes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	light, dark, ok := strings.Cut(string(data), "@media (prefers-color-scheme: dark)")
+	light, dark, ok := strings.Cut(string(data), "@media screen and (prefers-color-scheme: dark)")
 	if !ok {
 		t.Fatal("there is no dark mode")
 	}

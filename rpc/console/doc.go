@@ -22,5 +22,5 @@
 // elements and sets textContent; a Content-Security-Policy with Trusted Types and a test
 // keep it so. There is no build step and no foreign code: what is in assets is what runs.
 //
-// Its clock assumption: none. Times shown come from the API.
+// Its clock assumption: none. Times come from the API and the node's Date header; only the zone is the viewer's.
 package console

@@ -25,8 +25,9 @@ const (
 	lookTimeout = 4 * time.Second
 	// maxViewers bounds the open pages of a node; each is a connection and a goroutine.
 	maxViewers = 64
-	// aliveEvery keeps proxies from closing a stream on which nothing changes.
-	aliveEvery = 15 * time.Second
+	// aliveEvery lets the page notice a dead connection within seconds, and keeps proxies from
+	// closing a stream on which nothing changes.
+	aliveEvery = time.Second
 )
 
 // hub keeps the feeds.
@@ -51,15 +52,12 @@ type frame struct {
 	Stale  bool            `json:"stale"`
 	Status json.RawMessage `json:"status"`
 	Peers  json.RawMessage `json:"peers,omitempty"`
-	// Paths are those of optionalPaths that this viewer can read here.
-	Paths []string `json:"paths"`
+	Who    json.RawMessage `json:"who"`
+	// Calls are those of pageCalls that this viewer may make.
+	Calls []string `json:"calls"`
 	// Self is /v1/sys/health of the node that serves the page.
 	Self json.RawMessage `json:"self,omitempty"`
 }
-
-// optionalPaths are read by sections of the page that a server may not have, or a role not
-// see. The page asks for none that is not named in a frame: a browser reports each refusal.
-var optionalPaths = []string{"/v1/leases", "/v1/licenses", "/v1/queue", "/v1/bookings", "/v1/denials", "/v1/policy", "/v1/usage", "/v1/usage/concurrency", "/v1/borrows"}
 
 // answer is what the API said to one call.
 type answer struct {
@@ -86,37 +84,42 @@ func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "a page of another site cannot watch here", http.StatusForbidden)
 		return
 	}
-	paths := h.paths(r)
-	first, refused := h.look(r.Context(), r, paths)
+	first, refused := h.look(r.Context(), r)
 	if refused != nil {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(refused.code)
 		_, _ = w.Write(refused.body)
 		return
 	}
-	frames, leave, ok := h.join(r, paths)
-	if !ok {
-		w.Header().Set("Retry-After", "10")
-		http.Error(w, fmt.Sprintf("this node has %d dashboards open; close one, or open another node's", maxViewers), http.StatusServiceUnavailable)
-		return
-	}
-	defer leave()
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // of nginx, which else keeps events back
+	if r.URL.Query().Get("once") == "true" {  // a browser that is short of connections
+		_, _ = w.Write(event("frame", first))
+		return
+	}
+	frames, leave, ok := h.join(r)
+	if !ok { // the frame lets the page link to the other nodes
+		_, _ = w.Write(event("full", first))
+		return
+	}
+	defer leave()
 	h.stream(w, r, first, frames)
+}
+
+func event(name string, data []byte) []byte {
+	return fmt.Appendf(nil, "event: %s\ndata: %s\n\n", name, data)
 }
 
 func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frames <-chan []byte) {
 	conn := http.NewResponseController(w)
-	send := func(parts ...[]byte) bool {
-		if _, err := w.Write(bytes.Join(parts, nil)); err != nil {
+	send := func(data []byte) bool {
+		if _, err := w.Write(data); err != nil {
 			return false
 		}
 		return conn.Flush() == nil
 	}
-	event := func(data []byte) bool { return send([]byte("event: frame\ndata: "), data, []byte("\n\n")) }
-	if !event(first) {
+	if !send(event("frame", first)) {
 		return
 	}
 	alive := time.NewTicker(aliveEvery)
@@ -128,7 +131,7 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 			if !ok { // refused: the page finds out why when it comes back
 				return
 			}
-			sent = event(data)
+			sent = send(event("frame", data))
 		case <-alive.C:
 			sent = send([]byte(": alive\n\n"))
 		case <-r.Context().Done():
@@ -144,14 +147,19 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 
 // look asks the API what there is. refused is an answer that no other node would give
 // differently: without a token, or with a wrong tenant.
-func (h *hub) look(ctx context.Context, r *http.Request, paths []string) (data []byte, refused *answer) {
+func (h *hub) look(ctx context.Context, r *http.Request) (data []byte, refused *answer) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	query := url.Values{}
 	if tenant := r.URL.Query().Get("tenant"); tenant != "" {
 		query.Set("tenant", tenant)
 	}
-	f := frame{Paths: paths}
+	who := h.call(ctx, r, "/v1/whoami", nil)
+	var viewer identity
+	if who.code != http.StatusOK || json.Unmarshal(who.body, &viewer) != nil {
+		return nil, &who
+	}
+	f := frame{Who: bytes.TrimSpace(who.body), Calls: viewer.calls()}
 	status := h.call(ctx, r, "/v1/status", query)
 	if status.code >= 500 || status.code == http.StatusTemporaryRedirect {
 		f.Stale = true
@@ -173,25 +181,6 @@ func (h *hub) look(ctx context.Context, r *http.Request, paths []string) (data [
 		return nil, &answer{http.StatusInternalServerError, []byte(err.Error())}
 	}
 	return data, nil
-}
-
-// paths finds out which of optionalPaths answer. One that is there but fails now is there.
-func (h *hub) paths(r *http.Request) []string {
-	ctx, cancel := context.WithTimeout(r.Context(), lookTimeout)
-	defer cancel()
-	there := []string{}
-	for _, path := range optionalPaths {
-		query := url.Values{"page_size": {"1"}}
-		if tenant := r.URL.Query().Get("tenant"); tenant != "" {
-			query.Set("tenant", tenant)
-		}
-		switch h.call(ctx, r, path, query).code {
-		case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotImplemented:
-		default:
-			there = append(there, path)
-		}
-	}
-	return there
 }
 
 // withoutTime takes the wall clock out of the health, which else made each frame new.

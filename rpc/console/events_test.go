@@ -41,8 +41,8 @@ func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, `{"peers":[]}`)
 	case r.URL.Path == "/v1/sys/health":
 		fmt.Fprintf(w, `{"node":"n1","server_time_utc":%d}`, time.Now().Unix())
-	case r.URL.Path == "/v1/denials":
-		fmt.Fprint(w, `{"denials":[]}`)
+	case r.URL.Path == "/v1/whoami":
+		fmt.Fprint(w, `{}`)
 	default:
 		w.WriteHeader(http.StatusNotFound)
 	}
@@ -113,6 +113,16 @@ func (p *pipe) next(t *testing.T) (f frame, ok bool) {
 	return f, false
 }
 
+// drain takes all that was sent and counts the frames in it.
+func (p *pipe) drain() (frames int) {
+	for synctest.Wait(); len(p.chunks) > 0; {
+		if strings.HasPrefix(<-p.chunks, "event: frame") {
+			frames++
+		}
+	}
+	return frames
+}
+
 func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		api := &fakeAPI{leader: true, index: 1}
@@ -123,7 +133,7 @@ func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 			t.Errorf("Content-Type %q", got)
 		}
 		first, _ := p.next(t)
-		if string(first.Status) != `{"raft_index":"1"}` || first.Stale || len(first.Paths) != 1 || first.Paths[0] != "/v1/denials" || string(first.Self) != `{"node":"n1"}` {
+		if string(first.Status) != `{"raft_index":"1"}` || first.Stale || len(first.Calls) != len(pageCalls) || string(first.Self) != `{"node":"n1"}` {
 			t.Errorf("first frame %+v: %s %s", first, first.Status, first.Self)
 		}
 		begun := time.Now()
@@ -137,17 +147,15 @@ func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 			time.Sleep(lookEvery / 10)
 		}
 		time.Sleep(lookEvery)
-		if n := len(p.chunks); n < 2 || n > 3 {
+		if n := p.drain(); n < 2 || n > 3 {
 			t.Errorf("%d frames in three seconds of changes, want one a second", n)
 		}
-		for len(p.chunks) > 0 {
-			<-p.chunks
-		}
 		time.Sleep(10 * lookEvery)
-		if n := len(p.chunks); n != 0 {
+		if n := p.drain(); n != 0 {
 			t.Errorf("%d frames although nothing changed", n)
 		}
 		time.Sleep(aliveEvery)
+		synctest.Wait()
 		if n := len(p.chunks); n == 0 {
 			t.Error("a stream without changes says nothing: proxies would close it")
 		}
@@ -180,13 +188,13 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 		var leaves []context.CancelFunc
 		for range maxViewers {
 			p, leave := watch(t, c)
-			if p.code != http.StatusOK {
+			if !strings.HasPrefix(<-p.chunks, "event: frame") {
 				t.Fatalf("viewer %d: %d", len(leaves), p.code)
 			}
 			leaves = append(leaves, leave)
 		}
-		if p, leave := watch(t, c); p.code != http.StatusServiceUnavailable || p.header.Get("Retry-After") == "" {
-			t.Errorf("one viewer too many: %d", p.code)
+		if p, leave := watch(t, c); !strings.HasPrefix(<-p.chunks, "event: full\ndata: {") {
+			t.Error("one viewer too many is not sent away with a frame")
 		} else {
 			leave()
 		}
@@ -204,7 +212,7 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 		if n := api.lookCount() - before; n != 0 {
 			t.Errorf("%d looks although nobody watches", n)
 		}
-		if p, leave := watch(t, c); p.code != http.StatusOK {
+		if p, leave := watch(t, c); !strings.HasPrefix(<-p.chunks, "event: frame") {
 			t.Errorf("after all left: %d", p.code)
 		} else {
 			leave()

@@ -15,7 +15,7 @@ type feed struct {
 
 // join adds a viewer; frames is closed when the API refuses it from now on. It fails when
 // there are as many viewers as may be.
-func (h *hub) join(r *http.Request, paths []string) (frames <-chan []byte, leave func(), ok bool) {
+func (h *hub) join(r *http.Request) (frames <-chan []byte, leave func(), ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.viewers >= maxViewers {
@@ -29,7 +29,7 @@ func (h *hub) join(r *http.Request, paths []string) (frames <-chan []byte, leave
 		ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
 		f = &feed{viewers: map[chan []byte]struct{}{}, stop: stop}
 		h.feeds[key] = f
-		go h.run(ctx, key, f, r, paths)
+		go h.run(ctx, key, f, r)
 	}
 	ch := make(chan []byte, 1)
 	f.viewers[ch] = struct{}{}
@@ -55,7 +55,7 @@ func (h *hub) end(key viewed, f *feed) {
 }
 
 // run looks again and again until the last viewer has left.
-func (h *hub) run(ctx context.Context, key viewed, f *feed, r *http.Request, paths []string) {
+func (h *hub) run(ctx context.Context, key viewed, f *feed, r *http.Request) {
 	var last []byte
 	pause := time.NewTimer(lookEvery)
 	defer pause.Stop()
@@ -67,7 +67,7 @@ func (h *hub) run(ctx context.Context, key viewed, f *feed, r *http.Request, pat
 			return
 		case <-pause.C:
 		}
-		data, refused := h.look(ctx, r, paths)
+		data, refused := h.look(ctx, r)
 		if ctx.Err() != nil {
 			return
 		}

@@ -1,245 +1,254 @@
-// The page: one stream of frames, one view at a time, chosen by the part after #.
-import { h, say, mark, announce } from './dom.js';
-import { nodeName, hour, minute, span, zone } from './format.js';
-import { get, token, watch } from './api.js';
-import { judge } from './verdict.js';
+// The page: one stream of frames, one section at a time, chosen by the part after #.
+import { h, byId, say, mark, report, READING } from './dom.js';
+import { day, joined, minute, nodeName, zone } from './format.js';
+import { Problem, get, token } from './api.js';
+import { now } from './clock.js';
+import { Stream } from './stream.js';
+import { Link } from './link.js';
 import { History } from './history.js';
+import { Notes } from './notes.js';
+import { judge } from './verdict.js';
+import { offer } from './filters.js';
+import { closeDialogs } from './dialog.js';
+import { copyRows } from './table.js';
 import { overview } from './overview.js';
 import { leases } from './leases.js';
+import { queue } from './queue.js';
+import { denials } from './denials.js';
+import { usage } from './usage.js';
 import { licences } from './licences.js';
+import { policy } from './policy.js';
 import { cluster } from './cluster.js';
-import { waiting, policy } from './more.js';
+import { tokens } from './tokens.js';
 import { signIn, signOut } from './signin.js';
+/** @import { Frame, State } from './stream.js' */
 
-const $ = (id) => document.getElementById(id);
+/**
+ * A View is a section. None is made before the first frame.
+ * @typedef {object} View
+ * @property {HTMLElement[]} parts
+ * @property {(params: URLSearchParams) => void} [show] takes over what the address says
+ * @property {() => void} [update] draws the newest frame
+ * @property {() => unknown} [load] reads what is not in a frame
+ * @property {number} [every] milliseconds between two loads; without it, only on demand
+ */
 
-const DAY = 86400e3;
-const STEP = 300e3; // of the plots
-const RECALL = 300e3; // between two looks at the records
+/** @type {Record<string, {title: string, make(app: App): View}>} */
+const SECTIONS = {
+  overview: { title: 'Overview', make: overview },
+  allocations: { title: 'Allocations', make: leases },
+  waiting: { title: 'Queue', make: queue },
+  denials: { title: 'Denials', make: denials },
+  usage: { title: 'Usage', make: usage },
+  licences: { title: 'Licences', make: licences },
+  policy: { title: 'Policy', make: policy },
+  cluster: { title: 'Cluster', make: cluster },
+  tokens: { title: 'Tokens', make: tokens },
+};
 
-class App {
-  askAgain = 0;
-  frame = null;
-  past = new History();
-  link = 'opening'; // opening, live or lost
-  why = null; // the Problem that the node gave for being lost
-  heard = 0; // when it last sent anything
-  leaderless = 0; // since when no leader answers, as far as this page saw
-  who = null; // what the token may do; null: not known
+export class App {
+  /** @type {Frame | undefined} */
+  #frame;
+  /** @type {Record<string, View>} */
+  #views = {};
+  /** @type {View | undefined} */
+  #view;
+  #section = 'overview';
+  #timer = 0;
+  #links = Object.fromEntries(Object.entries(SECTIONS).map(([name, { title }]) => [name, h('a', { href: `#${name}`, text: title })]));
+  #door = signIn((value) => { token.set(value); location.reload(); });
+  #tenants = /** @type {HTMLSelectElement} */ (byId('tenants'));
+
+  // The tenant chosen in the header; empty: all that the viewer may see.
   tenant = new URLSearchParams(location.search).get('tenant') ?? '';
-  current = null;
-  stop = () => {};
+  link = new Link();
+  past = new History();
+  /** @type {Notes} */
+  notes = new Notes(this);
+  /** @type {import('./verdict.js').Finding[]} */
+  findings = [];
+  #stream = new Stream(this.tenant, {
+    frame: (frame) => this.#take(frame),
+    state: (state, why) => this.#setState(state, why),
+    refused: (why) => ([401, 403].includes(why.status) ? this.#signIn(why) : this.#fail(why)),
+  });
 
-  constructor() {
-    this.views = new Map([
-      ['overview', ['Overview', overview(this)]],
-      ['allocations', ['Allocations', leases(this)]],
-      ['waiting', ['Queue & denials', waiting(this)]],
-      ['licences', ['Licences', licences(this)]],
-      ['cluster', ['Cluster', cluster(this)]],
-      ['policy', ['Policy', policy(this)]],
-    ]);
-    this.links = new Map();
-    for (const [name, [title]] of this.views) {
-      const a = h('a', { href: `#${name}`, text: title });
-      this.links.set(name, a);
-      $('nav').append(a);
-    }
-    window.addEventListener('hashchange', () => this.route());
-    window.addEventListener('popstate', () => { if (location.hash === this.at) this.route(); }); // another page of the same list
-    document.addEventListener('keydown', (e) => this.key(e));
-    document.querySelector('.skip').addEventListener('click', (e) => { e.preventDefault(); $('main').focus(); });
-    $('leave').addEventListener('click', signOut);
-    $('leave').hidden = !token.get();
-    this.door = signIn((value) => { token.set(value); location.reload(); });
-    document.body.append(this.door.el);
-    setInterval(() => this.drawAge(), 1000);
-    this.route();
-    this.drawLink();
-    this.open();
+  start() {
+    byId('nav').append(...Object.values(this.#links));
+    this.#links.tokens.hidden = true;
+    byId('main').append(h('p', { class: 'empty', text: READING }));
+    document.body.append(this.#door.el);
+    window.addEventListener('hashchange', () => this.#route());
+    document.addEventListener('keydown', (e) => this.#key(e));
+    document.addEventListener('copy', copyRows);
+    byId('skip').addEventListener('click', (e) => { e.preventDefault(); byId('main').focus(); });
+    byId('dismiss').addEventListener('click', () => { report(''); byId('main').focus({ preventScroll: true }); });
+    byId('leave').addEventListener('click', signOut);
+    byId('leave').hidden = !token.get();
+    this.#tenants.addEventListener('change', () => this.#chooseTenant(this.#tenants.value));
+    new ResizeObserver(() => this.#fitHeader()).observe(byId('masthead'));
+    this.#stream.start();
   }
 
-  open() {
-    this.stop = watch({
-      path: () => `/ui/events${this.tenant ? `?tenant=${encodeURIComponent(this.tenant)}` : ''}`,
-      frame: (f) => this.take(f),
-      state: (s, why) => {
-        if (s === 'live') this.heard = Date.now();
-        const fresh = s === 'live' && this.link !== s; // after a break the token may be another's
-        if (s === this.link && !why) return;
-        Object.assign(this, { link: s, why });
-        if (fresh) this.identify();
-        this.drawLink();
-        if (this.frame) this.current.update();
-      },
-      refused: (err) => (err.status === 401 || err.status === 403 ? this.signIn(err) : this.fail(err)),
-    });
+  get frame() {
+    if (!this.#frame) throw new Error('there is no frame yet');
+    return this.#frame;
   }
 
-  take(frame) {
-    frame.status.pools ??= [];
-    this.leaderless = frame.stale ? this.leaderless || Date.now() : 0;
-    this.frame = frame;
-    this.remember();
+  get status() { return this.frame.status; }
+
+  // oneTenant is the tenant of what only one can have, such as a policy.
+  get oneTenant() { return this.tenant || this.frame.who.tenant || 'default'; }
+
+  /** may reports whether the viewer's role allows a call. @param {Api.Call} call */
+  may(call) { return this.frame.calls.includes(call); }
+
+  /** notFor says why something is not shown to this viewer. @param {string} what */
+  notFor(what) {
+    const { role } = this.frame.who;
+    const better = this.may('GET /v1/leases') || this.#section === 'tokens' ? 'admin for all tenants' : 'viewer or operator';
+    return `A token of the role ${role} may not see ${what}; sign in with one of the role ${better}.`;
+  }
+
+  /** explain words a failed call, and asks for another token if this one has ended. @param {unknown} err */
+  explain(err) {
+    if (!(err instanceof Problem)) throw err;
+    if (err.status === 401) this.#signIn(err);
+    return err.message;
+  }
+
+  refresh() { this.#view?.load?.(); }
+
+  redraw() {
+    this.#view?.update?.();
+    const wrong = this.findings.filter((f) => f.level !== 'note' && !this.notes.of(f)).length;
+    const count = wrong ? `(${wrong}) ` : '';
+    const prefix = { live: count, opening: count, paused: '', lost: 'No answer: ' }[this.link.state];
+    say(byId('title'), `${prefix}${SECTIONS[this.#section].title} · Seatkeeper`);
+  }
+
+  /**
+   * address keeps what a section shows, for a reload, a link and the menu.
+   * @param {Record<string, string>} params @param {boolean} [step] Back is to return to what was shown before
+   */
+  address(params, step) {
+    const query = new URLSearchParams(Object.entries(params).filter(([, v]) => v));
+    const to = `#${this.#section}${query.size ? `?${query}` : ''}`;
+    history[step ? 'pushState' : 'replaceState'](null, '', to);
+    this.#links[this.#section].href = to;
+  }
+
+  /** @param {Frame} frame */
+  #take(frame) {
+    const first = !this.#frame;
+    const resumed = this.link.state !== 'live';
+    const licensed = this.#frame?.status.pools.length !== frame.status.pools.length;
+    this.#frame = frame;
+    this.link.heard = now();
+    if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
-    this.drawLink();
-    this.current.update();
-    this.title();
+    this.findings = judge(frame);
+    if (first) this.#route();
+    else this.redraw();
+    if (resumed || licensed) this.#offerTenants();
+    if (!resumed) return;
+    if (!first && this.#view?.every) this.refresh();
+    this.#links.tokens.hidden = !this.may('GET /v1/tokens');
+    this.notes.load();
   }
 
-  // identify asks what the viewer may do.
-  async identify() {
-    try {
-      this.who = await get('/v1/whoami');
-      this.drawSource();
-      if (this.frame) this.current.update();
-    } catch { /* the buttons stay: the API has the last word */ }
+  /** @param {State} state @param {Problem} [why] */
+  #setState(state, why) {
+    const changed = state !== this.link.state;
+    this.link.set(state, this.#frame, why?.message);
+    if (changed) this.redraw();
+    if (!this.#frame) return;
+    const { self, who, status } = this.#frame;
+    const tenant = this.tenant || who.tenant;
+    const whose = joined(`cluster ${status.cluster_id || '–'}`, tenant && `tenant ${tenant}`);
+    say(byId('source'), joined(whose, `served by ${nodeName(self?.node)} ${self?.version ?? ''}`,
+      who.enforced && `signed in as ${[who.role, who.user].filter(Boolean).join(', ')}`, `times in ${zone()}`));
+    say(byId('printed'), joined(`${day(this.link.heard)} ${minute(this.link.heard)} ${zone()}`, whose));
   }
 
-  // mayKill says whether a kill can succeed.
-  mayKill() { return !this.who?.enforced || ['operator', 'admin'].includes(this.who.role); }
-
-  // route shows the view that the address names; what was there keeps its place.
-  route() {
+  // route shows the section that the address names; what was there keeps its state.
+  #route() {
+    if (!this.#frame || this.#stream.ended) return;
     const [name, query] = location.hash.slice(1).split('?');
-    const known = this.views.has(name) ? name : 'overview';
-    const [title, view] = this.views.get(known);
-    this.at = location.hash;
-    this.name = title;
-    if (this.current !== view) {
-      const inside = $('main').contains(document.activeElement);
-      this.current?.hide?.();
-      if (this.current) announce(title);
-      this.current = view;
-      $('main').replaceChildren(view.el);
-      if (inside) $('main').focus({ preventScroll: true }); // the link that led here is gone
+    this.#section = Object.hasOwn(SECTIONS, name) ? name : 'overview';
+    const { title, make } = SECTIONS[this.#section];
+    const view = this.#views[this.#section] ??= make(this);
+    if (this.#view !== view) {
+      const main = byId('main');
+      const inside = main.contains(document.activeElement);
+      if (this.#view) say(byId('section'), title);
+      this.#view = view;
+      report('');
+      closeDialogs();
+      main.replaceChildren(h('div', null, h('h1', { class: 'unseen', text: title }), view.parts));
+      if (inside) main.focus({ preventScroll: true }); // the link that led here is gone
       window.scrollTo(0, 0);
     }
-    for (const [n, a] of this.links) mark(a, 'aria-current', n === known ? 'page' : null);
-    this.links.get(known).scrollIntoView({ block: 'nearest', inline: 'center' }); // of a row that a phone cuts off
-    view.show?.(new URLSearchParams(query ?? ''));
-    if (this.frame) view.update();
-    this.title();
+    const current = this.#links[this.#section];
+    for (const a of Object.values(this.#links)) mark(a, 'aria-current', a === current && 'page');
+    if (name === this.#section) current.href = location.hash;
+    this.#fitHeader();
+    view.show?.(new URLSearchParams(query));
+    this.redraw();
+    this.refresh();
+    clearInterval(this.#timer);
+    if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') this.refresh(); }, view.every);
   }
 
-  // address puts what a view shows into the address, so that a reload shows it again; page
-  // is what a step of the history is to remember.
-  address(name, params, page, step) {
-    const q = new URLSearchParams(Object.entries(params).filter(([, v]) => v));
-    const to = `${location.pathname}${location.search}#${name}${q.size ? `?${q}` : ''}`;
-    if (step) history.pushState(page, '', to);
-    else history.replaceState(page ?? null, '', to);
-    this.at = location.hash;
+  // The header grows with its banner, and focus has to stay below it. A phone cuts its menu off.
+  #fitHeader() {
+    document.documentElement.style.setProperty('--masthead', `${byId('masthead').offsetHeight}px`);
+    byId('nav').scrollLeft = this.#links[this.#section].offsetLeft - innerWidth / 3;
   }
 
-  title() {
-    const wrong = this.frame ? judge(this.frame).filter((f) => f.level !== 'note').length : 0;
-    const text = `${this.link === 'lost' ? 'No answer: ' : wrong ? `(${wrong}) ` : ''}${this.name} · Seatkeeper`;
-    if (document.title !== text) document.title = text;
+  async #offerTenants() {
+    if (this.frame.who.tenant) return;
+    // Without a leader there is no list, and the pools name most of them.
+    const listed = this.may('GET /v1/tenants') ? await get('/v1/tenants').catch(() => null) : null;
+    offer(this.#tenants, [...this.status.pools.map((p) => p.tenant), ...listed?.tenants.map((t) => t.name) ?? []], this.tenant);
+    this.#tenants.hidden = [...this.#tenants.options].every((o) => ['', 'default'].includes(o.value));
   }
 
-  key(e) {
-    const typing = e.target.closest?.('input, select, textarea, dialog');
+  /** @param {string} tenant */
+  #chooseTenant(tenant) {
+    this.#tenants.value = this.tenant; // for Back, and for a viewer who stays with an unsaved text
+    location.assign(`${location.pathname}${tenant && `?${new URLSearchParams({ tenant })}`}#${this.#section}`);
+  }
+
+  /** @param {KeyboardEvent} e */
+  #key(e) {
+    const typing = e.target instanceof Element && e.target.closest('input, select, textarea, dialog');
     if (e.key !== '/' || typing || e.ctrlKey || e.metaKey || e.altKey) return;
     e.preventDefault();
-    if (!location.hash.startsWith('#allocations')) location.hash = '#allocations';
-    setTimeout(() => this.views.get('allocations')[1].focus());
+    if (!document.getElementById('search')) {
+      history.pushState(null, '', this.#links.allocations.href);
+      this.#route();
+    }
+    const search = document.getElementById('search');
+    if (search instanceof HTMLInputElement) { search.focus(); search.select(); }
   }
 
-  // drawLink says whether what is shown is what is, and if not, since when.
-  drawLink() {
-    const el = $('link');
-    const lost = this.link === 'lost';
-    const old = lost || Boolean(this.frame?.stale);
-    say(el, lost ? 'Reconnecting' : this.frame ? (this.frame.stale ? 'No leader' : 'Live') : 'Connecting');
-    mark(el, 'data-level', old ? 'bad' : this.frame ? 'ok' : null);
-    mark($('main'), 'data-old', old);
-    const banner = $('banner');
-    banner.hidden = !old;
-    if (lost) this.drawLost($('news'));
-    else if (old) say($('news'), `No leader has answered since ${minute(this.leaderless)}. What is shown is this node’s own state and may be old; no seat can be taken until a majority of nodes is back.`);
-    this.drawAge();
-    this.drawSource();
-    this.title();
+  /** @param {Problem} why */
+  #fail(why) {
+    this.#setState('paused');
+    say(byId('news'), why.message);
+    byId('banner').hidden = false;
   }
 
-  drawLost(el) {
-    const others = (this.frame?.status.nodes ?? []).filter((n) => n.address && n.address !== location.host && n.role !== 'unreachable');
-    const said = this.why ? `${location.host}: ${this.why.message}.` : `${location.host} does not answer.`;
-    const text = `${said} ${this.frame ? `What is shown is as it was at ${minute(this.heard)}. ` : ''}It is tried again by itself.`;
-    if (el.dataset.text === text && el.querySelectorAll('a').length === others.length) return; // an alert is read out at each change
-    el.dataset.text = text;
-    el.replaceChildren(text, ...(others.length ? [` Other nodes${token.get() ? ' (sign in there anew)' : ''}: `,
-      ...others.flatMap((n, i) => [i ? ', ' : '', h('a', { href: this.pageOf(n.address), text: nodeName(n.id) })])] : []));
-  }
-
-  // drawAge counts on; it is not read out.
-  drawAge() {
-    const since = this.link === 'lost' ? this.heard : this.leaderless;
-    say($('age'), since && !$('banner').hidden ? `for ${span(Date.now() - since)}` : '');
-  }
-
-  drawSource() {
-    if (!this.frame) return;
-    const self = this.frame.self;
-    const who = this.who?.enforced ? `signed in as ${[this.who.role, this.who.user].filter(Boolean).join(', ')}` : '';
-    say($('source'), [`cluster ${this.frame.status.cluster_id || '–'}`, `served by ${nodeName(self?.node)} ${self?.version ?? ''}`,
-      this.tenant && `tenant ${this.tenant}`, who, `times in ${zone()}`].filter(Boolean).join(' · '));
-  }
-
-  // has says whether the server answers a path that not every server has, or this viewer may read.
-  has(path) { return Boolean(this.frame?.paths.includes(path)); }
-
-  // notFor says why something is not shown to this viewer.
-  notFor(what) {
-    return this.who?.enforced ? `A token of the role ${this.who.role} may not see ${what}; sign in with one of the role viewer or operator.` : `This server does not tell ${what}.`;
-  }
-
-  fail(err) {
-    say($('news'), err.message);
-    $('banner').hidden = false;
-  }
-
-  signIn(err) {
-    this.stop();
-    this.current?.hide?.();
-    for (const el of [$('main'), $('banner'), $('link'), $('leave'), $('nav')]) el.hidden = true; // nothing that a token showed outlives it
-    say($('source'), '');
-    this.door.open(token.get() ? err.message : '', err.status);
-  }
-
-  // pageOf is the dashboard of another node; addresses come from the members themselves.
-  pageOf(address) {
-    try {
-      const url = new URL(`${location.protocol}//${address}/ui/`);
-      return url.host === address ? url.href + location.search + location.hash : null;
-    } catch { return null; }
-  }
-
-  // day is what is known of a pool's last hours.
-  day(pool) {
-    const alone = this.frame.status.pools.filter((p) => p.feature === pool.feature && p.tenant === pool.tenant).length === 1;
-    return this.past.day(pool, alone);
-  }
-
-  daySource() {
-    if (!this.past.before) return `seen by this page since ${hour(this.past.since)}`;
-    return `${this.past.young ? 'since the cluster began' : 'the last 24 hours'}, ${this.past.complete ? 'by the records of usage' : 'as far as this node has records'}`;
-  }
-
-  // remember asks for the hours before the page was opened, once the API is known to tell.
-  async remember() {
-    if (!this.has('/v1/usage/concurrency') || Date.now() < this.askAgain) return;
-    this.askAgain = Date.now() + RECALL;
-    try {
-      const age = Number(this.frame.status.cluster_time_ms) + STEP;
-      const from = Date.now() - Math.min(DAY, age);
-      const answer = await get('/v1/usage/concurrency', { tenant: this.tenant, from: new Date(from).toISOString().slice(0, 19) + 'Z', step_ms: STEP });
-      this.past.told(answer.points, from, !answer.truncated);
-      this.past.young = age < DAY;
-      this.current.update();
-    } catch { /* what the page saw itself is shown */ }
+  /** signIn takes away all that a token showed. @param {Problem} why */
+  #signIn(why) {
+    this.#stream.stop();
+    clearInterval(this.#timer);
+    for (const id of ['main', 'banner', 'session', 'nav', 'outcome']) byId(id).hidden = true;
+    closeDialogs();
+    for (const id of ['source', 'printed']) say(byId(id), '');
+    this.#door.open(token.get() ? why.message : '', why.status);
   }
 }
 
-new App();
+new App().start();

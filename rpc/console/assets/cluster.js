@@ -1,76 +1,58 @@
 // Cluster: members, by their own word and by gossip's, and what the cluster itself raises.
-import { h, say, mark, Rows, table, cells, card } from './dom.js';
+import { h, say, Rows, card } from './dom.js';
 import { number, nodeName } from './format.js';
+import { Table } from './table.js';
+import { pageOf } from './link.js';
+/** @import { App, View } from './app.js' */
+/** @import { Column } from './table.js' */
 
-function memberRow(app) {
-  const [name, role, health, voter, applied, behind, hash, version, api, raft] = cells(
-    '', 'Role', 'Gossip', 'Votes', ['Applied', 'num'], ['Behind', 'num'], ['State', 'mono'], 'Version', ['API', 'mono'], ['Raft', 'mono']);
-  name.className = 'first';
-  const strong = h('strong');
-  const here = h('span', { class: 'muted' });
-  name.append(strong, ' ', here);
-  const link = h('a', { rel: 'noopener' });
-  api.append(link);
-  return {
-    el: h('tr', null, name, role, health, voter, applied, behind, hash, version, api, raft),
-    update({ node, peer, most }) {
-      say(strong, peer?.name || nodeName(node.id));
-      mark(strong, 'title', node.id);
-      say(here, app.frame.self?.node === node.id ? 'serves this page' : '');
-      say(role, node.role);
-      mark(role, 'data-role', node.role);
-      say(health, peer?.health ?? '–');
-      mark(health, 'data-level', peer?.health === 'failed' ? 'bad' : null);
-      say(voter, peer ? (peer.voter ? 'yes' : 'no') : '–');
-      const reached = node.role !== 'unreachable';
-      say(applied, reached ? number(node.applied_index) : '–');
-      say(behind, reached ? number(most - Number(node.applied_index)) : '–');
-      say(hash, reached ? node.state_hash.slice(0, 12) : '–');
-      say(version, node.version || '–');
-      say(link, node.address || '–');
-      mark(link, 'href', app.pageOf(node.address));
-      say(raft, peer?.address ?? '–');
-    },
-  };
+/** @param {App} app @returns {Column<Api.NodeStatus>[]} */
+function columns(app) {
+  const peer = (/** @type {Api.NodeStatus} */ n) => app.frame.peers?.peers.find((p) => p.id === n.id);
+  const away = (/** @type {Api.NodeStatus} */ n) => n.role === 'unreachable';
+  const newest = () => Math.max(...app.status.nodes.map((n) => Number(n.applied_index)));
+  return [
+    { name: 'Node', text: (n) => peer(n)?.name || nodeName(n.id), hint: (n) => n.id, detail: (n) => (app.frame.self?.node === n.id ? 'serves this page' : '') },
+    { name: 'Role', text: (n) => n.role, level: (n) => (away(n) ? 'bad' : n.role === 'leader' && 'ok') },
+    { name: 'Gossip', text: (n) => peer(n)?.health ?? '', level: (n) => peer(n)?.health === 'failed' && 'bad' },
+    { name: 'Votes', shown: (nodes) => nodes.every(peer), text: (n) => (peer(n)?.voter ? 'yes' : 'no') },
+    { name: 'Applied', kind: 'num', text: (n) => (away(n) ? '' : number(n.applied_index)) },
+    { name: 'Behind', kind: 'num', text: (n) => (away(n) ? '' : number(newest() - Number(n.applied_index))) },
+    { name: 'State', kind: 'mono', text: (n) => n.state_hash.slice(0, 12) },
+    { name: 'Version', kind: 'name', text: (n) => n.version },
+    { name: 'API', kind: 'mono', text: (n) => n.address, link: (n) => pageOf(n.address) },
+    { name: 'Raft', kind: 'mono', text: (n) => peer(n)?.address ?? '' },
+  ];
 }
 
+/** @param {App} app @returns {View} */
 export function cluster(app) {
-  const members = table('Members', ['Node', 'Role', 'Gossip', 'Votes', ['Applied', 'num'], ['Behind', 'num'], 'State', 'Version', 'API', 'Raft']);
-  const rows = new Rows(members.body, (m) => m.node.id, () => memberRow(app));
-  const facts = h('dl', { class: 'facts' });
-  const values = new Map();
-  const fact = (name, text) => {
-    if (!values.has(name)) {
-      const dd = h('dd', { class: 'num' });
-      facts.append(h('div', null, h('dt', { text: name }), dd));
-      values.set(name, dd);
-    }
-    say(values.get(name), text);
-  };
+  const members = new Table('Members', columns(app), { key: (n) => n.id });
   const list = h('ul', { class: 'alarms' });
-  const alarms = new Rows(list, (text) => text, () => {
-    const el = h('li', { 'data-level': 'warn' });
-    return { el, update(text) { say(el, text); } };
-  });
+  const alarms = new Rows(list, (/** @type {string} */ text) => text, (text) => ({ el: h('li', { text }), update() {} }));
   const none = h('p', { class: 'empty', text: 'No alarm.' });
+  const figures = h('dl', { class: 'facts' });
+  const facts = new Rows(figures, (/** @type {[string, string]} */ [name]) => name, ([name]) => {
+    const dd = h('dd');
+    return { el: h('div', null, h('dt', { text: name }), dd), update: ([, text]) => say(dd, text) };
+  });
   return {
-    el: h('div', null, h('h1', { class: 'unseen', text: 'Cluster' }), card('Members', null, members.el), card('Alarms', null, list, none), card('Cluster', null, facts)),
+    parts: [card('Members', null, members.el), card('Alarms', null, list, none), card('Cluster', null, figures)],
     update() {
-      const st = app.frame.status;
-      const peers = new Map((app.frame.peers?.peers ?? []).map((p) => [p.id, p]));
-      const most = Math.max(...st.nodes.map((n) => Number(n.applied_index)));
-      rows.set(st.nodes.map((node) => ({ node, peer: peers.get(node.id), most })));
-      alarms.set(st.alarms ?? []);
-      list.hidden = !(st.alarms ?? []).length;
-      none.hidden = (st.alarms ?? []).length > 0;
-      fact('Cluster', st.cluster_id);
-      fact('Leader', app.frame.stale ? 'none' : st.leader || 'none');
-      fact('Epoch', number(st.epoch));
-      fact('Term', number(st.term));
-      fact('Last entry', number(st.raft_index));
-      fact('Sessions', number(st.sessions));
-      fact('Leases', number(st.leases));
-      fact('Calendar of licences', st.calendar ? st.calendar.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC') : '–');
+      const st = app.status;
+      members.set(st.nodes);
+      alarms.set(st.alarms);
+      none.hidden = st.alarms.length > 0;
+      facts.set(Object.entries({
+        Cluster: st.cluster_id,
+        Leader: (!app.frame.stale && st.leader) || 'none',
+        Epoch: number(st.epoch),
+        Term: number(st.term),
+        'Last entry': number(st.raft_index),
+        Sessions: number(st.sessions),
+        Leases: number(st.leases),
+        'Calendar of licences': st.calendar.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC') || '–',
+      }));
     },
   };
 }

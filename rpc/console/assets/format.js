@@ -1,34 +1,51 @@
 // How values look.
+import { now } from './clock.js';
 
-export const NO_LICENCE = 'No licence is installed. Install one: seatkeeper license apply FILE';
+export const NO_LICENCE = 'No licence is installed. Apply one under Licences, or by seatkeeper license apply FILE';
+export const DAY = 86400e3;
 
-// visible takes the signs out of a name that turn or hide others, so that it cannot be read
-// as a different one.
-export const visible = (text) => String(text ?? '').replace(/[\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/g, '\ufffd');
+const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+const tenths = new Intl.NumberFormat('en', { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
-const plain = new Intl.NumberFormat('en');
+/** @param {number | string} n 64-bit numbers come as strings */
+export const number = (n) => plain.format(typeof n === 'string' ? BigInt(n) : n);
 
-// number takes a number or a string of digits: 64-bit numbers come as strings.
-export function number(n) {
-  const v = Number(n ?? 0);
-  return Number.isSafeInteger(v) ? plain.format(v) : String(n);
-}
+/** @param {number} n */
+export const decimal = (n) => tenths.format(n);
 
+/** @param {number} n */
+export const unlessZero = (n) => (n ? number(n) : '');
+
+/** @param {number} n */
+export const signed = (n) => (n ? `${n > 0 ? '+' : '\u2212'}${number(Math.abs(n))}` : '');
+
+/** @param {number} n @param {string} one */
+export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
+
+/** joined puts a dot between the parts that there are. @param {unknown[]} parts */
+export const joined = (...parts) => parts.filter(Boolean).join(' · ');
+
+/** words spells a code of the API. @param {string} code */
+export const words = (code) => code.replaceAll('_', ' ');
+
+/** @param {number} n */
+export const two = (n) => String(n).padStart(2, '0');
+
+/** @param {number} ms */
 export function span(ms) {
   const sec = Math.max(0, Math.round(ms / 1000));
   if (sec < 60) return `${sec} s`;
-  if (sec < 3600) return `${Math.floor(sec / 60)} min ${String(sec % 60).padStart(2, '0')} s`;
-  if (sec < 86400) return `${Math.floor(sec / 3600)} h ${String(Math.floor(sec / 60) % 60).padStart(2, '0')} min`;
+  if (sec < 3600) return `${Math.floor(sec / 60)} min ${two(sec % 60)} s`;
+  if (sec < 86400) return `${Math.floor(sec / 3600)} h ${two(Math.floor(sec / 60) % 60)} min`;
   return `${Math.floor(sec / 86400)} d ${Math.floor(sec / 3600) % 24} h`;
 }
 
-// setting shows a duration that somebody chose: 2 h, 90 s, 1 h 30 min.
+/** setting shows a duration that somebody chose: 2 h, 90 s, 1 h 30 min. @param {number} ms */
 export function setting(ms) {
-  const parts = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min'], [1e3, 's']];
   if (ms > 60e3 && ms < 120e3) return `${ms / 1000} s`;
   let left = ms;
   const out = [];
-  for (const [unit, name] of parts) {
+  for (const [name, unit] of Object.entries({ d: DAY, h: 3600e3, min: 60e3, s: 1e3 })) {
     const n = unit === 1e3 ? Math.round(left / 100) / 10 : Math.floor(left / unit);
     left -= n * unit;
     if (n) out.push(`${n} ${name}`);
@@ -36,18 +53,22 @@ export function setting(ms) {
   return out.join(' ') || '0 s';
 }
 
-const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });
-const clockSeconds = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
-const two = (n) => String(n).padStart(2, '0');
+/** local spells an instant as ISO 8601 does, in the viewer's zone. @param {number} t */
+const local = (t) => new Date(t - new Date(t).getTimezoneOffset() * 60e3).toISOString();
 
-export const day = (d) => `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())}`;
-export const hour = (t) => clock.format(new Date(t));
-export const minute = (t) => clockSeconds.format(new Date(t));
+/** @param {number} t */
+export const day = (t) => local(t).slice(0, 10);
+/** @param {number} t */
+export const hour = (t) => local(t).slice(11, 16);
+/** @param {number} t */
+export const minute = (t) => local(t).slice(11, 19);
+/** instant is a time as the API takes it. @param {number} t */
+export const instant = (t) => `${new Date(t).toISOString().slice(0, 19)}Z`;
 
-// moment is a time within the last day, as exact as a plot of that width shows it.
+/** moment is a time as exact as a plot of that width shows it. @param {number} t @param {number} width */
 export function moment(t, width) {
   const text = (width < 600e3 ? minute : hour)(t);
-  return day(new Date(t)) === day(new Date()) ? text : `yesterday ${text}`;
+  return day(t) === day(now()) ? text : `${day(t)} ${text}`;
 }
 
 // zone names the clock that times are shown on.
@@ -57,57 +78,42 @@ export function zone() {
   return `UTC${east ? `${east < 0 ? '\u2212' : '+'}${two(h)}:${two(m)}` : ''}`;
 }
 
-// when shows an RFC 3339 time on the viewer's clock, without the day if it is today.
-export function when(text) {
-  const d = new Date(text);
-  if (!text || Number.isNaN(d.getTime())) return text || '–';
-  return day(d) === day(new Date()) ? clockSeconds.format(d) : `${day(d)} ${clock.format(d)}`;
+/** when shows an RFC 3339 time on the viewer's clock, without the day if it is today. */
+export function when(text = '') {
+  const t = Date.parse(text);
+  if (Number.isNaN(t)) return text;
+  return day(t) === day(now()) ? minute(t) : `${day(t)} ${hour(t)}`;
 }
 
-// days counts from now (by the cluster's calendar, where it is known) to a date.
-export function days(expiry, now) {
-  const end = Date.parse(expiry);
-  if (Number.isNaN(end)) return Infinity;
-  return (end - (Date.parse(now) || Date.now())) / 86400e3;
-}
-
-export const SOON = 30; // days before the end from which a licence is worth a line
-const URGENT = 7;
-
-// dayIn is the day of an instant on a licence's own clock ("+02:00"; else UTC).
-export function dayIn(ms, tz) {
-  const [, sign, h, m] = /^([+-])(\d\d):(\d\d)$/.exec(tz ?? '') ?? [];
+/** dayIn is the day of an instant on a licence's own clock ("+02:00"; else UTC). @param {number} t */
+export function dayIn(t, tz = '') {
+  const [, sign, h, m] = /^([+-])(\d\d):(\d\d)$/.exec(tz) ?? [];
   const shift = sign ? (sign === '-' ? -1 : 1) * (Number(h) * 60 + Number(m)) * 60e3 : 0;
-  return new Date(ms + shift).toISOString().slice(0, 10);
+  return new Date(t + shift).toISOString().slice(0, 10);
 }
 
-// lastDay is the last day of validity, given the first instant after it.
-export const lastDay = (expiry, tz) => dayIn(Date.parse(expiry) - 1000, tz);
+/** lastDay is the last day of validity, given the first instant after it. @param {string} expiry */
+export const lastDay = (expiry, tz = '') => (expiry ? dayIn(Date.parse(expiry) - 1000, tz) : 'never');
 
-// expires says it as people do, and how bad it is: text stands in tables, long ends a
-// sentence that begins with the feature.
-export function expires(expiry, now, tz) {
-  const left = days(expiry, now);
-  if (left === Infinity) return { text: 'never', level: '' };
-  const date = lastDay(expiry, tz);
-  if (left < 0) return { text: `${date}, expired`, long: `licence expired on ${date}`, level: 'bad' };
-  const n = Math.floor(left);
-  const rest = ['today', 'tomorrow'][n] ?? `in ${number(n)} days`;
-  const out = { text: `${date}, ${rest}`, long: `licence ends ${rest} (${date})` };
-  if (left < URGENT) return { ...out, level: 'bad' };
-  if (left < SOON) return { ...out, level: 'warn' };
-  return { text: date, level: '' };
+/**
+ * howSoon says when something ends, counted from the viewer's today. A licence's last day may be
+ * the viewer's yesterday, so a near end has its hour on the viewer's clock.
+ * @param {string} expiry @param {string} tz @param {number} today
+ */
+export function howSoon(expiry, tz, today) {
+  const daysTo = (/** @type {string} */ date) => (Date.parse(date) - Date.parse(day(today))) / DAY;
+  const last = Date.parse(expiry) - 1000;
+  const near = ['today', 'tomorrow'][daysTo(day(last))];
+  return near ? `${near} at ${hour(last)}` : `in ${plural(Math.max(1, daysTo(lastDay(expiry, tz))), 'day')}`;
 }
 
-// name shows a node without the random end of its id.
-export const nodeName = (id) => String(id ?? '').replace(/-[0-9a-f]{8}$/, '') || 'none';
+/** nodeName shows a node without the random end of its id. */
+export const nodeName = (id = '') => id.replace(/-[0-9a-f]{8}$/, '') || 'none';
 
-export const plural = (n, one, many) => `${number(n)} ${n === 1 ? one : many ?? one + 's'}`;
-
-// seats writes 1-4,7 for 1,2,3,4,7.
+/** seats writes 1-4,7 for 1,2,3,4,7. @param {number[]} list */
 export function seats(list) {
   const out = [];
-  const sorted = [...(list ?? [])].sort((a, b) => a - b);
+  const sorted = list.toSorted((a, b) => a - b);
   for (let i = 0; i < sorted.length;) {
     let j = i;
     while (j + 1 < sorted.length && sorted[j + 1] === sorted[j] + 1) j++;

@@ -1,53 +1,71 @@
-// The last hours of each pool: what the cluster's records tell, where it keeps them, and
-// what the page has seen since it was opened, as steps, so a quiet day costs two points.
+// The last hours of each version of a feature: the cluster's records, then what the page has seen
+// without a break, as steps, so a quiet day costs two points.
+import { get } from './api.js';
+import { now } from './clock.js';
+import { DAY, hour, instant } from './format.js';
+import { counted, grouped, sum, versionKey } from './pools.js';
+/** @import { App } from './app.js' */
+/** @import { Point, Series } from './chart.js' */
 
-const DAY = 86400e3;
-const MOST = 3000; // points of one pool
-const MOST_POOLS = 500;
-
-export const poolKey = (p) => [p.tenant, p.vendor, p.feature, p.version].join('\u0000');
+const MOST = 3000; // points of one version
+const MOST_VERSIONS = 500;
+const STEP = 300e3; // of the records, and longer by as much for each hundred pools
 
 export class History {
-  constructor() { Object.assign(this, { of: new Map(), since: Date.now(), until: Date.now() }); }
+  /** @type {Map<string, Point[]>} */
+  seen = new Map();
+  since = 0;
+  /** @type {{from: number, points: Map<string, Api.ConcurrencyPoint[]>, source: string} | undefined} */
+  records;
 
-  // add notes one frame.
-  add(pools, now = Date.now()) {
-    this.until = now;
-    for (const p of pools) {
-      const key = poolKey(p);
-      let points = this.of.get(key);
-      if (!points) {
-        if (this.of.size >= MOST_POOLS) continue;
-        this.of.set(key, points = []);
+  // resume begins anew after a break, for which only the records can speak.
+  resume() {
+    this.seen.clear();
+    this.since = now();
+    this.records = undefined;
+  }
+
+  /** add notes one frame. @param {Api.PoolStatus[]} all */
+  add(all) {
+    const t = now();
+    for (const [key, pools] of [...grouped(all, versionKey)].slice(0, MOST_VERSIONS)) {
+      const points = this.seen.get(key) ?? [];
+      this.seen.set(key, points);
+      const [used, total] = [sum(pools, (p) => p.in_use), sum(pools.filter(counted), (p) => p.total)];
+      if (points.at(-1)?.used !== used || points.at(-1)?.total !== total) points.push({ t, used, total });
+      if (points.length > MOST) { // the oldest two become one, and keep their peak
+        points[0].used = Math.max(points[0].used, points[1].used);
+        points.splice(1, 1);
       }
-      const last = points.at(-1);
-      if (!last || last.used !== p.in_use || last.total !== p.total) points.push({ t: now, used: p.in_use, total: p.total });
-      while (points.length > 1 && (points[1].t < now - DAY || points.length > MOST)) points.shift();
     }
   }
 
-  points(key) { return this.of.get(key) ?? []; }
-
-  // told keeps what the cluster says of the time before: most seats in use in each step.
-  // from is a day ago, or when the cluster began.
-  told(points, from, complete) {
-    this.from = from;
-    this.complete = complete;
-    this.before = new Map();
-    for (const p of points) {
-      const key = `${p.tenant}\u0000${p.feature}`;
-      if (!this.before.has(key)) this.before.set(key, []);
-      this.before.get(key).push({ t: Date.parse(p.start), used: p.peak });
+  /** recall reads the records of the time before the page watched. @param {App} app */
+  async recall(app) {
+    if (now() - this.since > DAY / 24 && this.records) { // move the day on
+      this.resume();
+      this.add(app.status.pools);
     }
+    if (this.records || !app.may('GET /v1/usage/concurrency')) return;
+    const age = Number(app.status.cluster_time_ms) + STEP;
+    const from = now() - Math.min(DAY, age);
+    const step = STEP * Math.ceil((app.status.pools.length + 1) / 100);
+    try {
+      const answer = await get('/v1/usage/concurrency', { tenant: app.tenant, from: instant(from), step_ms: String(step), by_version: true });
+      const source = `${age < DAY ? 'since the cluster began' : 'the last 24 hours'}, ${answer.truncated ? 'as far as this node has records' : 'by the records of usage'}`;
+      this.records = { from, source, points: grouped(answer.points, versionKey) };
+    } catch { /* what the page saw is shown, and the heading says so */ }
+    app.redraw();
   }
 
-  // day is a pool's last hours: what the cluster told, then what was seen here. alone says
-  // that no other pool has the feature: the cluster adds those up.
-  day(pool, alone) {
-    const seen = this.points(poolKey(pool));
-    if (!this.before || !alone) return { points: seen, from: this.from ?? this.since, until: this.until };
-    const told = (this.before.get(`${pool.tenant}\u0000${pool.feature}`) ?? [{ t: this.from, used: 0 }])
-      .filter((p) => p.t < this.since).map((p) => ({ ...p, total: pool.total }));
-    return { points: [...told, ...seen], from: this.from, until: this.until };
+  source() { return this.records?.source ?? `seen by this page since ${hour(this.since)}`; }
+
+  /** @param {Api.PoolStatus} pool @returns {Series} */
+  day(pool) {
+    const seen = this.seen.get(versionKey(pool)) ?? [{ t: now(), used: pool.in_use, total: counted(pool) ? pool.total : 0 }];
+    if (!this.records) return { points: seen, from: this.since, until: now() };
+    const [{ from }, { total }] = [this.records, seen[0]];
+    const before = this.records.points.get(versionKey(pool))?.map((p) => ({ t: Date.parse(p.start), used: p.peak, total })) ?? [{ t: from, used: 0, total }];
+    return { points: [...before.filter((p) => p.t < seen[0].t), ...seen], from, until: now() };
   }
 }

@@ -1,101 +1,73 @@
 // Licences: what is installed, and what ends soon.
-import { h, say, mark, Rows, table, cells, card, READING } from './dom.js';
-import { NO_LICENCE, SOON, number, plural, setting, expires, days, dayIn } from './format.js';
+import { h, say, card } from './dom.js';
+import { NO_LICENCE, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get } from './api.js';
-import { several } from './verdict.js';
+import { ending, tenantColumn, today } from './pools.js';
+import { Table } from './table.js';
+import { Filters, matches, searchField } from './filters.js';
+import { reader } from './reader.js';
+import { dropZone } from './licence-apply.js';
+/** @import { App, View } from './app.js' */
+/** @import { Column } from './table.js' */
+/** @typedef {Api.LicenseFeature & {tenant: string, licence: Api.License, level: string}} Line */
 
-const EVERY = 15_000;
 const SHOWN = 500;
 
-function lineRow(app) {
-  const [feature, tenant, version, count, ends, starts, state, life, serial, file, vendor] = cells(
-    '', ['Tenant', 'tenant'], 'Version', ['Seats', 'num'], ['Ends', 'ends'], 'Starts', 'State', ['Lifespan + grace', 'num'], 'Serial', 'Licence', 'Vendor');
-  feature.className = 'first';
-  return {
-    el: h('tr', null, feature, tenant, version, count, ends, starts, state, life, serial, file, vendor),
-    update({ licence, line }) {
-      const e = expires(line.expiry, app.frame?.status.calendar, line.lineage?.tz);
-      say(feature, line.feature);
-      mark(feature, 'title', line.feature);
-      say(tenant, licence.tenant);
-      mark(tenant, 'title', licence.tenant);
-      say(version, line.version || 'any');
-      say(count, line.count ? number(line.count) : 'not counted');
-      say(ends, e.text);
-      mark(ends, 'data-level', e.level);
-      say(starts, line.start ? dayIn(Date.parse(line.start), line.lineage?.tz) : '–');
-      say(state, (line.state || '–').replaceAll('_', ' '));
-      mark(state, 'data-level', line.state === 'expired' ? 'bad' : line.state === 'not_started' ? 'warn' : null);
-      say(life, `${setting(line.lifespan_ms)} + ${setting(line.grace_ms)}`);
-      say(serial, line.serial || '–');
-      say(file, licence.id);
-      say(vendor, licence.vendor);
-    },
-  };
+/**
+ * levelOf colours a line only if the overview has a finding for its end: a renewed one is calm.
+ * @param {Api.StatusResponse} status @param {string} tenant @param {Api.LicenseFeature} line
+ */
+function levelOf(status, tenant, line) {
+  for (const p of status.pools) {
+    const end = p.tenant === tenant && (p.feature === line.feature || p.packages.includes(line.feature)) && p.ends.find((e) => e.at === line.expiry);
+    if (end) return ending(status, p, end).level;
+  }
+  return '';
 }
 
+/** @param {App} app @returns {Column<Line>[]} */
+const columns = (app) => [
+  { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version },
+  tenantColumn(app),
+  { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'not counted') },
+  { name: 'Last day', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
+  { name: 'State', level: (l) => l.level,
+    text: (l) => (l.level && l.state === 'valid' ? `ends ${howSoon(l.expiry, l.lineage?.tz ?? '', today(app.status))}` : words(l.state)) },
+  { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
+  { name: 'Lifespan + grace', text: (l) => `${setting(l.lifespan_ms)} + ${setting(l.grace_ms)}` },
+  { name: 'Serial', kind: 'name', text: (l) => l.serial },
+  { name: 'Licence', kind: 'name', text: (l) => l.licence.id },
+  { name: 'Vendor', text: (l) => l.licence.vendor },
+];
+
+/** @param {App} app @returns {View} */
 export function licences(app) {
-  const t = table('Licence lines', ['Feature', ['Tenant', 'tenant'], 'Version', ['Seats', 'num'], 'Ends', 'Starts', 'State', ['Lifespan + grace', 'num'], 'Serial', 'Licence', 'Vendor']);
-  const rows = new Rows(t.body, (x) => `${x.licence.tenant}\n${x.licence.id}\n${x.number}`, () => lineRow(app));
-  const note = h('p', { class: 'empty', role: 'status', text: READING });
+  const table = new Table('Licence lines', columns(app));
   const count = h('span', { class: 'muted' });
-  const filter = h('input', { type: 'search', placeholder: 'Filter lines', 'aria-label': 'Filter licence lines', autocomplete: 'off', spellcheck: 'false', maxlength: '120',
-    on: { input: () => { app.address('licences', { filter: filter.value.trim() }); draw(); } } });
-  let lines = null;
-  let installed = 0;
-  let tick = 0;
+  const search = searchField('filter', 'Filter lines');
+  const filters = new Filters({ 'Filter licence lines': search }, () => { app.address(filters.params()); list.load(); });
+  const list = reader(app, { call: 'GET /v1/licenses', what: 'licences', ask: () => get('/v1/licenses', { tenant: app.tenant }), draw }, table.el);
+  let ends = '';
 
-  function draw() {
-    if (!lines || !app.frame) return;
-    const now = app.frame.status.calendar;
-    const text = filter.value.trim().toLowerCase();
-    const meant = lines.filter(({ licence, line }) => !text || `${line.feature} ${line.version} ${line.serial} ${licence.id} ${licence.vendor} ${licence.tenant} ${line.state}`.toLowerCase().includes(text));
-    rows.set(meant.slice(0, SHOWN));
-    mark(t.el, 'data-tenants', several(app.frame, lines.map((x) => x.licence)));
-    t.el.hidden = !meant.length;
-    filter.hidden = !lines.length;
-    const left = lines.map((x) => days(x.line.expiry, now));
-    const ended = left.filter((n) => n < 0).length;
-    const soon = left.filter((n) => n >= 0 && n < SOON).length;
-    say(count, [installed && `${number(installed)} installed`, ended && `${plural(ended, 'line has', 'lines have')} expired`, soon && `${plural(soon, 'line ends', 'lines end')} within ${SOON} days`].filter(Boolean).join(' · '));
-    say(note, meant.length > SHOWN ? `${number(meant.length - SHOWN)} more end later: filter to see them`
-      : meant.length ? '' : lines.length ? 'No line is like that.' : NO_LICENCE);
-    mark(note, 'class', 'empty');
-    note.hidden = !note.textContent;
-  }
-
-  async function load() {
-    if (!app.frame) return;
-    if (!app.has('/v1/licenses')) {
-      say(note, app.notFor('licences'));
-      t.el.hidden = filter.hidden = true;
-      return;
-    }
-    try {
-      const { licenses: list = [] } = await get('/v1/licenses', { tenant: app.tenant });
-      const now = app.frame?.status.calendar;
-      installed = list.length;
-      lines = list.flatMap((licence) => licence.features.map((line, n) => ({ licence, line, number: n })))
-        .sort((a, b) => days(a.line.expiry, now) - days(b.line.expiry, now) || a.line.feature.localeCompare(b.line.feature));
-      draw();
-    } catch (err) {
-      if (err.status === 401) { app.signIn(err); return; }
-      say(note, `${lines ? 'As it was before' : 'Not shown now'}: ${err.message}`);
-      mark(note, 'class', 'empty error');
-      note.hidden = false;
-    }
+  /** @param {Api.LicenseListResponse} answer */
+  function draw({ licenses }) {
+    const lines = licenses.flatMap((licence) => licence.features.map((l) => ({ ...l, licence, tenant: licence.tenant, level: levelOf(app.status, licence.tenant, l) })));
+    const meant = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.licence.id, l.licence.vendor, l.tenant, l.state));
+    table.set(meant.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || a.feature.localeCompare(b.feature)), SHOWN);
+    const due = lines.filter((l) => l.level).length;
+    say(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'line')} to renew`));
+    if (!meant.length) return lines.length ? 'No line is like that.' : NO_LICENCE;
+    return meant.length > SHOWN ? `${number(meant.length - SHOWN)} more end later: filter to see them` : '';
   }
   return {
-    el: h('div', null, h('h1', { class: 'unseen', text: 'Licences' }),
-      card('Licences', h('div', { class: 'tools' }, count, filter), t.el, note)),
-    show(params) {
-      filter.value = params.get('filter') ?? '';
-      draw();
-      load();
-      clearInterval(tick);
-      tick = setInterval(() => { if (!document.hidden) load(); }, EVERY);
+    parts: [card('Licences', app.may('GET /v1/licenses') && [count, filters.el], app.may('POST /v1/licenses') && dropZone(app), list.el)],
+    every: 15_000,
+    load: list.load,
+    show: (params) => filters.restore(params),
+    update() {
+      const before = ends;
+      ends = JSON.stringify(app.status.pools.map((p) => p.ends));
+      if (before && before !== ends) list.load();
     },
-    hide() { clearInterval(tick); },
-    update() { if (!lines) load(); },
   };
 }

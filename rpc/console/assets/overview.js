@@ -1,238 +1,173 @@
 // Overview: the three answers, then each pool, then the day.
-import { h, say, mark, Rows, Order, table, cells, card, READING } from './dom.js';
-import { NO_LICENCE, number, nodeName, plural, expires, days } from './format.js';
-import { allocationsOf, judge, free, counted, several } from './verdict.js';
-import { poolKey } from './history.js';
+import { h, say, mark, card, legend, Rows } from './dom.js';
+import { DAY, NO_LICENCE, instant, joined, lastDay, nodeName, number, plural, unlessZero } from './format.js';
+import { get } from './api.js';
+import { now } from './clock.js';
+import { allocationsOf, counted, ending, free, several, sum, versionKey } from './pools.js';
+import { Table } from './table.js';
+import { Filters, matches, searchField } from './filters.js';
+import { findings } from './findings.js';
 import { spark, plot } from './chart.js';
+/** @import { App, View } from './app.js' */
+/** @import { Column } from './table.js' */
 
 const SHOWN = 100; // pools in the table at once
 const PLOTS = 8;
-const FOUND = 5; // findings before one asks for all
 
-function tile(label) {
+/** @param {string} label @param {HTMLElement} foot */
+function tile(label, foot) {
   const value = h('p', { class: 'value' });
-  const more = h('p', { class: 'muted', text: READING });
-  const el = h('section', { class: 'tile', 'aria-label': label }, h('h2', { text: label }), value, more);
-  return { el, value, more };
-}
-
-// bar shows used, expiring and reserved parts of a total.
-export function bar() {
-  const used = h('i', { class: 'used' });
-  const late = h('i', { class: 'late' });
-  const kept = h('i', { class: 'kept' });
-  const el = h('span', { class: 'bar', role: 'img' }, used, late, kept);
-  return {
-    el,
-    update(p) {
-      const total = Math.max(p.total, p.in_use + p.reserved, 1);
-      const lateShare = Math.min(p.expiring ?? 0, p.in_use);
-      used.style.width = `${((p.in_use - lateShare) / total) * 100}%`;
-      late.style.width = `${(lateShare / total) * 100}%`;
-      kept.style.width = `${(p.reserved / total) * 100}%`;
-      el.hidden = Boolean(p.uncounted);
-      mark(el, 'data-full', free(p) === 0 && p.total > 0);
-      mark(el, 'aria-label', `${p.in_use} of ${p.total} in use, ${p.reserved} reserved, ${free(p)} free`);
-    },
-  };
-}
-
-function poolRow(app) {
-  const [feature, use, inUse, freeCell, waiting, kept, day, ends] = cells('', ['Share in use', 'wide'], ['In use', 'num'], ['Free', 'num strong'], ['Queued', 'num'], ['Reserved', 'num'], ['Today', 'day'], ['Licence ends', 'ends']);
-  feature.className = 'first';
-  const link = h('a');
-  const more = h('span', { class: 'muted' });
-  feature.append(link, ' ', more);
-  const b = bar();
-  use.append(b.el);
-  const line = spark();
-  day.append(line.el);
-  return {
-    el: h('tr', null, feature, use, inUse, freeCell, waiting, kept, day, ends),
-    update(p) {
-      say(link, p.feature);
-      mark(link, 'href', `#${allocationsOf(app.frame, p)}`);
-      say(more, [p.version, several(app.frame) && p.tenant, p.vendor].filter(Boolean).join(' · '));
-      mark(feature, 'title', feature.textContent); // a long one is cut off
-      b.update(p);
-      say(inUse, p.uncounted ? `${number(p.in_use)}, not counted` : `${number(p.in_use)} of ${number(p.total)}`);
-      say(freeCell, counted(p) ? number(free(p)) : '–');
-      mark(freeCell, 'data-level', counted(p) && free(p) === 0 ? 'warn' : null);
-      say(waiting, p.queued ? number(p.queued) : '–');
-      say(kept, p.reserved ? number(p.reserved) : '–');
-      mark(kept, 'title', (p.reserved_for ?? []).map((r) => `${r.seats} for ${r.who_type} ${r.who}`).join(', ') || null);
-      const e = expires(p.expiry, app.frame.status.calendar, p.tz);
-      say(ends, p.total || p.expiry ? e.text : 'none valid now');
-      mark(ends, 'data-level', e.level);
-      const { points, from, until } = app.day(p);
-      line.update(points, from, until, p.total);
-    },
-  };
-}
-
-const LEVELS = { bad: 'Urgent', warn: 'Warning', note: 'Note' };
-
-function finding() {
-  const level = h('span', { class: 'level' });
-  const link = h('a');
-  const remedy = h('span', { class: 'muted' });
-  const el = h('li', null, level, link, remedy);
-  return {
-    el,
-    update(f) {
-      say(level, LEVELS[f.level]);
-      say(link, f.text);
-      mark(link, 'href', `#${f.to}`);
-      say(remedy, f.remedy);
-      mark(el, 'data-level', f.level);
-    },
-  };
-}
-
-// findings lists what is wrong and what to do about it, the worst first.
-function findings() {
-  const list = h('ul', { class: 'findings' });
-  const rows = new Rows(list, (f) => f.text, finding);
-  let whole = false;
-  const more = h('button', { type: 'button', class: 'quiet', on: { click: () => { whole = !whole; draw(); } } });
-  const el = card('To look at', null, list, h('div', { class: 'more' }, more));
-  el.hidden = true;
-  let found = [];
-  function draw() {
-    const rest = found.length - FOUND;
-    rows.set(whole ? found : found.slice(0, FOUND));
-    el.hidden = !found.length;
-    more.parentElement.hidden = rest <= 0;
-    say(more, whole ? 'Show fewer' : `Show ${number(rest)} more`);
-    mark(more, 'aria-expanded', String(whole));
+  const more = h('p', { class: 'muted' });
+  /** @param {string} answer @param {string | false} level @param {string} detail */
+  function set(answer, level, detail) {
+    say(value, answer);
+    mark(value, 'data-level', level);
+    say(more, detail);
   }
-  return { el, update(list) { found = list; draw(); } };
+  return { el: h('section', { class: 'tile', 'aria-label': label }, h('h2', { text: label }), value, more, foot), set };
 }
 
-// ORDER is what the table of pools can be sorted by.
-const ORDER = {
-  feature: (p) => `${p.feature} ${p.version}`,
-  use: (p) => (counted(p) ? p.in_use / p.total : -1),
-  seats: (p) => p.in_use,
-  free: (p) => (counted(p) ? free(p) : Infinity),
-  queued: (p) => p.queued,
-  kept: (p) => p.reserved,
-  ends: (p) => days(p.expiry, null),
-};
+// bar shows the used, late and reserved parts of some pools.
+function bar() {
+  const parts = ['used', 'late', 'kept'].map((kind) => h('i', { class: kind }));
+  const el = h('span', { class: 'bar', role: 'img' }, parts);
+  /** @param {Api.PoolStatus[]} pools */
+  function update(...pools) {
+    const [total, used, kept] = [sum(pools, (p) => p.total), sum(pools, (p) => p.in_use), sum(pools, (p) => p.reserved)];
+    const late = Math.min(used, sum(pools, (p) => p.expiring));
+    [used - late, late, kept].forEach((n, i) => { parts[i].style.width = `${(n / Math.max(total, used + kept, 1)) * 100}%`; });
+    el.hidden = !pools.some(counted);
+    mark(el, 'aria-label', `${used} of ${total} in use, ${late} late, ${kept} reserved, ${sum(pools, free)} free`);
+  }
+  return { el, update };
+}
 
 function nodeChip() {
   const el = h('li');
-  return {
-    el,
-    update(n) {
-      say(el, `${nodeName(n.id)}${n.role === 'follower' ? '' : ` ${n.role}`}`);
-      mark(el, 'data-role', n.role);
-    },
-  };
+  /** @param {Api.NodeStatus} n */
+  function update(n) {
+    say(el, `${nodeName(n.id)}${n.role === 'follower' ? '' : ` ${n.role}`}`);
+    mark(el, 'data-role', n.role);
+  }
+  return { el, update };
 }
 
-export function overview(app) {
-  const leader = tile('Leader');
-  const seats = tile('Seats free');
-  const state = tile('Anything wrong?');
+/** @param {App} app */
+function answers(app) {
   const chips = h('ul', { class: 'chips', 'aria-label': 'Nodes' });
-  leader.el.append(chips);
   const nodes = new Rows(chips, (n) => n.id, nodeChip);
-  const all = bar();
-  seats.el.append(all.el);
-  const look = findings();
+  const share = bar();
+  const denied = h('a', { href: '#denials?days=1&only=true', hidden: true });
+  const [leader, seats, state] = [tile('Leader', chips), tile('Seats free', share.el), tile('Anything wrong?', denied)];
 
-  const order = new Order(ORDER);
-  const filter = h('input', { type: 'search', placeholder: 'Filter features', 'aria-label': 'Filter features', autocomplete: 'off', spellcheck: 'false', maxlength: '120', on: { input: changed } });
-  const pools = table('Seats for each feature', [['Feature', '', 'feature'], ['Share in use', 'wide', 'use'], ['In use', 'num', 'seats'], ['Free', 'num', 'free'],
-    ['Queued', 'num', 'queued'], ['Reserved', 'num', 'kept'], ['Today', 'day'], ['Licence ends', '', 'ends']], (by) => { order.choose(by); changed(); });
-  const rows = new Rows(pools.body, poolKey, () => poolRow(app));
-  const rest = h('p', { class: 'empty', role: 'status', text: READING });
+  function drawLeader({ status, stale } = app.frame) {
+    const led = !stale && status.leader;
+    const [all, up] = [status.nodes.length, status.nodes.filter((n) => n.role !== 'unreachable').length];
+    const answering = all === 1 ? 'the one node answers' : `${up < all ? `${up} of` : 'all'} ${all} nodes answer`;
+    leader.set(nodeName(led || ''), !led && 'bad', joined(answering, `epoch ${number(status.epoch)}`, `entry ${number(status.raft_index)}`));
+    nodes.set(status.nodes);
+  }
+
+  function drawSeats() {
+    const pools = app.status.pools.filter(counted);
+    const open = sum(pools, free);
+    const detail = joined(`of ${number(sum(pools, (p) => p.total))}`, `${number(sum(pools, (p) => p.in_use))} in use`, plural(app.status.leases, 'allocation'));
+    if (pools.length) seats.set(number(open), !open && 'warn', detail);
+    else seats.set('–', false, app.status.pools.length ? 'No valid licence counts seats.' : NO_LICENCE);
+    share.update(...pools);
+  }
+
+  function drawState() {
+    const serious = app.findings.filter((f) => f.level !== 'note');
+    const open = serious.filter((f) => !app.notes.of(f));
+    // Nobody may read "No" off a page that hears nothing.
+    if (app.link.state === 'lost') state.set('Not known', 'bad', 'This node does not answer; below is what it said last.');
+    else if (open.length) state.set(plural(open.length, 'thing'), open.some((f) => f.level === 'bad') ? 'bad' : 'warn', open[0].text);
+    else if (serious.length) state.set('Nothing new', 'ok', `${plural(serious.length, 'finding is', 'findings are')} put aside.`);
+    else state.set('No', 'ok', 'All nodes agree, seats are free, licences run.');
+  }
+
+  async function load() {
+    if (!app.may('GET /v1/denials')) return;
+    const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), totals: true, page_size: 1 }).catch(() => null);
+    const count = Number(answer?.totals?.true_denials ?? 0);
+    say(denied, `${plural(count, 'true denial')} in the last 24 hours`);
+    denied.hidden = !count;
+  }
+  return { el: h('div', { class: 'tiles' }, leader.el, seats.el, state.el), load, update() { drawLeader(); drawSeats(); drawState(); } };
+}
+
+/** @param {Api.PoolStatus} p */
+const fullness = (p) => (counted(p) ? p.in_use / p.total : 0);
+
+/** @param {App} app @returns {Column<Api.PoolStatus>[]} */
+function columns(app) {
+  /** @param {Api.PoolStatus} p */
+  const end = (p) => (p.ends.length ? ending(app.status, p, p.ends[0])
+    : { level: '', date: p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'none valid now', text: p.expiry && 'renewed' });
+  const today = () => {
+    const line = spark();
+    return { el: line.el, update: (/** @type {Api.PoolStatus} */ p) => line.update(app.past.day(p)) };
+  };
+  return [
+    { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => allocationsOf(app.status, p),
+      detail: (p) => joined(p.version, several(app.status) && p.tenant, p.vendor) },
+    { name: 'Share in use', kind: 'wide', by: 'use', value: fullness, make: bar },
+    { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', not counted' : ` of ${number(p.total)}`) },
+    { name: 'Free', kind: 'num strong', by: 'free', value: (p) => (p.uncounted ? Infinity : free(p)), text: (p) => (counted(p) ? number(free(p)) : ''),
+      level: (p) => counted(p) && !free(p) && 'warn' },
+    { name: 'Late', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
+    { name: 'Queued', kind: 'num', by: 'queued', value: (p) => p.queued, text: (p) => unlessZero(p.queued) },
+    { name: 'Reserved', kind: 'num', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
+      hint: (p) => p.reserved_for.map((r) => `${r.seats} for ${r.who_type} ${r.who}`).join(', ') },
+    { name: 'Today', kind: 'day', make: today },
+    { name: 'Last day', kind: 'ends', by: 'ends', value: (p) => end(p).date, text: (p) => end(p).date, level: (p) => end(p).level,
+      detail: (p) => end(p).text.replace(/^licence /, '') },
+  ];
+}
+
+/** @param {App} app @returns {View} */
+export function overview(app) {
+  const top = answers(app);
+  const look = findings(app);
+  const search = searchField('filter', 'Filter features');
+  const filters = new Filters({ 'Filter features': search }, changed);
+  // Pools of one version may differ in terms that the status does not show.
+  const table = new Table('Seats for each feature', columns(app), { key: (p) => `${versionKey(p)}/${app.status.pools.indexOf(p)}`, sorted: changed });
+  const colours = legend({ used: 'in use', late: 'heartbeat late', kept: 'reserved', free: 'free' });
+  const rest = h('p', { class: 'empty', role: 'status' });
   const plots = h('div', { class: 'plots' });
-  const curves = new Rows(plots, poolKey, (p) => {
-    const c = plot(p.feature, [p.version, several(app.frame) && p.tenant].filter(Boolean).join(' · '));
-    return { el: c.el, update(q) { const d = app.day(q); c.update(d.points, d.from, d.until); } };
+  const curves = new Rows(plots, versionKey, (/** @type {Api.PoolStatus} */ p) => {
+    const curve = plot(p.feature, joined(p.version, several(app.status) && p.tenant));
+    return { el: curve.el, update: (q) => curve.update(app.past.day(q)) };
   });
   const source = h('span', { class: 'muted' });
-  const none = h('p', { class: 'empty', text: READING });
-  const legend = h('p', { class: 'legend muted', 'aria-hidden': 'true', hidden: true }, h('i', { class: 'used' }), 'seats in use', h('i', { class: 'total' }), 'seats licensed');
+  const day = card('Over the day', source, plots, legend({ curve: 'seats in use', total: 'seats licensed' }));
 
   function changed() {
-    app.address('overview', { filter: filter.value.trim(), ...order.params() });
-    if (app.frame) update();
+    app.address({ ...filters.params(), ...table.params() });
+    drawPools();
   }
 
-  function update() {
-    const st = app.frame.status;
-    const wrong = judge(app.frame);
-    const away = st.nodes.filter((n) => n.role === 'unreachable').length;
-    say(leader.value, app.frame.stale || !st.leader ? 'none' : nodeName(st.leader));
-    mark(leader.value, 'data-level', app.frame.stale || !st.leader ? 'bad' : null);
-    const all = st.nodes.length === 1 ? 'the one node answers' : `all ${number(st.nodes.length)} nodes answer`;
-    say(leader.more, `${away ? `${number(st.nodes.length - away)} of ${plural(st.nodes.length, 'node')} answer` : all} · epoch ${number(st.epoch)} · entry ${number(st.raft_index)}`);
-    nodes.set(st.nodes);
-    drawSeats(st);
-
-    const level = wrong[0]?.level ?? 'ok';
-    const serious = wrong.filter((f) => f.level !== 'note').length;
-    say(state.value, serious ? plural(serious, 'thing') : 'No');
-    mark(state.value, 'data-level', level === 'note' ? 'ok' : level);
-    say(state.more, serious ? wrong[0].text : 'All nodes agree, seats are free, licences run.');
-    if (app.link === 'lost') { // nobody may read "No" off a page that hears nothing
-      say(state.value, 'Not known');
-      mark(state.value, 'data-level', 'bad');
-      say(state.more, 'This node does not answer; below is what it said last.');
-    }
-    look.update(wrong);
-    drawPools(st);
-  }
-
-  function drawSeats(st) {
-    const able = st.pools.filter(counted);
-    const sum = (field) => able.reduce((n, p) => n + p[field], 0);
-    const total = { total: sum('total'), in_use: sum('in_use'), reserved: sum('reserved'), expiring: sum('expiring') };
-    const open = able.reduce((n, p) => n + free(p), 0);
-    say(seats.value, able.length ? number(open) : '–');
-    mark(seats.value, 'data-level', able.length && !open ? 'warn' : null);
-    const full = able.filter((p) => free(p) === 0).length;
-    say(seats.more, able.length
-      ? `of ${number(total.total)} · ${number(total.in_use)} in use · ${plural(st.leases, 'lease')}${full ? ` · ${plural(full, 'feature')} full` : ''}`
-      : NO_LICENCE);
-    all.update(total);
-    all.el.hidden = !able.length;
-  }
-
-  function drawPools(st) {
-    const text = filter.value.trim().toLowerCase();
-    const meant = st.pools.filter((p) => !text || `${p.feature} ${p.version} ${p.vendor} ${p.tenant}`.toLowerCase().includes(text));
-    rows.set(order.of(meant).slice(0, SHOWN));
-    pools.arrow(order);
-    pools.el.hidden = !meant.length;
-    filter.hidden = !st.pools.length;
-    say(rest, meant.length > SHOWN ? `${number(meant.length - SHOWN)} more: filter to see them`
-      : meant.length ? '' : st.pools.length ? `No feature has “${filter.value.trim()}” in its name.` : NO_LICENCE);
-    rest.hidden = !rest.textContent;
+  function drawPools() {
+    const { pools } = app.status;
+    const meant = pools.filter((p) => matches(search.value, p.feature, p.version, p.vendor, p.tenant));
+    table.set(meant, SHOWN);
+    colours.hidden = !meant.length;
+    if (meant.length) say(rest, meant.length > SHOWN ? `${number(meant.length - SHOWN)} more: filter to see them` : '');
+    else say(rest, pools.length ? `No feature has “${search.value.trim()}” in its name.` : NO_LICENCE);
     // The fullest, but in the order of their names: a plot must not move while one reads it.
-    const fullest = new Set(meant.filter(counted).sort((a, b) => b.in_use / b.total - a.in_use / a.total || b.in_use - a.in_use).slice(0, PLOTS));
+    const fullest = new Set(meant.filter((p) => p.total > 0).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
     curves.set(meant.filter((p) => fullest.has(p)));
-    say(none, st.pools.length ? 'No seats are counted here.' : 'Here stands how many seats were in use, once there is a licence.');
-    none.hidden = plots.childElementCount > 0;
-    legend.hidden = !none.hidden;
-    say(source, app.daySource());
+    day.hidden = !fullest.size;
+    say(source, app.past.source());
   }
 
   return {
-    el: h('div', null,
-      h('h1', { class: 'unseen', text: 'Overview' }),
-      h('div', { class: 'tiles' }, leader.el, seats.el, state.el),
-      look.el,
-      card('Seats', filter, pools.el, rest),
-      card('Over the day', source, legend, plots, none)),
-    show(params) {
-      filter.value = params.get('filter') ?? '';
-      order.set(params.get('by') ?? '', params.get('turned'));
-    },
-    update,
+    parts: [top.el, look.el, card('Seats', filters.el, table.el, colours, rest), day],
+    every: 30_000,
+    show(params) { filters.restore(params); table.restore(params); },
+    update() { top.update(); look.update(); drawPools(); },
+    load() { top.load(); app.notes.load(); app.past.recall(app); },
   };
 }
-

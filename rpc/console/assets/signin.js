@@ -24,7 +24,7 @@ async function finishSignIn() {
   history.replaceState(null, '', pending.page ?? redirect);
   if (pending.state !== answer.get('state')) throw new Error('this sign-in did not begin in this tab; try again');
   if (answer.has('error')) throw new Error(`the provider says ${answer.get('error_description') || answer.get('error')}`);
-  const { secret } = await post('/v1/signin/finish', { redirect_uri: redirect, code: answer.get('code'), verifier: pending.verifier });
+  const { secret } = await post('/v1/signin/finish', { redirect_uri: redirect, code: answer.get('code') ?? '', verifier: pending.verifier });
   token.set(secret);
 }
 

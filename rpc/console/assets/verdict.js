@@ -1,92 +1,130 @@
-// What an operator must see in three seconds: who leads, are seats free, is anything wrong.
-import { expires, lastDay, nodeName, number, plural } from './format.js';
+// What is wrong: one finding for each matter, the cluster's own troubles first.
+import { nodeName, number, plural } from './format.js';
+import { allocationsOf, counted, ending, featureKey, free, grouped, several, sum } from './pools.js';
+/** @import { Frame } from './stream.js' */
+
+/**
+ * @typedef {object} Finding
+ * @property {'cluster' | 'seats' | 'licence'} about
+ * @property {'bad' | 'warn' | 'note'} level
+ * @property {string} key names the matter while the figures in the text change
+ * @property {string} [tenant]
+ * @property {string} [feature]
+ * @property {string} text
+ * @property {string} to the address that shows more
+ * @property {string} [remedy]
+ */
 
 // LAG is how many entries a node may be behind before it is worth a line.
 const LAG = 5000;
 
-// counted pools can run out.
-export const counted = (p) => p.total > 0 && !p.uncounted;
-
-export const free = (p) => Math.max(0, p.total - p.in_use - p.reserved - (p.held_back ?? 0));
-
-// several says whether the page shows more than one tenant, so that each thing of one needs
-// its name; items are what is shown beside the pools.
-export function several(frame, items = []) {
-  const { pools } = frame.status; // in the order of their tenants
-  return new Set([...pools.slice(0, 1), ...pools.slice(-1), ...items].map((x) => x.tenant)).size > 1;
-}
-
-// allocationsOf is the address of who holds seats of a pool.
-export const allocationsOf = (frame, p) => `allocations?${new URLSearchParams({ feature: p.feature, ...(several(frame) && { tenant: p.tenant }) })}`;
-
 // What to do, in the words of the runbook's pages.
 const REMEDY = {
-  leader: 'Start the nodes that are down: a majority is enough. Gone for good: runbook, “A majority is lost for good”.',
-  away: 'Start it; it catches up by itself. Gone for good: seatkeeper operator raft replace-peer',
-  thin: 'Bring a node back or replace it today: runbook, “A node is lost”.',
+  leader: 'Start the nodes that are down: a majority is enough. If they are lost: runbook, “A majority is lost for good”.',
+  away: 'Start it, and it catches up. If it is lost: runbook, “A node is lost”.',
   behind: 'Just replaced, it catches up. Else its disk or network is too slow: seatkeeper doctor',
   differ: 'Stop the node that differs from the others and replace it: runbook, “Replace a node”.',
-  ended: 'Apply the vendor’s new file: seatkeeper license apply',
+  licence: 'Apply the vendor’s new file under Licences.',
   over: 'Nothing more is granted until seats come back.',
-  none: 'Install one: seatkeeper license apply FILE',
   full: 'See who holds them, and what for.',
   reserved: 'See for whom.',
 };
 
-// judge lists what is wrong, the worst first: {level, text, to, remedy} with level bad, warn or note.
-export function judge(frame) {
-  const found = [];
-  const add = (level, text, to, remedy) => found.push({ level, text, to, remedy });
-  const st = frame.status;
-  const away = st.nodes.filter((n) => n.role === 'unreachable');
-  const voters = st.nodes.filter((n) => n.role !== 'learner').length;
-  if (frame.stale || !st.leader) {
-    add('bad', 'No leader: no seat can be taken until a majority of nodes is back', 'cluster', REMEDY.leader);
-  }
-  for (const n of away) add(away.length * 2 > voters ? 'bad' : 'warn', `Node ${nodeName(n.id)} does not answer`, 'cluster', REMEDY.away);
-  if (!frame.stale && away.length > 0 && (voters - away.length) * 2 <= voters + 1 && voters > 1) {
-    add('warn', 'One more lost node and no seat can be taken', 'cluster', REMEDY.thin);
-  }
-  judgeLogs(st.nodes, add);
-  for (const text of st.alarms ?? []) add('warn', text, 'cluster');
-  if (!st.pools.length) add('warn', 'No licence is installed: no seat can be taken', 'licences', REMEDY.none);
-  for (const p of st.pools) judgePool(frame, p, add);
-  const rank = { bad: 0, warn: 1, note: 2 };
-  const seen = new Set();
-  return found.filter((f) => !seen.has(f.text) && seen.add(f.text)).sort((a, b) => rank[a.level] - rank[b.level]);
+/** @param {Finding} f */
+const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].indexOf(f.level);
+
+/** @param {Frame} frame @returns {Finding[]} */
+export function judge({ status, stale }) {
+  const seats = [...grouped(status.pools, featureKey).values()].flatMap((pools) => judgeSeats(status, pools) ?? []);
+  return [...judgeNodes(status, stale), ...seats, ...judgeAlarms(status, seats), ...judgeLicences(status)].toSorted((a, b) => rank(a) - rank(b));
 }
 
-function judgeLogs(nodes, add) {
-  const heads = new Map();
-  const most = Math.max(...nodes.map((n) => Number(n.applied_index)));
-  for (const n of nodes) {
-    if (n.role === 'unreachable') continue;
+/** @param {Finding['level']} level @param {string} key @param {string} text @param {string} [remedy] @returns {Finding} */
+const ofCluster = (level, key, text, remedy) => ({ about: 'cluster', to: '#cluster', level, key, text, remedy });
+
+/** @param {Api.StatusResponse} status @param {boolean} stale */
+function* judgeNodes({ nodes, leader }, stale) {
+  const away = nodes.filter((n) => n.role === 'unreachable').map((n) => nodeName(n.id));
+  const silent = away.length === 1 ? `Node ${away[0]} does not answer` : `Nodes ${away.join(', ')} do not answer`;
+  if (stale || !leader) {
+    yield ofCluster('bad', 'leader', `No leader: no seat can be taken until a majority of nodes is back${away.length ? `. ${silent}` : ''}`, REMEDY.leader);
+  } else if (away.length) {
+    const voters = nodes.filter((n) => n.role !== 'learner').length;
+    const last = (voters - away.length - 1) * 2 <= voters;
+    yield ofCluster(last ? 'bad' : 'warn', `away/${away}`, last ? `${silent}: one more lost node and no seat can be taken` : silent, REMEDY.away);
+  }
+  const reached = nodes.filter((n) => n.role !== 'unreachable');
+  const most = Math.max(...reached.map((n) => Number(n.applied_index)));
+  for (const n of reached) {
     const behind = most - Number(n.applied_index);
-    if (behind > LAG) add('warn', `Node ${nodeName(n.id)} is ${number(behind)} entries behind`, 'cluster', REMEDY.behind);
-    const other = heads.get(n.applied_index);
-    if (other && n.state_hash && other !== n.state_hash) add('bad', `Nodes differ at entry ${number(n.applied_index)}: their state is not the same`, 'cluster', REMEDY.differ);
-    heads.set(n.applied_index, n.state_hash);
+    if (behind > LAG) yield ofCluster('warn', `behind/${n.id}`, `Node ${nodeName(n.id)} is ${number(behind)} entries behind`, REMEDY.behind);
+  }
+  const odd = reached.find((n) => reached.some((m) => m.applied_index === n.applied_index && m.state_hash && n.state_hash && m.state_hash !== n.state_hash));
+  if (odd) yield ofCluster('bad', 'differ', `Nodes differ at entry ${number(odd.applied_index)}: their state is not the same`, REMEDY.differ);
+}
+
+/**
+ * judgeAlarms leaves out those that another finding stands for.
+ * @param {Api.StatusResponse} status @param {Finding[]} seats @returns {Generator<Finding>}
+ */
+function* judgeAlarms(status, seats) {
+  const found = seats.filter((f) => f.level !== 'note').map((f) => `${f.tenant}/${f.feature}/`);
+  for (const text of status.alarms) {
+    const { kind, subject } = status.raised.find((a) => a.text === text) ?? { kind: text, subject: '' }; // a leader of an older release
+    const [tenant, feature] = subject.split('/');
+    if (kind === 'grace' || (['over_use', 'soft_limit'].includes(kind) && found.some((name) => `${subject}/`.startsWith(name)))) continue;
+    const finding = ofCluster('warn', `${kind}/${subject}`, text);
+    yield feature ? { ...finding, about: 'seats', tenant } : finding;
   }
 }
 
-function judgePool(frame, p, add) {
-  const held = allocationsOf(frame, p);
-  const whose = several(frame) ? ` of tenant ${p.tenant}` : '';
-  const name = p.feature + whose;
-  const exact = `${p.feature} ${p.version}${whose}`;
-  const e = expires(p.expiry, frame.status.calendar, p.tz);
-  if (e.level) add(e.level, `${exact}: ${e.long}`, 'licences', REMEDY.ended);
-  const over = p.uncounted ? 0 : Math.max(p.over_use ?? 0, p.in_use - p.total);
-  if (over > 0) add('bad', `${exact}: ${plural(over, 'seat')} in use beyond the ${number(p.total)} licensed`, held, REMEDY.over);
-  if (!counted(p)) return;
-  if (p.in_grace > 0) add('warn', `${name}: ${plural(p.in_grace, 'seat')} past the last day, until ${lastDay(p.grace_end, p.tz)}`, 'licences', REMEDY.ended);
-  if (over > 0) return;
-  const wait = p.queued ? `, ${plural(p.queued, 'request waits', 'requests wait')}` : '';
-  if (free(p) > 0) {
-    if (p.queued > 0) add('note', `${name}: ${plural(p.queued, 'request')} in the queue`, 'waiting');
-  } else if (p.in_use > 0 || !p.reserved) add('warn', `${name}: no seat is free${wait}`, held, REMEDY.full);
-  else { // nobody holds one: they are kept by bookings, else by the policy alone
-    const byPolicy = (p.reserved_for ?? []).reduce((n, r) => n + r.seats, 0);
-    add('warn', `${name}: all seats are reserved${wait}`, p.reserved > byPolicy ? 'waiting' : 'policy', REMEDY.reserved);
+/** @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
+const nameOf = (status, p, version = p.version) => `${p.feature} ${version}`.trim() + (several(status) ? ` of tenant ${p.tenant}` : '');
+
+/** @param {Api.StatusResponse} status @returns {Generator<Finding>} */
+function* judgeLicences(status) {
+  const common = /** @type {const} */ ({ about: 'licence', to: '#licences', remedy: REMEDY.licence });
+  if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No licence is installed: no seat can be taken' };
+  for (const p of status.pools) {
+    for (const end of p.ends) {
+      const { level, text, date } = ending(status, p, end);
+      if (level) yield { ...common, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}`, text: `${nameOf(status, p)}: ${text} (last day ${date})` };
+    }
   }
+}
+
+/** @param {Api.PoolStatus} p */
+const beyond = (p) => (p.uncounted ? 0 : Math.max(0, p.in_use - p.total));
+
+/** @param {Api.PoolStatus} p */
+const overdraftLeft = (p) => Math.max(0, p.overdraft_allowed - beyond(p));
+
+/**
+ * judgeSeats looks at all pools of a feature together: a seat serves its version and all lower ones.
+ * @param {Api.StatusResponse} status @param {Api.PoolStatus[]} pools the lowest version first
+ * @returns {Finding | undefined}
+ */
+function judgeSeats(status, pools) {
+  const [first] = pools;
+  /** @type {(level: Finding['level'], kind: string, text: string, remedy?: string, to?: string) => Finding} */
+  const finding = (level, kind, text, remedy, to = allocationsOf(status, first)) => (
+    { about: 'seats', tenant: first.tenant, feature: first.feature, key: `${kind}/${first.feature}`, level, text, remedy, to });
+  const open = pools.findLastIndex((p) => p.total > 0 && (p.uncounted || free(p) > 0));
+  const full = pools.slice(open + 1).filter((p) => counted(p) && p.version !== pools[open]?.version);
+  const left = sum(full, overdraftLeft);
+  const overdraft = left ? `The overdraft still grants ${plural(left, 'seat')}.` : '';
+  const queued = sum(pools, (p) => p.queued);
+  const wait = queued ? `, ${plural(queued, 'request waits', 'requests wait')}` : '';
+
+  // Seats of a pool that has no licence left are covered by its successor, or raise an alarm.
+  const over = pools.find((p) => counted(p) && p.over_use > 0) ?? pools.find((p) => counted(p) && beyond(p) > 0);
+  if (over) {
+    const text = `${nameOf(status, over)}: ${plural(beyond(over), 'seat')} in use beyond the ${number(over.total)} licensed${wait}`;
+    return finding(over.over_use ? 'bad' : 'warn', 'over', text, overdraft || (full.includes(over) ? REMEDY.over : REMEDY.full));
+  }
+  if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
+  const name = nameOf(status, first, open < 0 ? '' : full[0].version);
+  if (full.some((p) => p.in_use > 0 || !p.reserved)) return finding('warn', 'full', `${name}: no seat is free${wait}`, overdraft || REMEDY.full);
+  const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));
+  return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#waiting' : '#policy');
 }

@@ -1,0 +1,148 @@
+// Denials: who was refused and why, with totals over the whole period.
+import { h, say, button, card, report, Rows } from './dom.js';
+import { number, plural, when, words } from './format.js';
+import { get } from './api.js';
+import { tenantColumn } from './pools.js';
+import { Table } from './table.js';
+import { Filters, choice, offer, period, searchField } from './filters.js';
+import { reader } from './reader.js';
+import { download } from './csv.js';
+/** @import { App, View } from './app.js' */
+/** @import { Column } from './table.js' */
+
+const PAGE = 50;
+const TOP = 5;
+const MOST_SAVED = 50_000;
+
+/** @type {Record<string, string>} the common codes of a refusal in words */
+const REASONS = {
+  no_seats: 'no seat was free',
+  no_feature: 'no licence has it',
+  version: 'only older versions are licensed',
+  license_expired: 'the licence has expired',
+  not_started: 'the licence has not begun',
+  excluded: 'excluded by the policy',
+  not_included: 'not included by the policy',
+  max_reached: 'a limit of the policy is reached',
+  reserved_for_others: 'what is free is reserved',
+  too_many_requested: 'more than there are',
+  borrow_off: 'it may not be borrowed',
+  borrow_none_left: 'no more may be borrowed',
+  borrow_too_long: 'borrowed for too long',
+  sessions_exceeded: 'as many sessions as the licence allows',
+  overloaded: 'too many requests at once',
+};
+
+/** @param {string} code */
+const reasonText = (code) => REASONS[code] ?? words(code);
+
+/** @param {App} app @returns {Column<Api.Denial>[]} */
+const columns = (app) => [
+  { name: 'Feature', text: (d) => d.feature, detail: (d) => d.version },
+  tenantColumn(app),
+  { name: 'Time', text: (d) => when(d.time) },
+  { name: 'User', kind: 'name', text: (d) => d.user },
+  { name: 'Host', kind: 'name', text: (d) => d.host },
+  { name: 'Seats', kind: 'num', text: (d) => number(d.count) },
+  { name: 'Reason', kind: 'text', text: (d) => reasonText(d.reason), detail: (d) => `(${d.reason})` },
+  { name: 'Asking again', text: (d) => (d.final ? 'does not help' : 'may help') },
+  { name: 'Got it at', text: (d) => when(d.served) },
+];
+
+/** ranking lists the largest counts; a click on one filters by it. @param {string} title @param {(key: string) => void} choose */
+function ranking(title, choose, name = (/** @type {string} */ key) => key || 'not named') {
+  const list = h('ul');
+  let most = 1;
+  const rows = new Rows(list, (/** @type {Api.DenialCount} */ c) => c.key, ({ key }) => {
+    const count = h('span', { class: 'muted' });
+    const el = h('li', null, button(name(key), () => choose(key), 'other'), count);
+    return {
+      el,
+      update(c) {
+        say(count, `${number(c.denials)} (${number(c.true_denials)} true)`);
+        el.style.setProperty('--share', String(c.denials / most));
+      },
+    };
+  });
+  /** @param {Api.DenialCount[]} counts */
+  function set(counts = []) {
+    most = Math.max(1, ...counts.map((c) => c.denials));
+    rows.set(counts.slice(0, TOP));
+  }
+  return { el: h('div', null, h('h3', { text: title }), list), set };
+}
+
+/** @param {Partial<Api.DenialsRequest>} filter */
+async function save(filter) {
+  const found = [];
+  let token = '';
+  do {
+    const page = await get('/v1/denials', { ...filter, page_token: token });
+    found.unshift(...page.denials);
+    token = page.next_page_token;
+  } while (token && found.length < MOST_SAVED);
+  const fields = /** @type {const} */ (['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served']);
+  download('denials.csv', [[...fields], ...found.map((d) => fields.map((name) => d[name]))]);
+  if (token) report(`The file has the newest ${number(found.length)}. For all: seatkeeper denials -o csv`);
+}
+
+/** @param {App} app @returns {View} */
+export function denials(app) {
+  const search = searchField('search', 'User, host or feature');
+  const feature = choice('feature', { '': 'All features' });
+  const reason = choice('reason', { '': 'Any reason', ...REASONS });
+  const only = choice('only', { '': 'All denials', true: 'True denials' });
+  const days = period(7);
+  const filters = new Filters({ Search: search, Feature: feature, Reason: reason, Show: only, ...days.fields }, () => turnTo([]));
+  const narrow = (/** @type {string} */ id) => (/** @type {string} */ key) => {
+    filters.restore(new URLSearchParams({ ...filters.params(), [id]: key }));
+    turnTo([]);
+  };
+  const [features, reasons, users] = [ranking('By feature', narrow('feature')), ranking('By reason', narrow('reason'), reasonText), ranking('By user', narrow('search'))];
+  const rankings = h('div', { class: 'rankings' }, features.el, reasons.el, users.el);
+  const table = new Table('Denials', columns(app));
+  const count = h('span', { class: 'muted' });
+  const newer = button('Newer', () => turnTo(pages.slice(0, -1)));
+  const older = button('Older', () => turnTo([...pages, following]));
+  const pager = h('div', { class: 'pager' }, newer, older);
+  /** @type {string[]} the tokens that led to the page shown */
+  let pages = [];
+  let following = '';
+  const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
+  const ask = () => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) });
+  const list = reader(app, { call: 'GET /v1/denials', what: 'who was refused', ask, draw }, rankings, table.el, pager);
+  const csv = button('Download CSV', () => save(filter()).catch((err) => report(`That failed: ${app.explain(err)}`)));
+
+  /** @param {string[]} tokens */
+  function turnTo(tokens) {
+    pages = tokens;
+    app.address({ ...filters.params(), before: pages.at(-1) ?? '' });
+    list.load();
+  }
+
+  /** @param {Api.DenialsResponse} answer */
+  function draw({ denials: found, totals, next_page_token: next }) {
+    following = next;
+    table.set(found.toReversed());
+    features.set(totals?.by_feature);
+    reasons.set(totals?.by_reason);
+    users.set(totals?.by_user);
+    rankings.hidden = csv.hidden = !found.length;
+    newer.disabled = !pages.length;
+    older.disabled = !next;
+    pager.hidden = newer.disabled && older.disabled;
+    say(count, totals?.denials ? `${plural(totals.denials, 'denial')}, ${number(totals.true_denials)} true, ${plural(totals.users, 'user')}` : '');
+    const gap = totals?.truncated ? ' This node lacks some records of the period.' : '';
+    if (found.length) return `A denial is true unless the user got the seat within an hour.${gap}`;
+    return ([search, feature, reason, only].some((f) => f.value) ? 'No denial is like that.' : 'Nobody was refused in this period.') + gap;
+  }
+
+  const allowed = app.may('GET /v1/denials');
+  return {
+    parts: [card('Denials', allowed && [count, csv], allowed && filters.el, list.el)],
+    every: 15_000,
+    load: list.load,
+    show(params) { filters.restore(params); pages = params.getAll('before'); },
+    update() { offer(feature, app.status.pools.map((p) => p.feature)); },
+  };
+}

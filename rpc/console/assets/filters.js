@@ -1,0 +1,94 @@
+// The fields above a list. Their values stand in the address, under the id of each.
+import { h, labelled } from './dom.js';
+import { now } from './clock.js';
+import { DAY, day, instant } from './format.js';
+
+export const TYPING = 250; // after the last letter
+
+/** @param {string} text */
+const folded = (text) => text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase();
+
+/**
+ * matches reports whether each word of a search is in some field, whatever the case and accents.
+ * @param {string} search @param {string[]} fields
+ */
+export function matches(search, ...fields) {
+  const text = folded(fields.join(' '));
+  return folded(search).split(/\s+/).every((word) => text.includes(word));
+}
+
+/** @param {string} id @param {string} placeholder */
+export const searchField = (id, placeholder) => h('input', { type: 'search', id, placeholder, autocomplete: 'off', spellcheck: 'false', maxlength: 120 });
+
+/** @param {string} id @param {Record<string, string>} options texts by value */
+export const choice = (id, options, preset = '') => h('select', { id },
+  Object.entries(options).map(([value, text]) => h('option', { value, text, selected: value === preset })));
+
+/**
+ * offer puts after the first option what there is to choose, and what is chosen though it is gone.
+ * @param {HTMLSelectElement} select @param {string[]} names
+ */
+export function offer(select, names, chosen = select.value) {
+  const list = [...new Set([...names, chosen])].filter(Boolean).toSorted();
+  const [first, ...rest] = select.options;
+  if (list.join('\n') !== rest.map((o) => o.value).join('\n')) select.replaceChildren(first, ...list.map((x) => h('option', { value: x, text: x })));
+  if (select.value !== chosen) select.value = chosen;
+}
+
+/** @param {HTMLElement} field @param {boolean} shown */
+export const showField = (field, shown) => field.closest('label')?.toggleAttribute('hidden', !shown);
+
+export class Filters {
+  /** @param {Record<string, HTMLInputElement | HTMLSelectElement>} fields by label @param {() => void} changed */
+  constructor(fields, changed) {
+    this.presets = new Map(Object.values(fields).map((f) => [f, f.value]));
+    this.el = h('form', { class: 'filters', role: 'search' }, Object.entries(fields).map(([label, f]) => labelled(label, f)));
+    let typing = 0;
+    const apply = () => {
+      clearTimeout(typing);
+      if (this.el.isConnected) changed();
+    };
+    this.el.addEventListener('submit', (e) => { e.preventDefault(); apply(); });
+    for (const f of this.presets.keys()) {
+      if (f instanceof HTMLSelectElement) f.addEventListener('change', apply);
+      else f.addEventListener('input', () => { clearTimeout(typing); typing = setTimeout(apply, TYPING); });
+    }
+  }
+
+  // params are the values that are not the preset ones.
+  params() {
+    return Object.fromEntries([...this.presets].filter(([f, preset]) => f.value.trim() !== preset).map(([f]) => [f.id, f.value.trim()]));
+  }
+
+  /** @param {URLSearchParams} params */
+  restore(params) {
+    for (const [f, preset] of this.presets) {
+      const value = params.get(f.id) ?? preset;
+      f.value = value;
+      if (!(f instanceof HTMLSelectElement) || f.value === value) continue;
+      if (!preset) f.append(h('option', { value, text: value })); // a name that is not offered must not become "all"
+      f.value = preset || value;
+    }
+  }
+}
+
+const PERIODS = { 1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 365 days', dates: 'Choose dates' };
+
+/** period is the fields of a span of time: the last days, or any days of the viewer's calendar. @param {number} preset days */
+export function period(preset) {
+  const days = choice('days', PERIODS, String(preset));
+  const [first, last] = ['from', 'to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
+  return {
+    fields: { Period: days, 'First day': first, 'Last day': last },
+    // range also shows the fields of the dates while they count.
+    range() {
+      const dated = days.value === 'dates';
+      showField(first, dated);
+      showField(last, dated);
+      if (!dated) return { from: instant(now() - Number(days.value) * DAY), to: '' };
+      const from = Date.parse(`${first.value || day(now() - preset * DAY)}T00:00`);
+      const to = Date.parse(`${last.value}T24:00`);
+      return { from: instant(from), to: to < now() ? instant(to) : '' };
+    },
+  };
+}

@@ -1,0 +1,96 @@
+// The card "To look at": what is wrong and what to do about it.
+import { h, say, mark, button, card, labelled, report, Rows } from './dom.js';
+import { DAY, day, number, plural } from './format.js';
+import { now } from './clock.js';
+import { choice } from './filters.js';
+import { confirm } from './dialog.js';
+/** @import { App } from './app.js' */
+/** @import { Finding } from './verdict.js' */
+
+const SHOWN = 5; // findings before the rest is folded
+const DATES = 2; // more licence dates than these become one line
+const LEVELS = { bad: 'Urgent', warn: 'Warning', note: 'Note' };
+
+/** @param {App} app @param {Finding} f */
+function putAside(app, f) {
+  const text = h('input', { id: 'note', required: true, maxlength: 500, autocomplete: 'off' });
+  const days = choice('keep', { 1: 'A day', 7: 'A week', 30: '30 days', 365: 'A year' }, '7');
+  async function run() {
+    await app.notes.set(f, text.value, Number(days.value) * DAY);
+    return `Put aside: ${f.text}`;
+  }
+  confirm(app, { id: 'aside', title: 'Put this aside?', yes: 'Put aside', run }, h('p', { text: f.text }), labelled('Note', text), labelled('For', days),
+    h('p', { class: 'muted', text: 'It is put aside for all viewers, and comes back sooner if its level changes. Alerts go on.' }));
+}
+
+/** @param {App} app @param {Finding} f */
+async function bringBack(app, f) {
+  report(await app.notes.set(f, '', 0).then(() => `Brought back: ${f.text}`, (err) => `That failed: ${app.explain(err)}`));
+  app.refresh();
+}
+
+/** @param {App} app @param {Finding} finding */
+function row(app, finding) {
+  let shown = finding;
+  const level = h('span', { class: 'level' });
+  const link = h('a');
+  const remedy = h('span', { class: 'muted' });
+  const act = button('', () => (app.notes.of(shown) ? bringBack : putAside)(app, shown), 'quiet');
+  const el = h('li', null, level, link, remedy, act);
+  /** @param {Finding} f */
+  function update(f) {
+    shown = f;
+    const note = app.notes.of(f);
+    mark(el, 'data-level', !note && f.level);
+    say(level, LEVELS[f.level]);
+    say(link, f.text);
+    mark(link, 'href', f.to);
+    say(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : f.remedy);
+    say(act, note ? 'Bring back' : 'Put aside…');
+    mark(act, 'aria-label', `${act.textContent} ${f.text}`);
+    act.hidden = !app.may('POST /v1/notes') || (f.about === 'cluster' && f.level === 'bad');
+  }
+  return { el, update };
+}
+
+/** @param {App} app */
+function list(app) {
+  const el = h('ul', { class: 'findings' });
+  return { el, rows: new Rows(el, (/** @type {Finding} */ f) => `${f.tenant}/${f.key}`, (f) => row(app, f)) };
+}
+
+/** fold is a list behind one line. @param {App} app @param {string} id */
+function fold(app, id) {
+  const inner = list(app);
+  const summary = h('summary');
+  const el = h('details', { id }, summary, inner.el);
+  /** @param {Finding[]} found @param {string} text @param {string} [level] */
+  function set(found, text, level) {
+    inner.rows.set(found);
+    say(summary, text);
+    mark(summary, 'data-level', level);
+    el.hidden = !found.length;
+  }
+  return { el, set };
+}
+
+/** @param {App} app */
+export function findings(app) {
+  const first = list(app);
+  const [dates, more, aside] = ['dates', 'more', 'put-aside'].map((id) => fold(app, id));
+  const el = card('To look at', null, first.el, dates.el, more.el, aside.el);
+  function update() {
+    const noted = app.findings.filter((f) => app.notes.of(f));
+    const open = app.findings.filter((f) => !app.notes.of(f));
+    const dated = open.filter((f) => f.about === 'licence');
+    const folded = dated.length > DATES;
+    const rest = open.filter((f) => !folded || f.about !== 'licence');
+    const urgent = dated.filter((f) => f.level === 'bad').length;
+    first.rows.set(rest.slice(0, SHOWN));
+    dates.set(folded ? dated : [], `${plural(dated.length, 'licence')} end soon or have ended${urgent ? `, ${number(urgent)} urgent` : ''}`, dated[0]?.level);
+    more.set(rest.slice(SHOWN), `${number(rest.length - SHOWN)} more`);
+    aside.set(noted, `${number(noted.length)} put aside`);
+    el.hidden = !app.findings.length;
+  }
+  return { el, update };
+}

@@ -1,0 +1,92 @@
+// Applying a licence: drop the vendor's file, see what it changes, agree.
+import { h, say, mark, button, facts } from './dom.js';
+import { dayIn, lastDay, number, plural } from './format.js';
+import { Problem, post } from './api.js';
+import { grouped, sum, versionKey } from './pools.js';
+import { Table } from './table.js';
+import { confirm } from './dialog.js';
+/** @import { App } from './app.js' */
+
+const MOST_BYTES = 700 << 10; // as base64 it has to fit into a request; the node has the exact limit
+
+/** @param {File} file */
+async function encode(file) {
+  if (!file.size || file.size > MOST_BYTES) throw new Problem(0, { message: `it is ${file.size ? 'too large for a licence' : 'empty'}; choose the signed file of the vendor` });
+  const bytes = await file.arrayBuffer().catch(() => { throw new Problem(0, { message: 'it cannot be read' }); });
+  return btoa(Array.from(new Uint8Array(bytes), (b) => String.fromCharCode(b)).join(''));
+}
+
+/** terms is what the pools of one version give, in words. @param {Api.PoolStatus[]} pools */
+function terms(pools = []) {
+  const total = sum(pools, (p) => p.total);
+  const ends = pools.flatMap((p) => p.ends.map((e) => (e.seats < total && !p.uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)));
+  const seats = pools.some((p) => p.uncounted) ? 'not counted' : plural(total, 'seat');
+  return { total, text: total ? [seats, ...ends].join(', ') : 'no seats' };
+}
+
+/** @param {Api.LicenseCheckResponse} check */
+function changesOf(check) {
+  const [before, after] = [grouped(check.before, versionKey), grouped(check.after, versionKey)];
+  return [...grouped([...check.after, ...check.before], versionKey)]
+    .map(([key, [pool]]) => ({ pool, was: terms(before.get(key)), will: terms(after.get(key)), used: sum(before.get(key) ?? [], (p) => p.in_use) }))
+    .filter((c) => c.was.text !== c.will.text);
+}
+
+/** @param {App} app @param {string} file in base64 */
+async function review(app, file) {
+  const check = await post('/v1/licenses/check', { file });
+  const { id, vendor, tenant, customer, issued, features } = /** @type {Api.License} */ (check.license);
+  const changes = changesOf(check);
+  /** @type {Table<typeof changes[0]>} */
+  const table = new Table('What changes', [
+    { name: 'Feature', text: (c) => c.pool.feature, detail: (c) => c.pool.version },
+    { name: 'Now', kind: 'text', text: (c) => c.was.text },
+    { name: 'Afterwards', kind: 'text strong', text: (c) => c.will.text, level: (c) => c.will.total < c.was.total && 'bad' },
+    { name: 'In use', kind: 'num', text: (c) => number(c.used) },
+  ]);
+  table.set(changes);
+  const later = features.filter((l) => l.state === 'not_started')
+    .map((l) => `${l.feature} ${l.version} (${l.count ? plural(l.count, 'seat') : 'not counted'}) on ${dayIn(Date.parse(l.start), l.lineage?.tz)}`);
+  const replace = Boolean(check.replaces);
+  async function run() {
+    await post('/v1/licenses', { file, replace });
+    return `Applied: licence ${id} of ${vendor} for tenant ${tenant}`;
+  }
+  confirm(app, { id: 'apply', title: `Apply licence ${id}?`, yes: replace ? 'Replace the installed one' : 'Apply', danger: changes.some((c) => c.will.total < c.was.total), run },
+    facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Begins later': later.join('; '),
+      Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
+    table.el, !changes.length && h('p', { text: 'Today’s seats and their last days stay as they are.' }),
+    changes.some((c) => c.used > c.will.total) && h('p', { text: 'Seats in use beyond the new count stay until they are returned.' }));
+}
+
+/** @param {App} app */
+export function dropZone(app) {
+  const input = h('input', { type: 'file', id: 'licence-file', hidden: true });
+  const wrong = h('p', { class: 'error', role: 'alert' });
+  const el = h('div', { class: 'drop' }, h('span', { class: 'muted', text: 'Drop a licence file here to see what it would change.' }),
+    button('Choose a file…', () => input.click()), input, wrong);
+
+  /** @param {FileList | null | undefined} files */
+  async function take(files) {
+    const [file, second] = files ?? [];
+    say(wrong, second && 'Drop one file at a time.');
+    if (!file || second || document.querySelector('dialog[open]')) return;
+    try {
+      await review(app, await encode(file));
+    } catch (err) {
+      say(wrong, `${file.name} cannot be applied: ${app.explain(err)}`);
+    }
+    input.value = ''; // so that the same file can be chosen again
+  }
+  input.addEventListener('change', () => take(input.files));
+  // The whole section takes the file: next to the zone, the browser would leave the page for it.
+  for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop'])) {
+    document.addEventListener(type, (e) => {
+      if (!el.isConnected || !e.dataTransfer?.types.includes('Files')) return;
+      e.preventDefault();
+      mark(el, 'data-over', type === 'dragover');
+      if (type === 'drop') take(e.dataTransfer.files);
+    });
+  }
+  return el;
+}

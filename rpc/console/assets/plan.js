@@ -1,0 +1,84 @@
+// The card of seatkeeper plan: the recorded demand, replayed with other numbers of seats.
+import { h, say, card, labelled } from './dom.js';
+import { decimal, joined, number, plural, signed, when } from './format.js';
+import { post } from './api.js';
+import { counted, featureKey, several } from './pools.js';
+import { Table } from './table.js';
+import { choice, offer } from './filters.js';
+import { meter } from './chart.js';
+/** @import { App } from './app.js' */
+/** @import { Filter } from './usage.js' */
+
+const TITLE = 'How many seats are enough?';
+const MOST_COUNTS = 32;
+
+/** countsOf reads "6..14" or "5, 10, 20"; null if it is neither. @param {string} text */
+function countsOf(text) {
+  const counts = [];
+  for (const part of text.split(',').filter((x) => x.trim())) {
+    const [, low, high = low] = /^\s*(\d{1,7})\s*(?:(?:\.\.|-|–)\s*(\d{1,7})\s*)?$/.exec(part) ?? [];
+    const length = Number(high) - Number(low) + 1;
+    if (!(length > 0 && counts.length + length <= MOST_COUNTS)) return null;
+    counts.push(...Array.from({ length }, (_, i) => Number(low) + i));
+  }
+  return counts;
+}
+
+/** @param {string} feature @param {Api.PlanResponse} answer */
+function result(feature, { outcomes, licensed, recommended, recorded, requests, people, from, to, notes }) {
+  const worst = Math.max(...outcomes.map((o) => o.refused));
+  const priced = () => outcomes.some((o) => o.cost);
+  /** @type {Table<Api.PlanOutcome>} */
+  const table = new Table('What each number of seats comes to', [
+    { name: 'Seats', text: (o) => number(o.seats), level: (o) => o.seats === recommended && 'ok',
+      detail: (o) => joined(o.seats === licensed && 'licensed', o.seats === recommended && 'enough') },
+    { name: 'Share refused', kind: 'wide', make: () => meter((o) => o.refused / worst) },
+    { name: 'Refused', kind: 'num', text: (o) => number(o.refused), detail: (o) => `(${decimal(o.refused_percent)} %)` },
+    { name: 'People refused', kind: 'num', text: (o) => number(o.people_refused) },
+    { name: 'Hours waited', kind: 'num', text: (o) => decimal(o.hours_waited) },
+    { name: 'Seat hours unused', kind: 'num', text: (o) => number(Math.round(o.seat_hours_unused)) },
+    { name: 'Cost', kind: 'num', shown: priced, text: (o) => number(o.cost) },
+    { name: 'Change', kind: 'num', shown: priced, text: (o) => signed(o.cost_change) },
+  ]);
+  table.set(outcomes);
+  const verdict = recommended ? `${plural(recommended, 'seat keeps', 'seats keep')} refusals below 1 %` : 'no number of seats keeps refusals below 1 %';
+  const basis = `${plural(requests, 'request')} of ${plural(people, 'person', 'people')} from ${when(from)} to ${when(to)}; ${number(recorded?.refused ?? 0)} really found no seat.`;
+  return [h('p', { class: 'verdict', text: `${feature}: ${verdict}; ${number(licensed)} licensed.` }), table.el, h('p', { class: 'empty', text: [basis, ...notes].join(' ') })];
+}
+
+/** @param {App} app @param {() => Filter} filter */
+export function plan(app, filter) {
+  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.notFor('plans') })), update() {} };
+  const feature = choice('plan-feature', { '': 'Choose one' });
+  feature.required = true;
+  const seats = h('input', { id: 'plan-seats', placeholder: 'such as 6..14', autocomplete: 'off' });
+  seats.addEventListener('input', () => seats.setCustomValidity(countsOf(seats.value) ? '' : `Write 6..14 or 5, 10, 20: up to ${MOST_COUNTS} numbers.`));
+  const price = h('input', { id: 'plan-price', type: 'number', min: 0, step: 'any', placeholder: 'optional' });
+  const start = h('button', { type: 'submit', class: 'main', text: 'Replay' });
+  const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Seats to try', seats), labelled('Price of a seat', price), start);
+  const progress = h('p', { class: 'empty', role: 'status', text: 'Replays all requests of the period chosen above with other numbers of seats.' });
+  const shown = h('div', { 'aria-live': 'polite' });
+  const nameOf = (/** @type {Api.PoolStatus} */ p) => (several(app.status) ? featureKey(p) : p.feature);
+
+  async function replay() {
+    const name = feature.value;
+    const pool = app.status.pools.find((p) => nameOf(p) === name);
+    const { from, to } = filter();
+    const request = { tenant: pool?.tenant, feature: pool?.feature ?? name, from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value) };
+    let answer;
+    do { // the node holds each call for a second, and goes on with the same request
+      say(progress, `Replaying… ${answer ? `${answer.replayed} done` : ''}`);
+      answer = await post('/v1/plan', request);
+    } while (!answer.done);
+    say(progress, answer.requests ? '' : `Nobody asked for ${name} in this period.`);
+    if (answer.requests) shown.append(...result(name, answer));
+  }
+  form.addEventListener('submit', async (e) => {
+    e.preventDefault();
+    start.disabled = true;
+    shown.replaceChildren();
+    await replay().catch((err) => say(progress, `No plan: ${app.explain(err)}`));
+    start.disabled = false;
+  });
+  return { el: card(TITLE, null, form, shown, progress), update: () => offer(feature, app.status.pools.filter(counted).map(nameOf)) };
+}

@@ -1,0 +1,120 @@
+// Editing a policy as the YAML of seatkeeper policy apply, with the cluster's check next to it.
+import { h, byId, say, button, card, labelled, report } from './dom.js';
+import { plural } from './format.js';
+import { get, post } from './api.js';
+import { TYPING } from './filters.js';
+import { confirm } from './dialog.js';
+import { statements } from './rules.js';
+/** @import { App } from './app.js' */
+
+const LISTED = 200;
+const SEVERITIES = ['error', 'warning', 'ok'];
+const EXAMPLE = `
+# groups:
+#   - {name: designers, members: [ann, bob]}
+# reserve:
+#   - {feature: cad, group: designers, seats: 2}
+# max:
+#   - {feature: cad, user: ann, seats: 1}
+`;
+
+/** @param {Api.Policy | null | undefined} before @param {Api.Policy} after */
+function difference(before, after) {
+  const [was, will] = [statements(before), statements(after)];
+  /** @param {string} word @param {string} level @param {string[]} lines */
+  const listed = (word, level, lines) => lines.map((text) => h('li', { 'data-level': level }, h('span', { class: 'level', text: word }), h('span', { text })));
+  const items = [...listed('removed', 'bad', [...was].filter((x) => !will.has(x))), ...listed('added', 'ok', [...will].filter((x) => !was.has(x)))];
+  return items.length ? h('ul', { class: 'checked', tabindex: '0' }, items) : h('p', { text: 'No rule or group is added or removed.' });
+}
+
+export class PolicyEditor {
+  text = h('textarea', { id: 'policy-text', spellcheck: 'false', autocapitalize: 'off', wrap: 'off', rows: 18 });
+  summary = h('p', { id: 'policy-check', role: 'status' });
+  findings = h('ul', { class: 'checked' });
+  apply = button('Apply…', () => this.review().catch((err) => say(this.summary, `That failed: ${this.app.explain(err)}`)), 'main');
+  /** @type {Api.Policy | null | undefined} what the text says, once it is checked and has no error */
+  checked;
+  opened = { text: '', version: '' };
+
+  /** @param {App} app */
+  constructor(app) {
+    this.app = app;
+    this.el = card(`Edit the policy of tenant ${app.oneTenant}`, [button('Discard', () => this.close()), this.apply],
+      h('div', { class: 'editor' }, labelled('YAML; comments are not kept', this.text), h('div', null, this.summary, this.findings)));
+    this.el.hidden = true;
+    let typing = 0;
+    this.text.addEventListener('input', () => {
+      this.apply.disabled = true;
+      clearTimeout(typing);
+      typing = setTimeout(() => this.check(), 2 * TYPING);
+    });
+    window.addEventListener('beforeunload', (e) => { if (!this.el.hidden && this.text.value !== this.opened.text) e.preventDefault(); });
+  }
+
+  async open() {
+    if (this.el.hidden) {
+      const answer = await get('/v1/policy', { tenant: this.app.oneTenant, with_text: true }).catch((err) => report(`That failed: ${this.app.explain(err)}`));
+      if (!answer?.policy) return;
+      this.text.value = (answer.text ?? '') + (statements(answer.policy).size ? '' : EXAMPLE);
+      this.opened = { text: this.text.value, version: answer.policy.version };
+      this.el.hidden = false;
+    }
+    this.text.focus();
+    await this.check();
+  }
+
+  close() {
+    this.el.hidden = true;
+    byId('main').focus();
+  }
+
+  async check() {
+    const text = this.text.value;
+    this.apply.disabled = true;
+    const answer = await post('/v1/policy/check', { tenant: this.app.oneTenant, text }).catch((err) => this.app.explain(err));
+    if (text !== this.text.value) return; // another check follows
+    if (typeof answer === 'string') {
+      say(this.summary, `Not checked: ${answer}`);
+      this.findings.replaceChildren(h('li', null, button('Retry', () => this.check())));
+      return;
+    }
+    const [errors, warnings, fine] = SEVERITIES.map((severity) => answer.findings.filter((f) => f.severity === severity));
+    this.checked = errors.length ? null : answer.policy;
+    this.apply.disabled = !this.checked;
+    if (errors.length) say(this.summary, `It would be refused: ${plural(errors.length, 'error')}.`);
+    else say(this.summary, `It can be applied${warnings.length ? `, with ${plural(warnings.length, 'warning')}` : ''}.`);
+    this.findings.replaceChildren(...[...errors, ...warnings, ...fine].slice(0, LISTED).map((f) => this.item(f)));
+  }
+
+  /** @param {Api.PolicyFinding} finding */
+  item({ severity, means, now, line = 1 }) {
+    return h('li', { 'data-level': ['bad', 'warn', 'ok'][SEVERITIES.indexOf(severity)] }, h('span', { class: 'level', text: severity }),
+      h('div', null, h('p', { text: means }), h('p', { class: 'muted', text: now })), button(`line ${line}`, () => this.select(line), 'other'));
+  }
+
+  /** @param {number} line from 1 */
+  select(line) {
+    const lines = this.text.value.split('\n');
+    const end = lines.slice(0, line).join('\n').length;
+    this.text.focus();
+    this.text.setSelectionRange(end - (lines[line - 1]?.length ?? 0), end);
+    this.text.scrollTop = (this.text.scrollHeight * line) / lines.length - this.text.clientHeight / 2;
+  }
+
+  // review compares with the policy in place now, and replaces that version only.
+  async review() {
+    const { app, checked: policy } = this;
+    if (!policy) return;
+    const tenant = app.oneTenant;
+    const { policy: current } = await get('/v1/policy', { tenant });
+    const overtaken = current?.version !== this.opened.version;
+    const run = async () => {
+      const { version, unchanged } = await post('/v1/policy', { tenant, policy, expected_version: current?.version });
+      this.close();
+      return unchanged ? 'The policy says this already' : `Applied: version ${version} of the policy of tenant ${tenant}`;
+    };
+    confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Go on editing', danger: overtaken, run },
+      overtaken && h('p', { class: 'error', text: 'Somebody else has changed the policy since you began. Yours replaces theirs, as listed here.' }),
+      difference(current, policy));
+  }
+}

@@ -1,0 +1,54 @@
+// Policy: the rules and groups of one tenant.
+import { h, say, button, card } from './dom.js';
+import { joined, unlessZero, words } from './format.js';
+import { get } from './api.js';
+import { several } from './pools.js';
+import { Table } from './table.js';
+import { reader } from './reader.js';
+import { amount, features, ofVendor, whom } from './rules.js';
+import { PolicyEditor } from './policy-editor.js';
+/** @import { App, View } from './app.js' */
+
+const SHOWN = 500;
+
+/** @param {App} app @returns {View} */
+export function policy(app) {
+  /** @type {Table<Api.PolicyRule>} */
+  const rules = new Table('Rules', [
+    { name: 'Rule', text: (r) => words(r.kind) },
+    { name: 'Feature', kind: 'text', text: features },
+    { name: 'For', kind: 'text', text: whom },
+    { name: 'Value', kind: 'text', text: amount },
+  ]);
+  /** @type {Table<Api.PolicyGroup>} */
+  const groups = new Table('Groups', [
+    { name: 'Group', text: (g) => g.name + ofVendor(g) },
+    { name: 'Of', text: (g) => (g.hosts ? 'hosts' : 'users') },
+    { name: 'Priority', optional: true, text: (g) => unlessZero(g.priority) },
+    { name: 'Members', kind: 'text', text: (g) => g.members.join(', ') },
+  ]);
+  const groupCard = card('Groups', null, groups.el);
+  groupCard.hidden = true;
+  const whose = h('span', { class: 'muted' });
+  const editor = new PolicyEditor(app);
+  const list = reader(app, { call: 'GET /v1/policy', what: 'the policy', ask: () => get('/v1/policy', { tenant: app.oneTenant }), draw }, rules.el);
+
+  /** @param {Api.PolicyGetResponse} answer */
+  function draw(answer) {
+    const p = /** @type {Api.Policy} */ (answer.policy);
+    rules.set(p.rules, SHOWN);
+    groups.set(p.groups, SHOWN);
+    groupCard.hidden = !p.groups.length;
+    say(whose, joined(`tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
+    return [
+      !p.rules.length && 'No rule: everybody may use all there is.',
+      Math.max(p.rules.length, p.groups.length) > SHOWN && `These are the first ${SHOWN}. All of them: seatkeeper policy show.`,
+      several(app.status, [p]) && 'Each tenant has its own policy: choose another in the header.',
+    ].filter(Boolean).join(' ');
+  }
+  return {
+    parts: [editor.el, card('Rules', [whose, app.may('POST /v1/policy') && button('Edit…', () => editor.open())], list.el), groupCard],
+    every: 5000,
+    load: list.load,
+  };
+}

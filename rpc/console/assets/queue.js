@@ -1,0 +1,83 @@
+// Queue: who waits, and what is booked for jobs.
+import { h, card, facts } from './dom.js';
+import { number, span, unlessZero, when } from './format.js';
+import { call, get } from './api.js';
+import { several, tenantColumn } from './pools.js';
+import { Table, actionColumn } from './table.js';
+import { reader } from './reader.js';
+import { confirm } from './dialog.js';
+/** @import { App, View } from './app.js' */
+
+const MOST = 200; // rows of a list: more than a person reads
+
+/** @param {{items: {feature: string, version: string, count?: number}[]}} asked */
+const items = (asked) => asked.items.map(({ feature, version, count = 1 }) => `${count > 1 ? `${count} × ` : ''}${feature} ${version}`.trim()).join(', ');
+
+/** @param {Api.Booking} b */
+const taken = (b) => b.items.map((x) => `${x.used} of ${x.count}`).join(', ');
+
+/** @param {App} app */
+const firstPage = (app) => ({ tenant: app.tenant, limit: MOST, stale: app.frame.stale });
+
+/** @param {App} app */
+function places(app) {
+  /** @type {Table<Api.QueuePlace>} */
+  const table = new Table('Queue', [
+    { name: 'Feature', text: (/** @type {Api.QueuePlace} */ p) => items(p) },
+    tenantColumn(app),
+    { name: 'Position', text: (p) => number(p.position) },
+    { name: 'User', kind: 'name', text: (p) => p.user },
+    { name: 'Host', kind: 'name', text: (p) => p.host },
+    { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
+    { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
+    { name: 'Since', text: (p) => when(p.since) },
+    { name: 'Gives up in', text: (p) => span(p.remaining_ms) },
+  ], { key: (p) => p.ticket });
+  /** @param {Api.QueueListResponse} answer */
+  function draw(answer) {
+    table.set(answer.places);
+    return answer.places.length ? answer.next_page_token && 'More wait: seatkeeper queue lists them.' : 'Nobody waits.';
+  }
+  return reader(app, { call: 'GET /v1/queue', what: 'the queue', ask: () => get('/v1/queue', firstPage(app)), draw }, table.el);
+}
+
+/** @param {App} app @param {Api.Booking} b */
+function cancel(app, b) {
+  async function run() {
+    await call('DELETE', `/v1/bookings/${encodeURIComponent(b.id)}`, { tenant: b.tenant });
+    return `Cancelled: booking ${b.id}`;
+  }
+  confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel the booking', no: 'Keep it', danger: true, run },
+    facts({ Job: b.id, Tenant: several(app.status, [b]) && b.tenant, Booked: items(b), Taken: taken(b), User: b.user }),
+    h('p', { class: 'muted', text: 'Seats that the job has not taken are free at once. It keeps those that it holds.' }));
+}
+
+/** @param {App} app */
+function bookings(app) {
+  /** @type {Table<Api.Booking>} */
+  const table = new Table('Bookings', [
+    { name: 'Feature', text: items },
+    tenantColumn(app),
+    { name: 'Job', kind: 'name', text: (b) => b.id },
+    { name: 'Taken', text: taken },
+    { name: 'User', kind: 'name', optional: true, text: (b) => b.user },
+    { name: 'Host', kind: 'name', optional: true, text: (b) => b.host },
+    { name: 'Project', kind: 'name', optional: true, text: (b) => b.project },
+    { name: 'By', kind: 'name', optional: true, text: (b) => b.by },
+    { name: 'Since', text: (b) => when(b.since) },
+    { name: 'Ends in', text: (b) => span(Number(b.remaining_ms)) },
+    actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), label: (b) => `Cancel booking ${b.id}`, run: (b) => cancel(app, b) }),
+  ], { key: (b) => `${b.tenant}/${b.id}` });
+  /** @param {Api.BookingListResponse} answer */
+  function draw(answer) {
+    table.set(answer.bookings);
+    return answer.bookings.length ? answer.next_page_token && 'More is booked: seatkeeper booking list' : 'Nothing is booked.';
+  }
+  return reader(app, { call: 'GET /v1/bookings', what: 'bookings', ask: () => get('/v1/bookings', firstPage(app)), draw }, table.el);
+}
+
+/** @param {App} app @returns {View} */
+export function queue(app) {
+  const [waiting, booked] = [places(app), bookings(app)];
+  return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], every: 3000, load() { waiting.load(); booked.load(); } };
+}

@@ -1,0 +1,35 @@
+// The rules and groups of a policy in words.
+import { joined, number, plural, setting, words } from './format.js';
+
+/** @param {Api.PolicyRule} r */
+export const whom = (r) => (r.who_type ? `${words(r.who_type)} ${r.who}` : 'everybody') + (r.per && `, each ${r.per}`);
+
+/** @param {{vendor: string}} part */
+export const ofVendor = ({ vendor }) => vendor && ` of vendor ${vendor}`;
+
+/** @param {Api.PolicyRule} r */
+export const features = (r) => (r.feature || 'all features') + ofVendor(r);
+
+const SEAT_RULES = new Set(['max', 'reserve', 'max_overdraft', 'soft_limit', 'borrow_low_water']);
+
+/** amount is what a rule sets, in its own unit. @param {Api.PolicyRule} r */
+export function amount(r) {
+  const time = Number(r.time_ms) ? setting(Number(r.time_ms)) : '';
+  if (r.kind === 'max_borrow_hours') return `${number(r.seats)} h`;
+  if (r.kind === 'profile') return `lifespan ${time || '–'}, grace ${setting(Number(r.grace_ms))}`;
+  return r.seats || SEAT_RULES.has(r.kind) ? plural(r.seats, 'seat') : time;
+}
+
+/** statements has a line for each thing that a policy says, so that two can be compared. @param {Api.Policy | null} [policy] */
+export function statements(policy) {
+  if (!policy) return new Set();
+  return new Set([
+    ...(policy.ignore_case ? ['names are compared without case'] : []),
+    ...policy.ignore_case_of.map((vendor) => `names of vendor ${vendor} are compared without case`),
+    ...policy.groups.flatMap((g) => {
+      const name = `${g.hosts ? 'host group' : 'group'} ${g.name}${ofVendor(g)}`;
+      return [joined(name, g.priority && `priority ${g.priority}`), ...g.members.map((member) => `${member} in ${name}`)];
+    }),
+    ...policy.rules.map((r) => joined(words(r.kind), features(r), whom(r), amount(r))),
+  ]);
+}

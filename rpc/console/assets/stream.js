@@ -1,0 +1,149 @@
+// The stream of frames. EventSource cannot send a token, so it is read by fetch.
+import { Problem, headers, refusal, status } from './api.js';
+import { setClock } from './clock.js';
+
+/**
+ * @typedef {object} Frame as in events.go
+ * @property {boolean} stale
+ * @property {Api.StatusResponse} status
+ * @property {Api.StatusPeersResponse} [peers]
+ * @property {Api.WhoAmIResponse} who
+ * @property {Api.Call[]} calls
+ * @property {{node: string, version: string}} [self]
+ */
+/** @typedef {'opening' | 'live' | 'paused' | 'lost'} State */
+
+const SILENCE = 3500; // a node sends something each second
+const TICK = 500;
+const OPENING = 12_000; // a node without a leader takes long for its first frame
+const PAUSE = 700; // before the stream is opened again; longer after each failure
+const LONGEST_PAUSE = 4000;
+const CONNECTIONS = 6; // that a browser opens to one host over HTTP/1.1
+const STREAMS = 3; // of them may be held; further windows ask for one frame at a time
+const POLL = 1000;
+const PROBE = 1000;
+
+// After a sleep the browser's idle connections are dead too, and each would cost one more try.
+// Asking on all of them at once, and giving up, closes them together.
+const closeDeadConnections = () => Promise.allSettled(Array.from({ length: CONNECTIONS },
+  () => fetch('/ui/icon.svg', { method: 'HEAD', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(PROBE) })));
+
+// Windows counts the visible pages of this node that were opened before this one.
+class Windows {
+  channel = new BroadcastChannel('seatkeeper-windows');
+  /** @type {Map<number, number>} when each was last heard, by its start */
+  older = new Map();
+
+  constructor() {
+    this.channel.addEventListener('message', ({ data }) => { if (data < performance.timeOrigin) this.older.set(data, Date.now()); });
+  }
+
+  announce() { this.channel.postMessage(performance.timeOrigin); }
+
+  crowded() {
+    for (const [start, heard] of this.older) if (Date.now() - heard > SILENCE) this.older.delete(start);
+    const [page] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType('navigation'));
+    return this.older.size >= STREAMS && !/^h[23]/.test(page?.nextHopProtocol);
+  }
+}
+
+export class Stream {
+  windows = new Windows();
+  running = new AbortController();
+  ended = false;
+  paused = false;
+  heard = 0; // by the wall clock, which goes on while the machine sleeps; 0 unless live
+  failures = 0;
+
+  /**
+   * @param {string} tenant
+   * @param {{frame(frame: Frame): void, state(state: State, why?: Problem): void, refused(why: Problem): void}} on
+   */
+  constructor(tenant, on) {
+    this.tenant = tenant;
+    this.on = on;
+  }
+
+  start() {
+    document.addEventListener('visibilitychange', () => this.open('opening'));
+    window.addEventListener('online', () => this.open('opening', true));
+    setInterval(() => {
+      if (document.hidden || this.ended) return;
+      this.windows.announce();
+      if (this.heard && Date.now() - this.heard > SILENCE) this.open('lost', true);
+    }, TICK);
+    this.open('opening');
+  }
+
+  stop() {
+    this.ended = true;
+    this.running.abort();
+  }
+
+  /** open reads until it is called again. A hidden page holds no connection. @param {State} state */
+  async open(state, suspect = this.paused) {
+    if (this.ended) return;
+    this.running.abort();
+    this.running = new AbortController();
+    const { signal } = this.running;
+    this.heard = 0;
+    this.paused = document.hidden;
+    this.on.state(this.paused ? 'paused' : state);
+    if (this.paused) return;
+    if (suspect) await closeDeadConnections();
+    while (!signal.aborted) {
+      const pause = await this.read(signal).then(() => POLL, (err) => (signal.aborted ? 0 : this.failed(err)));
+      await new Promise((resolve) => { setTimeout(resolve, pause); });
+    }
+  }
+
+  /** failed returns the pause before the next try. @param {unknown} err */
+  failed(err) {
+    const why = err instanceof Problem ? err : undefined;
+    this.heard = 0;
+    if (why && why.status < 500 && why.status !== 429) {
+      this.stop();
+      this.on.refused(why);
+    } else this.on.state('lost', why);
+    return Math.min(PAUSE * ++this.failures, LONGEST_PAUSE);
+  }
+
+  /** read returns when this page gives its connection up for others, and throws when it is lost. @param {AbortSignal} stopped */
+  async read(stopped) {
+    const once = this.windows.crowded();
+    const over = new AbortController();
+    const opening = setTimeout(() => over.abort(), OPENING);
+    try {
+      const resp = await fetch(`/ui/events?${new URLSearchParams({ tenant: this.tenant, once: String(once) })}`,
+        { headers: headers({ Accept: 'text/event-stream' }), cache: 'no-store', credentials: 'omit', signal: AbortSignal.any([stopped, over.signal]) });
+      if (status(resp) >= 400 || !resp.body) throw await refusal(resp);
+      clearTimeout(opening);
+      this.heard = Date.now();
+      setClock(resp.headers.get('Date'));
+      const chunks = resp.body.pipeThrough(new TextDecoderStream()).getReader();
+      let rest = '';
+      for (let chunk = await chunks.read(); !chunk.done; chunk = await chunks.read()) {
+        const events = (rest + chunk.value).split('\n\n');
+        rest = events.pop() ?? '';
+        for (const event of events) this.take(event);
+        this.heard = Date.now();
+        if (!once && this.windows.crowded()) return;
+      }
+      if (!once) throw new Error('the stream has ended');
+    } finally {
+      clearTimeout(opening);
+      over.abort();
+    }
+  }
+
+  /** @param {string} event */
+  take(event) {
+    const [, data] = event.split('\ndata: ');
+    try {
+      if (data) this.on.frame(JSON.parse(data));
+    } catch (err) { reportError(err); } // a bug of the page, not a fault of the line
+    if (event.startsWith('event: full')) throw new Problem(503, { message: 'this node has too many dashboards open; close one, or open another node’s' });
+    this.failures = 0;
+    this.on.state('live');
+  }
+}

@@ -1,0 +1,90 @@
+// Taking seats back: one allocation, or all of a user's, after a look at what it comes to.
+import { h, button, facts, report } from './dom.js';
+import { number, plural, seats, when } from './format.js';
+import { post } from './api.js';
+import { grouped, several, sum } from './pools.js';
+import { Table } from './table.js';
+import { confirm } from './dialog.js';
+/** @import { App } from './app.js' */
+
+const BATCH = 1000; // lease ids in one call
+const LISTED = 200;
+
+/** The seats of a borrowed lease are charged until its end, taken back or not. @param {Api.LeaseEntry} l */
+const onLoan = (l) => ['borrowed', 'quarantined'].includes(l.state);
+
+/** @param {Api.LeaseEntry} l */
+const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borrower may be offline`;
+
+/** outcome is that of a lease named by its handle: all go that share its seats. @param {Api.LeaseEntry} l */
+function outcome(l) {
+  if (onLoan(l)) return `It ${staysInUse(l)}.`;
+  const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} free at once.`;
+  if (!l.sharers) return `${free} The program learns of it at its next heartbeat and goes on until then.`;
+  const shared = l.count === 1 ? 'this seat, and all lose it' : 'these seats, and all lose them';
+  return `${number(l.sharers + 1)} sessions share ${shared}. ${free} The programs learn of it at their next heartbeat and go on until then.`;
+}
+
+/** @param {App} app @param {Api.LeaseEntry} l */
+export function takeBack(app, l) {
+  const who = l.user || 'the holder';
+  async function run() {
+    const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
+    if (!killed) return 'It had ended already';
+    return onLoan(killed) ? `Revoked: ${l.feature} of ${who} ${staysInUse(killed)}` : `Taken back: ${l.feature} from ${who}`;
+  }
+  const title = `Take ${l.count === 1 ? 'this seat' : `these ${number(l.count)} seats`} back?`;
+  const dialog = confirm(app, { id: 'kill', title, yes: `Take back from ${who}`, no: 'Keep it', danger: true, run },
+    facts({ Feature: `${l.feature} ${l.version}`, Tenant: several(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
+      User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
+    h('p', { class: 'muted', text: outcome(l) }),
+    l.user && button(`All seats of ${l.user}…`, () => {
+      dialog.close();
+      takeBackAll(app, l).catch((err) => report(`That failed: ${app.explain(err)}`));
+    }, 'other'));
+}
+
+/** charges puts the leases together that share their seats. @param {Api.LeaseEntry[]} leases */
+function charges(leases) {
+  return [...grouped(leases, (l) => (l.sharers ? `shared ${l.charge}` : l.id)).values()].map((group) => {
+    const [lease] = group;
+    const stays = onLoan(lease) ? `in use until ${when(lease.until)}: borrowed` : group.length <= lease.sharers && 'in use: others share it';
+    return { lease, stays, sessions: group.length, count: Math.max(...group.map((l) => l.count)) };
+  });
+}
+
+/** @param {Api.LeaseEntry[]} leases */
+function summary(leases) {
+  const all = charges(leases);
+  const kept = sum(all, (c) => (c.stays ? c.count : 0));
+  return `${plural(leases.length, 'allocation')}, ${plural(sum(all, (c) => c.count) - kept, 'seat')} free at once${kept ? `, ${number(kept)} still in use` : ''}`;
+}
+
+/** takeBackAll takes what it has listed, and nothing that the user got meanwhile. @param {App} app @param {Api.LeaseEntry} lease */
+async function takeBackAll(app, { user, tenant }) {
+  const { killed: listed } = await post('/v1/kill', { user, tenant, dry_run: true });
+  if (!listed.length) {
+    report(`${user} holds no seat any more`);
+    return;
+  }
+  const rows = charges(listed);
+  /** @type {Table<typeof rows[0]>} */
+  const table = new Table('What is taken back', [
+    { name: 'Feature', text: (c) => c.lease.feature, detail: (c) => c.lease.version },
+    { name: 'Host', kind: 'text', text: (c) => c.lease.host },
+    { name: 'Sessions', kind: 'num', text: (c) => number(c.sessions) },
+    { name: 'Seats', kind: 'num', text: (c) => number(c.count) },
+    { name: 'Afterwards', kind: 'text', text: (c) => c.stays || 'free' },
+  ]);
+  table.set(rows, LISTED);
+  async function run() {
+    const taken = [];
+    for (let i = 0; i < listed.length; i += BATCH) {
+      taken.push(...(await post('/v1/kill', { tenant, lease_ids: listed.slice(i, i + BATCH).map((l) => l.id) })).killed);
+    }
+    return `Taken back from ${user}: ${summary(taken)}`;
+  }
+  const title = `Take back all seats of ${user}${several(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
+  confirm(app, { id: 'kill-all', title, yes: 'Take all back', no: 'Keep them', danger: true, run },
+    table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }));
+}

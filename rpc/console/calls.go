@@ -1,0 +1,51 @@
+package console
+
+import (
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/access"
+	"github.com/seatkeeper/seatkeeper/rpc/auth"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// pageCalls are the routes that the page uses and not every role may, each with its method.
+var pageCalls = map[string]string{
+	"GET /v1/leases":            pb.Cluster_Leases_FullMethodName,
+	"POST /v1/kill":             pb.Cluster_Kill_FullMethodName,
+	"GET /v1/licenses":          pb.Cluster_LicenseList_FullMethodName,
+	"POST /v1/licenses":         pb.Cluster_LicenseApply_FullMethodName,
+	"GET /v1/queue":             pb.Queue_QueueList_FullMethodName,
+	"GET /v1/bookings":          pb.Queue_BookingList_FullMethodName,
+	"DELETE /v1/bookings":       pb.Queue_BookingCancel_FullMethodName,
+	"GET /v1/denials":           pb.History_Denials_FullMethodName,
+	"GET /v1/usage/sums":        pb.History_UsageSums_FullMethodName,
+	"GET /v1/usage/concurrency": pb.History_Concurrency_FullMethodName,
+	"GET /v1/usage/heatmap":     pb.History_Heatmap_FullMethodName,
+	"POST /v1/plan":             pb.History_Plan_FullMethodName,
+	"GET /v1/policy":            pb.Policies_PolicyGet_FullMethodName,
+	"POST /v1/policy":           pb.Policies_PolicyApply_FullMethodName,
+	"GET /v1/notes":             pb.Notes_NoteList_FullMethodName,
+	"POST /v1/notes":            pb.Notes_NoteSet_FullMethodName,
+	"GET /v1/tenants":           pb.Tenants_TenantList_FullMethodName,
+	"GET /v1/tokens":            pb.Access_TokenList_FullMethodName,
+}
+
+// identity is what /v1/whoami says of a viewer's rights.
+type identity struct {
+	Role, Tenant string
+	Enforced     bool
+}
+
+// calls lists the pageCalls that the viewer may make. It decides what the page offers, and
+// nothing more: the API judges each call again.
+func (who identity) calls() []string {
+	role, _ := access.ParseRole(who.Role)
+	allowed := []string{}
+	for call, method := range pageCalls {
+		if rule := auth.Rules[method]; !who.Enforced || rule.Allows(role) && (!rule.Wide || who.Tenant == "") {
+			allowed = append(allowed, call)
+		}
+	}
+	slices.Sort(allowed)
+	return allowed
+}
