@@ -27,6 +27,7 @@ TEST_FIRST := ./cmd/seatkeeper ./cluster ./bench ./jepsen/checker
 # the race detector, which makes their loops eight times as long and has one goroutine to watch.
 SHORTENED := ./cluster/sim ./fsm ./jepsen/checker ./jepsen/report ./lease ./rpc ./rpc/mirror
 TOOLS := bin/tools
+WEB_TOOLS := tools/web/node_modules
 # What so many calls carry that their encoding has generated code.
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto
 GO_FILES = $(shell git ls-files -co --exclude-standard -- '*.go')
@@ -64,7 +65,7 @@ test: ## run the tests of every package, with the race detector where there is a
 	$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -short -vet=off $(RACE) $(TEST_FLAGS) $(TEST_FIRST) ./...
 
 .PHONY: stories
-stories: ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (ten minutes)
+stories: $(WEB_TOOLS) ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (ten minutes)
 	@go test -vet=off $(TEST_FLAGS) $(SHORTENED)
 	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper
 
@@ -212,7 +213,7 @@ image: third-party $(TOOLS)/image ## container images for amd64 and arm64 in bin
 	done
 
 .PHONY: check
-check: fmt shellcheck vet staticcheck gen-check cross arrows guards test ## all checks: format, vet, staticcheck, generated code, platforms, arrows, race, short simulation
+check: fmt shellcheck vet web-check staticcheck gen-check cross arrows guards test ## all checks: format, vet, staticcheck, generated code, platforms, arrows, race, short simulation
 
 .PHONY: fmt
 fmt: ## check the format of all Go files
@@ -229,6 +230,15 @@ vet: ## run go vet
 .PHONY: staticcheck
 staticcheck: $(TOOLS)/staticcheck ## run staticcheck
 	@$(TOOLS)/staticcheck ./...
+
+.PHONY: web-check
+web-check: $(WEB_TOOLS) $(TOOLS)/buf ## lint the dashboard's JavaScript and check its types against the .proto files (needs npm)
+	@$(TOOLS)/buf build rpc/proto --exclude-source-info -o '-#format=json' | node tools/web/api-types.mjs rpc/proto/gateway.yaml > bin/api.d.ts
+	@$(WEB_TOOLS)/.bin/tsc -p tools/web
+	@$(WEB_TOOLS)/.bin/oxlint -c tools/web/oxlint.json rpc/console/assets tools/web/api-types.mjs
+
+$(WEB_TOOLS): tools/web/package-lock.json
+	@cd tools/web && npm ci --ignore-scripts --no-audit --no-fund
 
 .PHONY: arrows
 arrows: ## check which package may import which, and the pinned versions
