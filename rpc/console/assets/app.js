@@ -192,7 +192,6 @@ export class App {
     const current = this.#links[this.#section];
     for (const a of Object.values(this.#links)) mark(a, 'aria-current', a === current && 'page');
     if (name === this.#section) current.href = location.hash;
-    this.#fitHeader();
     view.show?.(new URLSearchParams(query));
     this.redraw();
     this.refresh();
@@ -200,10 +199,9 @@ export class App {
     if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') this.refresh(); }, view.every);
   }
 
-  // The header grows with its banner, and focus has to stay below it. A phone cuts its menu off.
+  // The header grows with its banner, and focus has to stay below it.
   #fitHeader() {
     document.documentElement.style.setProperty('--masthead', `${byId('masthead').offsetHeight}px`);
-    byId('nav').scrollLeft = this.#links[this.#section].offsetLeft - innerWidth / 3;
   }
 
   async #offerTenants() {
