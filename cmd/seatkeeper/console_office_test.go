@@ -97,6 +97,14 @@ func TestDashboardOfAnOffice(t *testing.T) {
 		p.see("td", "−4,000")
 		p.everyLook("office-usage")
 	})
+	p.run("a higher version serves, a lower one does not", func(t *testing.T) {
+		defer p.leave()
+		p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
+			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1}, {Feature: "cad", Version: "2.0", Total: 8},
+			{Feature: "mesh", Version: "1.0", Total: 8}, {Feature: "mesh", Version: "2.0", Total: 1, InUse: 1}}}})))
+		p.see(".findings", "mesh 2.0: no seat is free")
+		p.count(".findings li", "", 1)
+	})
 }
 
 // everyLook checks what is shown in light on a desk and in dark on a phone.
@@ -126,7 +134,6 @@ func testOfficeFindings(p *page) {
 		p.see(".findings [data-level=warn]", "mesh 1.0: licence in grace until 2027-01-03")
 		p.see(".tile .value", "5 things")
 	})
-	p.run("a higher version serves", func(*testing.T) { p.count(".findings li", "cad", 0) })
 	p.run("an overdraft still grants", func(*testing.T) { p.see(".findings", "The overdraft still grants 1 seat.") })
 	p.everyLook("office-overview")
 	p.run("today is the viewer's", func(*testing.T) {
