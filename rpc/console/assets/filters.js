@@ -46,9 +46,11 @@ export class Filters {
     let typing = 0;
     const apply = () => {
       clearTimeout(typing);
+      typing = 0;
       if (this.el.isConnected) changed();
     };
     this.el.addEventListener('submit', (e) => { e.preventDefault(); apply(); });
+    this.el.addEventListener('focusout', () => { if (typing) apply(); }); // before a click leads to another section
     for (const f of this.presets.keys()) {
       if (f instanceof HTMLSelectElement) f.addEventListener('change', apply);
       else f.addEventListener('input', () => { clearTimeout(typing); typing = setTimeout(apply, TYPING); });

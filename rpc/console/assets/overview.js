@@ -144,18 +144,21 @@ export function overview(app) {
   const source = h('span', { class: 'muted' });
   const day = card('Over the day', source, plots, legend({ curve: 'seats in use', total: 'seats licensed' }));
 
+  let sought = ''; // as in the address: a frame may come while it is typed
+
   function changed() {
+    sought = search.value.trim();
     app.address({ ...filters.params(), ...table.params() });
     drawPools();
   }
 
   function drawPools() {
     const { pools } = app.status;
-    const meant = pools.filter((p) => matches(search.value, p.feature, p.version, p.vendor, p.tenant));
+    const meant = pools.filter((p) => matches(sought, p.feature, p.version, p.vendor, p.tenant));
     table.set(meant, SHOWN);
     colours.hidden = !meant.length;
     if (meant.length) say(rest, meant.length > SHOWN ? `${number(meant.length - SHOWN)} more: filter to see them` : '');
-    else say(rest, pools.length ? `No feature has “${search.value.trim()}” in its name.` : NO_LICENCE);
+    else say(rest, pools.length ? `No feature has “${sought}” in its name.` : NO_LICENCE);
     // The fullest, but in the order of their names: a plot must not move while one reads it.
     const fullest = new Set(meant.filter((p) => p.total > 0).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
     curves.set(meant.filter((p) => fullest.has(p)));
@@ -166,7 +169,7 @@ export function overview(app) {
   return {
     parts: [top.el, look.el, card('Seats', filters.el, table.el, colours, rest), day],
     every: 30_000,
-    show(params) { filters.restore(params); table.restore(params); },
+    show(params) { filters.restore(params); table.restore(params); sought = search.value; },
     update() { top.update(); look.update(); drawPools(); },
     load() { top.load(); app.notes.load(); app.past.recall(app); },
   };
