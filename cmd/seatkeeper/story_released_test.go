@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -36,7 +37,7 @@ import (
 const (
 	releasedDir = "testdata/released"
 	// releasedSet is the set that -released writes.
-	releasedSet = "v3"
+	releasedSet = "v4"
 )
 
 var writeReleased = flag.Bool("released", false, "write the set of files of this release (see testdata/released); never over an existing one")
@@ -48,12 +49,15 @@ var releasedProfile = lease.Profile{Lifespan: 20 * time.Second, Grace: 10 * time
 var releasedFeatures = []dev.SampleFeature{
 	{Name: "cad", Version: "2026.0", Count: 10, Profile: profileOf(releasedProfile) + "\nshare: none", Borrow: "168h"},
 	{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"},
+	{Name: "gis/map", Version: "1.0", Count: 2, Profile: "default\n#@attribute: SN=4711"},
 }
 
 const releasedPolicy = `groups:
   - {name: designers, members: [ann, "con-*"]}
 reserve:
   - {feature: mesh, group: designers, seats: 1}
+max:
+  - {feature: "gis/map:SN=4711", vendor: acme, per: user, seats: 1}
 `
 
 // startReleased starts one server on a folder that may hold what an earlier one left.
@@ -121,6 +125,9 @@ func serveReleased(t *testing.T, set, store string) {
 			t.Errorf("its key is %q, was %q, %v", st.ClusterKey, key, err)
 		}
 	}
+	if versionOfSet(set) >= 4 {
+		s.readVersion4(t)
+	}
 	states := map[string]int{}
 	for _, l := range s.leases(t, "cad") {
 		states[l.State]++
@@ -174,6 +181,10 @@ func serveReleased(t *testing.T, set, store string) {
 
 // readReleasedFiles reads what needs no server.
 func readReleasedFiles(t *testing.T, set string) {
+	features := len(releasedFeatures)
+	if versionOfSet(set) < 4 {
+		features--
+	}
 	code, out, stderr := run(t, nil, "config", "validate", "--config", filepath.Join(set, "seatkeeper.yaml"))
 	if code != cli.ExitOK {
 		t.Errorf("the config: %s%s", out, stderr)
@@ -190,7 +201,7 @@ func readReleasedFiles(t *testing.T, set string) {
 	unpack(t, filepath.Join(set, "bolt.tar.gz"), dir)
 	file, key := readAll(t, filepath.Join(dir, "floating.lic")), strings.TrimSpace(string(readAll(t, filepath.Join(dir, "vendor.verifier.key"))))
 	l, err := license.Verify(file, []string{key})
-	if err != nil || len(l.Entitlements) != len(releasedFeatures) {
+	if err != nil || len(l.Entitlements) != features {
 		t.Fatalf("the licence: %+v, %v", l, err)
 	}
 	again, err := license.Parse(license.Format(l))
@@ -278,6 +289,7 @@ func TestWriteReleasedSet(t *testing.T) {
 	if code, _, _ := s.cli(t, "checkout", "nothing", "--user", "bob", "--host", "ws-2"); code == cli.ExitOK {
 		t.Fatal("a feature that nobody has licensed is given")
 	}
+	s.writeVersion4(t)
 	s.fill(t)
 	s.does(t, "checkout", "cad", "--user", "bob", "--host", "ws-2", "--state", filepath.Join(dir, "steps.json"))
 	s.does(t, "borrow", "cad", "--for", "2h", "--user", "ann", "--host", "ws-1", "--folder", filepath.Join(dir, "borrowed"))
@@ -295,6 +307,39 @@ func TestWriteReleasedSet(t *testing.T) {
 	cancel()
 	_ = c.Close(ctx)
 	must(pack(filepath.Join(set, "bolt.tar.gz"), dir))
+}
+
+func versionOfSet(set string) int {
+	version, _ := strconv.Atoi(strings.TrimPrefix(filepath.Base(set), "v"))
+	return version
+}
+
+// writeVersion4 stores what came with log version 4, and readVersion4 finds it again.
+func (s *story) writeVersion4(t *testing.T) {
+	s.does(t, "checkout", "gis/map:0.9", "--user", "bob", "--host", "ws-2")
+	s.does(t, "booking", "create", "job-1", "gis/map", "--for", "1h", "--user", "ann")
+	waiting := &pb.BookingHoldRequest{Id: "job-2", User: "eve", Items: []*pb.Item{{Feature: "gis/map", Count: 1}}, ForMs: 60_000, QueueMs: 240_000}
+	if _, err := s.conn.Client.Queue().BookingHold(t.Context(), waiting); client.ReasonOf(err) != lease.InQueue {
+		t.Fatal("the second booking does not wait: ", err)
+	}
+	if _, err := pb.NewNotesClient(s.conn.Client).NoteSet(t.Context(), &pb.NoteSetRequest{Key: "k", Text: "ordered", KeepMs: 3_600_000}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *story) readVersion4(t *testing.T) {
+	s.does(t, "booking", "cancel", "job-1")
+	for command, want := range map[string]string{
+		"booking list": `"job-2"`, "leases": `"requested_version": "0.9"`, "policy show": `"per": "user"`, "license list": `"SN=4711"`,
+	} {
+		if _, out, stderr := s.cli(t, append(strings.Fields(command), "-o", "json")...); !strings.Contains(out, want) {
+			t.Errorf("seatkeeper %s lacks %s: %s%s", command, want, out, stderr)
+		}
+	}
+	notes, err := pb.NewNotesClient(s.conn.Client).NoteList(t.Context(), &pb.NoteListRequest{})
+	if err != nil || len(notes.Notes) != 1 || notes.Notes[0].Text != "ordered" {
+		t.Errorf("notes: %v, %v", notes, err)
+	}
 }
 
 func (s *story) does(t *testing.T, args ...string) {
