@@ -9,9 +9,10 @@ import (
 var (
 	lmServer      = regexp.MustCompile(`^License server status: (.*)`)
 	lmFeature     = regexp.MustCompile(`^Users of (\S+): ?(.*)`)
+	lmPool        = regexp.MustCompile(`^Feature "(\S+)" v.*?(\(Total of .*)`)
 	lmTotals      = regexp.MustCompile(`^\(Total of (\d+) licenses? issued; Total of (\d+) (?:floating non-reserved )?licenses? in use\)`)
 	lmReserved    = regexp.MustCompile(`^\(Total of \d+ (?:licenses?|users?) queued; Total of (\d+) licenses? reserved\)`)
-	lmHolder      = regexp.MustCompile(`^(\S+) (\S+) (?:(.*?) )??(?:\(v[^ )]*\) )?(\(\S+/\d+ \d+\), start \S+ [\d/]+ [\d:]+)(.*)`)
+	lmHolder      = regexp.MustCompile(`^(\S+ .+?) (?:\(v[^ )]*\) )?(\(\S+/\d+ \d+\), start \S+ [\d/]+ [\d:]+)(.*)`)
 	lmCount       = regexp.MustCompile(`, (\d+) licenses?`)
 	lmReservation = regexp.MustCompile(`^(\d+) RESERVATIONs? for (\S+) (\S+)`)
 	lmQueued      = regexp.MustCompile(`\),? queued for \d+ license`)
@@ -25,22 +26,31 @@ type lmstat struct {
 	repeats
 	server  string
 	current string // the counted feature whose lines follow
+	// byPool holds the features of this report that have a header for each pool, as with --no-user-info.
+	byPool map[string]bool
 }
 
 func (p *lmstat) read(line string) (Fate, string) {
 	if m := lmServer.FindStringSubmatch(line); m != nil {
 		p.server, p.current = m[1], ""
+		clear(p.byPool)
 	}
 	if m := lmFeature.FindStringSubmatch(line); m != nil {
 		return p.readHeader(m[1], m[2])
+	}
+	if m := lmPool.FindStringSubmatch(line); m != nil {
+		fate, becomes := p.readHeader(m[1], m[2])
+		p.byPool[m[1]] = fate == Counted
+		return fate, becomes
 	}
 	if lmOtherPart.MatchString(line) || p.current == "" {
 		p.current = ""
 		return Skipped, "about no counted feature"
 	}
 	if m := lmHolder.FindStringSubmatch(line); m != nil {
-		h := Holder{User: m[1], Host: m[2], Display: m[3], Handle: m[4], Count: 1}
-		if count := lmCount.FindStringSubmatch(m[5]); count != nil {
+		h := Holder{Handle: m[2], Count: 1}
+		h.User, h.Host, h.Display = splitNames(strings.Fields(m[1]))
+		if count := lmCount.FindStringSubmatch(m[3]); count != nil {
 			h.Count = number(count[1])
 		}
 		return p.addHolder(p.current, h)
@@ -61,6 +71,19 @@ func (p *lmstat) read(line string) (Fate, string) {
 	return NotUnderstood, "if it holds seats, they count for the user " + Unlisted
 }
 
+// splitNames takes two or more words apart. User and display may both hold blanks. Windows, where
+// users have them, gives the host as the display, so a repeated word marks the host.
+func splitNames(words []string) (user, host, display string) {
+	at := 1
+	for i := 1; i+1 < len(words) && !strings.ContainsAny(words[i], "/:"); i++ {
+		if strings.EqualFold(words[i], words[i+1]) {
+			at = i
+			break
+		}
+	}
+	return strings.Join(words[:at], " "), words[at], strings.Join(words[at+1:], " ")
+}
+
 func (p *lmstat) readHeader(name, rest string) (Fate, string) {
 	p.current = ""
 	m := lmTotals.FindStringSubmatch(rest)
@@ -71,7 +94,7 @@ func (p *lmstat) readHeader(name, rest string) (Fate, string) {
 		return Skipped, name + " is not served"
 	case m == nil:
 		return NotUnderstood, name + " is not mirrored"
-	case p.again(p.server + " " + name):
+	case p.again(p.server+" "+name) && !p.byPool[name]:
 		return Skipped, cmp.Or(p.server, "the server") + " has listed it before"
 	}
 	p.current = name

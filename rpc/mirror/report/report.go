@@ -95,7 +95,7 @@ func Parse(format Format, data []byte) (*Report, error) {
 	if err := format.Check(); err != nil {
 		return r, err
 	}
-	read := map[Format]func(string) (Fate, string){Lmstat: (&lmstat{Report: r}).read, Rlmstat: (&rlmstat{Report: r}).read, List: r.readList}[format]
+	read := map[Format]func(string) (Fate, string){Lmstat: (&lmstat{Report: r, byPool: map[string]bool{}}).read, Rlmstat: (&rlmstat{Report: r}).read, List: r.readList}[format]
 	for i, text := range lines(data) {
 		if text != "" {
 			fate, becomes := read(text)
@@ -130,7 +130,7 @@ func (r *Report) usable(format Format) error {
 func Guess(data []byte) Format {
 	for _, l := range lines(data) {
 		switch {
-		case strings.HasPrefix(l, "Users of "), strings.HasPrefix(l, "Flexible License Manager"):
+		case strings.HasPrefix(l, "Users of "), lmPool.MatchString(l), strings.HasPrefix(l, "Flexible License Manager"):
 			return Lmstat
 		case rlmSection.MatchString(l), strings.HasPrefix(l, "rlmutil v"):
 			return Rlmstat

@@ -64,6 +64,30 @@ func TestEachFormatIsReadInEachEncoding(t *testing.T) {
 	}
 }
 
+func TestRareFormsAreCountedAsTheirServersCountThem(t *testing.T) {
+	const (
+		header = "Users of f: (Total of 8 licenses issued; Total of 1 license in use)\n"
+		since  = " (v1.0) (old/27000 101), start Fri 2/7 16:33\n"
+		pool   = `Feature "f" v1.0, vendor: acme, expiry: permanent(no expiration date) ` +
+			"(Total of 4 licenses issued; Total of 0 floating non-reserved licenses in use)\n(Total of 0 users queued; Total of 1 licenses reserved)\n"
+		rlm = "rlmutil v15.1\nf v1.0\n"
+	)
+	for _, c := range []struct{ name, text, want string }{
+		{"a blank in a user", header + "cad lab PC7 pc7 3068" + since, "f 1+0/8 cad lab@PC7=1"},
+		{"blanks in a display", header + "ann ws :0 Solver 2 2" + since, "f 1+0/8 ann@ws=1"},
+		{"a user called like the host", header + "lab lab lab" + since, "f 1+0/8 lab@lab=1"},
+		{"pools without users", pool + pool, "f 2+0/8 unlisted=2"},
+		{"pools below their sum", header + pool + pool, "f 1+0/8 unlisted=1"},
+		{"all seats reserved", rlm + "count: 0, # reservations: 2, inuse: 0", "f 0+2/2"},
+		{"a filled reservation frees no seat", rlm + "count: 1, # reservations: 1, inuse: 1\n" +
+			"f v1.0: ann@a 1/0 at 02/10 08:12 (handle: 1)\n" + strings.Repeat("f v1.0: bob@b 0/1 at 02/10 08:12 (handle: 2)\n", 2), "f 2+0/2 ann@a=1 bob@b=1"},
+	} {
+		if r, err := Parse(Guess([]byte(c.text)), []byte(c.text)); err != nil || summary(r) != c.want {
+			t.Errorf("%s: %s (%v), want %s", c.name, summary(r), err, c.want)
+		}
+	}
+}
+
 func TestWhatIsNoReportIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		format     Format

@@ -14,6 +14,7 @@ var (
 )
 
 // rlmstat reads the output of RLM's rlmstat -a: the pools of each vendor, then their holders.
+// Reserved seats are no part of a pool's count or inuse. A holder has UNRESERVED/RESERVED seats.
 type rlmstat struct {
 	*Report
 	repeats
@@ -42,16 +43,16 @@ func (p *rlmstat) read(line string) (Fate, string) {
 	}
 	if m := rlmCount.FindStringSubmatch(line); m != nil && product != "" {
 		p.feature(product).Reserved += number(m[2])
-		return p.addSeats(product, number(m[1]), number(m[3]))
+		return p.addSeats(product, number(m[1])+number(m[2]), number(m[3]))
 	}
 	if m := rlmHolder.FindStringSubmatch(line); m != nil {
 		f := p.Features[m[1]]
 		if f == nil {
 			return Skipped, m[1] + " has no counted pool"
 		}
-		ofReserved := number(m[5])
-		f.Reserved = max(0, f.Reserved-ofReserved)
-		return p.addHolder(m[1], Holder{User: m[2], Host: m[3], Count: number(m[4]) + ofReserved, Handle: m[6]})
+		filled := min(number(m[5]), f.Reserved)
+		f.Reserved, f.InUse = f.Reserved-filled, f.InUse+filled
+		return p.addHolder(m[1], Holder{User: m[2], Host: m[3], Count: number(m[4]) + number(m[5]), Handle: m[6]})
 	}
 	switch {
 	case strings.HasPrefix(line, "UNCOUNTED"):
