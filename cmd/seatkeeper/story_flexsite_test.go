@@ -73,6 +73,16 @@ func flexNetMonitoring(t *testing.T, s *story) {
 		{"a script reads users up to a blank line", `sed -n '/^  "units"/,$p' | sed '1,3d;/^$/,$d' | awk '{print $1}' | sort | xargs`, "m_ller tina"},
 		{"a check alarms at full pools", `awk '/Total of/ && $11 >= $6 {print $3}'`, ""},
 		{"a logger keys lines by handle", `sed -n 's/.* \([0-9]*\)), start.*/\1/p' | sort | uniq -d`, ""},
+		{"Perl splits the header at single blanks", `perl -ne 'print join "/", (split /\s/)[12, 6] if /^Users of units/'`, "60/100"},
+		{"Perl finds what tokens pay for", `perl -lane '$n{$F[3]} += $F[11] if $F[7] eq "start"; END {print $n{"units:ansa"}}'`, "60"},
+		{"Perl reads paragraphs", `perl -00 -ne '$n += () = /\nUsers of|\nLicense server status/g; END {print $n}'`, "0"},
+		{"Perl counts servers above the vendors", `perl -ne 'last if /^Vendor/; $n++ if /: license server UP/; END {print $n}'`, "3"},
+		{"Python wants ASCII names and long handles", `python3 -c 'import re, sys
+print(*sorted(re.findall(r"(?am)^ +(\w+) cn\d+ \S+ \(v[\d.]+\) \(\S+/\d+ \d{3,}\), start \w+ \d+/\d+ \d+:\d\d$", sys.stdin.read())))'`, "m_ller tina"},
+		{"Python looks up the pools of -a in the table of -i", `python3 -c 'import sys
+usage, table = ([line.split() for line in part.splitlines()] for part in sys.stdin.read().split("NOTE:"))
+seats = {(w[0], "v" + w[1] + ","): w[2] for w in table if len(w) == 5}
+print({w[0][1:-1]: seats[w[0][1:-1], w[1]] for w in usage if len(w) == 6 and w[2] == "vendor:"}["units"])'`, "100"},
 	} {
 		script := exec.Command("sh", "-c", c.script)
 		script.Stdin = strings.NewReader(out)
