@@ -18,7 +18,7 @@ import (
 type standInScheduler struct {
 	name     string
 	commands map[string]string
-	// job sets the job's environment. starter runs the command behind it.
+	// job sets the job's environment. starter is written before the job's command line.
 	job, prolog, starter, epilog string
 	// requeue and abort are exit codes of the prolog.
 	requeue, abort int
@@ -40,8 +40,9 @@ var standInSchedulers = []standInScheduler{{
 }, {
 	name:     "lsf",
 	commands: map[string]string{"bjobs": `printf '%s\n' '40 0 RUN' '41 3 RUN' '41 4 PEND'`, "sleep": `kill $PPID`},
-	job:      `LSB_JOBID=41 LSB_JOBINDEX=3 LSFUSER=$(id -un) LSB_EXIT_PRE_ABORT=99 LSB_EXEC_RUSAGE="mem 4096.00 solver $SEATS.00 mesh 1"`,
-	prolog:   "lsf/pre-exec", starter: "lsf/starter", epilog: "lsf/post-exec",
+	job: `LSB_JOBID=41 LSB_JOBINDEX=3 LSFUSER=$(id -un) LSB_EXIT_PRE_ABORT=99 ` +
+		`LSB_EFFECTIVE_RSRCREQ="select[type == local] rusage[mem=4096.00,solver=$SEATS.00:duration=1m:mesh=1.00/job] span[hosts=1]"`,
+	prolog: "lsf/pre-exec", starter: ". lsf/starter;", epilog: "lsf/post-exec",
 	requeue: 1, abort: 99,
 	sensor: "LSF_RESOURCES='scratch mesh solver' lsf/elim.seatkeeper; LSF_RESOURCES=scratch ELIM_ABORT_VALUE=97 lsf/elim.seatkeeper; echo $?",
 	sensed: "2 solver 1 mesh 1\n97\n",
@@ -53,8 +54,8 @@ var standInSchedulers = []standInScheduler{{
 			printf '%s\n' "job-ID prior name user state submit/start at queue slots ja-task-ID" ------ \
 				"  40 0.55500 tail ann r 03/01/2026 12:00:00 all.q@node 1" "  41 0.55500 wing ann r 03/01/2026 12:00:00 all.q@node 1 3"
 		fi`},
-	job:    "JOB_ID=41 SGE_TASK_ID=3",
-	prolog: "gridengine/prolog 41 3 $(id -un)", starter: "gridengine/starter", epilog: "gridengine/epilog 41 3",
+	job:    "SGE_JOB_SPOOL_DIR=$PWD",
+	prolog: "gridengine/prolog 41 3 $(id -un)", starter: "export $(cat environment);", epilog: "gridengine/epilog 41 3",
 	requeue: 99, abort: 100,
 	sensor: `printf '\nquit\n\n' | gridengine/load-sensor`, sensed: "begin\nglobal:solver:1\nglobal:mesh:1\nend\n",
 }}
@@ -66,6 +67,10 @@ func TestSchedulersFilesHoldJobsBackUntilTheirSeatsAreBooked(t *testing.T) {
 		for _, s := range standInSchedulers {
 			t.Run(s.name, func(t *testing.T) { s.runJob(t, f) })
 		}
+		t.Run("alternatives of LSF", func(t *testing.T) {
+			f.sh(t, 0, `export LSB_JOBID=42 LSFUSER=ann LSB_EFFECTIVE_RSRCREQ="rusage[solver=6.00||mesh=1.00]" LSB_EXEC_RUSAGE="mem 9 mesh 1.00"
+				lsf/pre-exec && seatkeeper booking list | grep mesh && lsf/post-exec`)
+		})
 		t.Run("remote licences of Slurm", func(t *testing.T) { syncRemoteLicences(t, f) })
 		for _, file := range []string{"github.yml", "gitlab.yml", "Jenkinsfile"} {
 			t.Run(file, func(t *testing.T) { runPipeline(t, f, file) })
@@ -93,7 +98,7 @@ func (s standInScheduler) runJob(t *testing.T, f *farm) {
 	leave()
 	step("5", 0, "SEATKEEPER_TENANT=of-the-job FEATURES=none "+s.prolog)
 	f.waitFree(t, 0)
-	step("5", 0, s.starter+` sh -c 'solve true && solve true && seatkeeper checkout mesh'`) // as if that were killed
+	step("5", 0, s.starter+" cd . && solve true && solve true && seatkeeper checkout mesh") // as if that were killed
 	f.wantExtended(t, s.name+"/extend")
 	step("5", 0, s.epilog)
 	f.waitFree(t, farmSeats)
