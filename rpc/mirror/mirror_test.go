@@ -289,3 +289,10 @@ func TestAdministratorsNeitherSeeNorLoseTheReservations(t *testing.T) {
 		}
 	})
 }
+
+func TestANameThatNoRuleCanHoldLeavesTheOthersMirrored(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, s *site) {
+		s.start(reading("total e:1 2\nbob ws1 e:1 1\ntotal a/b:c#d 3\nann ws2 a/b:c#d 1"))
+		s.want("ann", 2, "e:1 is not mirrored")
+	})
+}

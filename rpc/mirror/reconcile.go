@@ -132,7 +132,10 @@ func (m *Mirror) sessions() map[string]bool {
 // obstacle says why a feature cannot be mirrored, and what to do; "" if it can.
 func (m *Mirror) obstacle(v *view, name string) string {
 	f := m.features[name]
+	_, _, _, keyed := lease.SplitSelector(name)
 	switch signs := m.cfg.SignerKey != ""; {
+	case keyed:
+		return "a reservation would read its name as NAME:KEY: leave it out of mirror.features"
 	case !signs && v.total[name] == 0:
 		return "it has no pool: install a licence for it, or set mirror.key"
 	case signs && v.native[name]:
