@@ -29,6 +29,9 @@ var movedToUsage = strings.NewReplacer(
 	"go lease.DenialRecord", "go usage.Denial", "go lease.DenialID", "go usage.DenialID",
 )
 
+// neverServed is in the first list because the dashboard asked whether nodes had it. None did.
+const neverServed = "path /v1/borrows"
+
 // What a release offered to people and programs is offered by every later one.
 func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	t.Parallel()
@@ -41,7 +44,7 @@ func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	today := surface(t, "../..", programUnderTest(t))
 	for _, list := range textsOf(t, "testdata/released/*/surface.txt") {
 		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
-			if _, there := slices.BinarySearch(today, movedToUsage.Replace(item)); !there {
+			if _, there := slices.BinarySearch(today, movedToUsage.Replace(item)); !there && item != neverServed {
 				t.Errorf("%s was released and is gone: leave an alias", item)
 			}
 		}
@@ -79,6 +82,7 @@ func surface(t *testing.T, root, program string) (list []string) {
 	}
 	for _, text := range textsOf(t, root+"/rpc/proto/gateway.yaml") {
 		collect(text, `(get|put|post|patch|delete): "?(/[^"{,} ]+)`, "route $1 $2")
+		collect(text, `get: "?(/[^"{,} ]+)`, "path $1")
 	}
 	for _, text := range textsOf(t, root+"/rpc/*.go", root+"/rpc/agent/*.go", root+"/rpc/console/*.go", root+"/rpc/diagnosis/*.go") {
 		collect(text, `"(?:[A-Z]+ )?(/(?:v1/|\.well-known/|debug/|livez|readyz|metrics|ui/)[\w/.-]*)"`, "path $1")
