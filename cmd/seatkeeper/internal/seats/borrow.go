@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -125,7 +127,7 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	shown := showSeat(s, f.holder())
 	return a.Print(shown, func(t *cli.Table) {
 		t.Text("borrowed %d of %s %s until %s (lease %s)", shown.Count, shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
-		t.Text("seatkeeper run uses it when the cluster cannot be reached; seatkeeper return %s gives it back", shown.Feature)
+		t.Text("seatkeeper run uses it when the cluster cannot be reached; seatkeeper return %s gives it back", itemWord(shown.Feature, ""))
 	})
 }
 
@@ -244,7 +246,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	case offline.CodeOf(err) != "":
 		return nil, cli.Exitf(cli.ExitNotAllowed, "%w", err)
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine; seatkeeper borrow %s --for 72h does", items[0].Feature, items[0].Feature)
+		return nil, cli.Exitf(cli.ExitError1, "no seat of %s is borrowed on this machine; seatkeeper borrow %s --for 72h does", items[0].Feature, itemWord(items[0].Feature, ""))
 	}
 	return nil, err
 }
@@ -325,18 +327,16 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 		return err
 	}
 	defer c.Close()
-	left := map[string]bool{}
-	for _, name := range splitFeatures(features) {
-		left[name] = true
-	}
 	open, err := client.UnansweredBorrows(dir)
 	if err != nil {
 		return err
 	}
+	seats = append(open, seats...)
+	left := featuresMeant(features, seats)
 	out := struct {
 		Returned []Shown `json:"returned"`
 	}{Returned: []Shown{}}
-	for i, s := range append(open, seats...) {
+	for i, s := range seats {
 		if !all && !left[s.Claims.Feature] {
 			continue
 		}
@@ -366,15 +366,16 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 	})
 }
 
-// splitFeatures are the names alone: a version does not matter for what one has.
-func splitFeatures(words []string) []string {
-	items, err := runItems(words, 1)
-	if err != nil {
-		return words
-	}
-	var names []string
-	for _, it := range items {
-		names = append(names, it.Feature)
+// featuresMeant are the names alone: a version does not matter for what one has. The whole name of a
+// borrowed feature means that one, or "tool:2" would give back the seat of "tool".
+func featuresMeant(words []string, seats []*client.BorrowedSeat) map[string]bool {
+	names := map[string]bool{}
+	for _, name := range config.SplitList(strings.Join(words, ",")) {
+		whole := slices.ContainsFunc(seats, func(s *client.BorrowedSeat) bool { return s.Claims.Feature == name })
+		if items, err := ParseItems([]string{name}, 1); err == nil && !whole {
+			name = items[0].Feature
+		}
+		names[name] = true
 	}
 	return names
 }

@@ -94,13 +94,14 @@ func QueueCommand(a *cli.App) *cobra.Command {
 				t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE")
 				for _, p := range answer.Places {
 					var notes []string
+					var givesUp any = cli.Millis(p.RemainingMs)
 					if p.Books != "" {
-						notes = append(notes, "booking "+p.Books)
+						notes, givesUp = append(notes, "booking "+p.Books), "" // only its scheduler knows
 					}
 					if p.Aside {
 						notes = append(notes, "waits for a limit of its own")
 					}
-					t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, cli.Millis(p.RemainingMs), strings.Join(notes, ", "))
+					t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "))
 				}
 			})
 		},
@@ -126,10 +127,7 @@ func AllPlaces(ctx context.Context, c *cli.Conn, req *pb.QueueListRequest) (*pb.
 func wantsText(items []*pb.Item) string {
 	var parts []string
 	for _, it := range items {
-		text := it.Feature
-		if it.Version != "" {
-			text += ":" + it.Version
-		}
+		text := itemWord(it.Feature, it.Version)
 		if it.Count > 1 {
 			text += fmt.Sprintf(" x%d", it.Count)
 		}

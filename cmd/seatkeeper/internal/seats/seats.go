@@ -52,6 +52,14 @@ func (f *seatFlags) fill(a *cli.App) {
 	}
 }
 
+// itemWord spells a feature so that ParseItems reads it back, also if its name ends like a version.
+func itemWord(feature, version string) string {
+	if name, _ := lease.SplitItem(feature); name == feature && version == "" {
+		return feature
+	}
+	return feature + ":" + version
+}
+
 // ParseItems reads FEATURE[:VERSION][=N] words, each perhaps a comma list; count is for those without N.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	if count < 1 || count > lease.MaxCount {
