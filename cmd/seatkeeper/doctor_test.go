@@ -46,6 +46,8 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	for _, n := range w.nodes {
 		n.who.HistoryTrouble = "it has a gap" // all were moved
 	}
+	renewed := &pb.PoolStatus{Feature: "mesh", Version: "1", Total: 1, Free: proto.Int32(1), Expiry: time.Now().Add(time.Hour).Format(time.RFC3339)}
+	w.pools = append(w.pools, renewed)
 	w.nodes[1].stalled.Store(true)
 	code, r := w.examine(nil)
 	if code != 0 || r.Failed != 0 || r.Warnings != 0 || r.Reached != 3 {
@@ -138,6 +140,12 @@ var plantedFaults = []plantedFault{
 		w.secure(pair)
 		w.env["SEATKEEPER_CACERT"] = filepath.Join(w.dir, "nosuch.pem")
 	}, level: doctor.LevelFail, check: "tls/client", what: "nosuch.pem", do: "SEATKEEPER_CACERT", code: cli.ExitUnreachable},
+
+	{name: "a mirror that was down, not its holders", plant: func(w *doctorWorld) {
+		for _, user := range []string{"ann", "bob"} {
+			w.usage = append(w.usage, &pb.UsageRecord{SessionId: user, User: user, Project: "mirror:old", Reason: "missed_heartbeat"})
+		}
+	}, level: doctor.LevelWarn, check: "clients", what: "mirror:old (2)", do: "lose the network"},
 
 	// Who may ask.
 	{name: "token missing", plant: func(w *doctorWorld) {

@@ -85,6 +85,10 @@ func (n *doctorNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespo
 	return &pb.StatusResponse{Leader: n.w.nodes[0].who.Id, Pools: n.w.pools}, nil
 }
 
+func (n *doctorNode) Usage(context.Context, *pb.UsageRequest) (*pb.UsageResponse, error) {
+	return &pb.UsageResponse{Records: n.w.usage}, nil
+}
+
 func problemError(code codes.Code, reason, message string) error {
 	st, err := status.New(code, message).WithDetails(&pb.Problem{Reason: reason, Message: message, Final: true})
 	if err != nil {
@@ -100,6 +104,7 @@ type doctorWorld struct {
 	nodes      []*doctorNode
 	licences   []*pb.License
 	pools      []*pb.PoolStatus
+	usage      []*pb.UsageRecord
 	leaderless bool
 	args       []string
 	env        map[string]string

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -20,6 +21,14 @@ const (
 	// habitualLosses: one is a program that crashed, or a lid that was closed.
 	habitualLosses = 2
 )
+
+// clientOf names the sender of a lease's heartbeats: for the holders of a foreign server, their mirror.
+func clientOf(r *pb.UsageRecord) string {
+	if strings.HasPrefix(r.Project, mirrors.Project("")) {
+		return r.Project
+	}
+	return r.User + "@" + r.Host
+}
 
 // judgeClients names the clients that lose seats because their heartbeats do not arrive.
 func (d *Doctor) judgeClients(ctx context.Context, api pb.ClusterClient) {
@@ -34,7 +43,7 @@ func (d *Doctor) judgeClients(ctx context.Context, api pb.ClusterClient) {
 		for _, r := range page.Records {
 			if loss := r.SessionId + r.End; r.Reason == lease.ReleasedMissedHeartbeat.String() && !counted[loss] {
 				counted[loss] = true
-				losses[r.User+"@"+r.Host]++
+				losses[clientOf(r)]++
 			}
 		}
 		if req.PageToken = page.NextPageToken; req.PageToken == "" {

@@ -32,7 +32,7 @@ func (d *Doctor) judgeLicences(ctx context.Context, api pb.ClusterClient) {
 	served := map[string]bool{}
 	for _, p := range st.Pools {
 		d.judgePool(p)
-		d.judgeEnds(p, st.LogVersion)
+		d.judgeEnds(p)
 		for _, name := range append([]string{p.Feature}, p.Packages...) {
 			served[name] = served[name] || p.Total > 0
 		}
@@ -80,13 +80,10 @@ func (d *Doctor) judgeLicence(ctx context.Context, l *pb.License, served map[str
 	d.ok("licence", l.Id, "licence %s of %s is installed: %d features", l.Id, l.Vendor, len(l.Features))
 }
 
-// endsSince is the log version at which every node reports the ends of pools.
-const endsSince = 4
-
 // judgeEnds reports the seats that end soon and are not renewed.
-func (d *Doctor) judgeEnds(p *pb.PoolStatus, logVersion uint32) {
+func (d *Doctor) judgeEnds(p *pb.PoolStatus) {
 	ends, pool := p.Ends, p.Feature+" "+p.Version
-	if len(ends) == 0 && logVersion < endsSince {
+	if len(ends) == 0 && p.Free == nil { // an older leader says neither
 		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
 	}
 	for _, e := range ends {
