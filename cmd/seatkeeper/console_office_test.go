@@ -67,7 +67,7 @@ func officeRecords(pools []*pb.PoolStatus) map[string]proto.Message {
 		mean := max(0, 42-6*math.Abs(float64(hour-13))) / (1 + math.Pow(float64(weekday-3), 4)/20)
 		week.Cells = append(week.Cells, &pb.HeatmapCell{Weekday: uint32(weekday), Hour: uint32(hour), Mean: mean})
 	}
-	plan := &pb.PlanResponse{Done: true, Requests: 900, People: 41, Licensed: 10, Recommended: 9, From: "2026-11-21T08:00:00Z", To: "2026-12-21T08:00:00Z"}
+	plan := &pb.PlanResponse{Done: true, Truncated: true, Requests: 900, People: 41, Licensed: 10, Recommended: 9, From: "2026-11-21T08:00:00Z", To: "2026-12-21T08:00:00Z"}
 	for i, refused := range []uint32{140, 61, 22, 6, 0} {
 		seats := float64(6 + i)
 		plan.Outcomes = append(plan.Outcomes, &pb.PlanOutcome{Seats: int32(seats), Refused: refused, RefusedPercent: float64(refused) / 9, PeopleRefused: refused / 4,
@@ -95,6 +95,7 @@ func TestDashboardOfAnOffice(t *testing.T) {
 		p.press("Replay")
 		p.see(".verdict", "maths: 9 seats keep refusals below 1 %; 10 licensed")
 		p.see("td", "−4,000")
+		p.see(".empty", "lacks some records")
 		p.everyLook("office-usage")
 	})
 	p.run("a higher version serves, a lower one does not", func(t *testing.T) {

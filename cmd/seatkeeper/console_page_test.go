@@ -113,3 +113,59 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	p.do(chromedp.Navigate(ui + "?tenant=acme#cluster"))
 	p.waitFor("a link that keeps the tenant", `document.querySelector('td a')?.href === 'http://127.0.0.1:1/ui/?tenant=acme#cluster'`)
 }
+
+func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	with := func(name string, answers map[string]proto.Message, look func()) {
+		p.run(name, func(t *testing.T) {
+			defer p.leave()
+			p.do(chromedp.Navigate(openPage(t, answers)))
+			look()
+		})
+	}
+	with("an older leader", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T12:00:00Z", Alarms: []string{"an alarm without a kind"}, Pools: []*pb.PoolStatus{
+			{Feature: "cad", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z"},
+			{Feature: "renewed", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z", Free: proto.Int32(1)}}},
+		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
+	}, func() {
+		p.see(".findings", "cad 1.0: licence ends in")
+		p.count(".findings li", "", 2)
+		p.open("policy")
+		p.press("Edit…")
+		p.see("#said", "older release")
+	})
+	with("a lost spare risks no majority", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
+			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}}},
+		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
+	}, func() { p.see(".findings [data-level=warn]", "Node n4 does not answer") })
+
+	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
+	with("no alarm hides behind another tenant's or a shorter name", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Alarms: []string{over, over},
+			Raised: []*pb.Alarm{{Kind: "over_use", Subject: "a/cad/pro", Text: over}, {Kind: "over_use", Subject: "b/cad/pro", Text: over}},
+			Pools:  []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
+	}, func() {
+		p.see(".findings", "Tenant a, "+over)
+		p.see(".findings", "Tenant b, "+over)
+	})
+
+	outsider := entry(1, "mesh", "ann", "ws1", 1)
+	outsider.InstanceId = "mirror:old"
+	with("a mirror, and a booking that waits", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
+			{Feature: "cad", Total: 2, Reserved: 2, ReservedFor: []*pb.PoolReservation{{WhoType: "project", Who: "mirror:old", Seats: 2}}}}},
+		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{outsider}},
+		"/v1/queue":  &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}},
+	}, func() {
+		p.see(".findings [data-level=note]", "cad: mirror old keeps the seats")
+		p.open("waiting")
+		p.see(`td[data-label="Gives up in"]`, "–")
+		p.open("allocations")
+		p.press("Take back mesh")
+		p.see("#kill", "It stays in use at the foreign server")
+	})
+}

@@ -1,6 +1,6 @@
 // Denials: who was refused and why, with totals over the whole period.
 import { h, say, button, card, report, Rows } from './dom.js';
-import { number, plural, when, words } from './format.js';
+import { GAP, number, plural, when, words } from './format.js';
 import { get } from './api.js';
 import { tenantColumn } from './pools.js';
 import { Table } from './table.js';
@@ -132,7 +132,7 @@ export function denials(app) {
     older.disabled = !next;
     pager.hidden = newer.disabled && older.disabled;
     say(count, totals?.denials ? `${plural(totals.denials, 'denial')}, ${number(totals.true_denials)} true, ${plural(totals.users, 'user')}` : '');
-    const gap = totals?.truncated ? ' This node lacks some records of the period.' : '';
+    const gap = totals?.truncated ? ` ${GAP}` : '';
     if (found.length) return `A denial is true unless the user got the seat within an hour.${gap}`;
     return ([search, feature, reason, only].some((f) => f.value) ? 'No denial is like that.' : 'Nobody was refused in this period.') + gap;
   }

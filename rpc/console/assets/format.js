@@ -2,6 +2,7 @@
 import { now } from './clock.js';
 
 export const NO_LICENCE = 'No licence is installed. Apply one under Licences, or by seatkeeper license apply FILE';
+export const GAP = 'This node lacks some records of the period.';
 export const DAY = 86400e3;
 
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });

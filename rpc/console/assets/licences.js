@@ -2,7 +2,7 @@
 import { h, say, card } from './dom.js';
 import { NO_LICENCE, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get } from './api.js';
-import { ending, tenantColumn, today } from './pools.js';
+import { ending, endsOf, tenantColumn, today } from './pools.js';
 import { Table } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
 import { reader } from './reader.js';
@@ -19,7 +19,7 @@ const SHOWN = 500;
  */
 function levelOf(status, tenant, line) {
   for (const p of status.pools) {
-    const end = p.tenant === tenant && (p.feature === line.feature || p.packages.includes(line.feature)) && p.ends.find((e) => e.at === line.expiry);
+    const end = p.tenant === tenant && (p.feature === line.feature || p.packages.includes(line.feature)) && endsOf(p).find((e) => e.at === line.expiry);
     if (end) return ending(status, p, end).level;
   }
   return '';
@@ -66,7 +66,7 @@ export function licences(app) {
     show: (params) => filters.restore(params),
     update() {
       const before = ends;
-      ends = JSON.stringify(app.status.pools.map((p) => p.ends));
+      ends = JSON.stringify(app.status.pools.map(endsOf));
       if (before && before !== ends) list.load();
     },
   };

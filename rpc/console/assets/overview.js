@@ -3,7 +3,7 @@ import { h, say, mark, card, legend, Rows } from './dom.js';
 import { DAY, NO_LICENCE, instant, joined, lastDay, nodeName, number, plural, unlessZero } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
-import { allocationsOf, counted, ending, free, several, sum, versionKey } from './pools.js';
+import { allocationsOf, counted, ending, endsOf, free, several, sum, versionKey } from './pools.js';
 import { Table } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
 import { findings } from './findings.js';
@@ -103,7 +103,7 @@ const fullness = (p) => (counted(p) ? p.in_use / p.total : 0);
 /** @param {App} app @returns {Column<Api.PoolStatus>[]} */
 function columns(app) {
   /** @param {Api.PoolStatus} p */
-  const end = (p) => (p.ends.length ? ending(app.status, p, p.ends[0])
+  const end = (p) => (endsOf(p).length ? ending(app.status, p, endsOf(p)[0])
     : { level: '', date: p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'none valid now', text: p.expiry && 'renewed' });
   const today = () => {
     const line = spark();

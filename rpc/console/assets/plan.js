@@ -1,6 +1,6 @@
 // The card of seatkeeper plan: the recorded demand, replayed with other numbers of seats.
 import { h, say, card, labelled } from './dom.js';
-import { decimal, joined, number, plural, signed, when } from './format.js';
+import { GAP, decimal, joined, number, plural, signed, when } from './format.js';
 import { post } from './api.js';
 import { counted, featureKey, several } from './pools.js';
 import { Table } from './table.js';
@@ -70,7 +70,7 @@ export function plan(app, filter) {
       say(progress, `Replaying… ${answer ? `${answer.replayed} done` : ''}`);
       answer = await post('/v1/plan', request);
     } while (!answer.done);
-    say(progress, answer.requests ? '' : `Nobody asked for ${name} in this period.`);
+    say(progress, [!answer.requests && `Nobody asked for ${name} in this period.`, answer.truncated && GAP].filter(Boolean).join(' '));
     if (answer.requests) shown.append(...result(name, answer));
   }
   form.addEventListener('submit', async (e) => {

@@ -55,7 +55,11 @@ export class PolicyEditor {
     if (this.el.hidden) {
       const answer = await get('/v1/policy', { tenant: this.app.oneTenant, with_text: true }).catch((err) => report(`That failed: ${this.app.explain(err)}`));
       if (!answer?.policy) return;
-      this.text.value = (answer.text ?? '') + (statements(answer.policy).size ? '' : EXAMPLE);
+      if (answer.text === undefined) {
+        report('The leader runs an older release: until it is upgraded, use seatkeeper policy apply');
+        return;
+      }
+      this.text.value = answer.text + (statements(answer.policy).size ? '' : EXAMPLE);
       this.opened = { text: this.text.value, version: answer.policy.version };
       this.el.hidden = false;
     }

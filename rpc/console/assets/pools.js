@@ -16,6 +16,18 @@ export const counted = (p) => p.total > 0 && !p.uncounted;
 /** @param {Api.PoolStatus} p */
 export const free = (p) => p.free ?? Math.max(0, p.total - p.in_use - p.reserved - p.held_back);
 
+/**
+ * endsOf also reads the pool of an older leader, which says neither what is free nor what is renewed.
+ * @param {Api.PoolStatus} p @returns {Api.PoolEnd[]}
+ */
+export function endsOf(p) {
+  if (p.ends.length || p.free !== undefined || !p.expiry) return p.ends;
+  return [{ seats: p.total, at: p.expiry, tz: p.tz, grace_end: p.grace_end }];
+}
+
+/** mirrorOf names the mirror that has this project or instance id, if any. @param {string} name */
+export const mirrorOf = (name) => /^mirror:(.+)/.exec(name)?.[1];
+
 /** @template T @param {T[]} list @param {(item: T) => number} value */
 export const sum = (list, value) => list.reduce((n, item) => n + value(item), 0);
 

@@ -31,7 +31,7 @@ function places(app) {
     { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => when(p.since) },
-    { name: 'Gives up in', text: (p) => span(p.remaining_ms) },
+    { name: 'Gives up in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only its scheduler knows
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {

@@ -2,7 +2,7 @@
 import { h, button, facts, report } from './dom.js';
 import { number, plural, seats, when } from './format.js';
 import { post } from './api.js';
-import { grouped, several, sum } from './pools.js';
+import { grouped, mirrorOf, several, sum } from './pools.js';
 import { Table } from './table.js';
 import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
@@ -16,9 +16,12 @@ const onLoan = (l) => ['borrowed', 'quarantined'].includes(l.state);
 /** @param {Api.LeaseEntry} l */
 const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borrower may be offline`;
 
+const FOREIGN = 'in use at the foreign server';
+
 /** outcome is that of a lease named by its handle: all go that share its seats. @param {Api.LeaseEntry} l */
 function outcome(l) {
   if (onLoan(l)) return `It ${staysInUse(l)}.`;
+  if (mirrorOf(l.instance_id)) return `It stays ${FOREIGN}, and mirror ${mirrorOf(l.instance_id)} will list it again. Take it back there.`;
   const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} free at once.`;
   if (!l.sharers) return `${free} The program learns of it at its next heartbeat and goes on until then.`;
   const shared = l.count === 1 ? 'this seat, and all lose it' : 'these seats, and all lose them';
@@ -31,6 +34,7 @@ export function takeBack(app, l) {
   async function run() {
     const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
     if (!killed) return 'It had ended already';
+    if (mirrorOf(killed.instance_id)) return `${l.feature} of ${who} stays ${FOREIGN}`;
     return onLoan(killed) ? `Revoked: ${l.feature} of ${who} ${staysInUse(killed)}` : `Taken back: ${l.feature} from ${who}`;
   }
   const title = `Take ${l.count === 1 ? 'this seat' : `these ${number(l.count)} seats`} back?`;
@@ -44,12 +48,17 @@ export function takeBack(app, l) {
     }, 'other'));
 }
 
+/** whyInUse says why a seat is not free once so many of its leases are taken back. @param {Api.LeaseEntry} l @param {number} taken */
+function whyInUse(l, taken) {
+  if (onLoan(l)) return `in use until ${when(l.until)}: borrowed`;
+  return mirrorOf(l.instance_id) ? FOREIGN : taken <= l.sharers && 'in use: others share it';
+}
+
 /** charges puts the leases together that share their seats. @param {Api.LeaseEntry[]} leases */
 function charges(leases) {
   return [...grouped(leases, (l) => (l.sharers ? `shared ${l.charge}` : l.id)).values()].map((group) => {
     const [lease] = group;
-    const stays = onLoan(lease) ? `in use until ${when(lease.until)}: borrowed` : group.length <= lease.sharers && 'in use: others share it';
-    return { lease, stays, sessions: group.length, count: Math.max(...group.map((l) => l.count)) };
+    return { lease, stays: whyInUse(lease, group.length), sessions: group.length, count: Math.max(...group.map((l) => l.count)) };
   });
 }
 

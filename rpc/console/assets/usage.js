@@ -1,6 +1,6 @@
 // Usage: who used what over any period, when in the week, and how many seats would do.
 import { h, say, button, card } from './dom.js';
-import { DAY, day, decimal, joined, number, unlessZero } from './format.js';
+import { DAY, GAP, day, decimal, joined, number, unlessZero } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
 import { featureKey, grouped, several, sum, tenantColumn } from './pools.js';
@@ -65,7 +65,7 @@ function sums(app, filter, grouping, sorted) {
       !rows.length && 'Nothing like that was used in this period.',
       rows.length > SHOWN && `${number(rows.length - SHOWN)} more rows are in the CSV file.`,
       by.endsWith('group') && 'Groups are those of today’s policy; a member of several counts in each.',
-      answer.truncated && 'This node lacks some records of the period.',
+      answer.truncated && GAP,
     ].filter(Boolean).join(' ');
   }
   function ask() {

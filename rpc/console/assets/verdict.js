@@ -1,6 +1,6 @@
 // What is wrong: one finding for each matter, the cluster's own troubles first.
 import { nodeName, number, plural } from './format.js';
-import { allocationsOf, counted, ending, featureKey, free, grouped, several, sum } from './pools.js';
+import { allocationsOf, counted, ending, endsOf, featureKey, free, grouped, mirrorOf, several, sum } from './pools.js';
 /** @import { Frame } from './stream.js' */
 
 /**
@@ -34,23 +34,26 @@ const REMEDY = {
 const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].indexOf(f.level);
 
 /** @param {Frame} frame @returns {Finding[]} */
-export function judge({ status, stale }) {
+export function judge(frame) {
+  const { status } = frame;
   const seats = [...grouped(status.pools, featureKey).values()].flatMap((pools) => judgeSeats(status, pools) ?? []);
-  return [...judgeNodes(status, stale), ...seats, ...judgeAlarms(status, seats), ...judgeLicences(status)].toSorted((a, b) => rank(a) - rank(b));
+  return [...judgeNodes(frame), ...seats, ...judgeAlarms(status, seats), ...judgeLicences(status)].toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** @param {Finding['level']} level @param {string} key @param {string} text @param {string} [remedy] @returns {Finding} */
 const ofCluster = (level, key, text, remedy) => ({ about: 'cluster', to: '#cluster', level, key, text, remedy });
 
-/** @param {Api.StatusResponse} status @param {boolean} stale */
-function* judgeNodes({ nodes, leader }, stale) {
+/** @param {Frame} frame */
+function* judgeNodes({ status: { nodes, leader }, stale, peers }) {
   const away = nodes.filter((n) => n.role === 'unreachable').map((n) => nodeName(n.id));
   const silent = away.length === 1 ? `Node ${away[0]} does not answer` : `Nodes ${away.join(', ')} do not answer`;
   if (stale || !leader) {
     yield ofCluster('bad', 'leader', `No leader: no seat can be taken until a majority of nodes is back${away.length ? `. ${silent}` : ''}`, REMEDY.leader);
   } else if (away.length) {
-    const voters = nodes.filter((n) => n.role !== 'learner').length;
-    const last = (voters - away.length - 1) * 2 <= voters;
+    // The role of a node that does not answer hides whether it is a spare.
+    const voters = nodes.filter((n) => peers?.peers.find((p) => p.id === n.id)?.voter ?? n.role !== 'learner');
+    const lost = voters.filter((n) => n.role === 'unreachable').length;
+    const last = lost > 0 && (voters.length - lost - 1) * 2 <= voters.length;
     yield ofCluster(last ? 'bad' : 'warn', `away/${away}`, last ? `${silent}: one more lost node and no seat can be taken` : silent, REMEDY.away);
   }
   const reached = nodes.filter((n) => n.role !== 'unreachable');
@@ -68,12 +71,15 @@ function* judgeNodes({ nodes, leader }, stale) {
  * @param {Api.StatusResponse} status @param {Finding[]} seats @returns {Generator<Finding>}
  */
 function* judgeAlarms(status, seats) {
-  const found = seats.filter((f) => f.level !== 'note').map((f) => `${f.tenant}/${f.feature}/`);
-  for (const text of status.alarms) {
-    const { kind, subject } = status.raised.find((a) => a.text === text) ?? { kind: text, subject: '' }; // a leader of an older release
+  const found = new Set(seats.filter((f) => f.level !== 'note').map((f) => `${f.tenant}/${f.feature}`));
+  const raised = status.raised.length ? status.raised : status.alarms.map((text) => ({ kind: text, subject: '', text })); // of an older leader
+  for (const [key, alarms] of grouped(raised, (a) => `${a.kind}/${a.subject}`)) {
+    const [{ kind, subject }] = alarms;
+    if (kind === 'grace' || (['over_use', 'soft_limit'].includes(kind) && found.has(subject))) continue;
     const [tenant, feature] = subject.split('/');
-    if (kind === 'grace' || (['over_use', 'soft_limit'].includes(kind) && found.some((name) => `${subject}/`.startsWith(name)))) continue;
-    const finding = ofCluster('warn', `${kind}/${subject}`, text);
+    const text = alarms.map((a) => a.text).join('; ');
+    const unnamed = feature && several(status, [{ tenant }]) && !text.includes(`tenant ${tenant}`);
+    const finding = ofCluster('warn', key, unnamed ? `Tenant ${tenant}, ${text}` : text);
     yield feature ? { ...finding, about: 'seats', tenant } : finding;
   }
 }
@@ -86,7 +92,7 @@ function* judgeLicences(status) {
   const common = /** @type {const} */ ({ about: 'licence', to: '#licences', remedy: REMEDY.licence });
   if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No licence is installed: no seat can be taken' };
   for (const p of status.pools) {
-    for (const end of p.ends) {
+    for (const end of endsOf(p)) {
       const { level, text, date } = ending(status, p, end);
       if (level) yield { ...common, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}`, text: `${nameOf(status, p)}: ${text} (last day ${date})` };
     }
@@ -125,6 +131,9 @@ function judgeSeats(status, pools) {
   if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
   if (full.some((p) => p.in_use > 0 || !p.reserved)) return finding('warn', 'full', `${name}: no seat is free${wait}`, overdraft || REMEDY.full);
+  // The policy does not show what a mirror reserves. One that closes all its pools has one alarm for them.
+  const [mirror] = full.flatMap((p) => p.reserved_for).flatMap((r) => (r.who_type === 'project' && mirrorOf(r.who)) || []);
+  if (mirror) return finding('note', 'mirrored', `${name}: mirror ${mirror} keeps the seats for its foreign server${wait}`, '', '#cluster');
   const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));
   return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#waiting' : '#policy');
 }
