@@ -119,6 +119,17 @@ var journey = []struct {
 		m.awaitLeases(1)
 		d.exit()
 	}},
+	{"a job's program finds the booked seat", func(m *machine) {
+		m.command("booking", "create", "job-1", "single", "--for", "1h")
+		d := m.start("SEATKEEPER_BOOKING=job-without-one")
+		d.do("take draw")
+		d.expect("take single", "no_seats")
+		d.exit()
+		d = m.start("SEATKEEPER_BOOKING=job-1")
+		d.do("take single", "take draw")
+		d.exit()
+		m.command("booking", "cancel", "job-1")
+	}},
 	{"the program hears of a seat that is taken back", func(m *machine) {
 		d := m.start()
 		d.do("take draw")
