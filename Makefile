@@ -20,12 +20,12 @@ NODES ?= 3
 HOURS ?= 1
 WORKLOAD ?= both
 # Two packages at a time: the cluster's tests start real servers and time real elections.
-TEST_FLAGS := -timeout 20m -p 2
+TEST_FLAGS := -timeout 30m -p 2
 # What takes longest begins first.
 TEST_FIRST := ./cmd/seatkeeper ./cluster ./bench ./jepsen/checker
 # Whose tests try a part of what they can in make test: make stories tries all of it, without
 # the race detector, which makes their loops eight times as long and has one goroutine to watch.
-SHORTENED := ./cluster/sim ./fsm ./jepsen/checker ./jepsen/report ./lease ./rpc ./rpc/mirror
+SHORTENED = $(filter-out ./cmd/seatkeeper/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
 TOOLS := bin/tools
 WEB_TOOLS := tools/web/node_modules
 # What so many calls carry that their encoding has generated code.
@@ -65,7 +65,7 @@ test: ## run the tests of every package, with the race detector where there is a
 	$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -short -vet=off $(RACE) $(TEST_FLAGS) $(TEST_FIRST) ./...
 
 .PHONY: stories
-stories: $(WEB_TOOLS) ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (ten minutes)
+stories: $(WEB_TOOLS) ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (a quarter of an hour)
 	@go test -vet=off $(TEST_FLAGS) $(SHORTENED)
 	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper
 
