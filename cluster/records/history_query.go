@@ -59,7 +59,7 @@ type DenialPage struct {
 
 // Usage lists the leases that have ended.
 func (h *History) Usage(q Query) (page UsagePage) {
-	var ids []usage.DenialID
+	var last usage.DenialID
 	page.Complete = h.usage.scanBackwards(q.From, q.Before, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			u := r.GetUsage()
@@ -74,11 +74,13 @@ func (h *History) Usage(q Query) (page UsagePage) {
 				continue
 			}
 			if q.Limit > 0 && len(page.Records) == q.Limit {
-				page.Next = ids[len(ids)-1]
+				page.Next = last
 				return false
 			}
-			page.Records = append(page.Records, usageFrom(r))
-			ids = append(ids, idOf(r))
+			if n := len(page.Records); n == cap(page.Records) { // append grows by quarters, and copies a year five times
+				page.Records = slices.Grow(page.Records, n)
+			}
+			page.Records, last = append(page.Records, usageFrom(r)), idOf(r)
 		}
 		return true
 	})
