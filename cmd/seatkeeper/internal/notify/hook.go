@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/child"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
@@ -82,20 +83,12 @@ func runCommand(ctx context.Context, line []string, n Notice, body []byte) error
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // the node's secrets
 	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text)
-	var said complaint
+	said := child.Head{Limit: maxComplaint}
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &said
 	cmd.WaitDelay = time.Second // a mailer's child may keep the pipe open
-	cancelWithChildren(cmd)
+	child.CancelWithChildren(cmd)
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return errors.New(strings.Join(strings.Fields(fmt.Sprintf("notify.command: %v %s", err, said)), " "))
+		return errors.New(strings.Join(strings.Fields(fmt.Sprintf("notify.command: %v %s", err, said.Data)), " "))
 	}
 	return nil
-}
-
-// complaint keeps the beginning of what is written to it.
-type complaint []byte
-
-func (c *complaint) Write(p []byte) (int, error) {
-	*c = append(*c, p[:min(len(p), maxComplaint-len(*c))]...)
-	return len(p), nil
 }
