@@ -118,13 +118,13 @@ func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
 		}
 		writers.Wait()
 		level(t, slow, leader)
-		var hash [2]string
-		for hash[0] == "" || hash[0] != hash[1] { // they may be a tick apart
-			for i, n := range []*Node{leader, slow} {
-				st := n.FSM().Status()
-				hash[i] = fmt.Sprint(st.AppliedIndex, st.StateHash)
-			}
-			time.Sleep(time.Second)
+		var want, got fsm.Status
+		eventually(t, "both have applied the same entries", func() bool { // they are apart after each tick
+			want, got = leader.FSM().Status(), slow.FSM().Status()
+			return got.AppliedIndex == want.AppliedIndex
+		})
+		if got.StateHash != want.StateHash {
+			t.Errorf("at entry %d its state is %v, the leader's %v", got.AppliedIndex, got.StateHash, want.StateHash)
 		}
 	})
 }

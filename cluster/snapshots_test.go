@@ -86,6 +86,9 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 		// grow proposes until there is a snapshot more.
 		grow := func(more func()) {
 			for from := b.snaps[0].newest(t); b.snaps[0].newest(t) == from; time.Sleep(2 * snapshotCheckInterval) {
+				if unsaved := n.fsm.Unsaved(); unsaved > 10*minSnapshotBytes {
+					t.Fatalf("%d bytes of log make no snapshot", unsaved)
+				}
 				for from := n.fsm.Unsaved(); n.fsm.Unsaved()-from < minSnapshotBytes; {
 					more()
 				}
