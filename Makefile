@@ -62,12 +62,12 @@ dev: build ## keep a three-node cluster running on this machine
 .PHONY: test
 test: ## run the tests of every package, with the race detector where there is a C compiler (five to ten minutes)
 	@$(if $(HAVE_CC),,echo 'no C compiler found: running the tests WITHOUT the race detector';) \
-	$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -short -vet=off $(RACE) $(TEST_FLAGS) $(TEST_FIRST) ./...
+	$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) tools/gotest -short -vet=off $(RACE) $(TEST_FLAGS) $(TEST_FIRST) ./...
 
 .PHONY: stories
 stories: $(WEB_TOOLS) ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (a quarter of an hour)
-	@go test -vet=off $(TEST_FLAGS) $(SHORTENED)
-	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) go test -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper
+	@tools/gotest -vet=off $(TEST_FLAGS) $(SHORTENED)
+	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) tools/gotest -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper
 
 .PHONY: sim
 sim: ## simulate the cluster on virtual time, SEEDS=n seeds; of three worlds one has policies, queue, bookings, borrowing

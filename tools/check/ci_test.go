@@ -98,3 +98,22 @@ func TestEveryStepOfCIHasABound(t *testing.T) {
 		t.Errorf("%d steps were read", len(steps))
 	}
 }
+
+// Often only the end of a log is kept.
+func TestARunOfTestsEndsWithThoseThatFailedOrHung(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "trial_test.go")
+	if err := os.WriteFile(file, []byte(`package trial
+		import "testing"
+		func TestRight(t *testing.T) {}
+		func TestWrong(t *testing.T) { t.Error("three seats") }
+		func TestEndless(t *testing.T) { select {} }`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ test, timeout, want string }{{"Right", "0", ""}, {"Wrong", "0", "three seats"}, {"Endless", "2s", "TestEndless"}} {
+		out, err := exec.Command("tools/gotest", "-vet=off", "-run", c.test, "-timeout", c.timeout, file).CombinedOutput()
+		_, end, _ := strings.Cut(string(out), "What failed:")
+		if (err == nil) != (c.want == "") || !strings.Contains(end, c.want) {
+			t.Errorf("%s: %v\n%s", c.test, err, out)
+		}
+	}
+}
