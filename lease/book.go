@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
@@ -160,7 +161,7 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		b.offerClusterKey(c.Seed)
 		return Reply{}
 	}
-	return Reply{Refusal: refuse(Invalid, "unknown command %T", cmd)}
+	return Reply{Refusal: refuse(Invalid, "unknown command %v", reflect.TypeOf(cmd))} // %T would move each command to the heap
 }
 
 // Freeze returns a view that stays as it is. It costs a few words; pages written

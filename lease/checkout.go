@@ -42,11 +42,12 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 		return b.replayCheckout(slot)
 	}
 	req := b.newRequest(&c, slot)
-	plans, refusal := b.planCheckout(&req)
+	var buffer [1]plan
+	plans, refusal := b.planCheckout(&req, buffer[:])
 	reclaimedAll := true
 	if (refusal != nil || c.Partial) && lacksSeats(plans, refusal) {
 		reclaimedAll = b.reclaimFor(&req, func() bool {
-			plans, refusal = b.planCheckout(&req)
+			plans, refusal = b.planCheckout(&req, buffer[:])
 			return !lacksSeats(plans, refusal)
 		})
 	}
@@ -203,8 +204,18 @@ func checkName(what, s string, empty bool) *Refusal {
 		return refuse(Invalid, "%s is missing", what)
 	case len(s) > MaxNameLen:
 		return refuse(Invalid, "%s is longer than %d bytes", what, MaxNameLen)
-	case !utf8.ValidString(s) || strings.IndexFunc(s, unicode.IsControl) >= 0:
+	case !printable(s):
 		return refuse(Invalid, "%s has characters that cannot be printed", what)
 	}
 	return nil
+}
+
+// printable reports whether s is UTF-8 without control characters.
+func printable(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
+		}
+	}
+	return true
 }

@@ -1,6 +1,9 @@
 package lease
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // plan is what one item of a checkout comes to before anything is changed.
 type plan struct {
@@ -18,7 +21,8 @@ type plan struct {
 }
 
 // planCheckout decides for each item where its seats would come from. The first refusal ends it.
-func (b *Book) planCheckout(req *request) ([]plan, *Refusal) {
+// The plans are written into buffer if they fit.
+func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
 		r := refuse(Overloaded, "the cluster was restored from a backup, or recovered without its majority; checkouts resume in %v", left.Round(time.Second))
 		r.RetryAfter = left
@@ -29,7 +33,7 @@ func (b *Book) planCheckout(req *request) ([]plan, *Refusal) {
 			return nil, r
 		}
 	}
-	plans := make([]plan, 0, len(req.Items))
+	plans := slices.Grow(buffer[:0], len(req.Items))
 	fresh := 0
 	for _, it := range req.Items {
 		p := b.planItem(req, it, plans)

@@ -223,7 +223,7 @@ func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 		ok = ok && p.refusal == nil
 		items = append(items, x)
 	}
-	if plans, refusal := b.planCheckout(&req); refusal != nil {
+	if plans, refusal := b.planCheckout(&req, nil); refusal != nil {
 		ok = false
 		refuseTogether(items, plans, refusal)
 	}

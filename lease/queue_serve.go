@@ -171,7 +171,7 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 		Tenant: b.owner(p.Session).tenant(), Session: SessionRef{ID: b.sessions.At(p.Session).ID},
 		Items: p.Items, Booking: p.Booking,
 	}, p.Session)
-	plans, refusal := b.planCheckout(&req)
+	plans, refusal := b.planCheckout(&req, nil)
 	if refusal == nil {
 		b.offer(index, &req, plans)
 		b.endPlace(slot, "")

@@ -194,7 +194,7 @@ func (b *Book) shareKeyAt(slot uint32) shareKey {
 func (b *Book) groupHash(slot uint32) uint64 { return b.shareHash(b.shareKeyAt(slot)) }
 
 func (b *Book) shareHash(k shareKey) uint64 {
-	var buf [4 + 4*(MaxNameLen+1)]byte
+	var buf [128]byte // enough for usual names; it is cleared at each call
 	key := binary.LittleEndian.AppendUint32(buf[:0], k.pool)
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {
 		key = append(append(key, field...), ownerEnd...)
