@@ -59,7 +59,7 @@ type DenialPage struct {
 
 // Usage lists the leases that have ended.
 func (h *History) Usage(q Query) (page UsagePage) {
-	var last usage.DenialID
+	var found []*logv1.HistoryRecord // converted at the end: a growing list of whole records is dear to copy
 	page.Complete = h.usage.scanBackwards(q.From, q.Before, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			u := r.GetUsage()
@@ -73,18 +73,18 @@ func (h *History) Usage(q Query) (page UsagePage) {
 			if !q.matches(r, u.GetTenant(), u.GetFeature(), counts, u.GetPrincipal()) {
 				continue
 			}
-			if q.Limit > 0 && len(page.Records) == q.Limit {
-				page.Next = last
+			if q.Limit > 0 && len(found) == q.Limit {
+				page.Next = idOf(found[len(found)-1])
 				return false
 			}
-			if n := len(page.Records); n == cap(page.Records) { // append grows by quarters, and copies a year five times
-				page.Records = slices.Grow(page.Records, n)
-			}
-			page.Records, last = append(page.Records, usageFrom(r)), idOf(r)
+			found = append(found, r)
 		}
 		return true
 	})
-	slices.Reverse(page.Records)
+	page.Records = slices.Grow(page.Records, len(found))
+	for _, r := range slices.Backward(found) {
+		page.Records = append(page.Records, usageFrom(r))
+	}
 	return page
 }
 

@@ -68,14 +68,17 @@ func (s *Service) records(q records.Query) (records []lease.UsageRecord, now lea
 	if page.Next != (usage.DenialID{}) {
 		return nil, 0, false, errTooManyRecords
 	}
-	ended := make(map[lease.ID]bool, len(live))
+	goesOn := make(map[lease.ID]bool, len(live))
+	for i := range live {
+		goesOn[live[i].Lease] = true
+	}
 	for i := range page.Records {
-		ended[page.Records[i].Lease] = true
+		delete(goesOn, page.Records[i].Lease)
 	}
 	records = page.Records
 	for _, r := range live {
 		p := r.Principal
-		if !ended[r.Lease] && (q.Feature == "" || q.Feature == r.Feature) && (q.User == "" || q.User == p.User) &&
+		if goesOn[r.Lease] && (q.Feature == "" || q.Feature == r.Feature) && (q.User == "" || q.User == p.User) &&
 			(q.Host == "" || q.Host == p.Host) && (q.Project == "" || q.Project == p.Project) {
 			records = append(records, r)
 		}
