@@ -45,9 +45,8 @@ type request struct {
 	who     *lease.Principal
 	person  int
 	session lease.SessionID
-	version string
-	count   int
-	tries   []try // as recorded
+	items   []lease.Item // always one; shared by all requests for the same
+	tries   []try        // as recorded
 	work    work
 }
 
@@ -72,8 +71,8 @@ type demand struct {
 	habits   habits
 }
 
-func newDemand(in *Input, linger func(*lease.UsageRecord) millis) *demand {
-	list := singleTries(in, linger)
+func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *demand {
+	list := singleTries(in, s, linger)
 	list = joinTries(list, retryWithin, func(r *request) (lease.SessionID, bool) { return r.session, !r.session.IsZero() })
 	// A person retries by starting the program again. A session that retries is a job of its own,
 	// of which a user may run many at once.
@@ -101,7 +100,7 @@ func newDemand(in *Input, linger func(*lease.UsageRecord) millis) *demand {
 }
 
 // singleTries makes a request of each try in the records.
-func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
+func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []request {
 	type waitEnd struct {
 		session lease.SessionID
 		date    millis
@@ -123,6 +122,14 @@ func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
 		}
 		return principals[p]
 	}
+	items := map[lease.Item][]lease.Item{}
+	itemsOf := func(version string, count int) []lease.Item {
+		item := s.item(version, count)
+		if items[item] == nil {
+			items[item] = []lease.Item{item}
+		}
+		return items[item]
+	}
 	list := make([]request, 0, len(in.Usage)+len(in.Denials))
 	for i := range in.Usage {
 		u := &in.Usage[i]
@@ -135,7 +142,7 @@ func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
 			end = max(end, in.To)
 		}
 		returned := u.Reason == lease.ReleasedNormal || u.Reason == lease.ReleasedClientExit || u.Reason == lease.ReleasedLingerOver
-		list = append(list, request{who: shared(u.Principal), session: u.Session, version: version, count: u.Count, tries: []try{t},
+		list = append(list, request{who: shared(u.Principal), session: u.Session, items: itemsOf(version, u.Count), tries: []try{t},
 			work: work{max(0, end-linger(u)-t.end()), returned}})
 	}
 	for i := range in.Denials {
@@ -149,7 +156,7 @@ func singleTries(in *Input, linger func(*lease.UsageRecord) millis) []request {
 		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no count and no policy would serve it
 			continue
 		}
-		list = append(list, request{who: shared(d.Principal), session: d.Session, version: d.Version, count: d.Count, tries: []try{t}})
+		list = append(list, request{who: shared(d.Principal), session: d.Session, items: itemsOf(d.Version, d.Count), tries: []try{t}})
 	}
 	list = slices.DeleteFunc(list, func(r request) bool { return r.first().at >= in.To })
 	slices.SortFunc(list, func(a, b request) int {
@@ -185,7 +192,8 @@ func joinTries[K comparable](list []request, within millis, askerOf func(*reques
 
 func (r *request) retries(earlier *request, within millis) bool {
 	pause := r.first().at - earlier.last().end()
-	return r.count == earlier.count && 0 <= pause && pause <= within && lease.CompareVersions(earlier.version, r.version) <= 0
+	now, then := r.items[0], earlier.items[0]
+	return now.Count == then.Count && 0 <= pause && pause <= within && lease.CompareVersions(then.Version, now.Version) <= 0
 }
 
 // recorded counts what really happened.

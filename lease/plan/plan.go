@@ -17,8 +17,9 @@ import (
 const (
 	// MaxCounts bounds the replays that one plan asks for.
 	MaxCounts = 32
-	// replaysAtOnce is how many goroutines a plan takes from its node.
-	replaysAtOnce = 2
+	// replaysAtOnce is how many goroutines a plan takes from its node. The usual nine counts make
+	// three full rounds, so no replay is left to run alone.
+	replaysAtOnce = 3
 	// tolerated is the share of refused requests that a recommended count stays below.
 	tolerated = 0.01
 	// fewRefusals is the number below which habits are a guess.
@@ -78,7 +79,7 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := newDemand(&in, linger)
+	d := newDemand(&in, s, linger)
 	in.Usage, in.Denials = nil, nil // the collector need not visit them during the replays
 	if len(d.habits.all.works) == 0 {
 		return nil, fmt.Errorf("this node has no record of a use of %s in that span: take a longer one", in.Feature)

@@ -71,7 +71,6 @@ const yieldEvery = 256
 // replay is one run of a demand through a ledger.
 type replay struct {
 	*demand
-	stock         stock
 	book          *lease.Book
 	events        []lease.Event // of the last command
 	index         uint64
@@ -91,7 +90,7 @@ func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Po
 	if err != nil {
 		return Outcome{}, err
 	}
-	p := &replay{demand: d, stock: s, book: book, now: d.from, courses: make([]course, len(d.requests)),
+	p := &replay{demand: d, book: book, now: d.from, courses: make([]course, len(d.requests)),
 		refusedPeople: map[int]bool{}, outcome: Outcome{Seats: seats}, contentUntil: make([]millis, d.people)}
 	for i := range d.requests {
 		first := d.requests[i].first()
@@ -126,7 +125,8 @@ func (p *replay) advance(to millis) {
 }
 
 func (p *replay) schedule(in millis, a action, request int) {
-	heap.Push(&p.agenda, step{p.now + in, a, request})
+	p.agenda = append(p.agenda, step{p.now + in, a, request})
+	heap.Fix(&p.agenda, len(p.agenda)-1) // Push would allocate
 }
 
 func (p *replay) do(a action, i int) {
@@ -186,7 +186,7 @@ func (p *replay) ask(i int) {
 	} else if c.try == 0 {
 		c.queues = p.habits.queues(r.person, d)
 	}
-	cmd := lease.Checkout{Session: sessionOf(i), Principal: *r.who, Items: []lease.Item{p.stock.item(r.version, r.count)}, Ephemeral: true, Tentative: true}
+	cmd := lease.Checkout{Session: sessionOf(i), Principal: *r.who, Items: r.items, Ephemeral: true, Tentative: true}
 	if c.queues {
 		cmd.Wait = lease.MaxWait
 	}
