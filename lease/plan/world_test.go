@@ -189,12 +189,14 @@ func (t *task) who() lease.Principal {
 
 var (
 	seed = flag.Uint64("seed", 1, "of the simulated office")
-	days = flag.Int("days", 730, "that the simulated office lives")
+	// These days make about 300,000 records. In two years the highest counts refuse so few that chance
+	// alone moves them by a tenth.
+	days = flag.Int("days", 4700, "that the simulated office lives")
 )
 
 func TestPlanPredictsAWorldWithOtherCounts(t *testing.T) {
 	if testing.Short() {
-		t.Skip("ten worlds of two years")
+		t.Skip("ten worlds of many years")
 	}
 	const bought = 10
 	tasks := tasksOf(*seed, *days)
