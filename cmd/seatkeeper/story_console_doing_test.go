@@ -65,6 +65,24 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 		p.agree("cancel")
 		p.see(".empty", "Nothing is booked")
 	})
+	p.run("a booking that waits is cancelled", func(t *testing.T) {
+		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
+		if code, _, stderr := run(t, env, "checkout", "mesh", "--user", "kim"); code != 0 {
+			t.Fatal(stderr)
+		}
+		ended := make(chan string, 1)
+		go func() {
+			_, _, stderr := run(t, env, "booking", "create", "job-8", "mesh", "--for", "1h", "--wait", "5m")
+			ended <- stderr
+		}()
+		p.press("Cancel booking job-8")
+		p.see("#cancel", "loses its place")
+		p.agree("cancel")
+		p.see(".empty", "Nobody waits")
+		if said := <-ended; !strings.Contains(said, "cancelled") {
+			t.Errorf("the job is told: %s", said)
+		}
+	})
 	p.run("another tenant", func(t *testing.T) {
 		p.dropFile(s.cadLicence(t, "lab", "lab", "expiry: never"))
 		p.see("#apply", "lab")

@@ -32,6 +32,8 @@ function places(app) {
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => when(p.since) },
     { name: 'Gives up in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only its scheduler knows
+    actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), offered: (p) => Boolean(p.books),
+      label: (p) => `Cancel booking ${p.books}`, run: (p) => cancelWaiting(app, p) }),
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
@@ -41,15 +43,28 @@ function places(app) {
   return reader(app, { call: 'GET /v1/queue', what: 'the queue', ask: () => get('/v1/queue', firstPage(app)), draw }, table.el);
 }
 
-/** @param {App} app @param {Api.Booking} b */
-function cancel(app, b) {
+/**
+ * @param {App} app @param {{id: string, tenant: string, user: string}} b
+ * @param {Record<string, string>} seats @param {string} effect
+ */
+function cancel(app, b, seats, effect) {
   async function run() {
     await call('DELETE', `/v1/bookings/${encodeURIComponent(b.id)}`, { tenant: b.tenant });
     return `Cancelled: booking ${b.id}`;
   }
   confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel the booking', no: 'Keep it', danger: true, run },
-    facts({ Job: b.id, Tenant: several(app.status, [b]) && b.tenant, Booked: items(b), Taken: taken(b), User: b.user }),
-    h('p', { class: 'muted', text: 'Seats that the job has not taken are free at once. It keeps those that it holds.' }));
+    facts({ Job: b.id, Tenant: several(app.status, [b]) && b.tenant, ...seats, User: b.user }),
+    h('p', { class: 'muted', text: effect }));
+}
+
+/** @param {App} app @param {Api.Booking} b */
+function cancelBooked(app, b) {
+  cancel(app, b, { Booked: items(b), Taken: taken(b) }, 'Seats that the job has not taken are free at once. It keeps those that it holds.');
+}
+
+/** @param {App} app @param {Api.QueuePlace} p */
+function cancelWaiting(app, p) {
+  cancel(app, { ...p, id: p.books }, { 'Waits for': items(p) }, 'The job loses its place in the queue. Its scheduler may ask again.');
 }
 
 /** @param {App} app */
@@ -66,7 +81,7 @@ function bookings(app) {
     { name: 'By', kind: 'name', optional: true, text: (b) => b.by },
     { name: 'Since', text: (b) => when(b.since) },
     { name: 'Ends in', text: (b) => span(Number(b.remaining_ms)) },
-    actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), label: (b) => `Cancel booking ${b.id}`, run: (b) => cancel(app, b) }),
+    actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), label: (b) => `Cancel booking ${b.id}`, run: (b) => cancelBooked(app, b) }),
   ], { key: (b) => `${b.tenant}/${b.id}` });
   /** @param {Api.BookingListResponse} answer */
   function draw(answer) {

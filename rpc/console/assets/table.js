@@ -128,16 +128,16 @@ export class Table {
 }
 
 /**
- * actionColumn has a button in each row; label is its name for screen readers.
- * @template T @param {string} text @param {{shown(): boolean, label(item: T): string, run(item: T): unknown}} action
+ * actionColumn has a button in each row where it is offered; label is its name for screen readers.
+ * @template T @param {string} text @param {{shown(): boolean, offered?(item: T): boolean, label(item: T): string, run(item: T): unknown}} action
  * @returns {Column<T>}
  */
-export function actionColumn(text, { shown, label, run }) {
+export function actionColumn(text, { shown, offered = () => true, label, run }) {
   const make = () => {
     /** @type {T} */
     let meant;
     const el = button(text, () => run(meant), 'quiet kill');
-    return { el, update(/** @type {T} */ item) { meant = item; mark(el, 'aria-label', label(item)); } };
+    return { el, update(/** @type {T} */ item) { meant = item; el.hidden = !offered(item); mark(el, 'aria-label', label(item)); } };
   };
   return { name: '', kind: 'act', shown, make };
 }
