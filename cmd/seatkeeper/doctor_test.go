@@ -146,6 +146,8 @@ var plantedFaults = []plantedFault{
 			w.usage = append(w.usage, &pb.UsageRecord{SessionId: user, User: user, Project: "mirror:old", Reason: "missed_heartbeat"})
 		}
 	}, level: doctor.LevelWarn, check: "clients", what: "mirror:old (2)", do: "lose the network"},
+	{name: "usage that cannot be read", plant: func(w *doctorWorld) { w.usageError = problemError(codes.Internal, "internal", "input/output error") },
+		level: doctor.LevelWarn, check: "clients", what: "input/output error", do: "seatkeeper usage"},
 
 	// Who may ask.
 	{name: "token missing", plant: func(w *doctorWorld) {

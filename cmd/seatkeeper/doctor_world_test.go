@@ -86,7 +86,7 @@ func (n *doctorNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespo
 }
 
 func (n *doctorNode) Usage(context.Context, *pb.UsageRequest) (*pb.UsageResponse, error) {
-	return &pb.UsageResponse{Records: n.w.usage}, nil
+	return &pb.UsageResponse{Records: n.w.usage}, n.w.usageError
 }
 
 func problemError(code codes.Code, reason, message string) error {
@@ -105,6 +105,7 @@ type doctorWorld struct {
 	licences   []*pb.License
 	pools      []*pb.PoolStatus
 	usage      []*pb.UsageRecord
+	usageError error
 	leaderless bool
 	args       []string
 	env        map[string]string

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -38,6 +39,9 @@ func (d *Doctor) judgeClients(ctx context.Context, api pb.ClusterClient) {
 	for range maxUsagePages {
 		page, err := api.Usage(ctx, req)
 		if err != nil {
+			if req.PageToken == "" { // else the newest records are judged
+				d.warn("clients", "", "not checked, because usage cannot be read: "+cli.APIError(err).Error(), "try seatkeeper usage --since 1d, also at another node (--addr)")
+			}
 			break
 		}
 		for _, r := range page.Records {

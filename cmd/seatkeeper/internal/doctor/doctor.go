@@ -176,7 +176,9 @@ func (d *Doctor) askLeader(ctx context.Context) {
 	defer cancel()
 	d.judgeLicences(ctx, c.Cluster)
 	d.judgeVotes(ctx, c.Client.Membership())
-	d.judgeClients(ctx, c.Cluster)
+	if ctx.Err() == nil { // else the leader is missing or slow, which is the finding
+		d.judgeClients(ctx, c.Cluster)
+	}
 }
 
 // dialCluster goes by the nodes that answered: on a node the settings may name none.
