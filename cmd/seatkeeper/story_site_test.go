@@ -31,7 +31,7 @@ func TestSiteComesBackAfterAPowerCut(t *testing.T) {
 	s.sh(on("systemctl power-cut", 1, 2, 3) + "\n: >/etc/hosts")
 	s.sh(on("umount /var/lib/seatkeeper", 1))
 	s.sh(on("ip address flush eth0; "+editConfig("s/0.0.0.0/10.9.0.2/"), 2))
-	s.postdateCertificate("node-3", *dnsLate+2*time.Second)
+	s.redateCertificate("node-3", *dnsLate+2*time.Second)
 	s.sh(on("systemctl boot", 1, 2, 3))
 	s.until(on("grep -m1 'waiting to start' /var/log/journal", 1, 2, 3), "\n", 3)
 	s.sh(on("systemctl stop seatkeeper; systemctl boot; ip address add 10.9.0.2/16 dev eth0", 2))
@@ -55,8 +55,9 @@ func TestSiteComesBackAfterAPowerCut(t *testing.T) {
 	})
 }
 
-// postdateCertificate gives a node one that begins later, as it looks to a clock that is behind.
-func (s *site) postdateCertificate(name string, by time.Duration) {
+// redateCertificate gives a node a short one that begins so long from now. A later one is what a clock
+// that is behind sees.
+func (s *site) redateCertificate(name string, by time.Duration) {
 	s.t.Helper()
 	admin := filepath.Join(s.dir, "admin")
 	ca, caKey, err := certs.ReadCA(admin+"/pki/ca.pem", admin+"/pki/ca-key.pem")
@@ -68,12 +69,12 @@ func (s *site) postdateCertificate(name string, by time.Duration) {
 	kind := certs.Kind{Name: name, Hosts: []string{name + ".example.com"}, Peer: config.DefaultPeerName}
 	cert, key, err := certs.MintCert(ca, caKey, kind, time.Hour, now.Add(backdated+by))
 	if err == nil {
-		_, _, err = certs.WritePair(admin+"/early", cert, key)
+		_, _, err = certs.WritePair(admin+"/redated", cert, key)
 	}
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.sh(copyPair("early", name))
+	s.sh(copyPair("redated", name))
 }
 
 func copyPair(pair, machine string) string {
