@@ -24,7 +24,7 @@ func TestSiteFindsCausesByTheRunbook(t *testing.T) {
 	s.says("seatkeeper checkout cad --user eve", "5 of 5")
 	s.says(s.quote(page, "seatkeeper denials"), "no_seats")
 	s.says(s.quote(page, "seatkeeper doctor -q"), "all 5 seats are taken")
-	s.says(s.quote(page, "seatkeeper doctor FILE"), "FILE")
+	s.says(s.quote(page, "seatkeeper doctor FILE"), "FILE: licence L-1 of acme may be applied")
 	s.sh(s.quote(page, "seatkeeper policy show"))
 
 	page = "Who holds all the seats"
