@@ -15,10 +15,6 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 # memberlist use hashicorp/go-metrics in place of the abandoned armon/go-metrics.
 export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
 SEEDS ?= 25
-# Of the chaos harness.
-NODES ?= 3
-HOURS ?= 1
-WORKLOAD ?= both
 # Two packages at a time: the cluster's tests start real servers and time real elections.
 TEST_FLAGS := -timeout 30m -p 2
 # What takes longest begins first.
@@ -85,10 +81,6 @@ sim-ruled: ## simulate 240 seeds of 20 virtual minutes, two worlds of three with
 crash-points: ## lose power in each log, stable and snapshot write of a scripted run, 3,000 points
 	@go test ./cluster/sim -count=1 -timeout 60m -v -run TestNoCrashPointLosesAnything -points 3150 -trails $(CURDIR)/bin/trails
 
-.PHONY: guards
-guards: ## take each guard of the promises away in turn: some test must turn red
-	@go test -tags mutants -count=1 -timeout 60m -run 'Guard|GoesWrong' ./lease ./cluster/sim
-
 # What depends on the log's version, and what holds it together, in the build that tests upgrade to.
 NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 
@@ -96,40 +88,6 @@ NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 next: ## vet the build that upgrades are tested with (tag nextversion), and run its tests of versions and formats
 	@go vet -tags nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper
 	@go test -tags nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
-
-.PHONY: jepsen-build
-jepsen-build: build
-	@CGO_ENABLED=0 go build -o bin/jepsen-harness ./jepsen/cmd/jepsen
-
-.PHONY: jepsen
-jepsen: jepsen-build ## break a real cluster with one fault of each family (root), FAULTS=a,b and WORKLOAD=plain|rules|both choose
-	@bin/jepsen-harness run -workload $(WORKLOAD) -nodes $(NODES) $(if $(SEED),-seed $(SEED)) $(if $(FAULTS),-faults $(FAULTS))
-
-# About two minutes: a fault of each kind of trouble, long enough for each pool to be judged.
-SHORT := kill,partition-leader,pause,power-one-torn,power-all,full-disk,clock-jump,membership,delay,loss,client-cut,half-open
-
-.PHONY: jepsen-short
-jepsen-short: jepsen-build ## the harness with a few faults, where it can run (root); else says why not
-	@short() { bin/jepsen-harness run -nodes $(NODES) -rate 12 $(if $(SEED),-seed $(SEED)) -faults $(SHORT); }; \
-	if bin/jepsen-harness can; then short || { [ $$? -eq 2 ] && echo 'not conclusive: once more' && short; } || { [ $$? -eq 2 ] && echo 'not conclusive: a last time' && short; }; \
-	else echo 'THE HARNESS WAS NOT RUN'; fi
-
-.PHONY: jepsen-long
-jepsen-long: jepsen-build ## mix faults for HOURS=n on NODES=n with SEED=s (root)
-	@bin/jepsen-harness long -workload $(WORKLOAD) -nodes $(NODES) -hours $(HOURS) $(if $(SEED),-seed $(SEED)) $(if $(FAULTS),-faults $(FAULTS))
-
-.PHONY: jepsen-mutants
-jepsen-mutants: jepsen-build ## each sown bug must turn its checker red (root), MUTANTS=a,b chooses
-	@CGO_ENABLED=0 go build -tags mutants -o bin/seatkeeper-mutants ./cmd/seatkeeper
-	@bin/jepsen-harness mutants -binary bin/seatkeeper-mutants $(if $(SEED),-seed $(SEED)) $(if $(MUTANTS),-mutants $(MUTANTS))
-
-.PHONY: jepsen-replay
-jepsen-replay: jepsen-build ## judge a stored run again, RUN=folder
-	@bin/jepsen-harness replay $(RUN)
-
-.PHONY: jepsen-clean
-jepsen-clean: jepsen-build ## take away what a crashed run left on this machine (root)
-	@bin/jepsen-harness clean
 
 .PHONY: peers-build
 peers-build:
@@ -272,7 +230,7 @@ cross: ## build binary and SDK for every platform
 	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build ./rpc/client; \
 	done
 
-include rpc/client/clients.mk
+include jepsen/jepsen.mk sdk/sdk.mk
 
 .PHONY: clean
 clean: ## remove what was built
