@@ -1,6 +1,5 @@
 # libseatkeeper and the packages around it (docs/sdks.md). Included by the Makefile.
 
-SDK := rpc/client
 CLIENTS := bin/clients
 # Packages are made of copies here, so that versions and libraries stay out of the sources.
 STAGE := bin/clients-build
@@ -37,105 +36,110 @@ os = $(firstword $(subst -, ,$1))
 arch = $(lastword $(subst -, ,$1))
 compiler = $(if $(cross.$1),$(cross.$1)gcc,$(CC))
 library = $(CLIENTS)/$1/lib/libseatkeeper.$(suffix.$(call os,$1))
-c_sources = $(addprefix $(CURDIR)/$(SDK)/c/src/,seatkeeper.c $(if $(filter windows-%,$1),windows.c,posix.c))
+c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(if $(filter windows-%,$1),windows.c,posix.c))
 C_FLAGS = -std=gnu11 -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
 # A hash of digits that begins with 0 is no semantic version; Python spells 1.2.3-x as 1.2.3+x.
 CLIENT_VERSION = $(subst -git.,-g,$(PACKAGE_VERSION))
 PYTHON_VERSION = $(shell echo $(CLIENT_VERSION) | sed 's/-/+/; s/-/./g')
 
 PYTHON_TOOLS := $(CURDIR)/$(TOOLS)/python/bin
-NODE_TOOLS := $(SDK)/node/node_modules/.package-lock.json
+NODE_TOOLS := sdk/node/node_modules/.package-lock.json
 MAVEN := mvn --batch-mode --quiet
 DOTNET := $(or $(shell command -v dotnet),$(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet)
 DOTNET_ENV := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 \
   DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true DOTNET_GENERATE_ASPNET_CERTIFICATE=false
 
 # $(call stage,LANGUAGE,FILES) makes a fresh copy of them.
-stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix $(SDK)/$1/,README.md $2) $(NOTICES) $(STAGE)/$1
+stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,README.md $2) $(NOTICES) $(STAGE)/$1
 # $(call bundle,COLUMN,FOLDER) copies each library to the folder, where % is its name in that column.
 bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2); mkdir -p $$to; cp $(call library,$p) $$to;)
 
-.PHONY: clients clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test always
-clients: clients-c clients-python clients-node clients-java clients-dotnet ## packages for C and C++, Python, Node, Java and .NET in bin/clients; clients-python and so on make one
+.PHONY: sdk sdk-c sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test always
+sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, Node, Java and .NET packages into bin/clients (for one: sdk-c, sdk-python, ...)
 
-clients-c: $(CLIENT_PLATFORMS:%=library-%)
+sdk-c: $(CLIENT_PLATFORMS:%=library-%)
 
 # On Linux the library starts Go's runtime itself: see c/src/posix.c.
 core-%: always
-	@cd $(SDK)/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*),CC=$(call compiler,$*)) \
+	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*),CC=$(call compiler,$*)) \
 	  go build -buildmode=c-archive -buildvcs=false -ldflags=-w -o $(CURDIR)/$(STAGE)/$*/go.a ./core
 	@cd $(STAGE)/$* && $(if $(filter linux-%,$*),$(cross.$*)objcopy --remove-section .init_array \
 	  --redefine-sym _rt0_$(call arch,$*)_linux_lib=seatkeeper_core_start --globalize-symbol seatkeeper_core_start,cp) go.a core.a
 
 $(NOTICES): go.mod
-	@mkdir -p $(@D) && deploy/third-party.sh ./$(SDK) > $@.new && mv $@.new $@
+	@mkdir -p $(@D) && deploy/third-party.sh ./rpc/client > $@.new && mv $@.new $@
 
 library-%: core-% $(NOTICES)
 	@rm -rf $(CLIENTS)/$* && mkdir -p $(CLIENTS)/$*/{include,lib/pkgconfig,lib/cmake/Seatkeeper}
-	@cp $(SDK)/{c,cpp}/include/* $(CLIENTS)/$*/include
-	@cp $(SDK)/c/{README.md,example.c} $(SDK)/cpp/example.cpp $(NOTICES) $(CLIENTS)/$*
-	@cp $(SDK)/c/SeatkeeperConfig.cmake $(CLIENTS)/$*/lib/cmake/Seatkeeper
-	@sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' $(SDK)/c/seatkeeper.pc.in > $(CLIENTS)/$*/lib/pkgconfig/seatkeeper.pc
+	@cp sdk/{c,cpp}/include/* $(CLIENTS)/$*/include
+	@cp sdk/c/{README.md,example.c} sdk/cpp/example.cpp $(NOTICES) $(CLIENTS)/$*
+	@cp sdk/c/SeatkeeperConfig.cmake $(CLIENTS)/$*/lib/cmake/Seatkeeper
+	@sed 's/@VERSION@/$(CLIENT_VERSION)/; s/@LIBS@/$(libs.$(call os,$*))/' sdk/c/seatkeeper.pc.in > $(CLIENTS)/$*/lib/pkgconfig/seatkeeper.pc
 	@cp $(STAGE)/$*/core.a $(CLIENTS)/$*/lib/libseatkeeper.a
 	@cd $(CLIENTS)/$*/lib && \
 	  $(call compiler,$*) $(C_FLAGS) -shared $(shared.$(call os,$*)) -o $(notdir $(call library,$*)) $(call c_sources,$*) libseatkeeper.a $(libs.$(call os,$*)) && \
 	  $(call compiler,$*) $(C_FLAGS) -c $(call c_sources,$*) && $(cross.$*)ar rs libseatkeeper.a *.o && rm *.o
 	@echo $(CLIENTS)/$*
 
-clients-python: clients-c $(PYTHON_TOOLS)/wheel
+sdk-python: sdk-c $(PYTHON_TOOLS)/wheel
 	@rm -f $(CLIENTS)/*.whl
 	@$(MAKE) --no-print-directory -j1 $(CLIENT_PLATFORMS:%=wheel-%)
 
 # The tag of a Linux wheel names the newest version of glibc that the library uses.
 wheel-%: always
 	@$(call stage,python,src)
-	@sed 's/"0.0.0"/"$(PYTHON_VERSION)"/' $(SDK)/python/pyproject.toml > $(STAGE)/python/pyproject.toml
+	@sed 's/"0.0.0"/"$(PYTHON_VERSION)"/' sdk/python/pyproject.toml > $(STAGE)/python/pyproject.toml
 	@cp $(call library,$*) $(NOTICES) $(STAGE)/python/src/seatkeeper
 	@tag=$(firstword $(names.$*)); \
 	  $(if $(filter linux-%,$*),minor=$$($(cross.$*)objdump -p $(call library,$*) | grep -o 'GLIBC_2\.[0-9]*' | cut -d. -f2 | sort -n | tail -1); tag=$${tag/GLIBC/2_$$minor};) \
 	  cd $(STAGE)/python && $(PYTHON_TOOLS)/python -m flit_core.wheel >/dev/null && \
 	  $(PYTHON_TOOLS)/wheel tags --remove --platform-tag $$tag dist/*.whl && mv dist/*.whl $(CURDIR)/$(CLIENTS)
 
-clients-node: clients-c $(NODE_TOOLS)
+sdk-node: sdk-c $(NODE_TOOLS)
 	@$(call stage,node,example.mjs) && rm -f $(CLIENTS)/*.tgz
 	@$(call bundle,2,$(STAGE)/node/native/%)
-	@sed 's/"0.0.0"/"$(CLIENT_VERSION)"/' $(SDK)/node/package.json > $(STAGE)/node/package.json
-	@cd $(SDK)/node && node_modules/.bin/tsc --outDir $(CURDIR)/$(STAGE)/node/dist
+	@sed 's/"0.0.0"/"$(CLIENT_VERSION)"/' sdk/node/package.json > $(STAGE)/node/package.json
+	@cd sdk/node && node_modules/.bin/tsc --outDir $(CURDIR)/$(STAGE)/node/dist
 	@cd $(STAGE)/node && npm pack --loglevel error --pack-destination $(CURDIR)/$(CLIENTS)
 
-clients-java: clients-c
+sdk-java: sdk-c
 	@$(call stage,java,src) && rm -f $(CLIENTS)/*.jar
 	@$(call bundle,3,$(STAGE)/java/src/main/resources/%) cp $(NOTICES) $(STAGE)/java/src/main/resources
-	@sed 's/>0.0.0</>$(CLIENT_VERSION)</' $(SDK)/java/pom.xml > $(STAGE)/java/pom.xml
+	@sed 's/>0.0.0</>$(CLIENT_VERSION)</' sdk/java/pom.xml > $(STAGE)/java/pom.xml
 	@cd $(STAGE)/java && $(MAVEN) compile jar:jar dependency:copy-dependencies
 	@cp $(STAGE)/java/target/{,dependency/}*.jar $(CLIENTS) && ls $(CLIENTS)/*.jar
 
-clients-dotnet: clients-c $(DOTNET)
+sdk-dotnet: sdk-c $(DOTNET)
 	@$(call stage,dotnet,src Directory.Build.props) && rm -f $(CLIENTS)/*.nupkg
 	@$(call bundle,4,$(STAGE)/dotnet/runtimes/%/native)
 	@$(DOTNET_ENV) $(DOTNET) pack $(STAGE)/dotnet/src --disable-build-servers -v quiet -p:Version=$(CLIENT_VERSION) -o $(CLIENTS) && ls $(CLIENTS)/*.nupkg
 
-# The compilers of TypeScript, Java and C# check types and run their analysers in "make clients".
-clients-lint: $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## format, lint and types of those packages
-	@clang-format --dry-run --Werror $$(git ls-files -co --exclude-standard '$(SDK)/*.[ch]' '$(SDK)/*.[ch]pp')
-	@cppcheck --quiet --error-exitcode=1 --enable=warning,performance,portability -D__linux__ -I$(SDK)/{c,cpp}/include $(SDK)/{c,cpp}
+# The compilers of TypeScript, Java and C# check types and run their analysers in "make sdk".
+sdk-lint: $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
+	@clang-format --dry-run --Werror $$(git ls-files -co --exclude-standard 'sdk/*.[ch]' 'sdk/*.[ch]pp')
+	@cppcheck --quiet --error-exitcode=1 --enable=warning,performance,portability -D__linux__ -Isdk/{c,cpp}/include sdk/{c,cpp}
 	@$(foreach p,$(CLIENT_PLATFORMS),$(call compiler,$p) $(C_FLAGS) -Werror -fsyntax-only $(call c_sources,$p);)
-	@for module in c journey; do (cd $(SDK)/$$module; go vet ./...; $(CURDIR)/$(TOOLS)/staticcheck ./...); done
-	@shellcheck $(SDK)/journey/install.sh
-	@cd $(SDK)/python && $(PYTHON_TOOLS)/ruff format --no-cache --check && $(PYTHON_TOOLS)/ruff check --no-cache && \
+	@for module in c conformance; do (cd sdk/$$module; go vet ./...; $(CURDIR)/$(TOOLS)/staticcheck ./...); done
+	@shellcheck sdk/conformance/install.sh
+	@cd sdk/python && $(PYTHON_TOOLS)/ruff format --no-cache --check && $(PYTHON_TOOLS)/ruff check --no-cache && \
 	  $(PYTHON_TOOLS)/mypy --cache-dir $(CURDIR)/$(STAGE)/mypy
-	@cd $(SDK)/node && npm run --silent lint
-	@cd $(SDK)/java && $(MAVEN) fmt:check
-	@$(DOTNET_ENV) $(DOTNET) format whitespace $(SDK)/dotnet --folder --verify-no-changes
+	@cd sdk/node && npm run --silent lint
+	@cd sdk/java && $(MAVEN) fmt:check
+	@$(DOTNET_ENV) $(DOTNET) format whitespace sdk/dotnet --folder --verify-no-changes
 
-clients-test: build clients ## install those packages, and take each language through one journey against three servers (Linux)
-	@cd $(SDK)/journey && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -count=1 -timeout 20m -parallel 4 -v . -platforms '$(CLIENT_PLATFORMS)'
+sdk-test: build sdk ## install each SDK package and run the conformance suite against a three-node cluster (Linux)
+	@cd sdk/conformance && $(DOTNET_ENV) PATH="$$PATH:$(dir $(DOTNET))" go test -count=1 -timeout 20m -parallel 4 -v . -platforms '$(CLIENT_PLATFORMS)'
 
-$(PYTHON_TOOLS)/wheel: $(SDK)/python/requirements-dev.txt
+# Aliases for the former target names.
+.PHONY: clients clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test
+clients: sdk
+clients-c clients-python clients-node clients-java clients-dotnet clients-lint clients-test: clients-%: sdk-%
+
+$(PYTHON_TOOLS)/wheel: sdk/python/requirements-dev.txt
 	@python3 -m venv $(TOOLS)/python && $(PYTHON_TOOLS)/pip install --quiet --disable-pip-version-check -r $< && touch $@
 
-$(NODE_TOOLS): $(SDK)/node/package-lock.json
-	@cd $(SDK)/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
+$(NODE_TOOLS): sdk/node/package-lock.json
+	@cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 
 # Debian has no .NET SDK.
 $(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet:

@@ -57,7 +57,7 @@ var arrows = []struct {
 	{"rpc/logbook", nil, "lines of a log are text"},
 	{"rpc/proto", nil, "generated code, and how it becomes bytes, for nodes and clients alike"},
 	{"rpc/client", []string{"lease", "lease/offline", "rpc/proto"}, "the SDK goes into other people's programs: words and wire only"},
-	{"rpc/client/c", []string{"lease", "rpc/client"}, "other languages get what the Go SDK decides, and speak to no node themselves"},
+	{"sdk/c", []string{"lease", "rpc/client"}, "other languages get what the Go SDK decides, and speak to no node themselves"},
 	{"rpc/agent", []string{"lease", "rpc/client"}, "an agent is a client like any other, for those who have none: it must not see inside a node"},
 	{"rpc/mirrors", []string{"lease"}, "what mirrors leave in the ledger is read by nodes and mirrors alike"},
 	{"rpc/mirror", []string{"lease", "rpc/client", "rpc/proto", "rpc/mirrors"}, "a mirror is a client like any other: it must not see inside a node"},

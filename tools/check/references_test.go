@@ -106,12 +106,15 @@ func TestDocumentsNameFilesThatExist(t *testing.T) {
 // makeRules is the Makefile with the files that it includes.
 func makeRules(t *testing.T) []byte {
 	t.Helper()
-	read := func(name []byte) []byte {
-		text, err := os.ReadFile(strings.TrimPrefix(string(name), "include "))
-		if err != nil {
-			t.Fatal(err)
+	read := func(line []byte) (all []byte) {
+		for name := range strings.FieldsSeq(strings.TrimPrefix(string(line), "include ")) {
+			text, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			all = append(all, text...)
 		}
-		return text
+		return all
 	}
 	return regexp.MustCompile(`(?m)^include .+$`).ReplaceAllFunc(read([]byte("Makefile")), read)
 }

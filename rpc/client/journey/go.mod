@@ -1,4 +1,0 @@
-// A module of its own, so that "go get" of the Go SDK does not fetch this folder.
-module github.com/seatkeeper/seatkeeper/rpc/client/journey
-
-go 1.26.0

@@ -1,0 +1,70 @@
+/* Carries out the commands that ../../conformance/doc_test.go describes. */
+#include <inttypes.h>
+#include <seatkeeper.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { HOUR = 3600000 };
+
+static seatkeeper_session session;
+static seatkeeper_seat seats[256]; /* by the first letter of the feature */
+
+static bool show(seatkeeper_seat seat) {
+    const char *names[] = {"lease_id", "fencing_token", "borrowed", "customer", "expires"};
+    char d[5][SEATKEEPER_DETAIL_SIZE];
+    for (int i = 0; i < 5; i++)
+        if (!seatkeeper_detail(seat, names[i], d[i], sizeof d[i], NULL))
+            return false;
+    return printf("%s %s %s %s %.4s\n", d[0], d[1], d[2], d[3], d[4]) > 0;
+}
+
+static bool act(const char *command, const char *feature, seatkeeper_seat *seat) {
+    if (!strcmp(command, "take"))
+        return (*seat = seatkeeper_checkout(session, feature, 1, 0, NULL)) != 0;
+    if (!strcmp(command, "queue"))
+        return (*seat = seatkeeper_checkout(session, feature, 1, HOUR, NULL)) != 0;
+    if (!strcmp(command, "renew"))
+        return seatkeeper_renew(*seat, NULL);
+    if (!strcmp(command, "borrow"))
+        return seatkeeper_borrow(*seat, HOUR, NULL);
+    if (!strcmp(command, "return"))
+        return seatkeeper_return(*seat, NULL);
+    if (!strcmp(command, "checkin"))
+        return seatkeeper_checkin(*seat, NULL);
+    if (!strcmp(command, "cancel")) {
+        *seat = seatkeeper_request(session, feature, 1, HOUR, NULL);
+        return scanf("%*s") == 0 && seatkeeper_checkin(*seat, NULL);
+    }
+    if (strcmp(command, "lose"))
+        abort();
+    for (seatkeeper_state state = SEATKEEPER_ACTIVE; state != SEATKEEPER_LOST;)
+        state = seatkeeper_wait(*seat, state, -1, NULL);
+    return true;
+}
+
+static bool run(const char *command, const char *feature) {
+    seatkeeper_seat *seat = &seats[(unsigned char)feature[0]];
+    if (!strcmp(command, "show"))
+        return seatkeeper_valid(*seat) && show(*seat);
+    if (!strcmp(command, "valid"))
+        return puts(seatkeeper_valid(*seat) ? "true" : "false") >= 0;
+    if (!strcmp(command, "remaining"))
+        return printf("%" PRId64 "\n", seatkeeper_remaining_ms(*seat)) > 0;
+    return act(command, feature, seat) && puts("ok") >= 0;
+}
+
+int main(int argc, char **argv) {
+    char key[256], command[64], feature[64];
+    snprintf(key, sizeof key, "vendor_key=%s", argv[argc - 1]);
+    session =
+        seatkeeper_open((const char *[]){"application=sdktest", "user=Zoë 李", key, NULL}, NULL);
+#ifdef _WIN32
+    atexit(seatkeeper_close_all);
+#endif
+    while (scanf("%63s %63s", command, feature) == 2) {
+        if (!run(command, feature))
+            printf("%s: %s\n", seatkeeper_last_error()->reason, seatkeeper_last_error()->message);
+        fflush(stdout);
+    }
+}

@@ -1,0 +1,174 @@
+package conformance_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	binary   = "../../bin/seatkeeper"
+	customer = "Janée & Söhne 李"
+	// patience only ends a hang. It is far below the grace of a seat, so one that comes back
+	// within it was given back.
+	patience = 90 * time.Second
+)
+
+// cluster is the three server processes of "seatkeeper dev", as it describes them.
+type cluster struct {
+	t           *testing.T
+	Addresses   []string
+	PIDs        []int
+	VerifierKey string `json:"verifier_key"`
+	SignerFile  string `json:"signer_key_file"`
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	over, tick := time.After(patience), time.Tick(50*time.Millisecond)
+	for !holds() {
+		select {
+		case <-tick:
+		case <-over:
+			t.Fatal("waited in vain until ", what)
+		}
+	}
+}
+
+// environment is this process's, with these settings in place of the developer's.
+func environment(settings ...string) []string {
+	return append(slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "SEATKEEPER_") || strings.HasPrefix(v, "LM_A_")
+	}), settings...)
+}
+
+func startCluster(t *testing.T) *cluster {
+	c := &cluster{t: t}
+	eventually(t, "dev finds its ports free", func() bool {
+		dev := exec.Command(binary, "dev", "-o", "json", "--port", strconv.Itoa(10000+30*rand.IntN(300)))
+		dev.Env, dev.Stderr = environment(), t.Output()
+		out, err := dev.StdoutPipe()
+		must(t, err)
+		must(t, dev.Start())
+		t.Cleanup(func() {
+			_ = dev.Process.Signal(syscall.SIGTERM)
+			_ = dev.Wait()
+		})
+		return json.NewDecoder(out).Decode(c) == nil && len(c.Addresses) == 3
+	})
+	text := "seatkeeper-license/1\nlicense: conformance\nvendor: acme\ncustomer: " + customer + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
+	for _, f := range []struct {
+		name  string
+		count int
+		grace string
+	}{{"draw", 5, "30m"}, {"plot", 5, "30m"}, {"single", 1, "30m"}, {"brief", 1, "3s"}, {"many", 100, "30m"}} {
+		text += fmt.Sprintf("feature: %s\nversion: 1.0\ncount: %d\nexpiry: 2099-06-30\nserial: %[1]s\nshare: none\nborrow: 24h\nprofile: lifespan 6s grace %[3]s\n", f.name, f.count, f.grace)
+	}
+	file := filepath.Join(t.TempDir(), "licence")
+	must(t, os.WriteFile(file, []byte(text), 0o600))
+	c.command("license", "sign", file, "--key", c.SignerFile, "--out", file+".lic")
+	c.command("license", "apply", file+".lic")
+	return c
+}
+
+func (c *cluster) setting() string { return "SEATKEEPER_ADDR=" + strings.Join(c.Addresses, ",") }
+
+func (c *cluster) command(args ...string) {
+	c.t.Helper()
+	cmd := exec.Command(binary, args...)
+	cmd.Env = environment(c.setting())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		c.t.Fatalf("seatkeeper %v: %v\n%s", args, err, out)
+	}
+}
+
+// view has the fields of several answers of the API.
+type view struct {
+	Address string
+	Places  []struct{}
+	Leases  []struct {
+		ID, User string
+		Token    string `json:"fencing_token"`
+	}
+}
+
+// fetch returns nil unless the node answers with success.
+func fetch(address, path string) []byte {
+	answer, err := http.Get("http://" + address + path)
+	if err != nil {
+		return nil
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	if err != nil || answer.StatusCode != http.StatusOK {
+		return nil
+	}
+	return body
+}
+
+func (c *cluster) get(path string) (v view) {
+	c.t.Helper()
+	eventually(c.t, "a node answers "+path, func() bool {
+		return slices.ContainsFunc(c.Addresses, func(address string) bool {
+			return json.Unmarshal(fetch(address, path), &v) == nil
+		})
+	})
+	return v
+}
+
+func (c *cluster) awaitLeases(n int) {
+	c.t.Helper()
+	eventually(c.t, fmt.Sprint(n, " leases are held"), func() bool { return len(c.get("/v1/leases").Leases) == n })
+}
+
+func (c *cluster) awaitQueue(n int) {
+	c.t.Helper()
+	eventually(c.t, fmt.Sprint(n, " stand in the queue"), func() bool { return len(c.get("/v1/queue").Places) == n })
+}
+
+// awaitWaitingRequest returns once a client knows its place in the queue, and so can give it up.
+func (c *cluster) awaitWaitingRequest() {
+	c.t.Helper()
+	eventually(c.t, "a request waits at a node", func() bool {
+		return slices.ContainsFunc(c.Addresses, func(address string) bool {
+			return strings.Contains(string(fetch(address, "/metrics")), "\nseatkeeper_rpc_waiting 1\n")
+		})
+	})
+}
+
+// shown is what a driver must answer to "show", by the cluster's books.
+func (c *cluster) shown(feature string, borrowed bool) string {
+	c.t.Helper()
+	leases := c.get("/v1/leases?feature=" + feature).Leases
+	if len(leases) != 1 || leases[0].User != "Zoë 李" {
+		c.t.Fatalf("leases of %s: %v, want one of the driver's user", feature, leases)
+	}
+	return fmt.Sprintf("%s %s %t %s 2099", leases[0].ID, leases[0].Token, borrowed, customer)
+}
+
+func (c *cluster) killLeader() {
+	leader := -1
+	eventually(c.t, "a node leads", func() bool {
+		leader = slices.Index(c.Addresses, c.get("/v1/status/leader").Address)
+		return leader >= 0
+	})
+	must(c.t, syscall.Kill(c.PIDs[leader], syscall.SIGKILL))
+}

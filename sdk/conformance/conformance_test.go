@@ -1,0 +1,205 @@
+package conformance_test
+
+import (
+	"flag"
+	"math"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+const native = runtime.GOOS + "-" + runtime.GOARCH
+
+var platforms = flag.String("platforms", native, "the platforms whose libraries were built")
+
+type language struct {
+	name, platform string
+	emulator       string   // runs the C driver of another platform
+	holdsNUL       bool     // in its strings
+	strained       bool     // its driver knows "strain"
+	ownTests       []string // programs that install.sh makes
+}
+
+var languages = []language{
+	{name: "wine", platform: "windows-amd64", emulator: "wine"},
+	{name: "dotnet", platform: native, holdsNUL: true, strained: true},
+	{name: "java", platform: native, holdsNUL: true, strained: true},
+	{name: "node", platform: native, holdsNUL: true, strained: true},
+	{name: "python", platform: native, holdsNUL: true, ownTests: []string{"test_package"}},
+	{name: "c", platform: native, ownTests: []string{"library_test", "footprint"}},
+	{name: "cpp", platform: native, holdsNUL: true},
+	{name: "qemu", platform: "linux-arm64", emulator: "qemu-aarch64"},
+}
+
+// scenarios run in order for each language. Each one must release all of its seats.
+var scenarios = []struct {
+	name string
+	run  func(m *machine)
+}{
+	{"the example works", func(m *machine) {
+		if out := m.run("example"); strings.Count(out, "working") != 3 {
+			m.t.Fatalf("it prints %q", out)
+		}
+	}},
+	{"a killed process gets the same seat and token", func(m *machine) {
+		d := m.start()
+		d.do("take draw")
+		before := m.shown("draw", false)
+		d.endBy(syscall.SIGKILL)
+		d = m.start()
+		d.do("take draw")
+		d.expect("show draw", before)
+		d.exit()
+	}},
+	{"a cut network ends the seat before the cluster frees it", func(m *machine) {
+		cable := layCable(m.t, m.Addresses[0])
+		d := m.start("SEATKEEPER_ADDR="+cable.address, "SEATKEEPER_FORWARD=1")
+		d.do("take brief")
+		cable.cut.Store(true)
+		m.awaitLeases(0)
+		d.expect("valid brief", "false")
+		d.expect("remaining brief", "0")
+		d.expect("show brief", "missed_heartbeat")
+		cable.cut.Store(false)
+		d.do("renew brief")
+		d.expect("show brief", m.shown("brief", false))
+		d.exit()
+	}},
+	{"a borrowed seat works without network", func(m *machine) {
+		d := m.start()
+		d.do("take draw", "borrow draw")
+		borrowed := m.shown("draw", true)
+		d.expect("show draw", borrowed)
+		d.exit()
+		d = m.start(serverAway(m.t))
+		d.do("take draw")
+		d.expect("show draw", borrowed)
+		d.expect("take plot", "unreachable") // the log says how soon
+		d.exit()
+		d = m.start()
+		d.do("take draw", "renew draw", "return draw")
+		d.expect("show draw", "closed")
+		d.exit()
+	}},
+	{"a server with a forged licence is refused", func(m *machine) {
+		vendor := filepath.Join(m.t.TempDir(), "acme") // the same name as the key that the server trusts
+		m.command("license", "keygen", "acme", "--out", vendor)
+		key, err := os.ReadFile(vendor + ".verifier.key")
+		must(m.t, err)
+		d := m.startWithKey(strings.TrimSpace(string(key)))
+		d.expect("take draw", "not_genuine")
+		d.exit()
+	}},
+	{"refusals have reasons, and waiting can be cancelled", func(m *machine) {
+		other := filepath.Join(m.t.TempDir(), "other")
+		m.command("checkout", "single", "--state", other)
+		d := m.start()
+		d.do("take draw")
+		d.expect("take single", "no_seats")
+		d.expect("take nothing", "no_feature")
+		if m.holdsNUL {
+			d.expect("take plot\x00ter", "invalid")
+		}
+		d.send("cancel single")
+		m.awaitWaitingRequest()
+		d.do("now")
+		m.awaitQueue(0)
+		d.send("queue single")
+		m.awaitQueue(1)
+		m.command("checkin", "--state", other)
+		d.answers("ok")
+		d.do("checkin single")
+		d.expect("valid single", "false")
+		m.awaitLeases(1)
+		d.exit()
+	}},
+	{"a job's program finds the booked seat", func(m *machine) {
+		m.command("booking", "create", "job-1", "single", "--for", "1h")
+		d := m.start("SEATKEEPER_BOOKING=job-without-one")
+		d.do("take draw")
+		d.expect("take single", "no_seats")
+		d.exit()
+		d = m.start("SEATKEEPER_BOOKING=job-1")
+		d.do("take single", "take draw")
+		d.exit()
+		m.command("booking", "cancel", "job-1")
+	}},
+	{"the program hears of a seat that is taken back", func(m *machine) {
+		d := m.start()
+		d.do("take draw")
+		if m.strained {
+			d.do("strain draw")
+		}
+		d.send("lose draw")
+		m.command("kill", "--user", "Zoë 李")
+		d.answers("ok")
+		d.expect("show draw", "removed_by_admin")
+		d.expect("renew draw", "removed_by_admin")
+		d.exit()
+	}},
+	{"a signal gives seats back", func(m *machine) {
+		if m.emulator == "wine" {
+			m.t.Skip("Windows has no such signals")
+		}
+		for _, ending := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
+			d := m.start()
+			d.do("take draw")
+			d.send("lose draw")
+			d.endBy(ending)
+			m.awaitLeases(0)
+		}
+	}},
+	{"the language's own tests pass", func(m *machine) {
+		for _, name := range m.ownTests {
+			m.t.Log(name, "\n", m.run(name))
+		}
+	}},
+	{"two seats outlive the leader", func(m *machine) {
+		d := m.start()
+		d.do("take draw", "take plot")
+		draw, plot := m.shown("draw", false), m.shown("plot", false)
+		m.killLeader()
+		m.awaitLeases(2)
+		before := math.MaxInt
+		eventually(m.t, "the new leader answers a heartbeat", func() bool {
+			d.send("remaining draw")
+			now, err := strconv.Atoi(d.read())
+			must(m.t, err)
+			before = min(before, now)
+			return now > before
+		})
+		d.do("renew plot")
+		d.expect("show draw", draw)
+		d.expect("show plot", plot)
+		d.exit()
+	}},
+}
+
+func TestConformance(t *testing.T) {
+	// Drivers would inherit that a signal is ignored, as under nohup, but not that it is handled.
+	for _, ending := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
+		if signal.Ignored(ending) {
+			signal.Notify(make(chan os.Signal, 1), ending)
+		}
+	}
+	for _, l := range languages {
+		t.Run(l.name, func(t *testing.T) {
+			if _, err := exec.LookPath(l.emulator); l.emulator != "" && (err != nil || l.platform == native || !strings.Contains(*platforms, l.platform)) {
+				t.Skipf("%s is NOT emulated: that needs its cross compiler and %s", l.platform, l.emulator)
+			}
+			t.Parallel()
+			m := &machine{language: l, folder: install(t, l), cluster: startCluster(t)}
+			for _, step := range scenarios {
+				if !t.Run(step.name, func(t *testing.T) { m.t = t; step.run(m); m.awaitLeases(0) }) {
+					return
+				}
+			}
+		})
+	}
+}

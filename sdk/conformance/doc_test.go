@@ -1,0 +1,15 @@
+// Package conformance_test installs the packages that "make sdk" builds and runs the same
+// scenarios with each of them against real servers. Run it with "make sdk-test".
+//
+// Each language has a driver, which opens a session with the vendor key of its argument, reads
+// lines "COMMAND FEATURE" and answers each with a line: "ok", a value, or "REASON: message".
+//
+//	take, queue        check out, without and with waiting
+//	cancel             queue, read one more line, then cancel as the language does
+//	renew, borrow, return, checkin, valid, remaining
+//	show               lease id, fencing token, borrowed, customer and last year of a valid seat
+//	lose               wait until the seat is lost
+//	strain             do what may trouble the language's runtime with the library in it
+//
+// At the end of its input a driver exits without closing anything.
+package conformance_test

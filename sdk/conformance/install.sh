@@ -1,0 +1,80 @@
+#!/usr/bin/env bash
+# install.sh LANGUAGE PLATFORM: installs a package of "make sdk" into the current, empty folder
+# as its README says, and leaves the programs ./example and ./driver there.
+set -euo pipefail
+sdk=$(cd "$(dirname "$0")/.." && pwd)
+packages=$sdk/../bin/clients
+prefix=$packages/$2
+strict=(-Wall -Wextra -Wpedantic -Werror "-I$prefix/include")
+
+# launcher NAME COMMAND...
+launcher() {
+  printf '#!/usr/bin/env bash\nexec %s "$@"\n' "$(printf '%q ' "${@:2}")" >"$1"
+  chmod +x "$1"
+}
+
+case $1 in
+c)
+  read -ra flags <<<"$(PKG_CONFIG_PATH=$prefix/lib/pkgconfig pkg-config --cflags --libs seatkeeper)"
+  flags+=("-Wl,-rpath,$prefix/lib")
+  cc "${strict[@]}" -std=c99 -o example "$prefix/example.c" "$prefix/lib/libseatkeeper.a"
+  cc "${strict[@]}" -o driver "$sdk/c/test/driver.c" "${flags[@]}"
+  # Not position independent: older sanitizers crash at random where addresses have 32 random bits.
+  cc "${strict[@]}" -g -no-pie -fsanitize=address,undefined -o library_test "$sdk/c/test/library_test.c" "${flags[@]}"
+  cc -Wall -Werror "-I$prefix/include" -o measure "$sdk/c/test/footprint.c"
+  launcher footprint env -u GOGC "$PWD/measure" "$prefix/lib/libseatkeeper.so"
+  ;;
+cpp)
+  cmake -S "$sdk/cpp/test" -B . "-DCMAKE_PREFIX_PATH=$prefix"
+  cmake --build .
+  ;;
+python)
+  python3 -m venv --without-pip venv
+  "$sdk/../bin/tools/python/bin/pip" --python venv install --no-index --find-links "$packages" seatkeeper
+  launcher example "$PWD/venv/bin/python" "$sdk/python/example.py"
+  launcher driver "$PWD/venv/bin/python" -X utf8 "$sdk/python/tests/driver.py"
+  launcher test_package "$PWD/venv/bin/python" "$sdk/python/tests/test_package.py"
+  ;;
+node)
+  npm install --prefix . --prefer-offline --ignore-scripts --no-audit --no-fund "$packages"/seatkeeper-*.tgz
+  cp "$sdk/node/example.mjs" "$sdk/node/test/driver.mts" .
+  "$sdk/node/node_modules/.bin/tsc" --strict --skipLibCheck --target es2022 --lib es2022 --module node16 \
+    --typeRoots "$sdk/node/node_modules/@types" driver.mts
+  launcher example node "$PWD/example.mjs"
+  launcher driver node "$PWD/driver.mjs"
+  ;;
+java)
+  javac -encoding UTF-8 -Xlint:all -Werror -cp "$packages/*" -d . "$sdk/java/Example.java" "$sdk/java/test/Driver.java"
+  launcher example java -cp "$packages/*:$PWD" Example
+  launcher driver java -cp "$packages/*:$PWD" Driver
+  ;;
+dotnet)
+  cp -R "$sdk/dotnet" sources
+  for project in example test; do
+    NUGET_PACKAGES=$PWD/nuget dotnet build "sources/$project" --disable-build-servers --source "$packages" -o built
+  done
+  launcher example dotnet "$PWD/built/Example.dll"
+  launcher driver dotnet "$PWD/built/Driver.dll"
+  ;;
+wine)
+  x86_64-w64-mingw32-gcc "${strict[@]}" -static -o example.exe "$prefix/example.c" "$prefix/lib/libseatkeeper.a" -lpthread
+  x86_64-w64-mingw32-gcc "${strict[@]}" -o driver.exe "$sdk/c/test/driver.c" "-L$prefix/lib" -lseatkeeper
+  cp "$prefix/lib/libseatkeeper.dll" .
+  wine=(env "WINEPREFIX=$PWD/wine" WINEDEBUG=-all "WINEDLLOVERRIDES=mscoree,mshtml,winemenubuilder.exe=")
+  launcher uninstall "${wine[@]}" wineserver -k
+  mkdir wine
+  "${wine[@]}" wineserver -p60
+  "${wine[@]}" wine wineboot --init
+  random=wine/drive_c/windows/system32/bcryptprimitives.dll
+  [ -e $random ] || x86_64-w64-mingw32-gcc -shared -o $random "$sdk/c/test/wine_prng.c"
+  launcher example "${wine[@]}" wine "$PWD/example.exe"
+  launcher driver "${wine[@]}" wine "$PWD/driver.exe"
+  ;;
+qemu)
+  for source in "$prefix/example.c" "$sdk/c/test/driver.c"; do
+    name=$(basename "$source" .c)
+    aarch64-linux-gnu-gcc "${strict[@]}" -o "$name.arm64" "$source" "-L$prefix/lib" -lseatkeeper "-Wl,-rpath,$prefix/lib"
+    launcher "$name" qemu-aarch64 -L /usr/aarch64-linux-gnu "$PWD/$name.arm64"
+  done
+  ;;
+esac

@@ -1,0 +1,142 @@
+package conformance_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// machine is a folder with one language's package, and the cluster that its programs use.
+type machine struct {
+	*cluster
+	language
+	folder string
+}
+
+func install(t *testing.T, l language) (folder string) {
+	folder = t.TempDir()
+	t.Cleanup(func() { _ = exec.Command(filepath.Join(folder, "uninstall")).Run() }) // few have one
+	script, err := filepath.Abs("install.sh")
+	must(t, err)
+	log, err := os.Create(filepath.Join(folder, "install.log")) // Wine's server would hold a pipe open
+	must(t, err)
+	defer log.Close()
+	cmd := exec.Command(script, l.name, l.platform)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = folder, log, log
+	if err := cmd.Run(); err != nil {
+		out, _ := os.ReadFile(log.Name())
+		t.Fatalf("install.sh: %v\n%s", err, out)
+	}
+	return folder
+}
+
+func (m *machine) program(name string, settings ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 2*patience)
+	m.t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, filepath.Join(m.folder, name))
+	cmd.Env = append(environment(m.setting(), "XDG_CONFIG_HOME="+m.folder), settings...)
+	cmd.Dir, cmd.WaitDelay = m.folder, patience
+	return cmd
+}
+
+// run runs a program that must succeed, and returns its output.
+func (m *machine) run(name string) string {
+	m.t.Helper()
+	out, err := m.program(name).CombinedOutput()
+	if err != nil {
+		m.t.Fatalf("%s: %v\n%s", name, err, out)
+	}
+	return string(out)
+}
+
+type driver struct {
+	t   *testing.T
+	cmd *exec.Cmd
+	in  io.WriteCloser
+	out *bufio.Scanner
+}
+
+func (m *machine) start(settings ...string) *driver {
+	return m.startWithKey(m.VerifierKey, settings...)
+}
+
+func (m *machine) startWithKey(key string, settings ...string) *driver {
+	var complaints strings.Builder
+	t, cmd := m.t, m.program("driver", settings...)
+	cmd.Args, cmd.Stderr = append(cmd.Args, key), &complaints
+	in, err := cmd.StdinPipe()
+	must(t, err)
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		if _ = cmd.Wait(); t.Failed() {
+			t.Log("driver: ", cmd.ProcessState, "\n", complaints.String())
+		}
+	})
+	return &driver{t, cmd, in, bufio.NewScanner(out)}
+}
+
+func (d *driver) send(line string) {
+	d.t.Helper()
+	_, err := fmt.Fprintln(d.in, line)
+	must(d.t, err)
+}
+
+func (d *driver) read() string {
+	d.t.Helper()
+	if !d.out.Scan() {
+		d.t.Fatal("the driver ended or hung")
+	}
+	return d.out.Text()
+}
+
+// answers reads a value, or a reason with any message.
+func (d *driver) answers(want string) string {
+	d.t.Helper()
+	got := d.read()
+	if got != want && !strings.HasPrefix(got, want+": ") {
+		d.t.Fatalf("the driver says %q, want %q", got, want)
+	}
+	return got
+}
+
+func (d *driver) expect(line, want string) {
+	d.t.Helper()
+	began := time.Now()
+	d.send(line)
+	if got := d.answers(want); got != want {
+		d.t.Logf("after %v: %s", time.Since(began).Round(time.Millisecond), got)
+	}
+}
+
+func (d *driver) do(lines ...string) {
+	d.t.Helper()
+	for _, line := range lines {
+		d.expect(line, "ok")
+	}
+}
+
+func (d *driver) exit() {
+	d.t.Helper()
+	must(d.t, d.in.Close())
+	must(d.t, d.cmd.Wait())
+}
+
+// endBy also checks that the exit status still names the signal.
+func (d *driver) endBy(signal syscall.Signal) {
+	d.t.Helper()
+	must(d.t, d.cmd.Process.Signal(signal))
+	_ = d.cmd.Wait()
+	if status := d.cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != signal && status.ExitStatus() != 128+int(signal) {
+		d.t.Fatalf("after %v: %v", signal, d.cmd.ProcessState)
+	}
+}

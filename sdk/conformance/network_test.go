@@ -1,0 +1,63 @@
+package conformance_test
+
+import (
+	"fmt"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"testing"
+)
+
+// cable carries connections to one node. While it is cut it swallows all bytes and closes nothing.
+type cable struct {
+	address string
+	cut     atomic.Bool
+}
+
+func layCable(t *testing.T, node string) *cable {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	c := &cable{address: listener.Addr().String()}
+	go func() {
+		for {
+			near, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			far, err := net.Dial("tcp", node)
+			if err != nil {
+				near.Close()
+				continue
+			}
+			go c.carry(near, far)
+			go c.carry(far, near)
+		}
+	}()
+	return c
+}
+
+func (c *cable) carry(from, to net.Conn) {
+	defer to.Close()
+	buffer, broken := make([]byte, 4096), false
+	for {
+		n, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		if broken = broken || c.cut.Load(); !broken {
+			_, _ = to.Write(buffer[:n]) // the other direction notices the end
+		}
+	}
+}
+
+// serverAway is the setting of an address that refuses connections: bound, but not listening.
+func serverAway(t *testing.T) string {
+	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	must(t, err)
+	t.Cleanup(func() { syscall.Close(socket) })
+	must(t, syscall.Bind(socket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	bound, err := syscall.Getsockname(socket)
+	must(t, err)
+	return fmt.Sprint("SEATKEEPER_ADDR=127.0.0.1:", bound.(*syscall.SockaddrInet4).Port)
+}

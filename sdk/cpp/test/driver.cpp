@@ -1,0 +1,75 @@
+// Carries out the commands that ../../conformance/doc_test.go describes.
+#include <future>
+#include <iostream>
+#include <map>
+#include <seatkeeper.hpp>
+
+using namespace std::chrono_literals;
+
+static std::map<std::string, seatkeeper::seat> seats;
+
+static void await_loss(seatkeeper::seat &seat) {
+    auto lost = std::make_shared<std::promise<void>>();
+    seat.on_change([lost, reported = false](seatkeeper::seat_state state) mutable {
+        if (state == seatkeeper::seat_state::lost && !std::exchange(reported, true))
+            lost->set_value();
+    });
+    lost->get_future().wait();
+}
+
+static std::string cancel(const std::string &feature) {
+    seatkeeper::session other;
+    auto waiting = std::async(std::launch::async, [&] { return other.checkout(feature, 1, 1h); });
+    std::string line;
+    std::cin >> line;
+    other.close();
+    try {
+        return waiting.get().details().feature;
+    } catch (const seatkeeper::error &error) {
+        return error.reason() == "closed" ? "ok" : error.what();
+    }
+}
+
+static std::string show(const seatkeeper::seat &seat) {
+    seat.ensure_valid();
+    auto d = seat.details();
+    return std::to_string(d.lease_id) + " " + std::to_string(d.fencing_token) +
+           (d.borrowed ? " true " : " false ") + d.customer + " " + d.expires.substr(0, 4);
+}
+
+static std::string run(const seatkeeper::session &session, const std::string &command,
+                       const std::string &feature) {
+    if (command == "take" || command == "queue")
+        seats.insert_or_assign(feature, session.checkout(feature, 1, command == "take" ? 0h : 1h));
+    else if (command == "renew")
+        seats.at(feature).renew();
+    else if (command == "borrow")
+        seats.at(feature).borrow(1h);
+    else if (command == "return")
+        seats.at(feature).return_borrowed();
+    else if (command == "checkin")
+        seatkeeper::seat dropped = std::move(seats.at(feature));
+    else if (command == "lose")
+        await_loss(seats.at(feature));
+    else if (command == "valid")
+        return seats.at(feature).valid() ? "true" : "false";
+    else if (command == "remaining")
+        return std::to_string(seats.at(feature).remaining().count());
+    else if (command == "cancel")
+        return cancel(feature);
+    else
+        return command == "show" ? show(seats.at(feature)) : "unknown command";
+    return "ok";
+}
+
+int main(int, char **argv) {
+    seatkeeper::session session(
+        {{"application", "sdktest"}, {"user", "Zoë 李"}, {"vendor_key", argv[1]}});
+    for (std::string command, feature; std::cin >> command >> feature;) {
+        try {
+            std::cout << run(session, command, feature) << std::endl;
+        } catch (const seatkeeper::error &error) {
+            std::cout << error.reason() << ": " << error.what() << std::endl;
+        }
+    }
+}

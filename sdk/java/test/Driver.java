@@ -1,0 +1,92 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.github.seatkeeper.Options;
+import io.github.seatkeeper.Seat;
+import io.github.seatkeeper.SeatkeeperException;
+import io.github.seatkeeper.Session;
+import java.io.PrintStream;
+import java.time.Duration;
+import java.time.ZoneOffset;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Scanner;
+import java.util.concurrent.FutureTask;
+
+/** Carries out the commands that ../../conformance/doc_test.go describes. */
+class Driver {
+  static final Duration HOUR = Duration.ofHours(1);
+  static final Scanner input = new Scanner(System.in, UTF_8);
+  static final Map<String, Seat> seats = new HashMap<>();
+
+  public static void main(String[] args) throws Exception {
+    var output = new PrintStream(System.out, true, UTF_8);
+    var session =
+        new Session(new Options().application("sdktest").user("Zoë 李").vendorKey(args[0]));
+    while (input.hasNext()) {
+      try {
+        output.println(run(session, input.next(), input.next()));
+      } catch (SeatkeeperException e) {
+        output.println(e.reason() + ": " + e.getMessage());
+      }
+    }
+  }
+
+  static Object run(Session session, String command, String feature) throws Exception {
+    Seat seat = seats.get(feature);
+    switch (command) {
+      case "take" -> seats.put(feature, session.checkout(feature));
+      case "queue" -> seats.put(feature, session.checkout(feature, 1, HOUR));
+      case "renew" -> seat.renew();
+      case "borrow" -> seat.borrow(HOUR);
+      case "return" -> seat.returnBorrowed();
+      case "checkin" -> seat.close();
+      case "cancel" -> cancel(session, feature);
+      case "strain" -> strain();
+      case "lose" -> {
+        for (var state = seat.state(); state != Seat.State.LOST; ) {
+          state = seat.waitForChange(state, HOUR);
+        }
+      }
+      default -> {
+        return ask(seat, command);
+      }
+    }
+    return "ok";
+  }
+
+  static Object ask(Seat seat, String command) throws SeatkeeperException {
+    return switch (command) {
+      case "valid" -> seat.isValid();
+      case "remaining" -> seat.remaining().toMillis();
+      case "show" -> {
+        seat.ensureValid();
+        var d = seat.details();
+        int year = d.expires().orElseThrow().atOffset(ZoneOffset.UTC).getYear();
+        yield "%s %s %s %s %s"
+            .formatted(d.leaseId(), d.fencingToken(), d.borrowed(), d.customer(), year);
+      }
+      default -> "unknown command";
+    };
+  }
+
+  static void cancel(Session session, String feature) throws InterruptedException {
+    var waiting = new Thread(new FutureTask<>(() -> session.checkout(feature, 1, HOUR)));
+    waiting.start();
+    input.next();
+    waiting.interrupt();
+    waiting.join();
+  }
+
+  /** The JVM finds the end of a stack by SIGSEGV. */
+  static void strain() {
+    try {
+      descend();
+    } catch (StackOverflowError expected) {
+      System.gc();
+    }
+  }
+
+  static int descend() {
+    return descend() + 1;
+  }
+}

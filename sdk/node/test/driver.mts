@@ -1,0 +1,62 @@
+// Carries out the commands that ../../conformance/doc_test.go describes.
+import { rejects } from "node:assert/strict";
+import { createInterface } from "node:readline";
+import { type Seat, SeatkeeperError, Session } from "seatkeeper";
+
+const HOUR = 3_600_000;
+const session = new Session({
+  application: "sdktest",
+  user: "Zoë 李",
+  vendorKeys: [process.argv[2]],
+});
+const seats: Record<string, Seat> = {};
+const lines = createInterface(process.stdin)[Symbol.asyncIterator]();
+
+const commands: Record<string, (feature: string) => unknown> = {
+  renew: (feature) => seats[feature].renew(),
+  borrow: (feature) => seats[feature].borrow(HOUR),
+  return: (feature) => seats[feature].returnBorrowed(),
+  valid: (feature) => seats[feature].valid,
+  remaining: (feature) => seats[feature].remainingMs,
+  async take(feature) {
+    seats[feature] = await session.checkout(feature);
+  },
+  async queue(feature) {
+    seats[feature] = await session.checkout(feature, { waitMs: HOUR });
+  },
+  async checkin(feature) {
+    await using _ = seats[feature];
+  },
+  async cancel(feature) {
+    const controller = new AbortController();
+    const waiting = session.checkout(feature, { waitMs: HOUR, signal: controller.signal });
+    await lines.next();
+    controller.abort();
+    await rejects(waiting, { name: "AbortError" });
+  },
+  // More calls at once than the thread pool, or Koffi, takes.
+  async strain(feature) {
+    await Promise.all(Array.from({ length: 300 }, () => seats[feature].renew()));
+  },
+  async lose(feature) {
+    for (let state = seats[feature].state; state !== "lost"; )
+      state = await seats[feature].waitForChange(state);
+  },
+  show(feature) {
+    seats[feature].ensureValid();
+    const d = seats[feature].details();
+    return [d.leaseId, d.fencingToken, d.borrowed, d.customer, d.expires?.getUTCFullYear()].join(
+      " ",
+    );
+  },
+};
+
+for await (const line of lines) {
+  const [command, feature] = line.split(" ");
+  try {
+    console.log(`${(await commands[command](feature)) ?? "ok"}`);
+  } catch (error) {
+    if (!(error instanceof SeatkeeperError)) throw error;
+    console.log(`${error.reason}: ${error.message}`);
+  }
+}

@@ -1,0 +1,62 @@
+"""Carries out the commands that ../../conformance/doc_test.go describes."""
+
+import os
+import signal
+import sys
+import threading
+from contextlib import suppress
+from datetime import timedelta
+
+from seatkeeper import Seat, SeatkeeperError, Session, State
+
+HOUR = timedelta(hours=1)
+session = Session(application="sdktest", user="Zoë 李", vendor_keys=[sys.argv[1]])
+seats: dict[str, Seat] = {}
+
+
+def press_ctrl_c() -> None:
+    sys.stdin.readline()
+    os.kill(os.getpid(), signal.SIGINT)
+
+
+def run(command: str, feature: str) -> object:
+    match command:
+        case "take":
+            seats[feature] = session.checkout(feature)
+        case "queue":
+            seats[feature] = session.checkout(feature, wait=HOUR)
+        case "renew":
+            seats[feature].renew()
+        case "borrow":
+            seats[feature].borrow(HOUR)
+        case "return":
+            seats[feature].return_borrowed()
+        case "checkin":
+            seats[feature].close()
+        case "valid":
+            return str(seats[feature].valid).lower()
+        case "remaining":
+            return seats[feature].remaining // timedelta(milliseconds=1)
+        case "cancel":
+            threading.Thread(target=press_ctrl_c).start()
+            with suppress(KeyboardInterrupt):
+                return session.checkout(feature, wait=HOUR)
+        case "lose":
+            state = seats[feature].state
+            while state is not State.LOST:
+                state = seats[feature].wait_for_change(state)
+        case "show":
+            seats[feature].ensure_valid()
+            d = seats[feature].details()
+            borrowed = str(d.borrowed).lower()
+            return f"{d.lease_id} {d.fencing_token} {borrowed} {d.customer} {d.expires:%Y}"
+        case _:
+            return "unknown command"
+    return "ok"
+
+
+for line in sys.stdin:
+    try:
+        print(run(*line.split()), flush=True)
+    except SeatkeeperError as error:
+        print(f"{error.reason}: {error}", flush=True)
