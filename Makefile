@@ -18,10 +18,10 @@ SEEDS ?= 25
 # Two packages at a time: the cluster's tests start real servers and time real elections.
 TEST_FLAGS := -timeout 30m -p 2
 # What takes longest begins first.
-TEST_FIRST := ./cmd/seatkeeper ./cluster ./bench ./jepsen/checker
+TEST_FIRST := ./cmd/seatkeeper/e2e ./cluster ./bench ./jepsen/checker
 # Whose tests try a part of what they can in make test: make stories tries all of it, without
 # the race detector, which makes their loops eight times as long and has one goroutine to watch.
-SHORTENED = $(filter-out ./cmd/seatkeeper/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
+SHORTENED = $(filter-out ./cmd/seatkeeper/e2e/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
 TOOLS := bin/tools
 WEB_TOOLS := tools/web/node_modules
 # What so many calls carry that their encoding has generated code.
@@ -63,7 +63,7 @@ test: ## run the tests of every package, with the race detector where there is a
 .PHONY: stories
 stories: $(WEB_TOOLS) ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (a quarter of an hour)
 	@tools/gotest -vet=off $(TEST_FLAGS) $(SHORTENED)
-	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) tools/gotest -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper
+	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) tools/gotest -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper/e2e
 
 .PHONY: sim
 sim: ## simulate the cluster on virtual time, SEEDS=n seeds; of three worlds one has policies, queue, bookings, borrowing
@@ -86,7 +86,7 @@ NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 
 .PHONY: next
 next: ## vet the build that upgrades are tested with (tag nextversion), and run its tests of versions and formats
-	@go vet -tags nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper
+	@go vet -tags nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper/...
 	@go test -tags nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
 
 .PHONY: peers-build
@@ -142,7 +142,7 @@ bin/cleanroot.tar: deploy/cleanroot.sh
 
 .PHONY: slurm
 slurm: ## run JOBS=500 jobs for five seats under Slurm, then as many for mirrored seats (root: slurmctld, slurmd, munge)
-	@SEATKEEPER_SLURM_JOBS=$(or $(JOBS),500) go test -vet=off -count=1 -v -timeout 1h -run TestSlurm ./cmd/seatkeeper
+	@SEATKEEPER_SLURM_JOBS=$(or $(JOBS),500) go test -vet=off -count=1 -v -timeout 1h -run TestSlurm ./cmd/seatkeeper/e2e
 
 .PHONY: chart
 chart: image ## check chart and compose file by their tools' own code, follow their pages with the image (root)
@@ -153,7 +153,7 @@ KUBERNETES ?= bin/kubernetes/bin
 
 .PHONY: kubernetes
 kubernetes: $(KUBERNETES) ## send 1,000 pods through the gate on a real API server on loopback (needs micromamba, or KUBERNETES=folder)
-	@go test -vet=off -count=1 -v ./cmd/seatkeeper -run TestPodsTakeTurns -pods 1000 -kubernetes $(abspath $(KUBERNETES))
+	@go test -vet=off -count=1 -v ./cmd/seatkeeper/e2e -run TestPodsTakeTurns -pods 1000 -kubernetes $(abspath $(KUBERNETES))
 
 bin/kubernetes/bin:
 	@micromamba create -y -q -p $(CURDIR)/bin/kubernetes -c conda-forge kubernetes-server=1.34 etcd

@@ -1,24 +1,17 @@
-// Command seatkeeper is the whole of Seatkeeper in one binary: the server, the
-// operator's and the end user's commands, and a cluster for trying things.
+// Command seatkeeper is the Seatkeeper server and its command-line client in one binary.
 //
-// The packages in internal have the commands; here they are only named. A cli.App holds the
-// process's input, outputs and environment, so that tests run commands as functions.
+// The command tree is in internal/root. Each group of commands has its own package in internal.
 package main
 
 import (
-	"context"
 	"os"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
-// version is set by the linker in released builds.
+// version is set by the linker in release builds: -X main.version=v1.2.3.
 var version = ""
 
 func main() {
-	cli.BuiltAs = version
-	reloads := cli.ReloadsFromTheStart(os.Args[1:])
-	a := &cli.App{Reloads: reloads, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv}
-	os.Exit(a.RunLine(context.Background(), rootCommand(a), flexnet.LmArgs(os.Args)))
+	os.Exit(root.Main(version))
 }

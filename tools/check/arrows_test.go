@@ -119,6 +119,7 @@ var commands = map[string][]string{
 	"kubetest": {"cli"},
 	"dev":      {"files", "config", "cli", "server"},
 	"consumer": nil,
+	"root":     {"files", "cli", "server", "seats", "admin", "flexnet", "doctor", "top", "mirror", "gate", "dev"},
 }
 
 func TestCommandsImportWhatTheyShareOnly(t *testing.T) {

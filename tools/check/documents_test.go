@@ -51,7 +51,7 @@ func TestDocumentsNameTestsThatExist(t *testing.T) {
 			}
 		}
 		for _, m := range regexp.MustCompile("`([a-z]+\\.txtar)`").FindAllStringSubmatch(text, -1) {
-			if _, err := os.Stat(filepath.Join("cmd/seatkeeper/testdata", m[1])); err != nil {
+			if _, err := os.Stat(filepath.Join("cmd/seatkeeper/e2e/testdata", m[1])); err != nil {
 				t.Errorf("%s names a transcript that is not there: %v", page, err)
 			}
 		}

@@ -1,0 +1,254 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// sections are the parts of the dashboard, by their address.
+var sections = []string{"overview", "allocations", "waiting", "denials", "usage", "licences", "policy", "cluster", "tokens"}
+
+// An administrator's day in the browser, on a follower of a real cluster.
+func TestDashboardChangesTheCluster(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	s := startStory(t, licensed("cad", 10, longProfile), licensed("mesh", 1, longProfile))
+	defer p.leave()
+	for _, user := range []string{"jürgen", "jürgen", "jürgen", "ann", "=1+1"} {
+		s.checkout(t, "cad", user, "ws1")
+	}
+	s.checkout(t, "mesh", "jürgen", "ws2")
+	for user, feature := range map[string]string{"ann": "mesh", "bob": "mesh", "kim": "paint"} {
+		if s.ask(t.Context(), &pb.CheckoutRequest{Feature: feature, User: user, Host: "ws3"}) == nil {
+			t.Fatalf("%s got %s", user, feature)
+		}
+	}
+	eventually(t, "a booking", func() error {
+		_, err := pb.NewQueueClient(s.conn.Client).BookingCreate(t.Context(), &pb.BookingCreateRequest{Id: "ci/nightly#7", Feature: "cad", ForMs: 3_600_000})
+		return err
+	})
+	ui := "http://" + s.follower(t).API + "/ui/"
+	_, admin, _ := s.cli(t, "acl", "bootstrap")
+	p.look(1366, 768, false)
+	p.do(chromedp.Navigate(ui))
+	p.fill("token", strings.TrimSpace(admin))
+	p.press("Sign in")
+	p.see("#source", "signed in as admin")
+
+	p.run("licence", func(t *testing.T) { testConsoleLicence(t, p, s) })
+	p.run("policy", func(*testing.T) { testConsolePolicy(p) })
+	p.run("every section", func(*testing.T) {
+		for _, section := range sections {
+			p.open(section)
+			p.count(".empty.error", "", 0)
+			p.everyLook(section)
+		}
+	})
+	p.run("a finding is put aside", func(*testing.T) { testConsoleAside(p) })
+	p.run("denials", func(t *testing.T) { testConsoleDenials(t, p) })
+	p.run("all seats of a user", func(*testing.T) { testConsoleAllSeats(p) })
+	p.run("usage", func(t *testing.T) { testConsoleUsage(t, p) })
+	p.run("a booking is cancelled", func(*testing.T) {
+		p.open("waiting")
+		p.press("Cancel booking ci/nightly#7")
+		p.agree("cancel")
+		p.see(".empty", "Nothing is booked")
+	})
+	p.run("a booking that waits is cancelled", func(t *testing.T) {
+		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
+		if code, _, stderr := run(t, env, "checkout", "mesh", "--user", "kim"); code != 0 {
+			t.Fatal(stderr)
+		}
+		ended := make(chan string, 1)
+		go func() {
+			_, _, stderr := run(t, env, "booking", "create", "job-8", "mesh", "--for", "1h", "--wait", "5m")
+			ended <- stderr
+		}()
+		p.press("Cancel booking job-8")
+		p.see("#cancel", "loses its place")
+		p.agree("cancel")
+		p.see(".empty", "Nobody waits")
+		if said := <-ended; !strings.Contains(said, "cancelled") {
+			t.Errorf("the job is told: %s", said)
+		}
+	})
+	p.run("another tenant", func(t *testing.T) {
+		p.dropFile(s.cadLicence(t, "lab", "lab", "expiry: never"))
+		p.see("#apply", "lab")
+		p.agree("apply")
+		p.open("policy")
+		p.fill("tenants", "lab")
+		p.see(".head", "tenant lab")
+		p.see(".empty", "No rule")
+	})
+	p.run("tokens", func(*testing.T) { testConsoleTokens(p) })
+}
+
+// cadLicence is a signed file for ten more seats of cad.
+func (s *story) cadLicence(t *testing.T, id, tenant, dates string) string {
+	t.Helper()
+	key, err := os.ReadFile(s.Vendor.SignerFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := license.Sign(fmt.Appendf(nil, "seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %s\ncluster: any\nissued: %s\n\n"+
+		"feature: cad\nversion: 1.0\ncount: 10\nserial: %[1]s\nprofile: %[5]s\n%s\n", id, s.Vendor.Name, tenant, time.Now().UTC().Format(time.DateOnly), profileOf(longProfile), dates), string(key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(file)
+}
+
+func (p *page) dropFile(text string) {
+	p.t.Helper()
+	p.open("licences")
+	p.script(`const dataTransfer = new DataTransfer(); dataTransfer.items.add(new File([%s], 'new.lic'));
+		document.querySelector('.drop').dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }))`, quoteJS(text))
+}
+
+func testConsoleLicence(t *testing.T, p *page, s *story) {
+	last := time.Now().UTC().AddDate(0, 0, 4)
+	file := s.cadLicence(t, "short", "default", "expiry: "+last.Format(time.DateOnly))
+	p.dropFile(strings.Replace(file, "count: 10", "count: 99", 1))
+	p.see(".drop .error", "new.lic cannot be applied")
+	for _, answer := range []func(){func() { p.accessible("dialog-licence"); p.press("Cancel") }, func() { p.agree("apply") }} {
+		p.dropFile(file)
+		p.see("#apply [data-label=Now]", "10 seats") // also after a look that was cancelled
+		p.see("#apply [data-label=Afterwards]", "20 seats, 10 until "+last.Format(time.DateOnly))
+		answer()
+	}
+	p.see(".head", "1 line to renew")
+	p.dropFile(file)
+	p.see("#apply button", "Replace the installed one")
+	p.press("Cancel")
+	p.open("overview")
+	p.see(".findings", "cad 1.0: 10 of 20 seats end in")
+
+	p.dropFile(s.cadLicence(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
+	p.see("#apply", "Begins later")
+	p.agree("apply")
+	p.open("overview")
+	p.count(".findings li", "cad", 0)
+}
+
+func testConsolePolicy(p *page) {
+	const text = "groups:\n  - {name: design, members: [ann, jürgen]}\nmax:\n  - {feature: cad, group: design, seats: 5}\n"
+	p.open("policy")
+	p.press("Edit")
+	p.see("#policy-check", "It can be applied")
+	p.fill("policy-text", strings.Replace(text, "seats", "seets", 1))
+	p.see(".checked", `did you mean "seats"?`)
+	p.see(".checked button", "line 4")
+	p.count("button:disabled", "Apply", 1)
+	p.fill("policy-text", text)
+	p.see("#policy-check", "It can be applied")
+	p.accessible("policy-editor")
+	p.await(`import('/ui/api.js').then((api) => api.post('/v1/policy', { policy: { rules: [{ kind: 'exclude', who_type: 'user', who: 'eve' }] } })).then(String)`)
+	p.press("Apply")
+	p.see("#apply", "Somebody else has changed the policy")
+	p.see("#apply [data-level=bad]", "user eve")
+	p.see("#apply [data-level=ok]", "ann in group design")
+	p.accessible("dialog-policy")
+	p.agree("apply")
+	p.see("tbody tr", "group design")
+}
+
+func testConsoleAside(p *page) {
+	p.open("overview")
+	p.press("Put aside… mesh: no seat is free")
+	p.fill("note", "<b>ordered</b>")
+	p.agree("aside")
+	p.do(chromedp.Reload())
+	p.press("1 put aside")
+	p.see("#put-aside", "<b>ordered</b>")
+	p.accessible("put-aside")
+	p.press("Bring back")
+	p.see(".card > .findings", "mesh: no seat is free")
+}
+
+func testConsoleDenials(t *testing.T, p *page) {
+	p.open("overview")
+	p.press("3 true denials")
+	p.see(".head", "3 denials, 3 true, 3 users")
+	p.press("no seat was free")
+	p.see(".head", "2 denials, 2 true")
+	p.fill("search", "BOB")
+	p.count("tbody tr", "", 1)
+	if csv := p.download(); strings.Count(csv, "\r\n") != 2 || !strings.Contains(csv, `"bob","ws3"`) {
+		t.Errorf("the file: %s", csv)
+	}
+}
+
+func testConsoleAllSeats(p *page) {
+	p.open("allocations")
+	p.see(".head", "6 allocations, 4 seats, 3 users")
+	p.fill("search", "jurgen\tcad")
+	p.see(".head", "3 allocations, 1 seat")
+	p.count("td", "shared by 3", 3)
+	p.press("Take back cad from jürgen")
+	p.press("All seats of jürgen")
+	p.see("#kill-all", "4 allocations, 2 seats free at once")
+	p.accessible("dialog-all-seats")
+	p.agree("kill-all")
+	p.see("#said", "Taken back from jürgen")
+	p.fill("search", "")
+	p.see(".head", "2 allocations, 2 seats")
+	p.screenshot("taken-back")
+}
+
+func testConsoleUsage(t *testing.T, p *page) {
+	p.open("usage")
+	p.fill("rows", "group-all")
+	p.see("td.first", "design")
+	p.fill("rows", "user")
+	p.count("td.first", "jürgen", 2)
+	if csv := p.download(); !strings.HasPrefix(csv, `"user","feature","tenant","seat_hours"`) || !strings.Contains(csv, `"'=1+1","cad"`) {
+		t.Errorf("the file: %s", csv)
+	}
+	p.fill("plan-feature", "mesh")
+	p.fill("plan-seats", "1..4")
+	p.press("Replay")
+	p.see(".verdict", "refusals below 1 %; 1 licensed")
+	p.screenshot("usage-by-user")
+	p.open("usage?days=dates&from=2020-01-01&to=2020-03-31")
+	p.see(".head", "2020-01-01 to 2020-03-31")
+	p.see(".empty", "Nothing like that was used")
+}
+
+func testConsoleTokens(p *page) {
+	create := func(description, role string) (secret string) {
+		p.press("New token")
+		p.fill("description", description)
+		p.fill("role", role)
+		p.accessible("dialog-token")
+		p.agree("create")
+		defer p.press("I have copied it")
+		return eval[string](p, `document.getElementById('secret').value`)
+	}
+	p.open("tokens")
+	create("by mistake", "admin")
+	p.press("Revoke token by mistake")
+	p.agree("revoke")
+	p.count("tbody tr", "by mistake", 0)
+
+	secret := create("build farm", "client")
+	p.press("Sign out")
+	p.fill("token", secret)
+	p.press("Sign in")
+	p.see("#source", "signed in as client")
+	for _, section := range []string{"allocations", "waiting", "denials", "usage", "licences", "policy", "tokens"} {
+		p.open(section)
+		p.see(".empty:not(.error)", "A token of the role client may not see")
+	}
+}

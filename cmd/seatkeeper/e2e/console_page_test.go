@@ -1,0 +1,171 @@
+//go:build linux
+
+package e2e
+
+import (
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/rpc/console"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// openPage serves the dashboard over an API that gives these answers, and returns its address.
+func openPage(t *testing.T, answers map[string]proto.Message) string {
+	t.Helper()
+	server := httptest.NewServer(cannedAPI(t, answers))
+	t.Cleanup(server.Close)
+	return server.URL + console.Path
+}
+
+// cannedAPI serves the dashboard, these answers, and empty ones for what else it asks.
+func cannedAPI(t *testing.T, answers map[string]proto.Message) http.Handler {
+	t.Helper()
+	all := map[string]proto.Message{"/v1/whoami": &pb.WhoAmIResponse{}, "/v1/notes": &pb.NoteListResponse{}, "/v1/tenants": &pb.TenantListResponse{},
+		"/v1/denials": &pb.DenialsResponse{}, "/v1/usage/concurrency": &pb.ConcurrencyResponse{},
+		"/v1/queue": &pb.QueueListResponse{}, "/v1/bookings": &pb.BookingListResponse{}}
+	maps.Copy(all, answers)
+	api := http.NewServeMux()
+	for path, answer := range all {
+		data, err := cli.APIJSON.Marshal(answer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		api.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(data) })
+	}
+	api.Handle(console.Path, console.New(api, t.Context().Done()))
+	return api
+}
+
+// What a kill comes to is said before it: a borrowed seat stays in use, a shared one is taken from all.
+func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	lent, shared := entry(1, "cad", "kim", "laptop", 1), entry(2, "cad", "ann", "ws1", 1)
+	lent.State, lent.Until = "borrowed", proto.String("2126-12-28T12:00:00Z")
+	shared.Sharers = 2
+	revoked := proto.CloneOf(lent)
+	revoked.State = "quarantined"
+	ui := openPage(t, map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader"}}},
+		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{lent, shared}},
+		"/v1/kill":   &pb.KillResponse{Killed: []*pb.LeaseEntry{revoked}},
+	})
+	defer p.leave()
+	p.do(chromedp.Navigate(ui + "#allocations"))
+	p.see("tbody tr", "ann")
+	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.see("#kill", "3 sessions share this seat, and all lose it. The seat is free at once")
+	p.do(chromedp.Click("//button[text()='Keep it']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.see("#kill", "It stays in use until 2126-12-28")
+	p.confirmKill()
+	p.waitFor("no word of a seat taken back", `document.getElementById('said').textContent.startsWith('Revoked: cad of kim stays in use until 2126-12-28')`)
+	p.waitFor("the same for eyes", `document.getElementById('said').offsetWidth > 100`)
+}
+
+// Two tenants have a feature of the same name. Whose it is stands wherever both are shown.
+func TestDashboardOfTwoTenants(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	mine, theirs := entry(1, "cad", "kim", "a-host-with-a-name.far.too-long.example.com", 1), entry(2, "cad", "a.user.with.a.name.far.too.long@example.com", "ws1", 1)
+	theirs.Tenant, mine.Display = "acme", "/dev/pts/3 of a long session"
+	ui := openPage(t, map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T00:00:00Z", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader", Address: "127.0.0.1:1"}},
+			Pools: []*pb.PoolStatus{
+				{Tenant: "acme", Feature: "cad", Version: "1.0", Total: 1, InUse: 1, Ends: []*pb.PoolEnd{{Seats: 1, At: "2027-01-01T08:00:00Z", Tz: "-08:00"}}},
+				{Tenant: "default", Feature: "cad", Version: "1.0", Total: 1, InUse: 1},
+				{Tenant: "default", Feature: "mesh", Version: "1.0", Total: 2, Reserved: 2},
+				{Tenant: "default", Feature: "solver", Version: "1.0", Total: 2, Reserved: 2, ReservedFor: []*pb.PoolReservation{{WhoType: "user", Who: "ann", Seats: 2}}},
+			}},
+		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{mine, theirs}},
+	})
+	defer p.leave()
+	p.look(1440, 900, false)
+
+	p.do(chromedp.Navigate(ui))
+	for text, to := range map[string]string{
+		"cad of tenant acme: no seat is free":                                   "#allocations?feature=cad&tenant=acme",
+		"cad of tenant default: no seat is free":                                "#allocations?feature=cad&tenant=default",
+		"cad 1.0 of tenant acme: licence ends in 11 days (last day 2026-12-31)": "#licences",
+		"mesh of tenant default: all seats are reserved":                        "#waiting",
+		"solver of tenant default: all seats are reserved":                      "#policy",
+	} {
+		p.see(`.findings a[href="`+to+`"]`, text)
+	}
+	p.see("td.ends", "2026-12-31")
+	p.screenshot("tenants-overview")
+
+	p.do(chromedp.Navigate(ui + "#allocations"))
+	p.see("td.tenant", "acme")
+	p.waitFor("every column in sight", `(() => { const s = document.querySelector('.scroll'); return s.scrollWidth <= s.clientWidth; })()`)
+	p.screenshot("tenants-allocations")
+	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.see("#kill dd", "acme")
+
+	p.do(chromedp.Navigate(ui + "?tenant=acme#cluster"))
+	p.waitFor("a link that keeps the tenant", `document.querySelector('td a')?.href === 'http://127.0.0.1:1/ui/?tenant=acme#cluster'`)
+}
+
+func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	p := openBrowser(t)
+	with := func(name string, answers map[string]proto.Message, look func()) {
+		p.run(name, func(t *testing.T) {
+			defer p.leave()
+			p.do(chromedp.Navigate(openPage(t, answers)))
+			look()
+		})
+	}
+	with("an older leader", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T12:00:00Z", Alarms: []string{"an alarm without a kind"}, Pools: []*pb.PoolStatus{
+			{Feature: "cad", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z"},
+			{Feature: "renewed", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z", Free: proto.Int32(1)}}},
+		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
+	}, func() {
+		p.see(".findings", "cad 1.0: licence ends in")
+		p.count(".findings li", "", 2)
+		p.open("policy")
+		p.press("Edit…")
+		p.see("#said", "older release")
+	})
+	with("a lost spare risks no majority", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
+			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}}},
+		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
+	}, func() { p.see(".findings [data-level=warn]", "Node n4 does not answer") })
+
+	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
+	with("no alarm hides behind another tenant's or a shorter name", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Alarms: []string{over, over},
+			Raised: []*pb.Alarm{{Kind: "over_use", Subject: "a/cad/pro", Text: over}, {Kind: "over_use", Subject: "b/cad/pro", Text: over}},
+			Pools:  []*pb.PoolStatus{{Tenant: "a", Feature: "cad", Total: 1, InUse: 1}, {Tenant: "b", Feature: "cad", Total: 1}}},
+	}, func() {
+		p.see(".findings", "Tenant a, "+over)
+		p.see(".findings", "Tenant b, "+over)
+	})
+
+	outsider := entry(1, "mesh", "ann", "ws1", 1)
+	outsider.InstanceId = "mirror:old"
+	with("a mirror, and a booking that waits", map[string]proto.Message{
+		"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
+			{Feature: "cad", Total: 2, Reserved: 2, ReservedFor: []*pb.PoolReservation{{WhoType: "project", Who: "mirror:old", Seats: 2}}}}},
+		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{outsider}},
+		"/v1/queue":  &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}},
+	}, func() {
+		p.see(".findings [data-level=note]", "cad: mirror old keeps the seats")
+		p.open("waiting")
+		p.see(`td[data-label="Gives up in"]`, "–")
+		p.open("allocations")
+		p.press("Take back mesh")
+		p.see("#kill", "It stays in use at the foreign server")
+	})
+}

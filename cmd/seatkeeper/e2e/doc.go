@@ -1,0 +1,5 @@
+// Package e2e contains the end-to-end tests, which start seatkeeper as real processes.
+//
+// The test binary is also the program under test: TestMain installs a copy of it in PATH
+// under the name seatkeeper. Run the tests with "make test-e2e".
+package e2e

@@ -1,0 +1,168 @@
+package e2e
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
+)
+
+// shellWord is one word of a shell's command line.
+const shellWord = "(?:\\$\\([^)\\n]*\\)|\"[^\"\\n]*\"|'[^'\\n]*'|[^\\s;|&<>()'\"`#])+"
+
+var (
+	markdownCode = regexp.MustCompile("(?s)```.*?```|`[^`]*`")
+	shortCommand = regexp.MustCompile("^`([a-z]+) (?:--)?[a-z]") // not "kill -9"
+	commandWord  = regexp.MustCompile(shellWord)
+	// commandLine finds the program's name and its words, up to the shell's next operator. After
+	// an option, as in "journalctl -u seatkeeper -f", it is the name of the service or its user.
+	commandLine = regexp.MustCompile("(?m)(?:^|[\\s`(;\\[])(-{1,2}[a-z]+ +)?(?:/?(?:[a-z]+/)*bin/)?seatkeeper,?((?:[ \\t]+" + shellWord + ")+)")
+)
+
+// commandLines lists the words after "seatkeeper" of each command line in a document, also of
+// inline code that is broken over two lines or leaves the name out ("run --wait 5m"), and of the
+// lists in YAML.
+func commandLines(root *cobra.Command, text string) [][]string {
+	text = strings.ReplaceAll(text, "\\\n", " ")
+	text = markdownCode.ReplaceAllStringFunc(text, func(code string) string {
+		if strings.HasPrefix(code, "```") {
+			return code
+		}
+		code = strings.ReplaceAll(code, "\n", " ")
+		m := shortCommand.FindStringSubmatch(code)
+		if m != nil && slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == m[1] }) {
+			return "`seatkeeper " + code[1:]
+		}
+		return code
+	})
+	var lines [][]string
+	for _, m := range commandLine.FindAllStringSubmatch(text, -1) {
+		var words []string
+		for _, w := range commandWord.FindAllString(m[2], -1) {
+			if w = strings.Trim(w, "[],…"); w != "" {
+				words = append(words, w)
+			}
+		}
+		if m[1] == "" && len(words) > 0 && !strings.Contains(words[0], "/") {
+			lines = append(lines, words)
+		}
+	}
+	return lines
+}
+
+// resolve says what is wrong with a command line's names. Values are not judged: N stands for a number.
+func resolve(root *cobra.Command, words []string) error {
+	cmd, rest, err := root.Find(words)
+	if err != nil || cmd.DisableFlagParsing {
+		return err
+	}
+	cmd.InitDefaultHelpFlag()
+	cmd.InitDefaultVersionFlag()
+	_ = cmd.InheritedFlags() // now Flags has them too
+	err = cmd.Flags().ParseAll(rest, func(*pflag.Flag, string) error { return nil })
+	if missing := (*pflag.ValueRequiredError)(nil); err != nil && !errors.As(err, &missing) {
+		return err // "run --wait" may be named without a time
+	}
+	if args := cmd.Flags().Args(); len(args) > 0 {
+		return cmd.ValidateArgs(args)
+	}
+	return nil
+}
+
+// documents are the pages for users and operators, and the examples that they name.
+func documents(t *testing.T) map[string]string {
+	t.Helper()
+	pages := map[string]string{}
+	for _, pattern := range []string{"README.md", "docs/*.md", "deploy/examples/*.*", "deploy/examples/*/*"} {
+		found, err := filepath.Glob(filepath.Join("../../..", pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, page := range found {
+			text, err := os.ReadFile(page)
+			if err != nil {
+				t.Fatal(err)
+			}
+			pages[strings.TrimPrefix(filepath.ToSlash(page), "../../../")] = string(text)
+		}
+	}
+	return pages
+}
+
+func TestDocumentsNameCommandsAndFlagsThatExist(t *testing.T) {
+	tree := func() *cobra.Command { return root.Command(&cli.App{Flags: map[string]string{}}) }
+	named := 0
+	for page, text := range documents(t) {
+		for _, words := range commandLines(tree(), text) {
+			named++
+			if err := resolve(tree(), words); err != nil {
+				t.Errorf("%s: seatkeeper %s: %v", page, strings.Join(words, " "), err)
+			}
+		}
+	}
+	if named < 100 {
+		t.Errorf("%d command lines are named: the pattern misses them", named)
+	}
+}
+
+// A variable is asked for as a setting, or stands in the program or in what is deployed with it.
+func TestDocumentsNameVariablesThatExist(t *testing.T) {
+	there := map[string]bool{}
+	if _, err := config.Load("", func(name string) (string, bool) {
+		there[name] = true
+		return "", false
+	}, nil); err != nil {
+		t.Fatal(err)
+	}
+	variable := regexp.MustCompile(`\bSEATKEEPER_[A-Z_]*[A-Z]\b`)
+	for _, dir := range []string{"..", "../../../rpc/client", "../../../deploy"} {
+		err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
+			if err == nil && d.Name() == "testdata" {
+				return fs.SkipDir
+			}
+			if err != nil || d.IsDir() || strings.HasSuffix(name, "_test.go") || filepath.Ext(name) == ".md" {
+				return err
+			}
+			text, err := os.ReadFile(name)
+			for _, v := range variable.FindAllString(string(text), -1) {
+				there[v] = true
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, test := range []string{"../../../fsm/program_test.go", "../../../lease/property_test.go"} { // docs/testing.md names theirs
+		for _, v := range variable.FindAllString(string(readAll(t, test)), -1) {
+			there[v] = true
+		}
+	}
+	for page, text := range documents(t) {
+		for _, name := range variable.FindAllString(text, -1) {
+			if !there[name] {
+				t.Errorf("%s names %s, which nothing reads", page, name)
+			}
+		}
+	}
+}
+
+func readAll(t *testing.T, name string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}

@@ -1,0 +1,160 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const farmSeats = 5
+
+// farm is a cluster with farmSeats of solver, and the schedulers' files installed in a folder.
+// "solve COMMAND…" runs a command on a seat, and fails at once without one.
+type farm struct {
+	*story
+	dir      string
+	mirrored bool
+}
+
+// foreignSolve takes its seat from a foreign server, whose seats are files, and knows nothing of bookings.
+const foreignSolve = `for seat in 1 2 3 4 5; do
+	if (set -C; echo "$(id -un) $(uname -n) solver 1" >"$FARM/seats/$seat") 2>/dev/null; then
+		"$@"; status=$?
+		rm "$FARM/seats/$seat"
+		exit $status
+	fi
+done
+exit 75`
+
+// onBothFarms runs a test with the cluster's own seats, and with the mirrored ones of a foreign server.
+func onBothFarms(t *testing.T, test func(*testing.T, *farm)) {
+	for _, pool := range []string{"own", "mirrored"} {
+		t.Run(pool, func(t *testing.T) { test(t, startFarm(t, pool == "mirrored")) })
+	}
+}
+
+func startFarm(t *testing.T, mirrored bool) *farm {
+	features := []dev.SampleFeature{unshared("mesh", 1, lease.DefaultProfile)}
+	if !mirrored {
+		features = append(features, unshared("solver", farmSeats, lease.DefaultProfile))
+	}
+	f := &farm{dir: t.TempDir(), story: startStory(t, features...), mirrored: mirrored}
+	examples := os.DirFS("../../../deploy/examples")
+	moved := strings.NewReplacer("/usr/share/seatkeeper", f.dir, "/etc/seatkeeper-jobs.env", f.dir+"/settings")
+	if err := fs.WalkDir(examples, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		text, err := fs.ReadFile(examples, name)
+		f.put(name, moved.Replace(string(text)))
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	f.settings("")
+	f.standIn("logger", `echo "$@" >>"$FARM/syslog"`)
+	f.standIn("solve", `exec seatkeeper run solver -- "$@"`)
+	if mirrored {
+		f.standIn("solve", foreignSolve)
+		f.put("seats/total", fmt.Sprintln("total solver", farmSeats))
+		f.standIn("report", `cat "$FARM"/seats/* 2>/dev/null; exit 0`)
+		f.put("mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [%s/bin/report], format: list, key: %s, every: 1s}\n", f.dir, f.Vendor.SignerFile))
+		start(t, []string{"SEATKEEPER_ADDR=" + f.Address()}, "mirror", "--config", f.dir+"/mirror.yaml")
+	}
+	f.waitFree(t, farmSeats)
+	return f
+}
+
+// put writes a file that can be run.
+func (f *farm) put(name, text string) {
+	path := filepath.Join(f.dir, name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		f.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// standIn puts a shell script first in the PATH.
+func (f *farm) standIn(name, script string) {
+	f.put("bin/"+name, "#!/bin/sh\nFARM="+f.dir+"\n"+script+"\n")
+}
+
+// settings writes the settings of the schedulers' files; more overrides them.
+func (f *farm) settings(more string) {
+	f.put("settings", fmt.Sprintf("SEATKEEPER_ADDR=%s\nFEATURES='solver mesh'\nPATH='%s/bin:%s'\nGORACE='%s'\nWAIT=2m\n%s\n",
+		f.Address(), f.dir, os.Getenv("PATH"), os.Getenv("GORACE"), more))
+}
+
+// shell prepares a line for the shell of a user, in the farm's folder.
+func (f *farm) shell(ctx context.Context, line string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "sh", "-c", line)
+	cmd.Dir, cmd.WaitDelay = f.dir, patience
+	cmd.Env = append(dev.WithoutSettings(os.Environ()), "SEATKEEPER_ADDR="+f.Address(), "SLURM_CONF="+f.dir+"/slurm.conf",
+		"PATH="+f.dir+"/bin:"+os.Getenv("PATH")+":/usr/sbin")
+	return cmd
+}
+
+// sh runs a line, expects an exit code, and returns the output.
+func (f *farm) sh(t *testing.T, want int, line string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := f.shell(t.Context(), line)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if cmd.ProcessState.ExitCode() != want {
+		t.Fatalf("%s: %v, want exit code %d\n%s%s", line, err, want, out, &stderr)
+	}
+	return string(out)
+}
+
+// until runs a line until it succeeds.
+func (f *farm) until(t *testing.T, line string) {
+	t.Helper()
+	pace := time.NewTicker(200 * time.Millisecond) // each try starts processes
+	defer pace.Stop()
+	eventually(t, line, func() error {
+		if out, err := f.shell(t.Context(), line).CombinedOutput(); err != nil {
+			<-pace.C
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+}
+
+func (f *farm) waitFree(t *testing.T, want int) {
+	t.Helper()
+	eventually(t, fmt.Sprint(want, " free seats"), func() error {
+		if _, out, stderr := f.cli(t, "free", "solver"); out != fmt.Sprintln(want) {
+			return fmt.Errorf("free says %s%s", out, stderr)
+		}
+		return nil
+	})
+}
+
+// occupy has a person outside the scheduler take n seats of an idle farm, until leave is called.
+func (f *farm) occupy(t *testing.T, n int) (leave func()) {
+	t.Helper()
+	f.waitFree(t, farmSeats)
+	take, give := "seatkeeper checkout --user outsider --state outsider solver="+strconv.Itoa(n), "seatkeeper checkin --state outsider && rm -f outsider"
+	if f.mirrored {
+		each := fmt.Sprintf("for seat in $(seq %d); do ", n)
+		take, give = each+"echo outsider desk$seat solver 1 >seats/$seat; done", each+"rm seats/$seat; done"
+	}
+	f.sh(t, 0, take)
+	f.waitFree(t, farmSeats-n)
+	return func() { f.sh(t, 0, give) }
+}

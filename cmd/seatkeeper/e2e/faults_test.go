@@ -1,0 +1,265 @@
+//go:build linux
+
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
+)
+
+var doctorInFull = flag.Bool("doctor-in-full", false, "try doctor on every fault and every healthy site, not on the first few")
+
+const (
+	reloadNode  = "\nsystemctl reload seatkeeper"
+	restartNode = "\nsystemctl restart seatkeeper"
+	goodFiles   = "\ncp -a /root/good/* /etc/seatkeeper"
+	// doctorOnNode runs it on node 3, with that node's config.
+	doctorOnNode = `ssh node-3 "SEATKEEPER_TOKEN=$SEATKEEPER_TOKEN seatkeeper doctor -q --config ` + nodeConfig + `"`
+)
+
+// siteFault is a fault on real machines, as commands of the administrator's shell.
+type siteFault struct {
+	name        string
+	plant, mend string
+	doctor      string // if it is not seatkeeper doctor -q
+	finding     string // a pattern for the finding and its remedy
+	not         string // a pattern for advice that would mislead
+	alarm       string // in status
+}
+
+func addConfig(line string) string { return "echo '" + line + "' >>" + nodeConfig }
+
+// applyLines installs a licence with five seats of a feature for each text of further attributes.
+func applyLines(id, feature string, lines ...string) string {
+	document := "seatkeeper-license/1\nlicense: " + id + "\nvendor: " + dev.DevVendorName + "\ntenant: default\ncluster: any\nissued: 2020-01-01\n"
+	for i, line := range lines {
+		document += fmt.Sprintf("\nfeature: %s\nversion: 1.0\ncount: 5\nserial: %s-%d\n%s\n", feature, id, i, line)
+	}
+	return fmt.Sprintf("printf '%s' >%s.txt; seatkeeper license sign %[2]s.txt --key vendor.signer.key --out %[2]s.lic; seatkeeper license apply %[2]s.lic\n", document, id)
+}
+
+func dayFromNow(days int) string { return time.Now().UTC().AddDate(0, 0, days).Format(time.DateOnly) }
+
+// fourthNode starts one with the config of node 1, changed by a script of sed.
+func fourthNode(change string) string {
+	return `test -e pki/node-4.pem || seatkeeper tls cert create node-4 --dir pki --host node-4.example.com
+		sed '/^join/!s/node-1/node-4/g; ` + change + `' node-1.yaml >node-4.yaml
+		scp node-4.yaml node-4:` + nodeConfig + "; scp pki/ca.pem node-4:/etc/seatkeeper/ca.pem\n" + copyPair("pki/node-4", "node-4") + "\n" + on(restartNode, 4)
+}
+
+var removeFourthNode = on("systemctl stop seatkeeper; rm -r /var/lib/seatkeeper", 4) + `
+	id=$(seatkeeper operator raft list-peers | grep node-4.example | grep -oE 'node-.-[0-9a-f]{8}')
+	until seatkeeper operator raft remove-peer $id; do sleep 1; done`
+
+// siteFaults are planted one after the other. A fault without a mend is the last.
+var siteFaults = []siteFault{
+	{name: "rotation without chown", plant: `seatkeeper tls cert renew node-3 --dir pki
+		scp pki/node-3-key.pem node-3:/etc/seatkeeper/node-key.pem; scp pki/node-3.pem node-3:/etc/seatkeeper/node.pem;` + on(reloadNode, 3),
+		finding: `FAIL  tls/reload: node node-3.*permission denied.*chown`, alarm: "certificate on its disk", mend: on("chown seatkeeper: /etc/seatkeeper/*", 3)},
+	{name: "MTU hole", plant: on("ip link set eth0 gso_max_segs 1", 1, 2, 3) + "\nip link set node-3 mtu 1000",
+		finding: `FAIL  reach/mtu: small packets from node-1 reach node-3.*one MTU`, not: "firewall|hung", alarm: "(MTU)", mend: "ip link set node-3 mtu 1500"},
+	{name: "data directory gone", plant: on("mv /var/lib/seatkeeper /var/lib/moved", 3),
+		finding: `FAIL  disk/gone: node node-3.*move it back`, not: "broken disk", alarm: "data directory is gone", mend: on("mv /var/lib/moved /var/lib/seatkeeper", 3)},
+	{name: "half of the seats end", plant: applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)), doctor: doctorOnNode,
+		finding: `WARN  licence: 5 of 10 seats of mesh 1.0 end in . days.*ask the vendor`, mend: applyLines("L-3", "mesh", "expiry: never\nstart: "+dayFromNow(4))},
+	{name: "Raft port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7801", finding: `FAIL  api: \S+ is a Raft port.*7800`, not: "hung|tls"},
+
+	{name: "gossip port", doctor: "seatkeeper doctor -q --addr https://node-1.example.com:7802", finding: `FAIL  api: \S+ is a gossip port.*7800`, not: "hung|tls"},
+	{name: "plain text to TLS", doctor: "SEATKEEPER_CACERT= seatkeeper doctor -q --addr node-1.example.com:7800", finding: `FAIL  tls: .*speaks TLS.*https://`},
+	{name: "name that is not in the certificate", doctor: "seatkeeper doctor -q --addr https://10.9.0.1:7800", finding: `FAIL  tls/name: .*not for 10.9.0.1.*--host`},
+	{name: "another CA", doctor: "test -d other || seatkeeper tls ca create --dir other; seatkeeper doctor -q --cacert other/ca.pem", finding: `FAIL  tls/chain: .*not trusted.*SEATKEEPER_CACERT`},
+	{name: "no token", doctor: "SEATKEEPER_TOKEN= seatkeeper doctor -q", finding: `FAIL  token: .*SEATKEEPER_TOKEN`},
+	{name: "key of another pair", plant: "scp pki/node-1-key.pem node-3:/etc/seatkeeper/node-key.pem\n" + on("chown seatkeeper: /etc/seatkeeper/*", 3),
+		finding: `FAIL  tls/reload: node node-3.*does not match.*matching pair`, mend: on(goodFiles, 3)},
+	{name: "key that all may read", plant: on("chmod 644 /etc/seatkeeper/node-key.pem", 3), doctor: doctorOnNode, finding: `FAIL  tls/mode: .*chmod 600`, mend: on(goodFiles, 3)},
+	{name: "reload of a bad config", plant: on(addConfig("lgo: {}")+reloadNode, 3),
+		finding: `FAIL  config/reload: node node-3.*lgo.*config validate`, alarm: "config file has a mistake", mend: on(goodFiles+reloadNode, 3)},
+	{name: "trusted_keys missing", plant: on(editConfig("/trusted_keys/d")+reloadNode, 3),
+		finding: `FAIL  config/trusted_keys: .*none on node-3.*same trusted_keys`, alarm: "trusted_keys differ on node-3", mend: on(goodFiles+reloadNode, 3)},
+	{name: "no folder for backups", plant: on(addConfig("backups: {dir: /var/backups}")+restartNode, 3),
+		finding: `FAIL  backup: node node-3.*/var/backups.*create backups.dir`, alarm: "cannot write backups", mend: on("install -d -o seatkeeper /var/backups", 3)},
+	{name: "another gossip key", plant: on(editConfig("/^gossip/s|key: .*|key: $(head -c 32 /dev/urandom | base64)}|")+reloadNode, 3),
+		finding: `FAIL  gossip/key: .*on node-3.*same gossip.key`, mend: on(goodFiles+restartNode, 3)},
+	{name: "another raft.timeout", plant: on(editConfig("s/timeout: 1s/timeout: 900ms/")+restartNode, 3),
+		finding: `WARN  raft/timeout: .*900ms on node-3.*same raft.timeout`, mend: on(goodFiles+restartNode, 3)},
+	{name: "dead join address", plant: on(editConfig("/^join/s/node-3/node-5/")+restartNode, 3),
+		finding: `WARN  reach/join: .*node-5.*out of join`, mend: on(goodFiles+restartNode, 3)},
+	{name: "few open files", plant: on("ulimit -n 1024"+restartNode, 3), finding: `WARN  limits: node-3 may open 102.*LimitNOFILE`, mend: on(restartNode, 3)},
+	{name: "API on loopback", plant: on(editConfig("s/0.0.0.0:7800/127.0.0.1:7800/")+restartNode, 3), doctor: doctorOnNode,
+		finding: `FAIL  bind: bound to loopback only: node-3.*0.0.0.0`, mend: on(goodFiles+restartNode, 3)},
+	{name: "Raft blocked one way", plant: on("ip rule add to 10.9.0.3 dport 7801 prohibit", 2),
+		finding: `FAIL  reach/raft: node-2 does not reach node-3.*one direction is blocked`, mend: on("ip rule del to 10.9.0.3", 2)},
+	{name: "gossip under an old address", plant: on(editConfig("/^gossip/s/node-3.example.com/10.9.0.33/")+restartNode, 3),
+		finding: `FAIL  reach/moved: node-3 is at .*10.9.0.33`, not: "firewall", mend: on(goodFiles+restartNode, 3)},
+	{name: "node down", plant: on("systemctl power-cut", 3), finding: `FAIL  reach: node-3\S* is reached by nobody.*Start it`, mend: on(restartNode, 3)},
+	{name: "no majority", plant: on("systemctl power-cut", 2, 3), finding: `FAIL  quorum: no leader: 1 of 3.*start the missing`, mend: on(restartNode, 2, 3)},
+	{name: "disk nearly full", plant: on("mount -o remount,size=200m /var/lib; fallocate -l $(($(df --output=avail /var/lib | tail -1) - 10000))K /var/lib/other", 3),
+		finding: `FAIL  disk/space: node-3.*free space`, alarm: "nearly full", mend: on("rm /var/lib/other; mount -o remount,size=20g /var/lib", 3)},
+	{name: "no vote", plant: fourthNode(""), finding: `WARN  quorum/vote: node node-4.*bootstrap_expect.*restart it`, mend: removeFourthNode},
+	{name: "two nodes of one name", plant: fourthNode("s/^name: .*/name: node-3/"),
+		finding: `FAIL  cluster/name: two nodes are called node-3.*name of its own`, alarm: "two nodes are called", mend: removeFourthNode},
+	{name: "all seats taken", plant: "seatkeeper checkout cad -n 4 --user bob --host ws2", finding: `WARN  pool: cad.*all 5 seats.*seatkeeper leases`, mend: "seatkeeper kill --user bob"},
+	{name: "missed heartbeats", plant: applyLines("L-4", "brief", "expiry: never\nprofile: lifespan 1s grace 1s") + strings.Repeat("seatkeeper checkout brief --user eve --host laptop\n", 2),
+		finding: `WARN  clients: .*eve@laptop \(2\).*sleep`},
+}
+
+// newQuietSite has disks in memory, so that doctor finds nothing wrong with the machine that tests.
+func newQuietSite(t *testing.T, changes ...string) *site {
+	s := newSite(t)
+	s.sh(on("mount -t tmpfs -o size=20g disk /var/lib", 1, 2, 3, 4, 5))
+	s.install(changes...)
+	return s
+}
+
+const nothingFound = "0 failed, 0 warnings"
+
+func TestDoctorNamesTheFaultsOfASite(t *testing.T) {
+	s := newQuietSite(t)
+	s.healthy(3)
+	s.sh(on("cp -a /etc/seatkeeper /root/good", 3))
+	s.lead(1)
+	faults := siteFaults
+	if !*doctorInFull {
+		faults = faults[:5]
+	}
+	for _, f := range faults {
+		passed := t.Run(f.name, func(t *testing.T) {
+			here := *s
+			here.t = t
+			here.tryFault(f)
+		})
+		if !passed {
+			return // it may not be mended
+		}
+	}
+}
+
+func (s *site) tryFault(f siteFault) {
+	s.sh(f.plant)
+	eventually(s.t, "doctor to name it", func() error {
+		out, _ := s.try(cmp.Or(f.doctor, "seatkeeper doctor -q"))
+		s.t.Log(out)
+		out = strings.ReplaceAll(out, "\n      do:", " do:")
+		if !regexp.MustCompile(f.finding).MatchString(out) || f.not != "" && regexp.MustCompile(f.not).MatchString(out) {
+			return fmt.Errorf("want %s and not %q", f.finding, f.not)
+		}
+		return nil
+	})
+	if f.alarm != "" {
+		s.until("seatkeeper status | grep -m1 -F '"+f.alarm+"'", "alarm: ", 1)
+	}
+	if f.mend != "" {
+		s.sh(f.mend)
+		s.until("seatkeeper doctor -q", nothingFound, 1)
+	}
+}
+
+func TestDoctorFindsNothingOnHealthySites(t *testing.T) {
+	const lastLine = "acl: {required: true}"
+	sites := []struct {
+		name    string
+		nodes   int
+		changes []string // of the installation
+		past    func(*site)
+	}{
+		{name: "as installed", nodes: 3},
+		{name: "one node", nodes: 1, changes: alone},
+		{name: "plain text", nodes: 3, changes: []string{"tls: {", "insecure: true\n#", "https://", "", "export SEATKEEPER_CACERT", "#"}},
+		{name: "backups and a hook", nodes: 3, changes: []string{lastLine, lastLine + "\nbackups: {dir: /var/cache/seatkeeper}\nnotify: {command: [cat]}"}},
+		{name: "grown to five", nodes: 5, past: func(s *site) {
+			s.sh(on(editConfig("s/expect: 3/expect: 5/"), 1))
+			s.setUp(4)
+			s.setUp(5)
+		}},
+		{name: "after a power cut", nodes: 3, past: func(s *site) { s.sh(on("systemctl power-cut", 1, 2, 3) + "\n" + on("systemctl boot", 1, 2, 3)) }},
+		{name: "after a rotation", nodes: 3, past: func(s *site) {
+			s.sh("seatkeeper tls cert renew node-2 --dir pki\n" + copyPair("pki/node-2", "node-2") + "\n" + on(reloadNode, 2))
+		}},
+		{name: "a small MTU everywhere", nodes: 3, past: func(s *site) {
+			s.sh(on("ip link set eth0 mtu 1280 gso_max_segs 1", 1, 2, 3) + "\nfor i in 1 2 3; do ip link set node-$i mtu 1280; done")
+		}},
+		{name: "renewed licences", nodes: 3, past: func(s *site) {
+			s.sh(applyLines("L-2", "mesh", "expiry: "+dayFromNow(-365), "start: "+dayFromNow(-364)+"\nexpiry: "+dayFromNow(3), "expiry: never\nstart: "+dayFromNow(4)))
+			s.sh(applyLines("L-3", "solver", "expiry: "+dayFromNow(3), "expiry: never\nstart: "+dayFromNow(-10)))
+		}},
+		{name: "a program that crashed", nodes: 3, past: func(s *site) {
+			s.sh(applyLines("L-2", "brief", "expiry: never\nprofile: lifespan 1s grace 1s") + "seatkeeper checkout brief --user eve --host laptop")
+			s.until("seatkeeper leases", " eve ", 0)
+		}},
+	}
+	if t.Parallel(); !*doctorInFull {
+		sites = sites[:1]
+	}
+	for _, c := range sites {
+		t.Run(c.name, func(t *testing.T) {
+			s := newQuietSite(t, c.changes...)
+			if c.past != nil {
+				s.healthy(3)
+				c.past(s)
+			}
+			s.healthy(c.nodes)
+			// Four at once, one of which knows a node by two addresses. A busy machine may make a node
+			// lag or miss a probe, so the log has each look.
+			doctors := strings.Repeat("seatkeeper doctor -q & ", 3) + strings.Replace(doctorOnNode, "node-3", "node-1", 1) + " & wait"
+			if c.nodes == 1 {
+				s.sh("SEATKEEPER_ADDR=${SEATKEEPER_ADDR%%,*}")
+			}
+			clean := regexp.MustCompile(fmt.Sprintf(`^(%s, \d+ ok; %d nodes answered\n){4}$`, nothingFound, c.nodes))
+			eventually(t, "four clean reports", func() error {
+				out := s.sh(doctors)
+				if t.Log(out); !clean.MatchString(out) {
+					return fmt.Errorf("want %s", clean)
+				}
+				return nil
+			})
+		})
+	}
+}
+
+// Ports that are not the usual ones are known by what they answer.
+func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
+	if err == nil {
+		err = d.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Stop()
+	for address, want := range map[string]string{d.Nodes[0].Raft: "is a Raft port", "https://" + d.Nodes[0].API: "speaks plain text, and was asked by https"} {
+		eventually(t, want, func() error {
+			if _, r := runDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
+				return fmt.Errorf("it says %s", r)
+			}
+			return nil
+		})
+	}
+}
+
+func TestANoticeOutlivesItsLeaderAndItsCause(t *testing.T) {
+	s := newQuietSite(t)
+	s.healthy(3)
+	s.sh("mkdir -m 777 /mnt/hook; install -m 666 /dev/null /mnt/hook/tried\n" +
+		on(addConfig(`notify: {command: "tee -a /mnt/hook/tried /mnt/hook/up/got"}`)+reloadNode, 1, 2, 3))
+	s.lead(1)
+	s.sh(applyLines("L-2", "mesh", "expiry: never", "expiry: "+dayFromNow(3)))
+	s.until("seatkeeper status | grep -m1 'notices are not delivered'", "alarm", 1)
+	s.sh("seatkeeper license remove L-2\n" + on("systemctl power-cut", 1) + "\nmkdir -m 777 /mnt/hook/up")
+	s.until("grep -m1 licence_ends /mnt/hook/up/got", "5 of 10 seats of mesh", 1)
+	var notice notify.Notice
+	if out := s.sh("grep licence_ends /mnt/hook/tried | sort -u"); json.Unmarshal([]byte(out), &notice) != nil || notice.ID == "" {
+		t.Errorf("the tries are not of one notice:\n%s", out)
+	}
+	s.until(on("seatkeeper config test-notify "+nodeConfig, 2)+"\ncat /mnt/hook/up/got", "a test notice from node node-2", 1)
+}

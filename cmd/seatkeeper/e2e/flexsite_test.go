@@ -1,0 +1,146 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/consumer"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// says runs a command and wants its exit code and these pieces in what it prints.
+func (s *story) says(t *testing.T, line string, wantCode int, pieces ...string) string {
+	t.Helper()
+	code, out, stderr := s.cli(t, strings.Fields(line)...)
+	for _, piece := range append(pieces, "") {
+		if code != wantCode || !strings.Contains(out+stderr, piece) {
+			t.Fatalf("%s: exit %d, want %d and %q in\n%s%s", line, code, wantCode, piece, out, stderr)
+		}
+	}
+	return out
+}
+
+// A site takes over its files and keeps its monitoring, also while nodes are down.
+func TestASiteKeepsItsFlexNetFilesAndTools(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startStory(t, unshared("units", 100, lease.DefaultProfile))
+	installRich(t, s)
+	s.apply(t, s.sign(t, "tokens", "feature: ansa\nversion: 9\ncount: uncounted\ntokens: 30 of units\nexpiry: never\nserial: t1\n"))
+	t.Run("files", func(t *testing.T) { flexNetFiles(t, s) })
+	t.Run("monitoring", func(t *testing.T) { flexNetMonitoring(t, s) })
+	t.Run("search path", func(t *testing.T) { flexNetSearchPath(t, s) })
+	t.Run("nodes down", func(t *testing.T) { flexNetWithNodesDown(t, s) })
+}
+
+func flexNetFiles(t *testing.T, s *story) {
+	line := "INCREMENT A/B:c " + s.Vendor.Name + " 1.0 permanent "
+	file := write(t, "site.dat", line+"1\n"+line+"5\n asset_info=7\n")
+	options := write(t, "site.opt", "GROUPCASEINSENSITIVE ON\nEXCLUDE A/B:c:asset_info=7 USER Eve\nMAX 2 A/B:c USER ALL_USERS\nGROUP g x\n")
+	s.says(t, "license import --strict --id site --options "+options+" --out "+file+".txt "+file, 0)
+	s.apply(t, s.signed(t, file+".txt"))
+	s.says(t, "policy apply --from-options "+options, 0, "of vendor "+s.Vendor.Name)
+
+	other := write(t, "other.opt", "INCLUDEALL USER nobody\nTIMEOUT f1 900\n")
+	s.says(t, "policy apply --from-options "+other, 78, "--vendor NAME")
+	s.says(t, "policy apply --vendor other --from-options "+other, 0)
+	s.says(t, "policy check --vendor other --from-options "+write(t, "none.opt", "#"), 0, "would remove: user nobody")
+	s.says(t, "policy apply "+write(t, "shown.yaml", s.says(t, "policy show", 0)), 0)
+
+	s.says(t, "checkout A/B:c --user eve", 0)
+	s.says(t, "checkout A/B:c:1.0 --user eve", 75)
+	s.says(t, "checkout A/B:c -n 2 --user ann", 0)
+	s.says(t, "checkout A/B:c --user ann", 75)
+}
+
+func flexNetMonitoring(t *testing.T, s *story) {
+	s.says(t, "checkout ansa:7.1 --user müller --host cn01 --display :0", 0)
+	s.says(t, "checkout ansa --user tina --host cn02", 0)
+	out := s.says(t, "lmutil lmstat -a -i", 0, "m_ller cn01 :0 (v7.1) ", "m_ller cn01 :0 units:ansa (v", "relic:  (Error: 4 licenses, unsupported", "\nNOTE:")
+	usage, _, _ := strings.Cut(out, "NOTE:")
+	if _, err := consumer.Read(usage); err != nil {
+		t.Error(err)
+	}
+	for _, c := range []struct{ who, script, want string }{
+		{"a load sensor adds up user lines", `awk '/^Users of/ {on = $3 == "units:"} on && /, start / {n += / licenses$/ ? $(NF-1) : 1} END {print n}'`, "60"},
+		{"a graph subtracts reservations", `awk '/^Users of units/ {n = $11} /RESERVATION/ {n -= $1} END {print n}'`, "60"},
+		{"a script reads users up to a blank line", `sed -n '/^  "units"/,$p' | sed '1,3d;/^$/,$d' | awk '{print $1}' | sort | xargs`, "m_ller tina"},
+		{"a check alarms at full pools", `awk '/Total of/ && $11 >= $6 {print $3}'`, ""},
+		{"a logger keys lines by handle", `sed -n 's/.* \([0-9]*\)), start.*/\1/p' | sort | uniq -d`, ""},
+		{"Perl splits the header at single blanks", `perl -ne 'print join "/", (split /\s/)[12, 6] if /^Users of units/'`, "60/100"},
+		{"Perl finds what tokens pay for", `perl -lane '$n{$F[3]} += $F[11] if $F[7] eq "start"; END {print $n{"units:ansa"}}'`, "60"},
+		{"Perl reads paragraphs", `perl -00 -ne '$n += () = /\nUsers of|\nLicense server status/g; END {print $n}'`, "0"},
+		{"Perl counts servers above the vendors", `perl -ne 'last if /^Vendor/; $n++ if /: license server UP/; END {print $n}'`, "3"},
+		{"Python wants ASCII names and long handles", `python3 -c 'import re, sys
+print(*sorted(re.findall(r"(?am)^ +(\w+) cn\d+ \S+ \(v[\d.]+\) \(\S+/\d+ \d{3,}\), start \w+ \d+/\d+ \d+:\d\d$", sys.stdin.read())))'`, "m_ller tina"},
+		{"Python looks up the pools of -a in the table of -i", `python3 -c 'import sys
+usage, table = ([line.split() for line in part.splitlines()] for part in sys.stdin.read().split("NOTE:"))
+seats = {(w[0], "v" + w[1] + ","): w[2] for w in table if len(w) == 5}
+print({w[0][1:-1]: seats[w[0][1:-1], w[1]] for w in usage if len(w) == 6 and w[2] == "vendor:"}["units"])'`, "100"},
+	} {
+		script := exec.Command("sh", "-c", c.script)
+		script.Stdin = strings.NewReader(out)
+		if got, err := script.CombinedOutput(); err != nil || strings.TrimSpace(string(got)) != c.want {
+			t.Errorf("%s: %q (%v), want %q of\n%s", c.who, got, err, c.want, out)
+		}
+	}
+	if totals := s.says(t, "lmutil lmstat -f units --no-user-info", 0, "60 licenses in use"); strings.Contains(totals, "tina") {
+		t.Error(totals)
+	}
+	s.says(t, "lmutil lmdiag units -n", 0, "\nThis license can be checked out\n")
+	s.says(t, "lmutil lmremove units m_ller cn01 :0", 0, "ansa: removed m_ller")
+	s.says(t, "lmutil lmremove -h units node-1 1 "+regexp.MustCompile(`tina .* units:ansa .* (\d+)\)`).FindStringSubmatch(out)[1], 0, "ansa: removed tina")
+
+	stale := s.sign(t, "tokens", "feature: old\nversion: 1\ncount: 1\nexpiry: never\nserial: t1\n")
+	s.says(t, "lmutil lmreread -c "+stale, 256-13, "license apply")
+	s.says(t, "lmutil lmreread -c "+write(t, "net.lic", "SERVER "+strings.Replace(s.Nodes[0].API, ":", " ANY ", 1)), 0, "license import")
+	s.pool(t, "ansa")
+}
+
+func flexNetSearchPath(t *testing.T, s *story) {
+	second := startOneNode(t).Addresses[0]
+	path := second + ":/no/such.lic:" + strings.ReplaceAll(flexList(s), ",", ":")
+	out := s.says(t, "lmutil lmstat -a -c "+path, 0, "Users of cad:", "Users of units:", "(-1,359)\nLicense path: /no/such.lic")
+	if strings.Count(out, "License server status:") != 2 {
+		t.Errorf("want one report for each cluster:\n%s", out)
+	}
+	s.says(t, "lmutil lmstat -f units -c "+path, 0)
+	s.says(t, "lmutil lmstat -c /no/such.lic", 255)
+
+	s.says(t, "checkout cad --addr "+second, 0)
+	s.says(t, "lmutil lmremove -h cad elsewhere 1 101 -c "+path, 256-41)
+}
+
+func flexNetWithNodesDown(t *testing.T, s *story) {
+	servers := regexp.MustCompile(`License server status: .*\n`).FindString(s.says(t, "lmutil lmstat", 0))
+	for _, n := range s.Nodes {
+		n.Kill()
+	}
+	for _, n := range s.Nodes[:2] {
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, "the same servers, from nodes that have not met the third since they started", func() error {
+		_, out, _ := s.cli(t, "lmutil", "lmstat")
+		if !strings.Contains(out, servers) || !strings.Contains(out, "MASTER") {
+			return fmt.Errorf("want %s%s", servers, out)
+		}
+		return nil
+	})
+	if s.leader(t) == s.Nodes[0] {
+		s.Nodes[1].Kill()
+	} else {
+		s.Nodes[0].Kill()
+	}
+	s.says(t, "lmutil lmstat -a", 256-97, servers)
+	began := time.Now()
+	s.says(t, "lmutil lmstat -i", 0, "\nunits ")
+	t.Logf("lmstat -i without a leader took %v", time.Since(began))
+}

@@ -1,0 +1,110 @@
+//go:build linux
+
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/kubetest"
+)
+
+var (
+	gatePods   = flag.Int("pods", 150, "pods that pass the gate")
+	kubernetes = flag.String("kubernetes", "", "folder with kube-apiserver and etcd, in place of the fake")
+)
+
+// The pool is a mirrored one: of 23 foreign seats, outsiders have three.
+func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
+	inFull(t)
+	const seats, killEvery, seed = 20, 20, 1
+	_, ready := startDevProcess(t)
+	foreign, outsiders := lmstatFile{t, write(t, "lmstat.txt", ""), seats + 3}, []string{"ann ws1", "bob ws2", "eve ws3"}
+	foreign.list(outsiders...)
+	foreign.startMirror(ready)
+	foreign.awaitInUse(ready, 3)
+	kube, flags := kubetest.Start(t, *kubernetes)
+	changes := kube.Watch(10 * *gatePods)
+	flags = append([]string{"gate", "kubernetes", "--name", "test", "--addr", strings.Join(ready.Addresses, ",")}, flags...)
+	gate := start(t, nil, flags...)
+	for i := range *gatePods {
+		kube.Create(fmt.Sprintf("job-%04d", i), "flow=1")
+	}
+
+	var running []kubetest.Pod // by the order of the server's events
+	ungated := 0
+	awaitRunning := func(ended int) {
+		for ungated < min(ended+seats, *gatePods) || len(running) > ungated-ended {
+			select {
+			case p := <-changes:
+				if i := slices.IndexFunc(running, func(q kubetest.Pod) bool { return q.Metadata.Name == p.Metadata.Name }); i >= 0 && !p.MayRun() {
+					running = slices.Delete(running, i, i+1)
+				} else if i < 0 && p.MayRun() {
+					running, ungated = append(running, p), ungated+1
+				}
+				if len(running) > seats {
+					t.Fatalf("%d pods are ungated", len(running))
+				}
+			case <-time.After(patience):
+				t.Fatalf("%d pods run after %d have ended: %s", len(running), ended, gate.stderr.String())
+			}
+		}
+	}
+	awaitRunning(0)
+	runAt(ready, t, cli.ExitNoSeat, "run", "flow", "--", "true")
+	inPod := start(t, []string{"SEATKEEPER_BOOKING=" + running[0].Metadata.Annotations["seatkeeper.dev/booking"]}, "run", "flow", "--addr", ready.Addresses[0], "--", "true")
+	if inPod.exitCode() != 0 {
+		t.Error("a program in the pod: ", inPod.stderr.String())
+	}
+
+	random := rand.New(rand.NewPCG(seed, 0))
+	var gap time.Duration
+	gaps := map[bool][]time.Duration{}
+	for ended := 1; ended <= *gatePods; ended++ {
+		holders := slices.Clone(outsiders)
+		for _, p := range running[1:] {
+			holders = append(holders, "root "+p.Metadata.Name)
+		}
+		foreign.list(holders...)
+		since := time.Now()
+		if name := running[0].Metadata.Name; ended%3 == 2 {
+			kube.Delete(name)
+		} else {
+			kube.Finish(name, []string{"Succeeded", "Failed"}[ended%3])
+		}
+		killed := ended%killEvery == 0
+		if killed {
+			<-time.After(time.Duration(random.Int64N(int64(gap)))) // at some step of the handover
+			gate.signal(os.Kill)
+			gate = start(t, nil, flags...)
+		}
+		awaitRunning(ended)
+		gap = time.Since(since)
+		gaps[killed] = append(gaps[killed], gap)
+	}
+	for killed, list := range gaps {
+		slices.Sort(list)
+		t.Logf("seed %d, %d pods, gate killed %v; between two users of a seat: median %v, longest %v", seed, len(list), killed, list[len(list)/2], list[len(list)-1])
+	}
+	runAt(ready, t, 0, "run", "flow", "-n", fmt.Sprint(seats), "--wait", patience.String(), "--", "true") // nothing is kept
+	foreign.awaitInUse(ready, 3)
+}
+
+func TestTheGateSaysWhyItDoesNotStart(t *testing.T) {
+	inFull(t)
+	_, ready := startDevProcess(t)
+	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer refusing.Close()
+	runAt(ready, t, cli.ExitUsage, "gate", "kubernetes", "--server", refusing.URL)
+	runAt(ready, t, cli.ExitConfig, "gate", "kubernetes", "--server", refusing.URL, "--name", "test", "--server-cacert", write(t, "ca", "text"))
+	runAt(ready, t, cli.ExitNotAllowed, "gate", "kubernetes", "--server", refusing.URL, "--name", "test")
+}

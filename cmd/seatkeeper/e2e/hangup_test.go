@@ -1,0 +1,187 @@
+//go:build linux
+
+package e2e
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+// A server that is told to reload while it starts must not end by it. Its config is a pipe
+// here: who can write to it knows that the server has begun, and has read nothing yet.
+func TestAServerThatStartsOutlivesHangups(t *testing.T) {
+	t.Parallel()
+	config := filepath.Join(t.TempDir(), "pipe.yaml")
+	if err := syscall.Mkfifo(config, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := start(t, nil, "server", "--config", config)
+	var pipe *os.File
+	eventually(t, "the server to read its config", func() (err error) {
+		select {
+		case <-p.exited:
+			t.Fatalf("it has ended: %v %s", p.cmd.ProcessState, p.stderr.String())
+		default:
+		}
+		pipe, err = os.OpenFile(config, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		return err
+	})
+	for range 100 {
+		p.signal(syscall.SIGHUP)
+	}
+	fmt.Fprintln(pipe, "no_such_key: 1")
+	pipe.Close()
+	if code := p.exitCode(); code != cli.ExitConfig {
+		t.Errorf("it ends with %d (%v), want %d for its config: %s", code, p.cmd.ProcessState, cli.ExitConfig, p.stderr.String())
+	}
+}
+
+// Who starts a server may have it ignore hangups (nohup): then none ends it, however early
+// it comes.
+func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
+	t.Parallel()
+	config := write(t, "wrong.yaml", "no_such_key: 1\n")
+	sent, servers := 0, 20
+	if testing.Short() { // make stories tries all
+		servers = 5
+	}
+	for range servers {
+		cmd := exec.Command("sh", "-c", `trap "" HUP; echo; exec "$0" server --config "$1"`, programUnderTest(t), config)
+		cmd.Env = dev.WithoutSettings(os.Environ())
+		out, err := cmd.StdoutPipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := out.Read(make([]byte, 1)); err != nil { // now they are ignored
+			t.Fatal(err)
+		}
+		ended := make(chan error, 1)
+		go func() { ended <- cmd.Wait() }()
+		tick := time.NewTicker(100 * time.Microsecond)
+		for alive := true; alive; {
+			select {
+			case <-ended:
+				alive = false
+			case <-tick.C:
+				_ = cmd.Process.Signal(syscall.SIGHUP)
+				sent++
+			}
+		}
+		tick.Stop()
+		if code := cmd.ProcessState.ExitCode(); code != cli.ExitConfig {
+			t.Fatalf("after %d hangups it ends with %v, want %d for its config", sent, cmd.ProcessState, cli.ExitConfig)
+		}
+	}
+	if sent < 5*servers {
+		t.Errorf("only %d hangups were sent", sent)
+	}
+}
+
+// readiness is where a process tells that it is ready, as systemd listens.
+func readiness(t *testing.T) (socket string, ready func() error) {
+	t.Helper()
+	socket = filepath.Join(t.TempDir(), "notify")
+	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Net: "unixgram", Name: socket})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return socket, func() error {
+		told := make([]byte, 64)
+		if err := l.SetReadDeadline(time.Now().Add(patience)); err != nil {
+			return err
+		}
+		n, err := l.Read(told)
+		if err == nil && string(told[:n]) != "READY=1" {
+			err = fmt.Errorf("told %q", told[:n])
+		}
+		return err
+	}
+}
+
+// systemd sends no reload before a service has said that it is ready; from then on each counts.
+func TestServerAndAgentSayWhenTheyAreReadyAndReloadFromThenOn(t *testing.T) {
+	t.Parallel()
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, args := range map[string][]string{
+		"server": {"server", "--config", d.Nodes[0].Config},
+		"agent":  {"agent", "--addr", d.Nodes[0].API, "--socket", filepath.Join(t.TempDir(), "s"), "--state-dir", filepath.Join(t.TempDir(), "state")},
+	} {
+		socket, ready := readiness(t)
+		p := start(t, []string{"NOTIFY_SOCKET=" + socket}, args...)
+		if err := ready(); err != nil {
+			t.Fatalf("%s: %v: %s", name, err, p.stderr.String())
+		}
+		p.signal(syscall.SIGHUP)
+		eventually(t, name+" to reload", func() error {
+			if !strings.Contains(p.stderr.String(), "config reloaded") {
+				return errors.New(p.stderr.String())
+			}
+			return nil
+		})
+		p.signal(syscall.SIGTERM)
+		if code := p.exitCode(); code != cli.ExitOK {
+			t.Errorf("%s ends with %d", name, code)
+		}
+	}
+}
+
+func TestReloadTakesOtherCertificateFilesAndNamesWhatWaitsForARestart(t *testing.T) {
+	t.Parallel()
+	dir, port := t.TempDir(), takePorts(t)
+	for _, args := range [][]string{{"ca", "create"}, {"cert", "create", "old", "--host", "127.0.0.1"}, {"cert", "create", "new", "--host", "127.0.0.1"}} {
+		if code, _, stderr := run(t, nil, append(append([]string{"tls"}, args...), "--dir", dir)...); code != cli.ExitOK {
+			t.Fatal(stderr)
+		}
+	}
+	config := func(pair string, connections int) string {
+		return fmt.Sprintf("name: n1\ndata_dir: %[1]s/data\napi: {bind: 127.0.0.1:%[2]d}\nraft: {bind: 127.0.0.1:%[3]d}\ngossip: {bind: 127.0.0.1:%[4]d}\n"+
+			"tls: {cert: %[1]s/%[5]s.pem, key: %[1]s/%[5]s-key.pem, ca: %[1]s/ca.pem}\nlimits: {connections: %[6]d}\n", dir, port, port+1, port+2, pair, connections)
+	}
+	file := write(t, "node.yaml", config("old", 100))
+	socket, ready := readiness(t)
+	p := start(t, []string{"NOTIFY_SOCKET=" + socket}, "server", "--config", file)
+	if err := ready(); err != nil {
+		t.Fatalf("%v: %s", err, p.stderr.String())
+	}
+	if err := os.WriteFile(file, []byte(config("new", 200)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.signal(syscall.SIGHUP)
+	eventually(t, "the server to reload", func() error {
+		if log := p.stderr.String(); !strings.Contains(log, "config reloaded") {
+			return errors.New(log)
+		}
+		return nil
+	})
+	if log := p.stderr.String(); !strings.Contains(log, "restart this node: keys=limits.connections\n") {
+		t.Errorf("it does not name what waits, and that alone: %s", log)
+	}
+	conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port), &tls.Config{InsecureSkipVerify: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if shown, want := conn.ConnectionState().PeerCertificates[0], certs.ReadCertificates(dir + "/new.pem")[0]; !shown.Equal(want) {
+		t.Errorf("it shows the certificate of %s", shown.Subject)
+	}
+}

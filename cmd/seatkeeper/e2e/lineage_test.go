@@ -1,0 +1,193 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/goccy/go-yaml"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// configure changes the config file of a node for its next start.
+func configure(n *dev.Node, t *testing.T, change func(*config.Config)) {
+	t.Helper()
+	l, err := config.Load(n.Config, noEnv, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	change(&l.Config)
+	text, err := yaml.Marshal(l.Config)
+	if err == nil {
+		err = os.WriteFile(n.Config, text, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// supervise starts a node again a second after each end, as systemd does, but for the exit
+// codes that the unit excepts. It returns the last one.
+func supervise(n *dev.Node, stop <-chan struct{}) (code int, err error) {
+	for {
+		if err := n.Start(); err != nil {
+			return 0, err
+		}
+		<-n.Exited
+		switch code := n.Cmd.ProcessState.ExitCode(); {
+		case code == cli.ExitOK, code == cli.ExitUsage, code == cli.ExitConfig:
+			return code, nil
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-stop:
+			return 0, errors.New("it is still started again and again")
+		}
+	}
+}
+
+// After a recovery on one node the others come back with their old data. Together they are a
+// majority of the cluster that was, and nothing in their config leads to the recovered one.
+func TestOldNodesComeBackAfterARecoveryAndGiveNothing(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	const total = 10
+	s := startStory(t, unshared("cad", total, storyProfile))
+	for _, n := range s.Nodes {
+		n.Kill()
+	}
+	old, left := s.Nodes[:2], s.Nodes[2]
+	for _, n := range s.Nodes {
+		configure(n, t, func(c *config.Config) { c.Join = []string{old[0].Gossip, old[1].Gossip} })
+	}
+	if code, _, stderr := recoverNode(t, left, "--yes", "--fence", "1s"); code != cli.ExitOK {
+		t.Fatalf("recover: %d %s", code, stderr)
+	}
+	if err := left.Start(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the recovered node leads", func() error { // or the others would go on without it
+		if code, _, stderr := run(t, nil, "status", "--addr", left.API); code != cli.ExitOK {
+			return errors.New(stderr)
+		}
+		return nil
+	})
+	grants := func(n *dev.Node, user string) bool { // all seats, asked for once
+		web := s.newWeb(t, user, nil)
+		body, err := protojson.Marshal(web.checkoutRequest(&pb.Item{Feature: "cad", Count: total}))
+		if err != nil {
+			t.Error(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var got pb.CheckoutResponse
+		r, err := post(ctx, web.http, n.API, "/v1/checkout", string(body), &got)
+		return err == nil && r == nil && len(got.Leases) > 0
+	}
+
+	stop := make(chan struct{})
+	var ends, clients sync.WaitGroup
+	for _, n := range old {
+		ends.Go(func() {
+			if code, err := supervise(n, stop); code != cli.ExitConfig || err != nil {
+				t.Errorf("%s ends with %d, %v", n.Name, code, err)
+			}
+		})
+	}
+	ended := make(chan struct{})
+	clients.Go(func() {
+		for i := 0; !dev.IsClosed(ended); i++ {
+			if grants(old[i%len(old)], fmt.Sprintf("old%d", i)) {
+				t.Errorf("the old nodes grant %d seats beside the recovered cluster", total)
+				return
+			}
+		}
+	})
+	time.AfterFunc(patience, func() { close(stop) })
+	ends.Wait()
+	close(ended)
+	clients.Wait()
+
+	eventually(t, "the recovered cluster gives all seats", func() error {
+		if !grants(left, "new") {
+			return errors.New("none")
+		}
+		return nil
+	})
+	for _, n := range old {
+		endsForGood(n, t, "recovered without this node")
+	}
+}
+
+// A new cluster on the same machines takes over from a lost one by its backup. On one of them
+// somebody puts the old data back, and nothing in its config leads to the others.
+func TestOldDataComeBackAfterATakeoverAndAreRefused(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startStory(t, unshared("cad", 1, storyProfile))
+	backup := filepath.Join(s.Dir, "cluster.snap")
+	must := func(args ...string) {
+		t.Helper()
+		eventually(t, args[0]+" "+args[1], func() error {
+			if code, _, stderr := s.cli(t, args...); code != cli.ExitOK {
+				return errors.New(stderr)
+			}
+			return nil
+		})
+	}
+	program := s.startProgram(t)
+	must("snapshot", "save", backup)
+	program.provesAgain(t)
+	for _, n := range s.Nodes {
+		n.Kill()
+		if err := os.Rename(n.Dir, n.Dir+".old"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Start(); err != nil {
+		t.Fatal(err)
+	}
+	must("snapshot", "restore", backup, "--yes", "--force-cluster-id")
+	program.provesAgain(t)
+
+	old := s.Nodes[0]
+	old.Kill()
+	if err := errors.Join(os.RemoveAll(old.Dir), os.Rename(old.Dir+".old", old.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	configure(old, t, func(c *config.Config) { c.Join = []string{old.Gossip} })
+	for range 2 {
+		endsForGood(old, t, "restored in its place")
+	}
+}
+
+// endsForGood starts a node, which must end with one line that says what to do, and so that its
+// supervisor leaves it alone.
+func endsForGood(n *dev.Node, t *testing.T, why string) {
+	t.Helper()
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-n.Exited:
+	case <-time.After(patience):
+		t.Fatalf("%s runs on", n.Name)
+	}
+	code, last := n.Cmd.ProcessState.ExitCode(), n.LastLog()
+	if code != cli.ExitConfig || !strings.Contains(last, why) || !strings.Contains(last, "move "+n.Dir+" away and start with an empty one") {
+		t.Errorf("%s ends with %d: %s", n.Name, code, last)
+	}
+}

@@ -1,0 +1,297 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// newNode is a machine that the cluster does not know yet: a config with a name and
+// addresses of its own and an empty data directory.
+func (s *story) newNode(t *testing.T, name string) *dev.Node {
+	t.Helper()
+	address := func(p int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)) }
+	p, old := takePorts(t), s.Nodes[0]
+	n := &dev.Node{Name: name, API: address(p), Raft: address(p + 1), Gossip: address(p + 2),
+		Dir: filepath.Join(s.Dir, name), Config: filepath.Join(s.Dir, name+".yaml"), Binary: old.Binary}
+	var kept [2]string
+	for i, file := range []string{"cluster.name", "gossip.key"} {
+		data, err := os.ReadFile(filepath.Join(s.Dir, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		kept[i] = strings.TrimSpace(string(data))
+	}
+	if err := s.WriteNodeConfig(n, kept[0], kept[1]); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	s.Nodes = append(s.Nodes, n)
+	return n
+}
+
+// autopilot is what autopilot state says.
+func (s *story) autopilot(t *testing.T) *pb.AutopilotStateResponse {
+	t.Helper()
+	code, stdout, stderr := s.cli(t, "operator", "autopilot", "state", "-o", "json")
+	if code != cli.ExitOK {
+		t.Fatalf("autopilot state: %d, %s", code, stderr)
+	}
+	var state pb.AutopilotStateResponse
+	mustJSON(t, stdout, &state)
+	return &state
+}
+
+// idOf is the server id of the member with this name that is as dead or alive as asked.
+func idOf(state *pb.AutopilotStateResponse, name string) string {
+	for _, x := range state.Servers {
+		if x.Name == name {
+			return x.Id
+		}
+	}
+	return ""
+}
+
+// A node is lost while clients work, shows in autopilot state, and a new machine takes its
+// place with one command. Nobody loses a seat, and no more are given than there are.
+// When all three are replaced, a licence that is bound to the cluster still serves.
+func TestLostNodeIsReplacedUnderClients(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	const total = 4
+	s := startStory(t, unshared("cad", total, patientProfile))
+	_, holder := s.sdk(t, "holder", nil, client.SessionConfig{})
+	held := take(t, holder, "cad", 1)
+	program := s.startProgram(t)
+	most := s.mostInUse(t)
+	var workers sync.WaitGroup
+	ended := make(chan struct{})
+	known := *s.Cluster // to scripts: they are told of no new node
+	known.Nodes = slices.Clone(s.Nodes)
+	for i := range 3 { // they go through seats for as long as this takes
+		web := s.newWeb(t, fmt.Sprintf("worker%d", i), nil)
+		web.s = &story{Cluster: &known, t: t}
+		workers.Go(func() {
+			for !dev.IsClosed(ended) {
+				var got pb.CheckoutResponse
+				if r, err := web.call(t.Context(), "/v1/checkout", web.checkoutRequest(&pb.Item{Feature: "cad", Count: 1}), &got); err != nil || r != nil {
+					t.Errorf("%s: %+v %v", web.user, r, err)
+					return
+				}
+				web.seq++
+				var back pb.CheckinResponse
+				if r, err := web.call(t.Context(), "/v1/checkin", &pb.CheckinRequest{SessionId: web.id, SessionSecret: web.secret, Seq: web.seq}, &back); err != nil || r != nil {
+					t.Errorf("%s: %+v %v", web.user, r, err)
+					return
+				}
+			}
+		})
+	}
+	leader := s.leader(t)
+	lost := s.Nodes[0]
+	if lost == leader {
+		lost = s.Nodes[1]
+	}
+	id := idOf(s.autopilot(t), lost.Name)
+	lost.Kill()
+	eventually(t, "autopilot shows the loss", func() error {
+		state := s.autopilot(t)
+		if state.Healthy || state.FailureTolerance != 0 || len(state.Servers) != 3 {
+			return fmt.Errorf("%v", state)
+		}
+		for _, x := range state.Servers {
+			if x.Id == id && (x.Healthy || x.Status != "failed") {
+				return fmt.Errorf("the lost one is %v", x)
+			}
+		}
+		return nil
+	})
+	s.replace(t, lost, id, "node-4")
+	program.provesAgain(t)
+
+	// Moving to a new machine is the same, with an orderly stop, for the leader too.
+	old := s.leader(t)
+	id = idOf(s.autopilot(t), old.Name)
+	old.Signal(syscall.SIGTERM)
+	<-old.Exited
+	fresh := s.replace(t, old, id, "node-5")
+	if code, stdout, _ := s.cli(t, "operator", "autopilot", "state"); code != cli.ExitOK || !strings.Contains(stdout, "Failure Tolerance: 1") {
+		t.Errorf("as a table: %s", stdout)
+	}
+	if code, stdout, _ := s.cli(t, "__complete", "operator", "raft", "remove-peer", ""); code != cli.ExitOK || !strings.Contains(stdout, idOf(s.autopilot(t), fresh.Name)+"\t") {
+		t.Errorf("a shell completes %s", stdout)
+	}
+	close(ended)
+	workers.Wait()
+	program.provesAgain(t)
+	if !held.Valid() {
+		t.Errorf("the holder lost its seat: %s", held.Reason())
+	}
+	if got := most()["cad"]; got > total {
+		t.Errorf("%d seats of %d were in use", got, total)
+	}
+	s.allAgree(t)
+
+	last := s.Nodes[0] // of those that founded the cluster
+	id = idOf(s.autopilot(t), last.Name)
+	last.Signal(syscall.SIGTERM)
+	<-last.Exited
+	s.replace(t, last, id, "node-6")
+	program.provesAgain(t)
+}
+
+// replace puts a new node in the place of one that has stopped, and waits until all are
+// healthy.
+func (s *story) replace(t *testing.T, old *dev.Node, id, name string) *dev.Node {
+	t.Helper()
+	fresh := s.newNode(t, name)
+	eventually(t, name+" replaces "+old.Name, func() error {
+		if code, stdout, stderr := s.cli(t, "operator", "raft", "replace-peer", old.Name, name); code != cli.ExitOK || !strings.Contains(stdout, "votes in place of "+id) {
+			return errors.New(stderr + stdout)
+		}
+		return nil
+	})
+	s.Nodes = slices.DeleteFunc(s.Nodes, func(n *dev.Node) bool { return n == old })
+	eventually(t, "three healthy voters", func() error {
+		if state := s.autopilot(t); !state.Healthy || state.FailureTolerance != 1 || len(state.Voters) != 3 || idOf(state, name) == "" {
+			return fmt.Errorf("%v", state)
+		}
+		return nil
+	})
+	return fresh
+}
+
+// recoverNode runs operator recover on a node's config.
+func recoverNode(t *testing.T, n *dev.Node, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	return run(t, nil, append([]string{"operator", "recover", "--config", n.Config}, args...)...)
+}
+
+// Two of three are lost for good, and with them a checkout that the third never heard of.
+// It is recovered and goes on alone: who held that seat is alone with it until it has run
+// out. An old node that comes back ends itself; emptied, it joins.
+func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startStory(t, unshared("cad", 2, storyProfile))
+	early := s.newWeb(t, "early", nil)
+	earlyLease := early.checkout(t, "cad", 1)
+	s.allAgree(t)
+	leader := s.leader(t)
+	left := s.Nodes[0]
+	if left == leader {
+		left = s.Nodes[1]
+	}
+	var others []*dev.Node
+	for _, n := range s.Nodes {
+		if n != left {
+			others = append(others, n)
+		}
+	}
+	if code, _, stderr := recoverNode(t, left, "--yes"); code != cli.ExitError1 || !strings.Contains(stderr, "stop the server first") || strings.Count(stderr, "\n") != 1 {
+		t.Errorf("while the server runs: %d, %s", code, stderr)
+	}
+	left.Signal(syscall.SIGSTOP) // and never goes on: what is acknowledged from now on it does not hear of
+	_, late := s.sdk(t, "late", nil, client.SessionConfig{})
+	lateLease := take(t, late, "cad", 1)
+	for _, n := range others {
+		n.Kill()
+	}
+	left.Kill()
+	if code, _, stderr := recoverNode(t, left); code != cli.ExitUsage || !strings.Contains(stderr, "--yes") {
+		t.Errorf("without a word of consent: %d, %s", code, stderr)
+	}
+	code, stdout, stderr := recoverNode(t, left, "--dry-run", "-o", "json")
+	var plan cluster.RecoveryPlan
+	if err := json.Unmarshal([]byte(stdout), &plan); code != cli.ExitOK || err != nil {
+		t.Fatalf("dry run: %d, %v, %s", code, err, stderr)
+	}
+	if plan.Sessions != 1 || plan.Leases != 1 || len(plan.Members) != 3 || plan.LastIndex == 0 || plan.FenceMs < 240_000 {
+		t.Errorf("dry run shows %+v", plan)
+	}
+	fence := storyProfile.Lifespan + storyProfile.Grace
+	code, stdout, stderr = recoverNode(t, left, "--yes", "--fence", fence.String())
+	if code != cli.ExitOK || !strings.Contains(stdout, "only voter") {
+		t.Fatalf("recover: %d, %s%s", code, stdout, stderr)
+	}
+	if err := left.Start(); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	s.Nodes = []*dev.Node{left}
+	eventually(t, "it leads alone", func() error {
+		st, err := s.StatusNow(t.Context(), s.conn)
+		if err == nil && (s.Node(st.Leader) != left || len(st.Nodes) != 1) {
+			err = fmt.Errorf("%v", st)
+		}
+		return err
+	})
+	if got := s.leases(t, "cad"); len(got) != 1 || got[0].Id != earlyLease.Id || got[0].FencingToken != earlyLease.FencingToken {
+		t.Errorf("it knows of %v", got)
+	}
+	// The ledger shows the late one's seat as free, and nobody may get it.
+	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without its majority") {
+		t.Errorf("checkout within the fence: %d, %s", code, stderr)
+	}
+	old := others[0]
+	s.returnsOld(t, old)
+
+	third := s.newWeb(t, "third", nil)
+	got := third.checkout(t, "cad", 1)
+	if waited := time.Since(began); waited < fence {
+		t.Errorf("a seat was given %v after the recovery", waited)
+	}
+	if lateLease.Valid() {
+		t.Error("the late one believes in a seat that somebody else has")
+	}
+	if got.FencingToken <= uint64(lateLease.Token()) || got.FencingToken <= earlyLease.FencingToken {
+		t.Errorf("token %d after %d and %d", got.FencingToken, lateLease.Token(), earlyLease.FencingToken)
+	}
+	if third.verify(t, uint64(lateLease.Ref().ID), uint64(lateLease.Token())) {
+		t.Error("the token of a lost lease is good")
+	}
+	if err := os.RemoveAll(old.Dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := old.Start(); err != nil {
+		t.Fatal(err)
+	}
+	s.Nodes = append(s.Nodes, old)
+	eventually(t, "emptied, it joins and votes", func() error {
+		if state := s.autopilot(t); len(state.Voters) != 2 {
+			return fmt.Errorf("%v", state)
+		}
+		return nil
+	})
+	s.allAgree(t)
+}
+
+// returnsOld starts a lost node with the data it had: it must end itself with one line
+// that says what to do, and take part in nothing.
+func (s *story) returnsOld(t *testing.T, old *dev.Node) {
+	t.Helper()
+	endsForGood(old, t, "recovered without this node")
+	if state := s.autopilot(t); len(state.Servers) != 1 {
+		t.Errorf("it was taken in: %v", state)
+	}
+}

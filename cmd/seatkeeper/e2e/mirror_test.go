@@ -1,0 +1,106 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+// lmstatFile stands for a foreign server with the feature flow.
+type lmstatFile struct {
+	t     *testing.T
+	name  string
+	total int
+}
+
+// list replaces the holders, each of which is "user host".
+func (f lmstatFile) list(holders ...string) {
+	text := fmt.Sprintf("Users of flow:  (Total of %d licenses issued;  Total of %d licenses in use)\n", f.total, len(holders))
+	for _, h := range holders {
+		text += "    " + h + " :0 (v1.0) (old/27000 101), start Mon 2/10 9:00\n"
+	}
+	if err := os.WriteFile(f.name+".new", []byte(text), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+	if err := os.Rename(f.name+".new", f.name); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f lmstatFile) startMirror(ready dev.Ready) *process {
+	return start(f.t, nil, "mirror", "--addr", strings.Join(ready.Addresses, ","), "--config",
+		write(f.t, "mirror.yaml", fmt.Sprintf("mirror: {name: old, command: [cat, %q], key: %q, every: 1s}", f.name, ready.SignerFile)))
+}
+
+func (f lmstatFile) awaitInUse(ready dev.Ready, want int32) {
+	f.t.Helper()
+	eventually(f.t, "the mirror's leases", func() error {
+		if st := statusAt(ready, f.t); inUse(st, "flow") != want {
+			return fmt.Errorf("%d in use, want %d; alarms %q", inUse(st, "flow"), want, st.Alarms)
+		}
+		return nil
+	})
+}
+
+func TestAJobWaitsForAForeignSeatWhileItsMirrorIsKilled(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	_, ready := startDevProcess(t)
+	foreign := lmstatFile{t, write(t, "lmstat.txt", ""), 2}
+	foreign.list("eve ws9", "dan ws8")
+	first := foreign.startMirror(ready)
+	foreign.awaitInUse(ready, 2)
+	second := foreign.startMirror(ready)
+	runAt(ready, t, cli.ExitNoSeat, "run", "flow", "--", "true")
+
+	killed := statusAt(ready, t).ClusterTimeMs
+	first.signal(os.Kill)
+	foreign.list("eve ws9")
+	runAt(ready, t, 0, "run", "flow", "--wait", "5m", "--", "true")
+	t.Logf("the job ran %d ms after the kill", statusAt(ready, t).ClusterTimeMs-killed)
+	if out := runAt(ready, t, 0, "lmutil", "lmstat", "-f", "flow"); strings.Count(out, "eve ws9") != 1 || !strings.Contains(out, "Total of 1 license in use") {
+		t.Error(out)
+	}
+	if out := runAt(ready, t, 0, "usage", "--feature", "flow", "-o", "json"); !strings.Contains(out, `"dan"`) {
+		t.Error(out)
+	}
+
+	second.signal(syscall.SIGTERM)
+	if code := second.exitCode(); code != 0 {
+		t.Errorf("exit code %d: %s", code, second.stderr.String())
+	}
+	runAt(ready, t, 0, "mirror", "remove", "old")
+	foreign.awaitInUse(ready, -1)
+}
+
+func TestMirrorCheckAccountsForReportsAndMistakes(t *testing.T) {
+	config := func(keys string) string {
+		return write(t, "mirror.yaml", "mirror: {name: old, features: [flow], "+keys+"}")
+	}
+	const header = `echo "Users of flow: (Total of 5 licenses issued; Total of 2 licenses in use)"`
+	for _, c := range []struct {
+		args []string
+		code int
+		want string
+	}{
+		{[]string{"../../../rpc/mirror/report/testdata/rlmstat.txt"}, 0, "(paint: 3 for ann@ws-01)"},
+		{[]string{write(t, "list", "ann ws1 flow 1\nbob flow\n")}, 1, "line 2: write USER HOST"},
+		{[]string{config("")}, cli.ExitUsage, "is a config file"},
+		{[]string{"--config", config("command: [sh, -c, '" + header + "; exit 241']")}, 0, "unlisted"},
+		{[]string{"--config", config("command: [sh, -c, '" + header + "; echo ann']")}, 1, "line 2 is not understood"},
+		{[]string{"--config", config("format: list, command: [sh, -c, 'echo a b flow 1; echo broken >&2; exit 3']")}, 1, "exit status 3: broken"},
+		{[]string{"--config", config("every: 1s, stale: 3s, command: [sh, -c, 'sleep 600; true']")}, 1, "did not end in time"},
+		{[]string{"--config", config("command: [sh], stale: 40s")}, cli.ExitConfig, "three times mirror.every"},
+	} {
+		if code, out, stderr := run(t, nil, append([]string{"mirror", "check"}, c.args...)...); code != c.code || !strings.Contains(out+stderr, c.want) {
+			t.Errorf("exit code %d, want %d and %q:\n%s%s", code, c.code, c.want, out, stderr)
+		}
+	}
+}

@@ -1,0 +1,222 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// provedBlock has one seat, which outlasts a story without heartbeats.
+const provedBlock = "feature: proved\nversion: 1\ncount: 1\nexpiry: 2099-12-31\nserial: proved\nprofile: wan\nborrow: 24h\n"
+
+// provingProgram has its vendor's key built in and speaks JSON.
+type provingProgram struct {
+	*webSession
+	verifier *proof.Verifier
+	marks    map[string]proof.Mark
+}
+
+func (s *story) newProgram(t *testing.T, user string, requireBound bool) *provingProgram {
+	t.Helper()
+	verifier, err := proof.NewVerifier([]string{string(readAll(t, filepath.Join(s.Dir, "vendor.verifier.key")))}, requireBound)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &provingProgram{s.newWeb(t, user, nil), verifier, map[string]proof.Mark{}}
+}
+
+// startProgram installs a licence that is bound to the cluster, and takes its seat.
+func (s *story) startProgram(t *testing.T) *provingProgram {
+	t.Helper()
+	s.does(t, "license", "apply", s.signFor(t, s.licenceRequest(t), s.Vendor.SignerFile, "bought", provedBlock))
+	p := s.newProgram(t, "prover", true)
+	if err := p.takeProved(t, 0); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (s *story) licenceRequest(t *testing.T) string {
+	t.Helper()
+	code, request, stderr := s.cli(t, "license", "request")
+	if code != cli.ExitOK {
+		t.Fatal(stderr)
+	}
+	return request
+}
+
+// signFor returns the name of the signed file.
+func (s *story) signFor(t *testing.T, request, keyFile, id, blocks string) string {
+	t.Helper()
+	document := write(t, id+".txt", "seatkeeper-license/1\nlicense: "+id+"\nvendor: "+s.Vendor.Name+
+		"\ntenant: default\ncustomer: Miller & Sons\ncluster: any\nissued: 2026-01-01\n\n"+blocks)
+	s.does(t, "license", "sign", document, "--key", keyFile, "--for", write(t, "request.txt", request), "--out", document+".lic")
+	return document + ".lic"
+}
+
+func (p *provingProgram) takeProved(t *testing.T, queueMs uint32) error {
+	t.Helper()
+	req := p.checkoutRequest(&pb.Item{Feature: "proved"})
+	req.Nonce, req.QueueMs = proof.NewNonce(), queueMs
+	var answer pb.CheckoutResponse
+	if r := p.do(t, "/v1/checkout", req, &answer); r != nil {
+		return &lease.Refusal{Reason: lease.Reason(r.Reason), Message: r.Message}
+	}
+	return p.judge(answer.Proof, req.Nonce, answer.Leases[0])
+}
+
+func (p *provingProgram) heartbeat(t *testing.T) error {
+	t.Helper()
+	req := &pb.RenewRequest{SessionId: p.id, SessionSecret: p.secret, Nonce: proof.NewNonce(), KnownLicenses: p.verifier.Known()}
+	var answer pb.RenewResponse
+	if r := p.do(t, "/v1/renew", req, &answer); r != nil || len(answer.Leases) != 1 {
+		t.Fatalf("the program has lost its seat: %+v, %v", r, &answer)
+	}
+	return p.judge(answer.Proof, req.Nonce, answer.Leases[0])
+}
+
+// provesAgain wants the seat to be still held and genuine, at a cluster that has not forked.
+func (p *provingProgram) provesAgain(t *testing.T) {
+	t.Helper()
+	if err := p.heartbeat(t); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (p *provingProgram) judge(got *pb.Proof, nonce string, l *pb.Lease) error {
+	st, err := p.verifier.Open(proof.Proof{Statement: got.GetStatement(), Licences: got.GetLicenses()}, nonce)
+	if err != nil {
+		return err
+	}
+	want := proof.Want{Ref: lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}, Item: lease.Item{Feature: "proved"}, Session: p.id}
+	if _, err := p.verifier.Check(st, want, time.Now()); err != nil {
+		return err
+	}
+	mark := p.marks[st.Key]
+	p.marks[st.Key], err = mark.Next(mark, st.Position)
+	return err
+}
+
+func (p *provingProgram) borrowProved(t *testing.T) error {
+	t.Helper()
+	var answer pb.BorrowResponse
+	req := &pb.BorrowRequest{Feature: "proved", TermMs: 24 * 3600 * 1000, Host: "laptop", SessionId: p.id, SessionSecret: p.secret, Prove: true}
+	if r := p.do(t, "/v1/borrow", req, &answer); r != nil {
+		t.Fatalf("borrow: %+v", r)
+	}
+	_, _, err := p.verifier.Borrowed(answer.Token, proof.Proof{Statement: answer.Proof.GetStatement(), Licences: answer.Proof.GetLicenses()})
+	return err
+}
+
+func wantVerdict(t *testing.T, what string, err error, reason lease.Reason) {
+	t.Helper()
+	if r, ok := errors.AsType[*lease.Refusal](err); !ok || r.Reason != reason {
+		t.Errorf("%s: %v, want %s", what, err, reason)
+	}
+}
+
+// startTrusting starts a cluster of one that accepts the licences of these keys too.
+func startTrusting(t *testing.T, keys func(s *story) []string) *story {
+	t.Helper()
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &story{Cluster: d, t: t}
+	if keys != nil {
+		configure(d.Nodes[0], t, func(c *config.Config) { c.TrustedKeys = append(c.TrustedKeys, keys(s)...) })
+	}
+	t.Cleanup(s.end)
+	if err := errors.Join(d.Start(), d.WaitReady(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// A customer who bought one seat makes a key in the vendor's name and signs for a million.
+func TestPrintedSeatsAreNotGenuineOnARealServer(t *testing.T) {
+	t.Parallel()
+	own := filepath.Join(t.TempDir(), "own")
+	s := startTrusting(t, func(s *story) []string {
+		s.does(t, "license", "keygen", s.Vendor.Name, "--out", own)
+		return []string{strings.TrimSpace(string(readAll(t, own+".verifier.key")))}
+	})
+	first, ann := s.startProgram(t), s.newProgram(t, "ann", true)
+	if _, out, _ := s.cli(t, "leases"); !strings.Contains(out, "bought") || !strings.Contains(out, "Miller & Sons") {
+		t.Errorf("leases does not say whose the seat is:\n%s", out)
+	}
+	if _, out, _ := s.cli(t, "doctor"); !strings.Contains(out, "bought") || strings.Contains(out, "bound to cluster") {
+		t.Errorf("doctor on a licence for this cluster:\n%s", out)
+	}
+	wait := ann.checkoutRequest(&pb.Item{Feature: "proved"})
+	wait.QueueMs = 600_000
+	if _, err := s.conn.Seats.Checkout(t.Context(), wait); client.ReasonOf(err) != lease.InQueue {
+		t.Fatalf("the second of one seat: %v", err)
+	}
+	first.checkin(t)
+	if err := ann.takeProved(t, wait.QueueMs); err != nil {
+		t.Fatalf("from the queue: %v", err)
+	}
+
+	million := strings.NewReplacer("count: 1", "count: 1000000", "serial: proved", "serial: more").Replace(provedBlock)
+	elsewhere := s.signFor(t, string(license.Request(license.KeyName(make([]byte, 32)), "other")), s.Vendor.SignerFile, "elsewhere", million)
+	if code, _, stderr := s.cli(t, "license", "apply", elsewhere); code == cli.ExitOK || !strings.Contains(stderr, "license request") || strings.Count(stderr, "\n") != 1 {
+		t.Errorf("a licence for another cluster: %d, %s", code, stderr)
+	}
+	s.does(t, "license", "apply", s.signFor(t, s.licenceRequest(t), own+".signer.key", "a-printed", million))
+	bob := s.newProgram(t, "bob", false)
+	wantVerdict(t, "a printed seat", bob.takeProved(t, 0), lease.NotGenuine)
+	wantVerdict(t, "a printed seat, borrowed", bob.borrowProved(t), lease.NotGenuine)
+	if err := errors.Join(ann.heartbeat(t), ann.borrowProved(t)); err != nil {
+		t.Errorf("the bought seat: %v", err)
+	}
+}
+
+// The copy is further on in its log when the program meets it, so no number goes back.
+func TestCopiesOfOneDataDirectoryAreNoticed(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startTrusting(t, nil)
+	program, n := s.startProgram(t), s.Nodes[0]
+	n.Kill()
+	command(t, "cp", "-a", n.Dir, n.Dir+".copy")
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	program.provesAgain(t)
+	seen, _ := program.renew(t)
+
+	n.Kill()
+	if err := errors.Join(os.RemoveAll(n.Dir), os.Rename(n.Dir+".copy", n.Dir), n.Start()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the copy to get further", func() error {
+		if now, _ := program.renew(t); now.RaftIndex <= seen.RaftIndex {
+			return errors.New("it is behind")
+		}
+		return nil
+	})
+	wantVerdict(t, "at the copy", program.heartbeat(t), lease.Forked)
+
+	backup := filepath.Join(t.TempDir(), "backup") // what the message advises
+	s.does(t, "snapshot", "save", backup)
+	s.does(t, "snapshot", "restore", "--yes", backup)
+	program.provesAgain(t)
+}

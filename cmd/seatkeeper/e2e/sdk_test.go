@@ -1,0 +1,308 @@
+//go:build linux
+
+package e2e
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/lease/offline"
+	"github.com/seatkeeper/seatkeeper/lease/proof"
+	"github.com/seatkeeper/seatkeeper/rpc/agent/verify"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// startSite starts a cluster of one node in dir, whose vendor is called acme and has a key of its own.
+// Its features have ten seats, which may be borrowed for a year.
+func startSite(t *testing.T, dir string, features ...string) *story {
+	t.Helper()
+	d, err := dev.NewCluster(programUnderTest(t), dir, 1, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &story{Cluster: d, t: t}
+	t.Cleanup(s.end)
+	var lines []dev.SampleFeature
+	for _, name := range features {
+		f := unshared(name, 10, patientProfile)
+		f.Borrow = "8784h"
+		lines = append(lines, f)
+	}
+	s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout)
+	if err := cmp.Or(err, d.Start(), d.WaitReady(t.Context()), d.InstallLicence(t.Context(), lines)); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitClusterKey(t)
+	return s
+}
+
+func (s *story) awaitClusterKey(t *testing.T) {
+	t.Helper()
+	eventually(t, "the cluster's key", func() error {
+		if s.status(t).ClusterKey == "" {
+			return errors.New("there is none")
+		}
+		return nil
+	})
+}
+
+// vendorsProgram has the key of the story's vendor built in.
+func (s *story) vendorsProgram(t *testing.T) client.Config {
+	return client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: []string{s.Vendor.VerifierKey},
+		RefuseForked: true, MarkFile: filepath.Join(t.TempDir(), "clusters.json")}
+}
+
+// runOnce is one run of a program that needs cad, at these sites.
+func runOnce(t *testing.T, cfg client.Config, session client.SessionConfig, sites ...*story) error {
+	cfg.Addresses, session.BorrowFolder = nil, cmp.Or(session.BorrowFolder, t.TempDir())
+	for _, s := range sites {
+		cfg.Addresses = append(cfg.Addresses, s.Address())
+	}
+	lic, err := client.Checkout(t.Context(), "cad", client.WithConfig(cfg), client.WithSession(session))
+	if err != nil {
+		return err
+	}
+	return lic.CheckIn(t.Context())
+}
+
+// proved sends a call for this process with a new nonce.
+func (a *agentProcess) proved(t *testing.T, path, fields string) (body []byte, nonce string) {
+	t.Helper()
+	nonce = proof.NewNonce()
+	resp, err := a.http.Post("http://agent"+path, "application/json", strings.NewReader(fmt.Sprintf(`{%s"pid":%d,"nonce":%q}`, fields, os.Getpid(), nonce)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if body, err = io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s %v", path, body, err)
+	}
+	return body, nonce
+}
+
+// The customer has made a key in the vendor's name and trusts it. The same steps succeed with the
+// vendor's licence.
+func TestAHomeMadeLicenceIsNotGenuineOnlineOfflineOrBehindTheAgent(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	honest, forged := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "cad")
+	cfg := honest.vendorsProgram(t)
+	if err := runOnce(t, cfg, client.SessionConfig{}, forged, honest); err != nil {
+		t.Errorf("with both in the list: %v", err)
+	}
+	verifier, err := proof.NewVerifier(cfg.VendorKeys, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	behind := verify.Program{Verifier: verifier, Holder: offline.Holder{User: "ann", Host: "ws1"}, Item: lease.Item{Feature: "cad"}}
+	for s, verdict := range map[*story]lease.Reason{honest: "", forged: lease.NotGenuine} {
+		expect := func(what string, want lease.Reason, err error) {
+			t.Helper()
+			got := client.ReasonOf(err)
+			if r, ok := err.(*lease.Refusal); ok {
+				got = r.Reason
+			}
+			if got != want || want == "" && err != nil {
+				t.Errorf("%s: got %v, want %q", what, err, want)
+			}
+		}
+		expect("online", verdict, runOnce(t, cfg, client.SessionConfig{}, s))
+		s.waitInUse(t, "cad", 0)
+
+		a := s.startAgent(t)
+		const cad = `"feature":"cad","user":"ann",`
+		checkin := func() { a.must(t, "/v1/checkin", fmt.Sprintf(`{"pid":%d}`, os.Getpid())) }
+		body, nonce := a.proved(t, "/v1/checkout", cad)
+		seat, err := behind.Checkout(body, nonce, time.Now())
+		expect("behind the agent", verdict, err)
+		_, err = behind.Checkout(body, proof.NewNonce(), time.Now())
+		expect("replayed", lease.NotGenuine, err)
+		_, err = behind.Checkout([]byte(`{"valid":true,"leases":[{"feature":"cad","valid":true}]}`), nonce, time.Now())
+		expect("a socket's word", lease.NotGenuine, err)
+		body, nonce = a.proved(t, "/v1/renew", "")
+		expect("renewed", verdict, behind.Renewal(seat, body, nonce, time.Now()))
+		checkin()
+
+		if code, _, stderr := s.cli(t, "borrow", "cad", "--for", "2000h", "--user", "ann", "--host", "ws1", "--folder", a.borrowFolder()); code != 0 {
+			t.Fatal(stderr)
+		}
+		s.Nodes[0].Kill()
+		expect("offline", verdict, runOnce(t, cfg, client.SessionConfig{BorrowFolder: a.borrowFolder(), Principal: lease.Principal{User: "ann", Host: "ws1"}}, s))
+		body, nonce = a.proved(t, "/v1/checkout", cad)
+		seat, err = behind.Checkout(body, nonce, time.Now())
+		expect("offline behind the agent", verdict, err)
+		a.signal(os.Kill)
+		a.exitCode()
+		a.again(t)
+		body, nonce = a.proved(t, "/v1/renew", "")
+		expect("offline after the agent's restart", verdict, behind.Renewal(seat, body, nonce, time.Now()))
+		checkin()
+	}
+}
+
+func TestAProgramThatMetTwoCopiesOfAClusterNotices(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	first := startSite(t, t.TempDir(), "cad")
+	if err := first.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(t.TempDir(), "copy")
+	if out, err := exec.Command("cp", "-a", first.Dir, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	one, other := startSite(t, first.Dir), startSite(t, dir)
+	for _, order := range [][2]*story{{one, other}, {other, one}} {
+		cfg := first.vendorsProgram(t)
+		if err := runOnce(t, cfg, client.SessionConfig{}, order[0]); err != nil {
+			t.Fatal(err)
+		}
+		if err := runOnce(t, cfg, client.SessionConfig{}, order[1]); !errors.Is(err, client.ErrForked) {
+			t.Errorf("the next run, at the other copy: %v", err)
+		}
+		order[1].waitInUse(t, "cad", 0)
+		var reported error
+		cfg.RefuseForked, cfg.OnForked = false, func(err error) { reported = err }
+		if err := runOnce(t, cfg, client.SessionConfig{}, order[1]); err != nil || !errors.Is(reported, client.ErrForked) {
+			t.Errorf("a program that does not refuse: %v, reported %v", err, reported)
+		}
+	}
+}
+
+// Busy sessions share a stream, on which answers overtake each other.
+func TestOneClusterIsNeverTakenForTwo(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	const sessions = 8
+	s := startStory(t, unshared("cad", sessions, patientProfile))
+	s.awaitClusterKey(t)
+	cfg := s.vendorsProgram(t)
+	cfg.CallTimeout = patience
+	c, err := client.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close(t.Context())
+	busy := func(meanwhile func()) {
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		for range sessions {
+			wg.Go(func() {
+				session, err := c.OpenSession(t.Context(), client.SessionConfig{})
+				for i := 0; i < 20 && err == nil; i++ {
+					var leases []*client.Lease
+					if leases, err = session.Checkout(t.Context(), client.Item{Feature: "cad"}); err == nil {
+						err = leases[0].CheckIn(t.Context())
+					}
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		meanwhile()
+	}
+	// Checkouts wait after a restore, so a resumed session shows that proofs go on.
+	s.applyLicence(t, "more", "feature: mesh\nversion: 1.0\ncount: 1\nexpiry: never\nserial: more-1\n")
+	state := client.SessionConfig{StateFile: filepath.Join(t.TempDir(), "state")}
+	session, err := c.OpenSession(t.Context(), state)
+	if err != nil {
+		t.Fatal(err)
+	}
+	take(t, session, "mesh", 1)
+	var backup bytes.Buffer
+	if err := s.conn.Client.SaveSnapshot(t.Context(), &backup); err != nil {
+		t.Fatal(err)
+	}
+	busy(func() {})
+	busy(s.leader(t).Kill)
+	session.Suspend()
+	if _, err := s.conn.Client.RestoreSnapshot(t.Context(), bytes.NewReader(backup.Bytes()), false); err != nil {
+		t.Fatal(err)
+	}
+	if session, err = c.OpenSession(t.Context(), state); err != nil || len(session.Leases()) != 1 {
+		t.Errorf("the seat is not adopted after the restore: %v", err)
+	}
+}
+
+func TestTwoVendorsClustersInOneAddressList(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	ours, theirs := startSite(t, t.TempDir(), "cad"), startSite(t, t.TempDir(), "mesh")
+	both := []string{ours.Address(), theirs.Address()}
+	env := map[string]string{"SEATKEEPER_ADDR": strings.Join(both, ","), "SEATKEEPER_BORROW_FOLDER": t.TempDir()}
+	state := " --state " + filepath.Join(t.TempDir(), "state")
+	for _, line := range []string{"run mesh -- true", "checkout mesh" + state, "renew" + state, "checkin" + state, "borrow mesh --for 1h", "run mesh -- true", "return mesh"} {
+		if code, _, stderr := run(t, env, strings.Fields(line)...); code != 0 {
+			t.Errorf("%s: %s", line, stderr)
+		}
+	}
+	lic, err := client.Checkout(t.Context(), "cad", client.WithConfig(client.Config{Addresses: both}), client.WithSession(client.SessionConfig{BorrowFolder: t.TempDir()}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lic.Close()
+	turns := func(want client.State) {
+		eventually(t, "the lease to be "+want.String(), func() error {
+			if got := lic.State(); got != want {
+				return fmt.Errorf("it is %v %s", got, lic.Reason())
+			}
+			return nil
+		})
+	}
+	ours.Nodes[0].Kill()
+	turns(client.Expiring)
+	if err := ours.Start(); err != nil {
+		t.Fatal(err)
+	}
+	turns(client.Active)
+}
+
+// The program in testdata/released/sdk names all that the first release's SDK exported.
+func TestProgramsOfTheFirstSDKWorkUnchanged(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startSite(t, t.TempDir(), "cad")
+	const source = "./testdata/released/sdk"
+	works := func(t *testing.T, dir string) {
+		binary := filepath.Join(t.TempDir(), "program")
+		if out, err := exec.Command("go", "build", "-C", dir, "-o", binary, source).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		cmd := exec.Command(binary)
+		cmd.Env = []string{"SEATKEEPER_ADDR=" + s.Address(), "HOME=" + t.TempDir()}
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "cad true\nno_feature\ntrue\n" {
+			t.Errorf("%v: %s", err, out)
+		}
+		s.waitInUse(t, "cad", 0)
+	}
+	t.Run("built today", func(t *testing.T) { works(t, ".") })
+	t.Run("built then", func(t *testing.T) {
+		archive, err := exec.Command("git", "-C", "../../..", "archive", firstRelease, "go.mod", "go.sum", "lease", "rpc").Output()
+		if err != nil {
+			t.Skipf("a release is built from the history, which is not here: %v", err)
+		}
+		dir := t.TempDir()
+		unpack := exec.Command("tar", "-C", dir, "-x")
+		unpack.Stdin = bytes.NewReader(archive)
+		if err := cmp.Or(unpack.Run(), os.CopyFS(filepath.Join(dir, source), os.DirFS(source))); err != nil {
+			t.Fatal(err)
+		}
+		works(t, dir)
+	})
+}

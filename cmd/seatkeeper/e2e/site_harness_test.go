@@ -1,0 +1,192 @@
+//go:build linux
+
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+const (
+	siteMachines = 5
+	nodeConfig   = "/etc/seatkeeper/seatkeeper.yaml"
+)
+
+// site is a network of machines in namespaces, node-N.example.com at 10.9.0.N, and an administrator's
+// shell in which the documents' commands run as they are written. testdata/site has the stand-ins for
+// ssh, scp and systemctl; /etc/hosts stands for DNS.
+type site struct {
+	t   *testing.T
+	dir string // /mnt inside
+	pid int    // of the process that holds the namespaces
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	inFull(t)
+	if exec.Command("unshare", "--net", "--mount", "ip", "link", "add", "lan", "type", "bridge").Run() != nil {
+		t.Skip("needs root, namespaces and iproute2")
+	}
+	t.Parallel()
+	s := &site{t: t, dir: t.TempDir()}
+	holder := exec.Command("unshare", "--net", "--mount-proc", "--pid", "--kill-child", "testdata/site/site", s.dir, programUnderTest(t))
+	holder.Stderr = os.Stderr
+	in, _ := holder.StdinPipe()
+	out, _ := holder.StdoutPipe()
+	if err := holder.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		in.Close()
+		_ = holder.Wait()
+		logs, _ := filepath.Glob(s.dir + "/*/var/log/journal")
+		for _, name := range logs {
+			log := string(readAll(t, name))
+			if _, race, found := strings.Cut(log, "DATA RACE"); found {
+				t.Errorf("%s: data race%s", name, race)
+			} else if t.Failed() {
+				t.Logf("%s:\n%s", name, log[max(0, len(log)-2000):])
+			}
+		}
+	})
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatal("the site does not come up: ", err)
+	}
+	s.pid = holder.Process.Pid
+	for i := 1; i <= siteMachines; i++ {
+		s.sh(fmt.Sprintf("machine node-%d 10.9.0.%[1]d", i))
+	}
+	s.resolveTo("10.9.0")
+	return s
+}
+
+// resolveTo puts the names of all machines into a network.
+func (s *site) resolveTo(network string) {
+	s.sh(fmt.Sprintf(`for i in $(seq %d); do echo %s.$i node-$i.example.com; done >/etc/hosts`, siteMachines, network))
+}
+
+// try runs commands in the administrator's shell, which remembers exported variables.
+func (s *site) try(script string) (string, error) {
+	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "nsenter", fmt.Sprint("--target=", s.pid), "--net", "--mount", fmt.Sprintf("--pid=/proc/%d/ns/pid_for_children", s.pid),
+		"sh", "-ec", "cd /mnt/admin; . ./exported\n"+script+"\nexport -p >exported")
+	cmd.Env = []string{"PATH=/mnt/bin:/usr/sbin:/usr/bin:/sbin:/bin", "GORACE=" + os.Getenv("GORACE")}
+	cmd.WaitDelay = time.Second
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s\n%w: %s", script, err, out)
+	}
+	return string(out), err
+}
+
+func (s *site) sh(script string) string {
+	s.t.Helper()
+	out, err := s.try(script)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+// on makes a script that runs commands on machines; $i is the number of each.
+func on(script string, machines ...int) string {
+	var lines []string
+	for _, i := range machines {
+		lines = append(lines, fmt.Sprintf("ssh node-%d 'i=%[1]d; %s'", i, strings.ReplaceAll(script, "'", `'\''`)))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// editConfig is the command that applies a script of sed to a node's config.
+func editConfig(script string) string { return `sed -i "` + script + `" ` + nodeConfig }
+
+// until repeats commands until they print a text so many times.
+func (s *site) until(script, text string, times int) {
+	s.t.Helper()
+	eventually(s.t, fmt.Sprintf("%q %d times", text, times), func() error {
+		out, err := s.try(script)
+		if err == nil && strings.Count(out, text) != times {
+			err = fmt.Errorf("%s:\n%s", script, out)
+		}
+		if err != nil {
+			elapse(s.t, 250*time.Millisecond) // each try costs processes
+		}
+		return err
+	})
+}
+
+// healthy waits for a cluster of so many voters in which ann still has her seat.
+func (s *site) healthy(voters int) {
+	s.t.Helper()
+	s.until("seatkeeper operator autopilot state", fmt.Sprintf("Healthy: true\nFailure Tolerance: %d\n", voters/2), 1)
+	s.until("seatkeeper status", " follower ", voters-1)
+	s.until("seatkeeper leases", " ann ", 1)
+}
+
+// step logs how long a part of a story takes.
+func (s *site) step(name string, do func()) {
+	s.t.Helper()
+	began := time.Now()
+	do()
+	s.t.Logf("%s: %.1f s", name, time.Since(began).Seconds())
+}
+
+// blocks are the blocks of commands on a page of the runbook.
+func (s *site) blocks(title string) []string {
+	return shellBlocks(sectionOf(s.t, "docs/runbook.md", title))
+}
+
+// quote returns the first command in the text of a page that begins with a prefix.
+func (s *site) quote(title, prefix string) string {
+	s.t.Helper()
+	codes := markdownCode.FindAllString(sectionOf(s.t, "docs/runbook.md", title), -1)
+	at := slices.IndexFunc(codes, func(code string) bool { return strings.HasPrefix(code, "`"+prefix) })
+	if at < 0 {
+		s.t.Fatalf("%q has no command %q", title, prefix)
+	}
+	return strings.ReplaceAll(strings.Trim(codes[at], "`"), "\n", " ")
+}
+
+// install follows docs/install.md, with pairs of old and new text, and gives ann a seat.
+func (s *site) install(changes ...string) {
+	s.t.Helper()
+	vendor := &dev.Cluster{Dir: filepath.Join(s.dir, "admin")}
+	if err := vendor.MakeVendor(); err != nil {
+		s.t.Fatal(err)
+	}
+	cad := licensed("cad", 5, lease.Profile{Lifespan: 10 * time.Minute, Grace: 10 * time.Minute})
+	document := write(s.t, "floating.txt", string(dev.SampleLicence("L-1", dev.DevVendorName, []dev.SampleFeature{cad}, time.Now().AddDate(0, 0, -1))))
+	s.sh("seatkeeper license sign " + document + " --out floating.lic --key " + vendor.Vendor.SignerFile)
+	// The longer timeout keeps a busy machine from electing in the middle of a command.
+	adapt := strings.NewReplacer(append(changes, "acme+1b2c3d4e+AbCd", vendor.Vendor.VerifierKey, "raft: {", "raft: {timeout: 1s, ")...).Replace
+	blocks := installBlocks(s.t, "Three hosts: Debian, Ubuntu, Red Hat")
+	s.sh(adapt(blocks[0] + blocks[1]))
+	s.until(on("seatkeeper health --config "+nodeConfig, 1), "\n", 1)
+	s.sh(adapt(blocks[2]) + "\nseatkeeper checkout cad --user ann --host ws1")
+}
+
+// setUp follows "Set up another machine".
+func (s *site) setUp(machine int) {
+	s.t.Helper()
+	s.sh(strings.ReplaceAll(strings.Join(s.blocks("Set up another machine"), "")+
+		"\nSEATKEEPER_ADDR=$SEATKEEPER_ADDR,https://node-4.example.com:7800", "node-4", fmt.Sprint("node-", machine)))
+}
+
+// lead makes a machine the leader.
+func (s *site) lead(machine int) {
+	s.t.Helper()
+	name := fmt.Sprint("node-", machine)
+	s.until("seatkeeper operator raft transfer-leader "+name+" || true; seatkeeper operator autopilot state", "Leader: "+name, 1)
+}

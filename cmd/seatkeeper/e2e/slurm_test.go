@@ -1,0 +1,158 @@
+//go:build linux
+
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// slurmConf has one node, and more licences than there are seats: only the prolog holds jobs back.
+// cred_expire is also how long a requeued job rests.
+const slurmConf = `ClusterName=lab
+SlurmctldHost=localhost(127.0.0.1)
+AuthInfo=socket=FARM/munge,cred_expire=8
+StateSaveLocation=FARM/state
+SlurmdSpoolDir=FARM/spool
+SlurmctldPidFile=FARM/slurmctld.pid
+SlurmdPidFile=FARM/slurmd.pid
+SlurmctldLogFile=FARM/slurmctld.log
+SlurmdLogFile=FARM/slurmd.log
+MailProg=/bin/true
+ProctrackType=proctrack/pgid
+SelectType=select/cons_tres
+SelectTypeParameters=CR_CPU
+SlurmdParameters=config_overrides
+SchedulerParameters=batch_sched_delay=0,sched_interval=1
+BatchStartTimeout=120
+MinJobAge=0
+MaxArraySize=10000
+NodeName=localhost NodeAddr=127.0.0.1 CPUs=16
+PartitionName=all Nodes=localhost Default=YES
+Licenses=solver:16,other:16
+PrologSlurmctld=FARM/slurm/prolog
+EpilogSlurmctld=FARM/slurm/epilog
+TaskProlog=FARM/slurm/task-prolog
+`
+
+// SEATKEEPER_SLURM_JOBS says how many jobs compete; make slurm has 500.
+func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
+	inFull(t)
+	if os.Getenv("IN_SLURM_NAMESPACES") == "" {
+		t.Parallel()
+		rerunInNamespaces(t)
+		return
+	}
+	jobs, err := strconv.Atoi(cmp.Or(os.Getenv("SEATKEEPER_SLURM_JOBS"), "10"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	onBothFarms(t, func(t *testing.T, f *farm) {
+		startSlurm(t, f)
+		t.Run("many jobs", func(t *testing.T) { slurmRunsMany(t, f, jobs) })
+		if !f.mirrored {
+			t.Run("requeued, killed, refused", func(t *testing.T) { slurmRequeues(t, f) })
+		}
+	})
+}
+
+// rerunInNamespaces runs the test again where Slurm's ports are its own and no process outlives it.
+func rerunInNamespaces(t *testing.T) {
+	for _, tool := range []string{"slurmctld", "slurmd", "sbatch", "munged", "ip", "unshare"} {
+		if _, err := exec.LookPath(tool); err != nil || os.Getuid() != 0 {
+			t.Skipf("it needs root and %s", tool)
+		}
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Slurm resolves no name on a host whose only address is 127.0.0.1. The shell stays to reap orphans.
+	const setup = `ip link set lo up && ip address add 127.0.0.2/8 dev lo && hostname localhost && "$@"; exit`
+	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--fork", "--kill-child",
+		"sh", "-c", setup, "sh", self, "-test.v", "-test.run", "^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "IN_SLURM_NAMESPACES=1")
+	out, err := cmd.CombinedOutput()
+	if t.Logf("%s", out); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func startSlurm(t *testing.T, f *farm) {
+	f.put("slurm.conf", strings.ReplaceAll(slurmConf, "FARM", f.dir))
+	f.sh(t, 0, "umask 077; mkdir state spool; head -c 128 /dev/urandom >munge.key")
+	f.standIn("scancel", `SLURM_CONF=$FARM/slurm.conf exec /usr/bin/scancel "$@"`) // the prolog knows only the usual place
+	for _, daemon := range []struct{ line, ready string }{
+		{"munged --foreground --force --key-file=$PWD/munge.key --socket=$PWD/munge --pid-file=$PWD/munge.pid --seed-file=$PWD/munge.seed", "test -S munge"},
+		{"slurmctld -D", "scontrol ping | grep UP"},
+		{"slurmd -D", "sinfo --noheader --format=%t | grep -x idle"},
+	} {
+		cmd := f.shell(t.Context(), "exec "+daemon.line)
+		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+		cmd.WaitDelay = 5 * time.Second // slurmd waits for the jobs of a test that failed
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			_ = cmd.Wait()
+			if log, err := os.ReadFile(f.dir + "/" + strings.Fields(daemon.line)[0] + ".log"); err == nil && t.Failed() {
+				t.Logf("%s", log[max(0, len(log)-3000):])
+			}
+		})
+		f.until(t, daemon.ready)
+	}
+}
+
+// slurmRunsMany has jobs of two programs each begin while all seats are taken outside Slurm.
+func slurmRunsMany(t *testing.T, f *farm, jobs int) {
+	leave := f.occupy(t, farmSeats)
+	f.sh(t, 0, fmt.Sprintf(`touch steps; sbatch --array=1-%d --licenses=other:1,solver --output=/dev/null \
+		--wrap='echo begins >>steps; solve sleep 0.3 && solve true; echo ends=$? >>steps'`, jobs))
+	f.until(t, "seatkeeper queue | grep 'booking slurm-lab-'")
+	began := time.Now()
+	leave()
+	for n := 1; n <= jobs; n++ {
+		f.until(t, fmt.Sprintf("test $(grep -c ends steps) -ge %d", n))
+	}
+	running, most, failed := 0, 0, 0
+	for step := range strings.FieldsSeq(f.sh(t, 0, "cat steps")) {
+		if step == "begins" {
+			running++
+		} else if running--; step != "ends=0" {
+			failed++
+		}
+		most = max(most, running)
+	}
+	if t.Logf("%d jobs in %v: %d failed, at most %d ran at once", jobs, time.Since(began).Round(time.Second), failed, most); failed > 0 || most > farmSeats {
+		t.Fail()
+	}
+	f.waitFree(t, farmSeats)
+}
+
+func slurmRequeues(t *testing.T, f *farm) {
+	leave := f.occupy(t, farmSeats-1)
+	f.settings("WAIT=10ms")
+	submit := func(licences, script string) string {
+		return strings.TrimSpace(f.sh(t, 0, "sbatch --parsable --output=/dev/null --licenses="+licences+" --wrap='"+script+"'"))
+	}
+	job, tooLarge := submit("solver:2", "solve sleep 600"), submit("solver:6", "true")
+	f.until(t, "scontrol show job "+tooLarge+" | grep JobState=CANCELLED")
+	f.until(t, "scontrol show job "+job+" | grep 'Restarts=[1-9]'")
+	leave()
+	f.waitInUse(t, "solver", 1)
+	f.wantExtended(t, "slurm/extend")
+
+	f.sh(t, 0, "slurm/sync && scontrol show reservation | grep solver:11") // of Slurm's 16
+	f.sh(t, 0, "seatkeeper booking create elsewhere solver=2 --for 1h && slurm/sync && scontrol show reservation | grep solver:13")
+	next := submit("solver:2", "solve true")
+	f.until(t, "scontrol show job "+next+" | grep 'JobState=PENDING Reason=Licenses'")
+	f.sh(t, 0, "scancel --full --signal=KILL "+job)
+	f.until(t, "scontrol show job "+next+" | grep JobState=COMPLETED")
+	f.waitFree(t, farmSeats-2)
+}

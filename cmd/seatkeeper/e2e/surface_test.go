@@ -1,0 +1,193 @@
+package e2e
+
+import (
+	"errors"
+	"flag"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+var surfaceOf = flag.String("surface-of", "", "a checkout after make build: write its surface to bin/surface.txt there")
+
+// movedToUsage are the only released names without an alias: lease/usage imports lease. They add up
+// a server's reports, and no package for vendors shows them.
+var movedToUsage = strings.NewReplacer(
+	"go lease.SumUsageByGroup", "go usage.SumByGroup", "go lease.SumUsage", "go usage.SumBy", "go lease.UsageSum", "go usage.Sum",
+	"go lease.UsageBy", "go usage.By", "go lease.By", "go usage.By", "go lease.UsagePoint", "go usage.Point",
+	"go lease.Concurrency", "go usage.Concurrency", "go lease.Unserved", "go usage.Unserved", "go lease.ServedWithin", "go usage.ServedWithin",
+	"go lease.DenialRecord", "go usage.Denial", "go lease.DenialID", "go usage.DenialID",
+)
+
+// neverServed is in the first list because the dashboard asked whether nodes had it. None did.
+const neverServed = "path /v1/borrows"
+
+// What a release offered to people and programs is offered by every later one.
+func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
+	t.Parallel()
+	if *surfaceOf != "" {
+		list := surface(t, *surfaceOf, filepath.Join(*surfaceOf, "bin/seatkeeper"))
+		if err := os.WriteFile(filepath.Join(*surfaceOf, "bin/surface.txt"), []byte(strings.Join(list, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	today := surface(t, "../../..", programUnderTest(t))
+	for _, list := range textsOf(t, "testdata/released/*/surface.txt") {
+		for item := range strings.SplitSeq(strings.TrimSpace(list), "\n") {
+			if _, there := slices.BinarySearch(today, movedToUsage.Replace(item)); !there && item != neverServed {
+				t.Errorf("%s was released and is gone: leave an alias", item)
+			}
+		}
+	}
+}
+
+// surface lists, sorted, what a source tree and the program built from it offer.
+func surface(t *testing.T, root, program string) (list []string) {
+	collect := func(text, pattern, form string) {
+		re := regexp.MustCompile(pattern)
+		for _, at := range re.FindAllStringSubmatchIndex(text, -1) {
+			list = append(list, string(re.ExpandString(nil, form, text, at)))
+		}
+	}
+	output := func(args ...string) string {
+		cmd := exec.Command(program, args...)
+		cmd.Env = dev.WithoutSettings(os.Environ())
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatal(args, err)
+		}
+		return string(out)
+	}
+	pages := t.TempDir()
+	output("man", pages)
+	for file, text := range textsOf(t, pages+"/*.1") {
+		command := strings.TrimSuffix(filepath.Base(file), ".1")
+		own, _, _ := strings.Cut(text, "OPTIONS INHERITED")
+		list = append(list, "command "+command)
+		collect(own, `\\fB(-[\w-]+)\\fP`, "flag "+command+" $1")
+	}
+	collect(output("config", "show"), `(?m)^([a-z]\S*) `, "key $1")
+	for _, text := range textsOf(t, root+"/docs/metrics.md") { // another test compares it with running nodes
+		collect(text, "(?m)^\\| `(seatkeeper_\\w+)` \\| (\\w+)", "metric $1 $2")
+	}
+	for _, text := range textsOf(t, root+"/rpc/proto/gateway.yaml") {
+		collect(text, `(get|put|post|patch|delete): "?(/[^"{,} ]+)`, "route $1 $2")
+		collect(text, `get: "?(/[^"{,} ]+)`, "path $1")
+	}
+	for _, text := range textsOf(t, root+"/rpc/*.go", root+"/rpc/agent/*.go", root+"/rpc/console/*.go", root+"/rpc/diagnosis/*.go") {
+		collect(text, `"(?:[A-Z]+ )?(/(?:v1/|\.well-known/|debug/|livez|readyz|metrics|ui/)[\w/.-]*)"`, "path $1")
+	}
+	for _, text := range textsOf(t, root+"/rpc/proto/seatkeeper/v1/*.proto") {
+		for _, block := range regexp.MustCompile(`(?ms)^(?:message|service|enum) (\w+) \{$(.*?)^\}`).FindAllStringSubmatch(text, -1) {
+			collect(block[2], `(?m)^ +rpc (\w+)`, "call "+block[1]+".$1")
+			collect(block[2], `(?m)^ +(\w[^=/\n]* = \d+)`, "field "+block[1]+" $1")
+		}
+	}
+	packages := sourceImporter{t, root, map[string]*types.Package{}}
+	for _, dir := range []string{"lease", "lease/access", "lease/license", "lease/offline", "lease/usage", "rpc/client", "rpc/client/oteltrace"} {
+		p, _ := packages.Import(modulePrefix + dir)
+		list = append(list, exportedNames(p)...)
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// textsOf reads the files that match, but for tests.
+func textsOf(t *testing.T, patterns ...string) map[string]string {
+	texts := map[string]string{}
+	for _, pattern := range patterns {
+		names, err := filepath.Glob(pattern)
+		if len(names) == 0 {
+			t.Fatalf("no file matches %s: %v", pattern, err)
+		}
+		for _, name := range names {
+			text, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.HasSuffix(name, "_test.go") {
+				texts[name] = string(text)
+			}
+		}
+	}
+	return texts
+}
+
+const modulePrefix = "github.com/seatkeeper/seatkeeper/"
+
+// sourceImporter reads the declarations of this module's packages; names need no others.
+type sourceImporter struct {
+	t     *testing.T
+	root  string
+	known map[string]*types.Package
+}
+
+func (s sourceImporter) Import(path string) (*types.Package, error) {
+	dir, ours := strings.CutPrefix(path, modulePrefix)
+	if !ours || strings.HasPrefix(dir, "rpc/proto") {
+		return nil, errors.New("not needed")
+	}
+	if s.known[path] == nil {
+		set := token.NewFileSet()
+		var files []*ast.File
+		for name, text := range textsOf(s.t, filepath.Join(s.root, dir, "*.go")) {
+			file, err := parser.ParseFile(set, name, text, parser.SkipObjectResolution)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			if !strings.HasPrefix(text, "//go:build mutants") {
+				files = append(files, file)
+			}
+		}
+		check := types.Config{IgnoreFuncBodies: true, Importer: s, Error: func(error) {}}
+		s.known[path], _ = check.Check(path, set, files, nil)
+	}
+	return s.known[path], nil
+}
+
+func exportedNames(p *types.Package) (list []string) {
+	for _, name := range p.Scope().Names() {
+		o := p.Scope().Lookup(name)
+		if !o.Exported() {
+			continue
+		}
+		full := "go " + p.Name() + "." + name
+		list = append(list, full)
+		if _, isType := o.(*types.TypeName); !isType {
+			continue
+		}
+		for _, member := range membersOf(o.Type()) {
+			if token.IsExported(member) {
+				list = append(list, full+"."+member)
+			}
+		}
+	}
+	return list
+}
+
+// membersOf names the methods and fields of a type, promoted ones too.
+func membersOf(t types.Type) (names []string) {
+	for _, receiver := range []types.Type{t, types.NewPointer(t)} {
+		for m := range types.NewMethodSet(receiver).Methods() {
+			names = append(names, m.Obj().Name())
+		}
+	}
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for f := range s.Fields() {
+			if names = append(names, f.Name()); f.Embedded() {
+				names = append(names, membersOf(f.Type())...)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,181 @@
+//go:build linux
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// licenseUmbra gives a second tenant seats of its own.
+func (s *story) licenseUmbra(t *testing.T, count int) {
+	t.Helper()
+	document := dev.SampleLicence("lic-umbra", s.Vendor.Name, []dev.SampleFeature{licensed("mesh", count, longProfile)}, time.Now().AddDate(0, 0, -1))
+	umbra := strings.Replace(string(document), "tenant: "+lease.DefaultTenant, "tenant: umbra", 1)
+	s.apply(t, s.signed(t, write(t, "umbra.txt", umbra)))
+}
+
+// Fifty clients are within the sixty requests that a tenant may have in flight: another one that takes
+// a seat now and then has none of them refused.
+func TestFiftyClientsAreNeverRefusedBesideAQuietTenant(t *testing.T) {
+	inFull(t)
+	const clients, each = 50, 60
+	s := startStory(t, licensed("cad", 10, longProfile))
+	s.licenseUmbra(t, clients)
+	leader := s.leader(t)
+	var served atomic.Int64
+	// A client of a tenant takes a seat and gives it back, again and again.
+	asks := func(tenant, feature, user string, more func(n int) bool) error {
+		c, err := cli.DialCluster(config.Client{Addr: leader.API}, cli.CallTimeout)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		for n := 0; more(n); n++ {
+			held, err := c.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Tenant: tenant, Feature: feature, User: user, Host: "ws1"})
+			if err == nil {
+				served.Add(1)
+				session := held.GetSession()
+				_, err = c.Seats.Checkin(t.Context(), &pb.CheckinRequest{SessionId: session.GetId(), SessionSecret: session.GetSecret()})
+			}
+			switch client.ReasonOf(err) {
+			case "", client.NotLeader, client.Unreachable, client.UnknownOutcome: // a busy machine may change its leader
+			default:
+				return fmt.Errorf("%s of tenant %s: %w", user, tenant, err)
+			}
+		}
+		return nil
+	}
+	var quiet, busy errgroup.Group
+	over := make(chan struct{})
+	quiet.Go(func() error {
+		return asks(lease.DefaultTenant, "cad", "ann", func(int) bool {
+			select {
+			case <-over:
+				return false
+			case <-time.After(250 * time.Millisecond):
+				return true
+			}
+		})
+	})
+	for i := range clients {
+		busy.Go(func() error {
+			return asks("umbra", "mesh", fmt.Sprint("user-", i), func(n int) bool { return n < each })
+		})
+	}
+	err := busy.Wait()
+	close(over)
+	if err := errors.Join(err, quiet.Wait()); err != nil {
+		t.Error(err)
+	}
+	if served.Load() < clients {
+		t.Errorf("%d checkouts were served", served.Load())
+	}
+	// The SDK tries again by itself, others do not.
+	tenants, err := admin.Tenants(t.Context(), s.conn, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range tenants.GetTenants() {
+		if n := x.GetTraffic().GetOverloaded(); n > 0 {
+			t.Errorf("tenant %s was refused %d times", x.GetName(), n)
+		}
+	}
+}
+
+// Somebody asks for hundreds of tenants that nobody has licensed, each time as somebody else.
+// A real tenant goes on without a refusal, and operators see who is who.
+func TestInventedNamesDoNotSlowARealTenant(t *testing.T) {
+	inFull(t)
+	s := startStory(t, licensed("cad", 100, longProfile))
+	s.licenseUmbra(t, 3)
+	leader := s.leader(t)
+
+	stop := s.quiet(t)
+	const askers, each = 48, 60
+	var answered, turnedAway atomic.Int64
+	var g errgroup.Group
+	for i := range askers {
+		g.Go(func() error {
+			c, err := cli.DialCluster(config.Client{Addr: leader.API}, cli.CallTimeout)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			for n := range each {
+				_, err := c.Seats.Preview(t.Context(), &pb.PreviewRequest{Feature: "cad", Tenant: fmt.Sprintf("invented-%d-%d", i, n), User: fmt.Sprint("u", n)})
+				if client.ReasonOf(err) == lease.Overloaded {
+					turnedAway.Add(1)
+					continue
+				}
+				id := fmt.Sprintf("%08x%08x%016x", i+1, n+1, 1)
+				_, err = c.Seats.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", Tenant: fmt.Sprintf("invented-%d-%d", i, n), SessionId: id, SessionSecret: "s", Seq: 1})
+				switch client.ReasonOf(err) {
+				case lease.NoFeature:
+					answered.Add(1)
+				case lease.Overloaded, client.NotLeader, client.Unreachable, client.UnknownOutcome:
+					turnedAway.Add(1) // a busy machine changes its leader
+				default:
+					return fmt.Errorf("a checkout for an invented tenant: %w", err)
+				}
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		t.Error(err)
+	}
+	cycles, slowest := stop() // it fails the test itself when it is refused
+	t.Logf("strangers: %d answered, %d turned away; the quiet client made %d rounds, the slowest took %s", answered.Load(), turnedAway.Load(), cycles, slowest)
+	if answered.Load() == 0 || cycles == 0 {
+		t.Error("nobody was served")
+	}
+
+	code, out, stderr := s.cli(t, "tenant", "list", "-o", "json")
+	var list struct {
+		Tenants []struct {
+			Name  string
+			Known bool
+			Seats int
+		}
+		Strangers struct {
+			Tenants, Sessions int
+		}
+	}
+	if err := json.Unmarshal([]byte(out), &list); code != cli.ExitOK || err != nil {
+		t.Fatalf("%d %s%s", code, out, stderr)
+	}
+	if len(list.Tenants) != 2 || list.Tenants[0].Name != lease.DefaultTenant || list.Tenants[1].Name != "umbra" || !list.Tenants[1].Known || list.Tenants[1].Seats != 3 {
+		t.Errorf("tenants: %s", out)
+	}
+	if n := int(answered.Load()); list.Strangers.Tenants < n || list.Strangers.Sessions < n {
+		t.Errorf("%d invented tenants were answered: %s", n, out)
+	}
+	_, out, _ = s.cli(t, "tenant", "list")
+	for _, want := range []string{"TENANT", "umbra", "strangers: ", "all strangers together 8"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("tenant list does not say %q:\n%s", want, out)
+		}
+	}
+	if code, out, _ = s.cli(t, "tenant", "show", "umbra"); code != cli.ExitOK || !strings.Contains(out, "tenant umbra: 0 of 3 seats in use") || !strings.Contains(out, "lic-umbra") {
+		t.Errorf("tenant show: %d\n%s", code, out)
+	}
+	if code, _, stderr = s.cli(t, "tenant", "show", "nobody"); code != cli.ExitError1 || !strings.Contains(stderr, "seatkeeper tenant list") {
+		t.Errorf("tenant show of nobody: %d %s", code, stderr)
+	}
+}

@@ -1,0 +1,56 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+)
+
+// Benchmarks measure what the service runs with: every thread has its slack, Go's monitor too.
+func TestServersOfDevHaveTheTimerSlackOfTheService(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		t.Skip("only root may look at the timer slack of another process")
+	}
+	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 1, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = d.Stop() })
+	if err := d.Nodes[0].Start(); err != nil {
+		t.Fatal(err)
+	}
+	unit, err := os.ReadFile("../../../deploy/systemd/seatkeeper.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := time.ParseDuration(string(regexp.MustCompile(`TimerSlackNSec=(.*)`).FindSubmatch(unit)[1]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the timer slack", func() error { return slackOf(d.Nodes[0].PID(), want) })
+}
+
+// slackOf says which thread of a process that runs has another slack.
+func slackOf(pid int, want time.Duration) error {
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
+	if err != nil || len(threads) < 3 {
+		return fmt.Errorf("threads %v, %v", threads, err)
+	}
+	for _, thread := range threads {
+		slack, err := os.ReadFile(filepath.Join("/proc", filepath.Base(thread), "timerslack_ns"))
+		if err != nil {
+			continue // it has ended
+		}
+		if got := strings.TrimSpace(string(slack)); got != fmt.Sprint(want.Nanoseconds()) {
+			return fmt.Errorf("thread %s has a slack of %s ns, want %d", filepath.Base(thread), got, want.Nanoseconds())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+//go:build linux
+
+package e2e
+
+import (
+	"testing"
+
+	"github.com/charmbracelet/x/exp/teatest/v2"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
+)
+
+// A checkout shows, a kill takes it back, and the leader's death is seen, in one top.
+func TestTopFollowsAClusterOverALeaderChange(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startStory(t, licensed("cad", 10, longProfile), licensed("mesh", 2, longProfile))
+	old := s.leader(t)
+	screen := openTop(t, &top.Cluster{Conn: s.conn})
+	screen.see("leader "+old.Name, "3 of 3 nodes answer", "nobody holds a seat")
+	s.checkout(t, "cad", "ann", "ws1")
+	s.checkout(t, "mesh", "kim", "ws2")
+	screen.see("ann", "kim", "1 of 10")
+
+	old.Kill()
+	next := s.leader(t)
+	screen.see("leader "+next.Name, "2 of 3 nodes answer", "ann", "kim")
+
+	screen.Type("/kim")
+	screen.until("kim alone", func(string) error {
+		if screen.row("ann ") >= 0 {
+			return errNotYet
+		}
+		return nil
+	})
+	screen.Send(enterKey)
+	screen.Type("K")
+	screen.see("back from kim on ws2?")
+	screen.Type("y")
+	screen.see("taken back: mesh from kim on ws2")
+	s.waitInUse(t, "mesh", 0)
+	if n := s.inUse(t, "cad"); n != 1 {
+		t.Errorf("%d seats of cad in use, want ann's", n)
+	}
+	screen.Type("q")
+	screen.WaitFinished(t, teatest.WithFinalTimeout(patience))
+}

@@ -1,0 +1,91 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+)
+
+// followPage starts what make dev starts and types the commands in a second terminal. Only ports and
+// folder are the test's own. It returns what they printed, with a line for each one that failed.
+func followPage(t *testing.T, commands string) string {
+	t.Helper()
+	for _, tool := range []string{"bash", "curl", "openssl"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip("the page needs ", tool)
+		}
+	}
+	dir, devPort, ownPort := t.TempDir(), takePorts(t), takePorts(t)
+	startShell(t).typed(fmt.Sprintf("seatkeeper dev --port %d --data-dir %[2]q/dev >%[2]q/dev.log 2>&1 &", devPort, dir))
+	eventually(t, "make dev to be ready", func() error {
+		if out, _ := os.ReadFile(filepath.Join(dir, "dev.log")); !strings.Contains(string(out), "SEATKEEPER_ADDR") {
+			return errors.New(string(out))
+		}
+		return nil
+	})
+	commands = regexp.MustCompile(`\b7[89]\d\d\b`).ReplaceAllStringFunc(commands, func(text string) string {
+		port, _ := strconv.Atoi(text)
+		if port < 7890 {
+			return strconv.Itoa(port - 7800 + devPort)
+		}
+		return strconv.Itoa(port - 7900 + ownPort)
+	})
+	commands = strings.ReplaceAll(commands, "/tmp/tutorial", filepath.Join(dir, "tutorial"))
+	script := write(t, "typed.sh", "trap 'echo \"exit code $? of $BASH_COMMAND\"' ERR\n"+commands)
+	// The time-out that the page on configuration advises for a crowded machine.
+	return startShell(t, "SEATKEEPER_RAFT_TIMEOUT=1s").typed(fmt.Sprintf("bash %q 2>&1", script))
+}
+
+// wantPrinted wants so many commands to have failed, and the texts in this order.
+func wantPrinted(t *testing.T, printed string, failures int, texts ...string) {
+	t.Helper()
+	if got := strings.Count(printed, "exit code "); got != failures {
+		t.Fatalf("%d commands failed, want %d:\n%s", got, failures, printed)
+	}
+	rest := printed
+	for _, text := range texts {
+		var found bool
+		if _, rest, found = strings.Cut(rest, text); !found {
+			t.Fatalf("%q is not printed where the page says:\n%s", text, printed)
+		}
+	}
+}
+
+func TestReadmeIsFollowedToTheLetter(t *testing.T) {
+	t.Parallel()
+	page := documents(t)["README.md"]
+	_, rest, _ := strings.Cut(page, "In another terminal:\n\n")
+	commands, _, _ := strings.Cut(rest, "\n\n")
+	wantPrinted(t, followPage(t, commands), 0, "HANDLE", "cad", `"fencing_token"`)
+
+	_, rest, _ = strings.Cut(page, "```go\n")
+	example, _, _ := strings.Cut(rest, "```")
+	if example == "" || !strings.Contains(string(readAll(t, "../../../rpc/client/example_test.go")), example) {
+		t.Errorf("the licence check is not the compiled example:\n%s", example)
+	}
+}
+
+func TestTutorialIsFollowedToTheLetter(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	var blocks strings.Builder
+	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(documents(t)["docs/tutorial.md"], -1) {
+		blocks.WriteString(m[1])
+	}
+	commands, ok := strings.CutPrefix(blocks.String(), "make dev\n")
+	if !ok {
+		t.Fatal("the tutorial does not begin with make dev")
+	}
+	wantPrinted(t, followPage(t, commands), 1, "HANDLE", "SEATKEEPER_FENCING_TOKEN=", `"heartbeat_ms"`, `"reason":"removed_by_admin"`,
+		"max_reached", fmt.Sprintf("exit code %d of seatkeeper run", cli.ExitError1), "eve", "cluster.backup", "acme-1", "unreachable")
+}

@@ -1,0 +1,169 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/lease/license"
+)
+
+// firstRelease is the commit whose log is of version 1.
+const firstRelease = "d9d2096"
+
+// releasedBuild builds an earlier release from the history of this repository.
+func releasedBuild(t *testing.T, commit string) string {
+	t.Helper()
+	dir := t.TempDir()
+	out := filepath.Join(dir, "seatkeeper-"+commit)
+	for _, args := range [][]string{
+		{"git", "-C", filepath.Join("..", "..", ".."), "archive", "--output", filepath.Join(dir, "source.tar"), commit},
+		{"tar", "-C", dir, "-xf", filepath.Join(dir, "source.tar")},
+		{"go", "build", "-C", dir, "-ldflags", "-X main.version=" + commit, "-o", out, "./cmd/seatkeeper"},
+	} {
+		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		text, err := cmd.CombinedOutput()
+		if err != nil && args[0] == "git" { // a shallow clone, or a copy without history
+			t.Skipf("a release is built from the history, which is not here: %v: %s", err, text)
+		}
+		if err != nil {
+			t.Fatalf("%v: %v\n%s", args, err, text)
+		}
+	}
+	return out
+}
+
+// keysOfTheFirstRelease are those of a config file that a small cluster needs.
+var keysOfTheFirstRelease = []string{"name", "cluster_name", "data_dir", "api", "raft", "gossip", "join", "bootstrap_expect", "trusted_keys"}
+
+// writeForRelease leaves of a node's config file what the first release knows.
+func writeForRelease(t *testing.T, n *dev.Node) {
+	t.Helper()
+	text, err := os.ReadFile(n.Config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, few := map[string]any{}, map[string]any{}
+	if err := yaml.Unmarshal(text, &all); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range keysOfTheFirstRelease {
+		few[key] = all[key]
+	}
+	for section, keys := range map[string][]string{"api": {"bind"}, "raft": {"bind"}, "gossip": {"bind", "key"}} {
+		of := map[string]any{}
+		for _, key := range keys {
+			of[key] = all[section].(map[string]any)[key]
+		}
+		few[section] = of
+	}
+	if text, err = yaml.Marshal(few); err == nil {
+		err = os.WriteFile(n.Config, text, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A rule that the first release had wrong is corrected on all nodes at once, when the last of
+// them is upgraded: the suite of a licence and a feature that is sold alone have one name, and
+// seats of it are reserved. The corrected rule refuses some of the clients that were served
+// before, so a node that goes over by itself would differ. No seat is lost or issued twice.
+func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	d, err := dev.NewCluster(releasedBuild(t, firstRelease), t.TempDir(), 3, takePorts(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range d.Nodes {
+		writeForRelease(t, n)
+	}
+	s := &story{Cluster: d, t: t}
+	t.Cleanup(s.end)
+	if err := d.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.WaitReady(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
+		t.Fatal(err)
+	}
+	profile := "profile: " + profileOf(crowdProfile) + "\nexpiry: never\n"
+	s.applyLicence(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
+	s.applyLicence(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
+	if code, _, stderr := s.cli(t, "license", "remove", "first"); code != cli.ExitOK {
+		t.Fatal(stderr)
+	}
+	s.applyLicence(t, "alone", "feature: crowd\nversion: 1\ncount: 17\nserial: 3\nshare: none\n"+profile)
+	policy := filepath.Join(t.TempDir(), "policy.yaml")
+	if err := os.WriteFile(policy, []byte("reserve:\n  - {feature: crowd, user: somebody, seats: 5}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, stderr := s.cli(t, "policy", "apply", policy); code != cli.ExitOK {
+		t.Fatal(stderr)
+	}
+
+	s.applyLicence(t, "proved", provedBlock)
+	program := s.newProgram(t, "prover", false)
+	program.checkout(t, "proved", 1)
+
+	c, end := s.crowdOf(t, upgradeClients)
+	defer end()
+	c.waitActs(t, 100)
+	_, version, _ := run(t, nil, "version")
+	for _, n := range s.leaderLast(t) {
+		if st := s.status(t); st.LogVersion != 1 {
+			t.Errorf("log version %d before all are upgraded", st.LogVersion)
+		}
+		s.upgrade(t, n, programUnderTest(t), strings.Fields(version)[1], thisVersion)
+		c.waitActs(t, 50)
+	}
+	eventually(t, "the log version to rise", func() error {
+		if st, err := s.StatusNow(t.Context(), s.conn); err != nil || st.LogVersion != thisVersion {
+			return fmt.Errorf("%d, %v", st.GetLogVersion(), err)
+		}
+		return nil
+	})
+	program.provesAgain(t)
+	s.does(t, "license", "request")
+	program.provesAgain(t) // now by the cluster's key
+	c.waitActs(t, 100)
+	end()
+	s.allAgree(t)
+	c.checkCharges(t)
+}
+
+// applyLicence signs and installs a licence of these blocks.
+func (s *story) applyLicence(t *testing.T, id, blocks string) {
+	t.Helper()
+	key, err := os.ReadFile(s.Vendor.SignerFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	doc := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: default\ncluster: any\nissued: %s\n\n%s", id, s.Vendor.Name, time.Now().AddDate(0, 0, -1).UTC().Format(time.DateOnly), blocks)
+	signed, err := license.Sign([]byte(doc), string(key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), id+".lic")
+	if err := os.WriteFile(file, signed, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, stderr := s.cli(t, "license", "apply", file); code != cli.ExitOK {
+		t.Fatalf("license apply: %d, %s", code, stderr)
+	}
+}

@@ -1,0 +1,90 @@
+//go:build linux
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+)
+
+// Every file of the page is written and every line typed. Only the port is the test's own, and the
+// module comes from this tree.
+func TestVendorsPageIsFollowedToTheLetter(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	root, err := filepath.Abs("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile(filepath.Join(root, "docs/vendors.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, port := t.TempDir(), takePorts(t)
+	site := dev.Ready{Addresses: []string{loopback(port)}}
+	ours := strings.NewReplacer("seatkeeper dev ", fmt.Sprintf("seatkeeper dev --port %d ", port), client.DefaultAddress, loopback(port),
+		"go mod tidy", "go work init . "+strconv.Quote(root))
+	sh := startShell(t, "SEATKEEPER_ADDR="+loopback(port), "GOFLAGS=-buildvcs=false -vet=off "+os.Getenv("GOFLAGS"))
+	succeeds := func(line string) {
+		t.Helper()
+		if out := sh.typed(line + "\necho exit code $?"); !strings.Contains(out, "exit code 0\n") {
+			t.Fatalf("%s\n%s%s", line, out, sh.err.String())
+		}
+	}
+	prints := func(line, want string) {
+		t.Helper()
+		succeeds(strings.TrimSuffix(line, "&") + " >printed 2>&1 &")
+		eventually(t, line+" to print "+want, func() error {
+			if out, _ := os.ReadFile(filepath.Join(dir, "printed")); !strings.Contains(string(out), want) {
+				return errors.New(string(out))
+			}
+			return os.Remove(filepath.Join(dir, "printed"))
+		})
+	}
+	succeeds("cd " + strconv.Quote(dir))
+	needs := map[string]string{"python3": "python3 -c 'import cryptography'", "node": "node -v"}
+	blocks := regexp.MustCompile("(?s)(?:Write `([^`]+)`[^\n]*\n\n)?```\\w+\n(.*?)\n```").FindAllStringSubmatch(string(page), -1)
+	if len(blocks) != 12 {
+		t.Fatalf("%d blocks, want 12", len(blocks))
+	}
+	for _, block := range blocks {
+		if name := block[1]; name != "" {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(block[2]+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			continue
+		}
+		for line := range strings.SplitSeq(ours.Replace(block[2]), "\n") {
+			switch need := needs[strings.Fields(line)[0]]; {
+			case need != "" && exec.Command("sh", "-c", need).Run() != nil:
+				t.Logf("not installed, so not tried: %s", line)
+			case strings.HasPrefix(line, "seatkeeper dev"):
+				prints(line, "SEATKEEPER_ADDR")
+			case strings.HasSuffix(line, "./draw"):
+				for _, signal := range []string{"INT", "TERM"} {
+					prints("XDG_CONFIG_HOME=$PWD/config "+line, "licensed to Janée & Söhne")
+					running := inUse(statusAt(site, t), "draw")
+					succeeds("kill -" + signal + " $! && wait $!")
+					eventually(t, "the seat to be back after SIG"+signal, func() error {
+						if after := inUse(statusAt(site, t), "draw"); running != 1 || after != 0 {
+							return fmt.Errorf("%d in use while it ran, %d now", running, after)
+						}
+						return nil
+					})
+				}
+			default:
+				succeeds(line)
+			}
+		}
+	}
+}

@@ -1,0 +1,2 @@
+// Package root assembles the command tree of the seatkeeper binary.
+package root

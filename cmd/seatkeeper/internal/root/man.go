@@ -1,0 +1,50 @@
+package root
+
+import (
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/cobra/doc"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+)
+
+// manCommand writes the manual pages of all commands; packages are made with it.
+func manCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:         "man DIR",
+		Short:       "Write the manual pages of all commands into DIR",
+		Hidden:      true,
+		Args:        cobra.ExactArgs(1),
+		Annotations: cli.NoSettings(),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := os.MkdirAll(args[0], 0o755); err != nil {
+				return cli.Exitf(cli.ExitError1, "%s: %s", args[0], files.Message(err))
+			}
+			date, err := sourceDate(a)
+			if err != nil {
+				return err
+			}
+			root := cmd.Root()
+			root.DisableAutoGenTag = true // it has the day of the build
+			return doc.GenManTree(root, &doc.GenManHeader{Title: "SEATKEEPER", Section: "1", Date: &date,
+				Source: "Seatkeeper " + cli.BuildVersion(), Manual: "Seatkeeper"}, args[0])
+		},
+	}
+}
+
+// sourceDate is SOURCE_DATE_EPOCH, by which builds of one source are the same; else now.
+func sourceDate(a *cli.App) (time.Time, error) {
+	text, _ := a.LookupEnv("SOURCE_DATE_EPOCH")
+	if text == "" {
+		return time.Now(), nil
+	}
+	seconds, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return time.Time{}, cli.Usagef("SOURCE_DATE_EPOCH=%.40q: want seconds since 1970", text)
+	}
+	return time.Unix(seconds, 0).UTC(), nil
+}

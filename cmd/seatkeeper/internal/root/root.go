@@ -1,0 +1,81 @@
+package root
+
+import (
+	"context"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/gate"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/mirror"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
+)
+
+// Main runs the command line of this process and returns its exit code. version is the
+// release version, or empty in a development build.
+func Main(version string) int {
+	cli.BuiltAs = version
+	reloads := cli.ReloadsFromTheStart(os.Args[1:])
+	a := &cli.App{Reloads: reloads, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv}
+	return a.RunLine(context.Background(), Command(a), flexnet.LmArgs(os.Args))
+}
+
+// Command returns the command tree. The commands use the input, output and environment
+// of a, so tests can run them in process.
+func Command(a *cli.App) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "seatkeeper",
+		Short: "Keeps floating licence seats on a cluster of three to five nodes",
+		Long: `Seatkeeper keeps floating licence seats on a cluster of three to five nodes.
+
+    Try it:        seatkeeper dev
+    Take a seat:   seatkeeper run cad -- CMD…
+    Look:          seatkeeper status
+
+Settings come from flags, then SEATKEEPER_* variables, then the config file, then
+defaults ("seatkeeper config show" says which). Exit codes: 0 ok, 1 error, 2 usage
+(status: no leader), 69 cluster unreachable, 75 no free seat, 77 not allowed,
+78 bad config; run: 127 command not found, 128+n signal, else the command's own.`,
+		Version:       cli.VersionLine(),
+		SilenceErrors: true,
+		SilenceUsage:  true,
+		Args:          cobra.NoArgs,
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			return a.Prepare(cmd)
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	root.SetIn(a.Stdin)
+	root.SetOut(a.Stdout)
+	root.SetErr(a.Stderr)
+	root.SetVersionTemplate("seatkeeper {{.Version}}\n")
+	root.SetFlagErrorFunc(cli.AsUsage)
+	a.AddGlobalFlags(root)
+	root.AddGroup(
+		&cobra.Group{ID: "cluster", Title: "Run a cluster:"},
+		&cobra.Group{ID: "seats", Title: "Take and return seats:"},
+		&cobra.Group{ID: "look", Title: "Look and operate:"},
+	)
+	grouped := func(id string, cmds ...*cobra.Command) {
+		for _, c := range cmds {
+			c.GroupID = id
+			root.AddCommand(c)
+		}
+	}
+	grouped("cluster", dev.DevCommand(a), server.ServerCommand(a), server.ConfigCommand(a), admin.TLSCommand(a), server.HealthCommand(a))
+	grouped("seats", seats.RunCommand(a), seats.CheckoutCommand(a), seats.CheckinCommand(a), seats.RenewCommand(a),
+		seats.PreviewCommand(a), seats.FreeCommand(a), seats.VerifyCommand(a), seats.BorrowCommand(a), seats.ReturnCommand(a), seats.QueueCommand(a), seats.BookingCommand(a), seats.AgentCommand(a))
+	grouped("look", admin.StatusCommand(a), top.TopCommand(a), admin.LeasesCommand(a), admin.KillCommand(a), admin.UsageCommand(a), admin.DenialsCommand(a), admin.PlanCommand(a),
+		admin.LicenseCommand(a), admin.MembersCommand(a), admin.OperatorCommand(a), admin.SnapshotCommand(a), dev.BenchCommand(a))
+	grouped("seats", mirror.Command(a), gate.Command(a))
+	grouped("look", admin.PolicyCommand(a), admin.ACLCommand(a), admin.TokenCommand(a), admin.TenantCommand(a), doctor.DoctorCommand(a), top.MonitorCommand(a))
+	root.AddCommand(admin.AuditCommand(a), flexnet.LmutilCommand(a), a.VersionCommand(), dev.DemoCommand(a), manCommand(a), doctor.DebugCommand(a))
+	return root
+}
