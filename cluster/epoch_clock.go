@@ -17,9 +17,6 @@ type Clocks struct {
 
 // leaderClock is the reading that cluster time is proposed from.
 func (c Clocks) leaderClock() time.Duration {
-	if lease.Broken(lease.GuardMonotonic) {
-		return time.Duration(c.Wall().UnixNano())
-	}
 	return c.Mono()
 }
 
@@ -48,9 +45,6 @@ type clock struct {
 // newClock starts the clock of an epoch. mono must be read after the reply that
 // carried base: time between the two is then lost, never counted twice.
 func newClock(base lease.Time, mono time.Duration) clock {
-	if lease.Broken(lease.GuardRebase) {
-		base = lease.Time(mono)
-	}
 	return clock{base: base, anchor: mono, committed: base, last: base}
 }
 
@@ -59,9 +53,7 @@ func newClock(base lease.Time, mono time.Duration) clock {
 func (c *clock) read(mono time.Duration) lease.Time {
 	t := c.base.Add(lease.Shorten(max(mono-c.anchor, 0)) - c.lost)
 	if limit := c.committed.Add(MaxStep); t > limit {
-		if !lease.Broken(lease.GuardLostTime) {
-			c.lost += t.Sub(limit)
-		}
+		c.lost += t.Sub(limit)
 		t = limit
 	}
 	return t

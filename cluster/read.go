@@ -21,9 +21,6 @@ const verifyRetry = 2 * time.Millisecond
 // and what it saw must not be used. fn must not keep the Book.
 func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error) {
 	e := n.current.Load()
-	if lease.Broken(lease.GuardVerifyRead) && n.fsm.Status().Epoch.Node == n.id {
-		return n.ReadStale(fn), nil // the newest epoch that it knows is its own
-	}
 	if e == nil || n.stopping.Load() {
 		return fsm.Status{}, n.notLeader()
 	}

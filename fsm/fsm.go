@@ -146,12 +146,12 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	switch {
 	case e.Lead != nil:
 		f.beginEpoch(l, e)
-	case e.Epoch != f.status.Epoch.Index && !lease.Broken(lease.GuardEpoch),
-		l.Term != f.status.Epoch.Term && !lease.Broken(lease.GuardTerm):
+	case e.Epoch != f.status.Epoch.Index, l.Term != f.status.Epoch.Term:
 		o.Stale, o.Now, o.Epoch, o.StateHash = true, f.book.Now(), f.status.Epoch, f.status.StateHash
 		return o
 	default:
-		f.book.Advance(stampOf(e), lease.Calendar(e.Calendar))
+		// Use the leader's timestamp, so that every replica and every replay sees the same time.
+		f.book.Advance(lease.Time(e.Stamp), lease.Calendar(e.Calendar))
 		o.Replies = make([]lease.Reply, len(e.Commands))
 		for i, pb := range e.Commands {
 			cmd := commandIn(&f.many, pb)

@@ -80,9 +80,6 @@ func (m *sessionMessage) of(slot uint32, s *lease.SessionRecord) *logv1.Snapshot
 	x.Incarnation, x.Seq, x.Last, x.Renewed, x.Rev = s.Incarnation, s.Seq, toDone(&s.Last), int64(s.Renewed), s.Rev
 	x.Lifespan, x.Grace, x.First, x.Tail, x.Leases = int64(s.Lifespan), int64(s.Grace), s.First, s.Tail, s.Leases
 	x.Ephemeral, x.Closed, x.Lost, x.Told = s.Ephemeral, s.Closed, toLost(s.Lost), int64(s.Told)
-	if lease.Broken(lease.GuardDedupeSaved) {
-		x.Seq, x.Last = 0, nil
-	}
 	m.kind.Session, m.record.Kind = x, &m.kind
 	return &m.record
 }

@@ -4,9 +4,11 @@ NODES ?= 3
 HOURS ?= 1
 WORKLOAD ?= both
 
-.PHONY: guards
-guards: ## take each guard of the promises away in turn: some test must turn red
-	@go test -tags mutants -count=1 -timeout 60m -run 'Guard|GoesWrong' ./lease ./cluster/sim
+.PHONY: test-mutants guards
+test-mutants: ## mutation tests: disable each safety check and verify that a test fails; MUTANTS=a,b selects mutants
+	@CGO_ENABLED=0 go run ./tools/mutants test $(MUTANTS)
+
+guards: test-mutants
 
 .PHONY: jepsen-build
 jepsen-build: build
@@ -31,7 +33,7 @@ jepsen-long: jepsen-build ## mix faults for HOURS=n on NODES=n with SEED=s (root
 
 .PHONY: jepsen-mutants
 jepsen-mutants: jepsen-build ## each sown bug must turn its checker red (root), MUTANTS=a,b chooses
-	@CGO_ENABLED=0 go build -tags mutants -o bin/seatkeeper-mutants ./cmd/seatkeeper
+	@CGO_ENABLED=0 go run ./tools/mutants build bin/seatkeeper-mutants
 	@bin/jepsen-harness mutants -binary bin/seatkeeper-mutants $(if $(SEED),-seed $(SEED)) $(if $(MUTANTS),-mutants $(MUTANTS))
 
 .PHONY: jepsen-replay

@@ -356,9 +356,6 @@ func (b *Book) endNextBooking() (pools []uint32) {
 
 // booked is how many seats of a pool are booked and not leased.
 func (b *Book) booked(pool uint32) int {
-	if Broken(GuardBooked) {
-		return 0
-	}
 	return b.booking.kept[pool]
 }
 

@@ -269,10 +269,6 @@ func (b *Book) quarantine(slot uint32) {
 	if p.Revoked {
 		return
 	}
-	if Broken(GuardQuarantine) {
-		b.release(slot, ReleasedByAdmin)
-		return
-	}
 	l := b.leases.At(slot)
 	if !b.sessions.At(l.Session).closed() {
 		feature := b.pools.At(b.groups.At(l.Group).Pool).Feature

@@ -108,9 +108,6 @@ func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
 			t = max(t, b.pools.At(u.pool).Seats.At(number).Last+1)
 		}
 	}
-	if Broken(GuardToken) {
-		t = Token(b.liveLeases + 1)
-	}
 	for _, u := range used {
 		for _, number := range u.seats {
 			b.pools.Edit(b.gen, u.pool).Seats.Edit(b.gen, number).Last = t

@@ -76,7 +76,7 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 // planItem chooses a pool for an item: the one that the session holds already, else the first that
 // fits and has seats in addition to those that earlier items of the request take.
 func (b *Book) planItem(req *request, it Item, earlier []plan) plan {
-	if req.row != nil && !Broken(GuardReattach) {
+	if req.row != nil {
 		if held := b.heldBy(req.row, it); held != 0 {
 			return b.planHeld(req, it, held)
 		}

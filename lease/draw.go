@@ -318,9 +318,6 @@ func (b *Book) fitDraw(slot uint32) {
 	d := b.draws.Edit(b.gen, slot)
 	p := b.pools.Edit(b.gen, d.Pool)
 	need, have := b.drawNeed(d), len(d.Seats)
-	if Broken(GuardDraw) && have > 0 && need > 0 {
-		need = have
-	}
 	if need == have {
 		return
 	}

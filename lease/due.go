@@ -1,7 +1,5 @@
 package lease
 
-import "time"
-
 // profileOf is how long a lease lives without a heartbeat: what the policy set when it was
 // granted, else its pool's. It stays as it is for as long as the lease lives: a policy
 // applied later must not end it earlier than its holder was told.
@@ -52,7 +50,7 @@ func (b *Book) Due(limit int) []Command {
 // DueStep does what Due does, in short steps. If done is false it stopped early, with its
 // indexes in order a bit further than before, and shall be asked again.
 func (b *Book) DueStep(limit int) (due []Command, done bool) {
-	leases, done := b.dueLeases.DueBy(b.dueHorizon(), limit, dueStep, b.leaseDue)
+	leases, done := b.dueLeases.DueBy(b.Now(), limit, dueStep, b.leaseDue)
 	for _, slot := range leases {
 		l := b.leases.At(slot)
 		due = append(due, Expire{Ref: Ref{l.id(slot), l.Token}, Rev: b.sessions.At(l.Session).Rev})
@@ -85,13 +83,4 @@ func (b *Book) dueOthers(due []Command, limit int) ([]Command, bool) {
 		due = append(due, ExpireBooking{Slot: slot, Number: b.bookingAt(slot).Number})
 	}
 	return due, done
-}
-
-// dueHorizon is the time up to which leases count as due. Without the guard it is early, which does
-// harm only because Expire is not judged again either.
-func (b *Book) dueHorizon() Time {
-	if Broken(GuardExpireTime) {
-		return b.Now().Add(time.Second)
-	}
-	return b.Now()
 }

@@ -13,17 +13,17 @@ func (b *Book) forbids(pool uint32, who matched, n, charged int) *Refusal {
 	if x == nil {
 		return nil
 	}
-	if at := x.firstRule(RuleExclude, who.is); at >= 0 && !Broken(GuardExclude) {
+	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
 		return refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))
 	}
-	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) && !Broken(GuardInclude) {
+	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) {
 		if own := x.couldFill(who.is, n+charged); own > 0 && own == n+charged {
 			return refuse(ReservedForOthers, "feature %s: %d asked, of the seats reserved for %s %d are free; try again later, or wait", x.feature, n, nameOf(who.Principal), b.ownReserved(x, who, n))
 		}
 		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
 	}
 	own := 0
-	if len(x.rules[RuleReserve]) > 0 && !Broken(GuardReserveFirst) {
+	if len(x.rules[RuleReserve]) > 0 {
 		own = b.ownReserved(x, who, n)
 	}
 	if own < n {
@@ -48,7 +48,7 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 // fillsOwn says whether each of n seats more, and of those that are charged and used again,
 // fills a reservation for the principal.
 func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
-	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 || Broken(GuardReserveFirst) {
+	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 {
 		return false
 	}
 	c := x.classOf(is)
@@ -65,7 +65,7 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 			continue
 		}
 		r := &x.tenant.policy.Rules[i]
-		if held := x.underCaps[x.tenant.capShareOf(i, &who.Principal)]; held+n > r.Seats && !Broken(GuardMax) {
+		if held := x.underCaps[x.tenant.capShareOf(i, &who.Principal)]; held+n > r.Seats {
 			refusal := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held; wait until one comes back", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, held)
 			if n > r.Seats {
 				refusal = refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, n)
@@ -192,12 +192,9 @@ func (b *Book) forbidsWith(t newSeats, who matched, others []newSeats) *Refusal 
 				n += o.n
 			}
 		}
-		if Broken(GuardReserveFirst) {
-			return n
-		}
 		return n - (x.short - x.shortOf(held))
 	}
-	if x.notIncluded(who.is) && beyond(func(y *poolRules) bool { return y.notIncluded(who.is) }) > 0 && !Broken(GuardInclude) {
+	if x.notIncluded(who.is) && beyond(func(y *poolRules) bool { return y.notIncluded(who.is) }) > 0 {
 		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
 	}
 	for k, i := range x.rules[RuleMax] {

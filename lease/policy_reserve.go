@@ -302,9 +302,6 @@ func (b *Book) countHeld(slot uint32, sign int, who matched) {
 // countSeats adds n held seats to the caps and reservations of a principal.
 func (b *Book) countSeats(pool uint32, n int, who matched) {
 	x := b.rulesOf(pool)
-	if n < 0 && Broken(GuardHeld) {
-		return
-	}
 	for _, i := range x.rules[RuleMax] {
 		if who.is.has(x.tenant.who[i]) {
 			k := x.tenant.capShareOf(i, &who.Principal)
@@ -382,7 +379,7 @@ func (b *Book) keptByReservations(pool uint32) int {
 // and those that fill its own.
 func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	x := b.rulesOf(pool)
-	if x == nil || x.short == 0 || Broken(GuardReserve) {
+	if x == nil || x.short == 0 {
 		return n
 	}
 	own := b.ownReserved(x, who, n)

@@ -54,9 +54,6 @@ func (b *Book) markAllForService() {
 // marked; each command starts with a different pool, so none starves.
 func (b *Book) serveQueue(index uint64) {
 	b.updateClaims()
-	if Broken(GuardServe) {
-		b.toServe = nil
-	}
 	for left := serveWork; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
 		list := slices.Sorted(slices.Values(b.toServe))
 		b.toServe = nil
@@ -238,9 +235,6 @@ func (b *Book) offer(index uint64, req *request, plans []plan) {
 			continue
 		}
 		slot := b.grant(index, req.slot, req.who, &plans[i])
-		if Broken(GuardOffer) {
-			continue
-		}
 		b.pin(slot, Pin{Kind: PinOffered, End: b.Now().Add(b.profileOf(slot).Lifespan)})
 	}
 }

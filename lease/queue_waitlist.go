@@ -144,7 +144,7 @@ func (b *Book) advanceShortItem(slot uint32) {
 	p := *b.placeAt(slot)
 	s := b.sessions.At(p.Session)
 	lacks := func(it Item) bool { return b.heldBy(s, it) == 0 }
-	if lacks(p.Items[p.Short]) || Broken(GuardLack) {
+	if lacks(p.Items[p.Short]) {
 		return
 	}
 	if i := slices.IndexFunc(p.Items, lacks); i >= 0 {
@@ -178,7 +178,7 @@ func (b *Book) rebuildWaitlists() {
 func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 	b.updateClaims()
 	l := b.queue.waitlists[pool]
-	if l == nil || Broken(GuardOvertake) {
+	if l == nil {
 		return 0, 0
 	}
 	place := uint32(0)

@@ -31,9 +31,6 @@ func (b *Book) checkIn(c CheckIn) Reply {
 	}
 	r, who := Reply{Lost: lost}, b.matchSession(slot)
 	for _, l := range slots {
-		if Broken(GuardRelease) {
-			continue
-		}
 		b.acceptOffer(l)
 		r.Released = append(r.Released, b.giveBack(l, why, who))
 	}
@@ -54,9 +51,6 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 				slots = append(slots, slot)
 			}
 		})
-		if Broken(GuardOrder) {
-			slots = inMapOrder(slots)
-		}
 		if len(c.Refs) == 0 {
 			return slots, nil
 		}
@@ -77,7 +71,7 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 // lentTo says whether the lease is one that a session borrowed.
 func (b *Book) lentTo(session uint32, r Ref) bool {
 	slot := b.borrowedSlot(r)
-	return slot != 0 && b.leases.At(slot).Session == session && !Broken(GuardLentKept)
+	return slot != 0 && b.leases.At(slot).Session == session
 }
 
 // expire reclaims a lease if the proposer saw it as it is now and its grace is over.
@@ -91,11 +85,11 @@ func (b *Book) expire(c Expire) Reply {
 	}
 	l := b.leases.At(slot)
 	switch {
-	case l.Token != c.Token && !Broken(GuardExpireToken):
+	case l.Token != c.Token:
 		return Reply{Refusal: refuse(Fenced, "lease %d has token %d, not %d", c.ID, l.Token, c.Token)}
-	case b.sessions.At(l.Session).Rev != c.Rev && b.pinAt(slot) == nil && !Broken(GuardExpireRev):
+	case b.sessions.At(l.Session).Rev != c.Rev && b.pinAt(slot) == nil:
 		return Reply{Refusal: refuse(Fenced, "lease %d was renewed meanwhile", c.ID)}
-	case b.leaseDue(slot) > b.Now() && !Broken(GuardExpireTime):
+	case b.leaseDue(slot) > b.Now():
 		return Reply{Refusal: refuse(Fenced, "lease %d is not due yet", c.ID)}
 	}
 	return Reply{Released: []Released{b.release(slot, b.dueReason(slot))}}

@@ -90,15 +90,7 @@ func (b *Book) serving(k featureKey) []uint32 {
 
 // freeSeats is how many seats of the pool a checkout may still charge.
 func (b *Book) freeSeats(i uint32) int {
-	total := b.seatsOf(i)
-	if Broken(GuardCapacity) {
-		total++
-	}
-	held := b.state[i].heldBack
-	if Broken(GuardCarry) {
-		held = 0
-	}
-	return max(0, total-int(b.pools.At(i).Charged)-held)
+	return max(0, b.seatsOf(i)-int(b.pools.At(i).Charged)-b.state[i].heldBack)
 }
 
 // seatsOf is how many seats of a pool may be in use: those licensed, and what the policy

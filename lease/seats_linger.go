@@ -19,7 +19,7 @@ func (b *Book) giveBack(slot uint32, why Release, who matched) Released {
 		}
 	}
 	end := max(b.Now().Add(linger), l.Granted.Add(least))
-	if end <= b.Now() || b.pinAt(slot) != nil || Broken(GuardLinger) {
+	if end <= b.Now() || b.pinAt(slot) != nil {
 		return b.releaseMatched(slot, why, who)
 	}
 	b.pin(slot, Pin{Kind: PinLingering, End: end})

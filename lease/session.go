@@ -41,7 +41,7 @@ func (b *Book) mayAct(slot uint32, incarnation uint64) Reason {
 	switch s := b.sessions.At(slot); {
 	case s.closed():
 		return SessionUnknown
-	case incarnation != 0 && incarnation < s.Incarnation && !Broken(GuardIncarnation):
+	case incarnation != 0 && incarnation < s.Incarnation:
 		return Fenced
 	}
 	return ""
@@ -63,9 +63,9 @@ func (b *Book) editSession(slot uint32, incarnation uint64) *sessionRow {
 func (b *Book) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, refusal *Refusal) {
 	s := b.sessions.At(slot)
 	switch {
-	case seq == 0 || Broken(GuardSeq):
+	case seq == 0:
 		return false, nil
-	case seq < s.Seq && !Broken(GuardStaleSeq):
+	case seq < s.Seq:
 		return false, refuse(StaleRequest, "request %d is older than the session's last one, %d; it has no effect", seq, s.Seq)
 	case seq == s.Seq && b.lastAnswer(slot).Kind != kind:
 		return false, refuse(StaleRequest, "request %d was of another kind; number each new request higher", seq)
@@ -102,7 +102,7 @@ func (b *Book) openSession(req *request) uint32 {
 // again; only an id that the server minted for one request is forgotten at once.
 func (b *Book) closeSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
-	if s.Leases == 0 && (s.ephemeral() || Broken(GuardClosed)) {
+	if s.Leases == 0 && s.ephemeral() {
 		b.forgetSession(slot)
 		return
 	}

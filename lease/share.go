@@ -89,7 +89,7 @@ func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 // at once, and one with a heartbeat after its deadline.
 func (b *Book) staysUntil(slot uint32) Time {
 	switch p := b.pinAt(slot); {
-	case p == nil && !Broken(GuardHeard):
+	case p == nil:
 		return b.deadlineOf(slot)
 	case p == nil || p.Kind == PinLingering:
 		return 0
@@ -197,7 +197,7 @@ func (b *Book) makeWay(slot uint32) {
 // released. A silent holder may go on until its grace ends, so its seats stay charged that long; a
 // charge keeps one such lease, which covers the others.
 func (b *Book) replaceLease(slot uint32) {
-	if b.lingers(slot) || Broken(GuardSilent) {
+	if b.lingers(slot) {
 		b.release(slot, b.dueReason(slot))
 		return
 	}

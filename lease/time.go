@@ -70,7 +70,7 @@ const (
 // does not end all licences.
 func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 	h := &b.Header
-	if h.Calendar == 0 || Broken(GuardCalendar) {
+	if h.Calendar == 0 {
 		if wall > h.Calendar {
 			h.Calendar, h.Anchor, h.AnchorTime = wall, wall, h.Now
 		}

@@ -91,9 +91,6 @@ func (c *client) upTo(d time.Duration) time.Duration { return time.Duration(c.in
 // now reads the client's clock; the world's lock is held. It counts sleep.
 func (c *client) now() lease.Instant {
 	r := c.w.real()
-	if lease.Broken(lease.GuardSuspend) {
-		r -= c.slept
-	}
 	return lease.Instant(float64(r) * c.rate)
 }
 
@@ -287,9 +284,6 @@ func (c *client) confirm(s *session, l lease.Lease, sent lease.Instant) {
 		s.held[l.ID] = h
 	}
 	h.Lease = l
-	if lease.Broken(lease.GuardSendTime) {
-		sent = c.now()
-	}
 	h.belief.Confirm(sent, l.Remaining, l.Grace)
 	c.w.believes(c, h)
 }

@@ -12,8 +12,7 @@
 // A run asks for safety, and every second one for liveness too: once the faults are undone
 // and all holders have vanished, whoever waits gets every seat within a stated bound. A
 // crash-point sweep (RunPoint) lets power fail in each single write of a scripted run. Both
-// can be shown to find what they are for by sabotage, and by taking guards away (build tag
-// mutants).
+// are tested in turn, by sabotage and by the mutants in tools/mutants.
 //
 // The nodes compare their ledgers over the faulty network too; one that ends because of it is
 // a violation.

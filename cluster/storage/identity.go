@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
-	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 var incarnationForm = regexp.MustCompile(`^[0-9a-f]{8}$`)
@@ -61,9 +60,7 @@ func ensureIncarnation(dir string) (string, error) {
 			return "", fmt.Errorf("data directory %s: %w", dir, withoutPath(err)) // its tokens may be of another cluster
 		}
 		var random [4]byte
-		if !lease.Broken(lease.GuardIdentity) {
-			rand.Read(random[:]) // never fails
-		}
+		rand.Read(random[:]) // never fails
 		incarnation = hex.EncodeToString(random[:])
 		if err := createLog(logPath, incarnation); err != nil {
 			return "", err

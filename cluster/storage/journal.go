@@ -10,8 +10,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-
-	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 const (
@@ -65,9 +63,6 @@ type journalMedium interface {
 type journalOnDisk struct{ *os.File }
 
 func (f journalOnDisk) Sync() error {
-	if lease.Broken(lease.GuardSync) {
-		return nil
-	}
 	return syncData(f.File)
 }
 

@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // maxUnwritten bounds what raft may have stored as a leader and this node has not yet
@@ -195,9 +193,6 @@ func (p *ParallelLog) DeleteRange(lo, hi uint64) error {
 
 // WaitUntilDurable waits until the entry is on this node's disk. It returns false if it will never be.
 func (p *ParallelLog) WaitUntilDurable(index uint64) bool {
-	if lease.Broken(lease.GuardOwnWrite) {
-		return true
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for len(p.queue) > 0 && p.queue[0].Index <= index {
@@ -211,9 +206,6 @@ func (p *ParallelLog) WaitUntilDurable(index uint64) bool {
 
 // CapCommit lowers a commit index to what this node has written.
 func (p *ParallelLog) CapCommit(commit uint64) uint64 {
-	if lease.Broken(lease.GuardOwnCommit) {
-		return commit
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.queue) > 0 {

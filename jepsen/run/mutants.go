@@ -9,9 +9,9 @@ import (
 // Mutant is a bug that is sown on purpose, and the checker that must see it.
 type Mutant struct {
 	Name string
-	// Broken are the rules that the servers do without (SEATKEEPER_BROKEN, see the guards
-	// of package lease), Client the bug of the workload's own clients; one of them is set.
-	Broken, Client string
+	// Server names a mutant in the table of tools/mutants, and Client a bug in the
+	// workload's own clients. Exactly one of them is set.
+	Server, Client string
 	// Checker is the one that must turn red, and be valid in the same scene without the bug.
 	Checker string
 	Scene   *Scene
@@ -84,31 +84,31 @@ var (
 // Mutants are the bugs that the harness must find.
 func Mutants() []Mutant {
 	return []Mutant{
-		{Name: "capacity", Broken: "capacity", Checker: "C3", Scene: quiet, What: "one seat more is granted than there are"},
-		{Name: "stale-read", Broken: "verify-read", Checker: "C12", Scene: staleReads, What: "reads are answered without a leader check: the newest epoch that a node knows being its own is enough"},
-		{Name: "expire-unchecked", Broken: "epoch,term,expire-token,expire-rev,expire-time", Checker: "C10", Scene: lateBeats,
+		{Name: "capacity", Server: "capacity", Checker: "C3", Scene: quiet, What: "one seat more is granted than there are"},
+		{Name: "stale-read", Server: "verify-read", Checker: "C12", Scene: staleReads, What: "reads are answered without a leader check: the newest epoch that a node knows being its own is enough"},
+		{Name: "expire-unchecked", Server: "expire-unchecked", Checker: "C10", Scene: lateBeats,
 			What: "leases are reclaimed unjudged: no look at term, revision or time, and a leader that is early"},
-		{Name: "clock-in-apply", Broken: "stamp", Checker: "C7", Scene: quiet, What: "Apply reads the clock of its own machine"},
-		{Name: "map-order", Broken: "order", Checker: "C7", Scene: quiet, What: "Apply goes through leases in a map's order"},
-		{Name: "dedupe-not-saved", Broken: "dedupe-saved", Checker: "C1", Scene: restarted, What: "snapshots lack what was answered last"},
-		{Name: "dedupe-by-connection", Broken: "seq,stale-seq,reattach", Checker: "C6", Scene: asksAgain, What: "on another connection a request asked again takes effect again"},
-		{Name: "token", Broken: "token", Checker: "C4", Scene: quiet, What: "fencing tokens come from a counter that does not last"},
-		{Name: "wall-clock", Broken: "monotonic", Checker: "C11", Scene: clockAhead, What: "the leader's time is its wall clock"},
-		{Name: "time-restarts", Broken: "rebase", Checker: "C11", Scene: newLeaders, What: "a new leader counts time from its own start"},
-		{Name: "time-caught-up", Broken: "lost-time", Checker: "C11", Scene: stalledDisk, What: "time in which nobody could commit is made up for"},
-		{Name: "no-sync", Broken: "sync", Checker: "C8", Scene: powerCut, What: "the log is acknowledged before it is on the disk"},
-		{Name: "forgets-check-in", Broken: "release", Checker: "C1", Scene: quiet, What: "a check-in frees nothing"},
+		{Name: "clock-in-apply", Server: "stamp", Checker: "C7", Scene: quiet, What: "Apply reads the clock of its own machine"},
+		{Name: "map-order", Server: "order", Checker: "C7", Scene: quiet, What: "Apply goes through leases in a map's order"},
+		{Name: "dedupe-not-saved", Server: "dedupe-saved", Checker: "C1", Scene: restarted, What: "snapshots lack what was answered last"},
+		{Name: "dedupe-by-connection", Server: "dedupe-by-connection", Checker: "C6", Scene: asksAgain, What: "on another connection a request asked again takes effect again"},
+		{Name: "token", Server: "token", Checker: "C4", Scene: quiet, What: "fencing tokens come from a counter that does not last"},
+		{Name: "wall-clock", Server: "monotonic", Checker: "C11", Scene: clockAhead, What: "the leader's time is its wall clock"},
+		{Name: "time-restarts", Server: "rebase", Checker: "C11", Scene: newLeaders, What: "a new leader counts time from its own start"},
+		{Name: "time-caught-up", Server: "lost-time", Checker: "C11", Scene: stalledDisk, What: "time in which nobody could commit is made up for"},
+		{Name: "no-sync", Server: "sync", Checker: "C8", Scene: powerCut, What: "the log is acknowledged before it is on the disk"},
+		{Name: "forgets-check-in", Server: "release", Checker: "C1", Scene: quiet, What: "a check-in frees nothing"},
 		{Name: "deadline-from-answer", Client: workload.BugReceipt, Checker: "C3", Scene: lateAnswers, What: "a client counts its deadline from the answer"},
 		{Name: "new-request-id", Client: workload.BugNewRequest, Checker: "C6", Scene: asksAgain, What: "a client asks again as somebody else"},
-		{Name: "seat-too-many", Broken: "capacity", Checker: "R1", Scene: rules, What: "one seat more is granted than there are, beside what is booked and reserved"},
-		{Name: "reserved-given-away", Broken: "reserve", Checker: "R1", Scene: rules, What: "seats that are reserved for somebody are given to others"},
-		{Name: "overtakes", Broken: "overtake", Checker: "R2", Scene: rules, What: "whoever asks is served before those who wait"},
-		{Name: "queue-not-served", Broken: "serve", Checker: "R2", Scene: rules, What: "seats that come free are not given to those who wait"},
-		{Name: "no-quarantine", Broken: "quarantine", Checker: "R3", Scene: rules, What: "a borrowed seat is free as soon as it is revoked"},
-		{Name: "booked-given-away", Broken: "booked", Checker: "R4", Scene: rules, What: "seats that are booked are given to others"},
-		{Name: "cap-not-kept", Broken: "max", Checker: "R5", Scene: rules, What: "a cap of the policy does not hold"},
-		{Name: "excluded-served", Broken: "exclude", Checker: "R5", Scene: rules, What: "who is excluded by the policy is served"},
-		{Name: "empty-disk-votes", Broken: "identity", Checker: "C8", Scene: newDisk, What: "an emptied node passes for the one it was"},
-		{Name: "own-write", Broken: "own-write", Checker: "C8", Scene: writesLate, What: "a leader answers when a follower has an entry, before its own disk has it"},
+		{Name: "seat-too-many", Server: "capacity", Checker: "R1", Scene: rules, What: "one seat more is granted than there are, beside what is booked and reserved"},
+		{Name: "reserved-given-away", Server: "reserve", Checker: "R1", Scene: rules, What: "seats that are reserved for somebody are given to others"},
+		{Name: "overtakes", Server: "overtake", Checker: "R2", Scene: rules, What: "whoever asks is served before those who wait"},
+		{Name: "queue-not-served", Server: "serve", Checker: "R2", Scene: rules, What: "seats that come free are not given to those who wait"},
+		{Name: "no-quarantine", Server: "quarantine", Checker: "R3", Scene: rules, What: "a borrowed seat is free as soon as it is revoked"},
+		{Name: "booked-given-away", Server: "booked", Checker: "R4", Scene: rules, What: "seats that are booked are given to others"},
+		{Name: "cap-not-kept", Server: "max", Checker: "R5", Scene: rules, What: "a cap of the policy does not hold"},
+		{Name: "excluded-served", Server: "exclude", Checker: "R5", Scene: rules, What: "who is excluded by the policy is served"},
+		{Name: "empty-disk-votes", Server: "identity", Checker: "C8", Scene: newDisk, What: "an emptied node passes for the one it was"},
+		{Name: "own-write", Server: "own-write", Checker: "C8", Scene: writesLate, What: "a leader answers when a follower has an entry, before its own disk has it"},
 	}
 }

@@ -135,7 +135,7 @@ func TestAFolderThatHoldsARunIsNotWrittenOver(t *testing.T) {
 func TestEveryMutantNamesAKnownChecker(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range Mutants() {
-		if seen[m.Name] || (m.Broken == "") == (m.Client == "") || m.Checker == "" || m.Scene == nil || m.What == "" {
+		if seen[m.Name] || (m.Server == "") == (m.Client == "") || m.Checker == "" || m.Scene == nil || m.What == "" {
 			t.Errorf("mutant %+v", m)
 		}
 		seen[m.Name] = true

@@ -84,8 +84,8 @@ func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, 
 			return nil, err
 		}
 		cfg.Seed, cfg.Bug, cfg.Early = c.seed+uint64(n), m.Client, m.Name != ""
-		if m.Broken != "" {
-			cfg.Env = []string{"SEATKEEPER_BROKEN=" + m.Broken}
+		if m.Server != "" {
+			cfg.Env = []string{"SEATKEEPER_MUTANT=" + m.Server}
 		}
 		if t, err = run.Try(ctx, cfg, s, only...); err != nil || ctx.Err() != nil {
 			return nil, cmp.Or(err, ctx.Err())

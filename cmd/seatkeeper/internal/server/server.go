@@ -114,7 +114,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		settings.RaftTLS = keys.Raft
 	}
 	settings.Tracer = tracer
-	node, err := cluster.Start(tune(settings))
+	node, err := cluster.Start(settings)
 	if err != nil {
 		return startError(err)
 	}

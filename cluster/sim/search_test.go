@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"flag"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// The mutation tests in tools/mutants use these flags to aim the search at one mutant.
+var (
+	searchSeeds      = flag.Int("search-seeds", 2, "how many seeds the search tries")
+	searchInvariants = flag.String("search-invariants", "", "space-separated invariants that the search looks for (default: all)")
+	searchFaults     = flag.String("search-faults", "", "space-separated faults that the search injects (default: all)")
+	searchRuled      = flag.Bool("search-ruled", false, "search in worlds with policies, a queue, bookings and borrowing")
+)
+
+// TestSearchFindsNoViolation runs short simulations and stops at the first violation of
+// one of the selected invariants.
+func TestSearchFindsNoViolation(t *testing.T) {
+	var once sync.Once
+	spread(*searchSeeds, func(i int) bool {
+		// Every second run continues after its first violation, which may be of another invariant.
+		seed := uint64(i) + 1
+		r := play(t, Config{Seed: seed, Length: 5 * time.Minute, StopAtFirst: i%2 == 0, Ruled: *searchRuled,
+			Faults: strings.Fields(*searchFaults), RaftTimeout: time.Duration(1+i%3) * time.Second})
+		for _, v := range r.Violations {
+			if selected(v) {
+				once.Do(func() { t.Errorf("seed %d violates %s", seed, v) })
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func selected(violation string) bool {
+	for invariant := range strings.FieldsSeq(*searchInvariants) {
+		if strings.HasPrefix(violation, invariant) {
+			return true
+		}
+	}
+	return *searchInvariants == ""
+}
