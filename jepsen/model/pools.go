@@ -15,6 +15,7 @@ type pool struct {
 	terms          history.Entitlement // feature, version, profile and share rule
 	licensed       int                 // chairs that entitlements valid now add up to
 	over, early    bool                // some entitlement has expired, or not begun
+	retired        bool                // the server has deleted it; see retirePools
 	chairs         map[int]*party      // taken ones
 	lastToken      map[int]uint64
 	parties        map[string][]*party // share groups by key
@@ -117,6 +118,7 @@ func (h *House) recount() {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			p := h.poolOf(x, e)
+			p.retired = false
 			h.dated = h.dated || e.StartMS != 0 || e.ExpiryMS != 0
 			switch {
 			case e.ExpiryMS != 0 && e.ExpiryMS <= h.Calendar:
@@ -169,6 +171,26 @@ func (h *House) install(c *history.Command) {
 	}
 	h.licences = append(h.licences, x)
 	h.recount()
+	h.retirePools()
+}
+
+// retirePools marks the pools that have neither a license nor a lease. The server deletes
+// them whenever a license is installed or removed. The model keeps them, so that it can
+// check that fencing tokens still increase if the license is installed again.
+func (h *House) retirePools() {
+	for _, p := range h.pools {
+		p.retired = !p.known() && len(p.chairs) == 0
+	}
+}
+
+// longestTerm is the longest TTL plus grace period of any pool that is not retired.
+func (h *House) longestTerm() (longest int64) {
+	for _, p := range h.pools {
+		if !p.retired {
+			longest = max(longest, p.terms.LifespanNS+p.terms.GraceNS)
+		}
+	}
+	return longest
 }
 
 // countedTwice says whether a serial of the licence is counted elsewhere already.
@@ -205,16 +227,14 @@ func (h *House) remove(c *history.Command) {
 		h.licences = slices.Delete(h.licences, at, at+1)
 		h.lifted = true
 		h.recount()
+		h.retirePools()
 	}
 }
 
 // fence is the start of the time after a restore.
 func (h *House) fence(c *history.Command) {
 	h.agree(c, "")
-	longest := standardLife + standardGrace
-	for _, p := range h.pools {
-		longest = max(longest, p.terms.LifespanNS+p.terms.GraceNS)
-	}
+	longest := max(standardLife+standardGrace, h.longestTerm())
 	h.closedUntil = max(h.closedUntil, h.Now+longest)
 	h.minToken = max(h.minToken, h.topToken+restoreLift)
 	h.lifted = true

@@ -30,11 +30,7 @@ func (h *House) restore(c *history.Command) {
 	if was.lastHash != c.Restore.Hash && c.Restore.Hash != "" {
 		h.wrong("the backup of entry %d has the hash %.16s, the log has %.16s", c.Restore.Index, c.Restore.Hash, was.lastHash)
 	}
-	longest := int64(0)
-	for _, p := range slices.Concat(h.pools, was.pools) {
-		longest = max(longest, p.terms.LifespanNS+p.terms.GraceNS)
-	}
-	fence := max(longest, h.closedUntil-h.Now, was.closedUntil-was.Now)
+	fence := max(h.longestTerm(), was.longestTerm(), h.closedUntil-h.Now, was.closedUntil-was.Now)
 	was.keepOnly(h)
 	for id := range h.tickets {
 		if was.tickets[id] == nil {
@@ -57,11 +53,7 @@ func (h *House) restore(c *history.Command) {
 // that they may have granted has ended.
 func (h *House) recovered(e *history.Entry) {
 	h.clock(e, h.Now)
-	longest := int64(0)
-	for _, p := range h.pools {
-		longest = max(longest, p.terms.LifespanNS+p.terms.GraceNS)
-	}
-	h.closedUntil = max(h.closedUntil, h.Now+longest)
+	h.closedUntil = max(h.closedUntil, h.Now+h.longestTerm())
 	h.minToken, h.lifted = max(h.minToken, h.topToken)+restoreLift, true
 	for _, s := range h.sessions {
 		h.heartbeat(s)

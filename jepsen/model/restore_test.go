@@ -114,3 +114,64 @@ func TestModelFindsWrongRecoveries(t *testing.T) {
 		})
 	}
 }
+
+// A removed license must not lengthen the fence, unless one of its seats was still in use.
+func TestFenceIgnoresPoolsThatTheServerDeleted(t *testing.T) {
+	const short, long = 7 * second, 600 * second
+	install := func(id string, term int64) history.Command {
+		return history.Command{Kind: history.KindInstall, Licence: &history.LicenceFile{ID: id, Vendor: "v", Tenant: "default",
+			Entitlements: []history.Entitlement{{Feature: id, Version: "1.0", Count: 1, LifespanNS: term - second, GraceNS: second}}}}
+	}
+	bulk, other := install("bulk", long), install("other", short)
+	remove := history.Command{Kind: history.KindRemove, Tenant: "default", LicenceID: "bulk"}
+	replace := install("bulk", short)
+	replace.Replace = true
+	checkout := history.Command{Kind: history.KindCheckout, Session: "ann", Digest: "dann", Incarnation: 1, Seq: 1, Items: []history.Item{{Feature: "bulk", Count: 1}},
+		Result: history.CommandResult{Leases: []history.AuditLease{{ID: 11, Token: 4, Feature: "bulk", Version: "1.0", Count: 1, Seats: []int{1}, DeadlineNS: long - second}}}}
+	checkin := history.Command{Kind: history.KindCheckin, Session: "ann", Digest: "dann", Incarnation: 1, Seq: 2,
+		Result: history.CommandResult{Released: []history.AuditEnded{{ID: 11, Token: 4, Feature: "bulk", Reason: "normal"}}}}
+
+	for _, c := range []struct {
+		name     string
+		commands []history.Command
+		want     int64
+	}{
+		{"installed", []history.Command{bulk}, long},
+		{"removed", []history.Command{bulk, remove}, short},
+		{"replaced", []history.Command{bulk, replace}, short},
+		{"installed again", []history.Command{bulk, remove, bulk}, long},
+		{"removed while in use", []history.Command{bulk, checkout, remove}, long},
+		{"returned after the removal", []history.Command{bulk, checkout, remove, checkin}, long},
+		{"returned before the next license change", []history.Command{bulk, checkout, remove, checkin, other}, short},
+	} {
+		for _, event := range []string{"restore", "recovery", "fence"} {
+			t.Run(c.name+"/"+event, func(t *testing.T) {
+				h, index := New(), uint64(0)
+				apply := func(e history.Entry) {
+					index++
+					e.Index, e.Term, e.Epoch, e.CalendarMS = index, 1, 1, 1000
+					for _, problem := range h.Apply(&e) {
+						t.Error(problem)
+					}
+				}
+				apply(history.Entry{Lead: &history.Lead{Node: "n1"}})
+				for _, command := range append([]history.Command{install("cad", short)}, c.commands...) {
+					apply(history.Entry{Commands: []history.Command{command}})
+				}
+				want := c.want
+				switch event {
+				case "restore":
+					apply(history.Entry{Commands: []history.Command{{Kind: history.KindRestore, Restore: &history.AuditRestore{Index: index}}}})
+				case "recovery":
+					apply(history.Entry{Recovered: true})
+				case "fence":
+					apply(history.Entry{Commands: []history.Command{{Kind: history.KindFence}}})
+					want = max(want, standardLife+standardGrace)
+				}
+				if h.closedUntil != want {
+					t.Errorf("the fence lasts %d s, want %d s", h.closedUntil/second, want/second)
+				}
+			})
+		}
+	}
+}
