@@ -14,7 +14,7 @@ import (
 // majority and ask, in and right after each fault, is within the limit. A fault that
 // leaves no majority is judged from its end on. Reads of a node's own state do not count.
 func CheckAvailable(r *Run) Verdict {
-	j := newJury("C9", "service goes on")
+	j := newJury("C9", "the service stays available")
 	var served []history.Pair
 	for _, p := range r.Pairs {
 		if p.OK() && !isStale(p.Done) && p.Invoke.F != history.FWrite {

@@ -12,7 +12,7 @@ import (
 // lease that an operator took back is left out from the moment that was asked: nobody
 // promises anything of it but the fencing token.
 func CheckBelief(r *Run) Verdict {
-	j := newJury("C3", "one believer per seat at any instant")
+	j := newJury("C3", "each seat has at most one holder at a time")
 	type seat struct {
 		feature, version string
 		number           int

@@ -11,7 +11,7 @@ import (
 // CheckTime is C11: cluster time never goes back, never moves by more than one step at
 // once, never runs faster than real time, and moves while nothing is wrong.
 func CheckTime(r *Run) Verdict {
-	j := newJury("C11", "cluster time")
+	j := newJury("C11", "cluster time advances correctly")
 	r.timeInLogs(j)
 	r.timeShown(j)
 	r.timeNotFast(j)

@@ -11,10 +11,10 @@ import (
 // CheckEnough is C0: whether so much happened that the other verdicts mean something. It
 // never finds a run invalid, only not conclusive.
 func CheckEnough(r *Run) Verdict {
-	j := newJury("C0", "enough happened to judge")
+	j := newJury("C0", "the run has enough activity")
 	need := func(where, what string, have, want int) {
 		if j.judged++; have < want {
-			j.missing("%s%s: %d, at least %d are needed", where, what, have, want)
+			j.missing("%s%s: %d, but at least %d are required", where, what, have, want)
 		}
 	}
 	r.enoughAnswers(need)
@@ -26,17 +26,17 @@ func CheckEnough(r *Run) Verdict {
 		}
 	}
 	if len(r.Pools) == 0 {
-		j.missing("the run names no pool")
+		j.missing("the run has no pools")
 	}
 	if len(r.Audits) < len(r.Nodes) || len(r.Audits) == 0 {
-		j.missing("audits of %d nodes, there are %d nodes", len(r.Audits), len(r.Nodes))
+		j.missing("only %d of %d nodes have an audit log", len(r.Audits), len(r.Nodes))
 	}
 	for _, phase := range []string{history.PhaseHealed, history.PhaseClosed} {
 		if _, ok := r.Phases[phase]; !ok {
-			j.missing("the run never came to the phase %q", phase)
+			j.missing("the run did not reach the phase %q", phase)
 		}
 	}
-	return j.done("%d operations, %d answered, %d faults", len(r.Pairs), answered, len(r.Faults))
+	return j.done("%d operations, %d completed, %d faults", len(r.Pairs), answered, len(r.Faults))
 }
 
 // Lacks says of which answers a run, as far as it has come, has too few.
@@ -66,7 +66,7 @@ func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 // all was well before and after.
 func (r *Run) enoughFaults(need func(where, what string, have, want int), j *jury) {
 	if len(r.Faults) == 0 {
-		j.missing("there was no fault: the nemesis did nothing")
+		j.missing("no fault was injected")
 		return
 	}
 	bit := map[string]int{}
@@ -84,7 +84,7 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), j *jur
 		}
 	}
 	for _, family := range slices.Sorted(maps.Keys(want)) {
-		need("fault "+family+": ", "bit", bit[family], want[family])
+		need("fault "+family+": ", "injections that took effect", bit[family], want[family])
 	}
 	inside := make([]int, len(r.Faults))
 	before, after := 0, 0
@@ -103,10 +103,10 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), j *jur
 		from, _ := slices.BinarySearch(invoked, r.Faults[i].From)
 		to, _ := slices.BinarySearch(invoked, r.Faults[i].To+1)
 		inside[i] = to - from
-		need(fmt.Sprintf("fault %s (%s): ", r.Faults[i].ID, r.Faults[i].Family), "operations meanwhile", inside[i], r.Require.PerFault)
+		need(fmt.Sprintf("fault %s (%s): ", r.Faults[i].ID, r.Faults[i].Family), "operations during the fault", inside[i], r.Require.PerFault)
 	}
-	need("before the first fault: ", "operations answered", before, r.Require.Healthy)
-	need("after the last fault: ", "operations answered", after, r.Require.Healthy)
+	need("before the first fault: ", "completed operations", before, r.Require.Healthy)
+	need("after the last fault: ", "completed operations", after, r.Require.Healthy)
 }
 
 // tally counts answers by "f/result", also by "feature f/result" where a feature is named.

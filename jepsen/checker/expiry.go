@@ -16,7 +16,7 @@ const rounding = int64(3e6)
 // nobody is told "missed heartbeat" before what an answer promised has passed. Where seats are shared, another
 // session of the group may take the place of one that is past its deadline and in grace.
 func CheckExpiry(r *Run) Verdict {
-	j := newJury("C10", "no lease ends early")
+	j := newJury("C10", "no lease expires early")
 	inLog := r.expiryInLog(j)
 	told := r.expiryTold(j)
 	return j.done("%d leases reclaimed in the log, %d told as lost", inLog, told)

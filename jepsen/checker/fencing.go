@@ -16,7 +16,7 @@ type seatKey struct {
 // the log and as clients saw it; and the toy resource, which knows tokens only, never
 // accepted one that was older than one it had accepted.
 func CheckFencing(r *Run) Verdict {
-	j := newJury("C4", "fencing tokens grow")
+	j := newJury("C4", "fencing tokens increase")
 	grants := r.tokensInLog(j)
 	r.tokensAnswered(j)
 	writes := r.writes(j)

@@ -96,7 +96,7 @@ func (rep *Report) enough(r *Run) {
 	}
 	if len(unsure) > 0 && v.Result != Invalid {
 		v.Result = Unknown
-		v.Evidence = append(v.Evidence, fmt.Sprintf("not known: %s", strings.Join(unsure, ", ")))
+		v.Evidence = append(v.Evidence, fmt.Sprintf("inconclusive checks: %s", strings.Join(unsure, ", ")))
 		v.Cases++
 	}
 	rep.Verdicts = append([]Verdict{v}, rep.Verdicts...)

@@ -17,7 +17,7 @@ import (
 // than it ever asked for. In the answers: one lease per request, and another one only if
 // the first had ended when the client came back as a new run and asked again.
 func CheckOnce(r *Run) Verdict {
-	j := newJury("C6", "a request takes its seats once")
+	j := newJury("C6", "each request takes effect once")
 	again := r.onceAnswered(j)
 	grants := r.onceInLog(j, again)
 	return j.done("%d grants counted against who asked for them", grants)

@@ -72,7 +72,7 @@ func CheckReplicas(r *Run) Verdict {
 // nodes, at the index and in the term of the answer. A node whose log begins after a
 // snapshot has what came before if its chain hash agrees where its log begins.
 func CheckDurable(r *Run) Verdict {
-	j := newJury("C8", "what was acknowledged is kept")
+	j := newJury("C8", "acknowledged writes are durable")
 	majority := len(r.Nodes)/2 + 1
 	if len(r.Audits) < majority {
 		j.missing("final logs of %d nodes; a majority of %d is %d", len(r.Audits), len(r.Nodes), majority)

@@ -34,7 +34,7 @@ func (r *Run) follow(acc *model.Account, j *jury) bool {
 // booking makes their sum larger than the licence, unless it takes what was kept for it.
 // What is read of a pool is what the log says.
 func CheckPromised(r *Run) Verdict {
-	j := newJury("R1", "no seat is promised twice")
+	j := newJury("R1", "no pool is overcommitted")
 	var acc *model.Account
 	judge := func(what, feature string, before int) {
 		pool := acc.Pools[feature]
@@ -79,7 +79,7 @@ func CheckPromised(r *Run) Verdict {
 // return, and one that was revoked until its end, whatever becomes of the session and
 // whoever asks. C3 says the same in real time, by what borrowers believe.
 func CheckBorrowed(r *Run) Verdict {
-	j := newJury("R3", "borrowed seats are kept")
+	j := newJury("R3", "borrowed seats stay in use")
 	lent := 0
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{
@@ -126,7 +126,7 @@ var noSeat = []string{"no_seats", string(history.Queued), "reserved_for_others",
 // seat. For the clients: neither is the first to use it, from the acknowledgement on until
 // as much real time has passed since it was first asked for.
 func CheckBooked(r *Run) Verdict {
-	j := newJury("R4", "bookings are honoured")
+	j := newJury("R4", "bookings are honored")
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{Ask: func(c *history.Command) {
 		x := acc.Bookings[c.Booking]
@@ -192,7 +192,7 @@ func (r *Run) bookedAnswered(j *jury) (n int) {
 // CheckPolicy is R5: no grant breaks a rule that is in force at its entry: who is excluded
 // gets nothing, and a cap is never exceeded, unless the seat is reserved for its holder.
 func CheckPolicy(r *Run) Verdict {
-	j := newJury("R5", "policy in force is obeyed")
+	j := newJury("R5", "the policy is enforced")
 	capped := 0
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{Granted: func(p *model.Lease, _ *history.Command, _ int) {

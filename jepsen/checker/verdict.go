@@ -63,7 +63,7 @@ func (j *jury) note(format string, args ...any) {
 // done ends the case. A checker that judged nothing does not know.
 func (j *jury) done(format string, args ...any) Verdict {
 	if j.judged == 0 && j.v.Result == "" {
-		j.missing("there was nothing to judge")
+		j.missing("the run has no operations that this check applies to")
 	}
 	if j.v.Result == "" {
 		j.v.Result = Valid

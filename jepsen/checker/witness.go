@@ -14,7 +14,7 @@ import (
 // answer is the one that stands in the log; and an independent model that carries out
 // the log comes to the same answers.
 func CheckWitness(r *Run) Verdict {
-	j := newJury("C1", "the log explains every answer")
+	j := newJury("C1", "responses match the log and the model")
 	r.realTimeOrder(j)
 	matched := 0
 	for _, a := range r.acks {

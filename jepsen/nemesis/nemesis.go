@@ -26,8 +26,8 @@ type World struct {
 	// Clients are the groups that run workers, Spare is one that runs none.
 	Clients []*node.Group
 	Spare   *node.Group
-	// Log is told of everything in words.
-	Log func(format string, args ...any)
+	// Log receives every event. Progress receives one line for each fault, and each problem.
+	Log, Progress func(format string, args ...any)
 }
 
 // Family is a kind of fault.
@@ -68,7 +68,7 @@ type active struct {
 }
 
 // errNotNow is returned by a family that finds nothing to do it to.
-var errNotNow = errors.New("nothing to do it to now")
+var errNotNow = errors.New("no suitable target is available")
 
 // Event is a line of nemesis.edn.
 type Event struct {
@@ -105,7 +105,7 @@ func (n *Nemesis) Events() []Event {
 // Note adds words to the record.
 func (n *Nemesis) Note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	n.w.Log("%s", text)
+	n.w.Progress("%s", text)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.events = append(n.events, Event{At: n.w.Rec.Now(), F: "note", Note: text})
@@ -163,7 +163,15 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 			fault.Proof += "; healing: " + err.Error()
 		}
 		n.record(history.FStop, fault)
-		n.w.Log("%s ends: bit %v: %s", name, bit, fault.Proof)
+		n.w.Log("%s ends: %s", name, fault.Proof)
+		outcome := "took effect"
+		if !bit {
+			outcome = "had no effect"
+		}
+		if err != nil {
+			outcome += ", and could not be undone"
+		}
+		n.w.Progress("%-20s %s", f.Name, outcome)
 		return bit
 	}, nil
 }
@@ -213,7 +221,7 @@ func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 			break
 		}
 		if why := f.missing(n.w); why != "" {
-			n.Note("%s is left out: %s", f.Name, why)
+			n.Note("%-20s skipped: %s", f.Name, why)
 			continue
 		}
 		for range tries {
@@ -272,7 +280,7 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	for before > 0 && n.w.Rec.Answered() == before { // 0: nobody asks
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("no client was answered for %v although all nodes are well", recoverWait)
+			return fmt.Errorf("no client got a response for %v, although all nodes are healthy", recoverWait)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -285,7 +293,7 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 	families = slices.DeleteFunc(slices.Clone(families), func(f Family) bool {
 		why := f.missing(n.w)
 		if why != "" {
-			n.Note("%s is left out: %s", f.Name, why)
+			n.Note("%-20s skipped: %s", f.Name, why)
 		}
 		return why != ""
 	})

@@ -46,7 +46,7 @@ func controller(name string) func(*World) string {
 		if node.Controllers()[name] {
 			return ""
 		}
-		return "this machine has no " + name + " controller of control groups version 1"
+		return "this machine has no cgroup v1 " + name + " controller"
 	}
 }
 

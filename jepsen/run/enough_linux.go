@@ -19,7 +19,7 @@ func (w *world) untilEnough(ctx context.Context) error {
 		if err != nil || len(lacks) == 0 {
 			return err
 		}
-		w.cfg.Log("goes on: %s", strings.Join(lacks, ", "))
+		w.log.detail("the workload continues, because there are too few responses: %s", strings.Join(lacks, ", "))
 	}
 	return nil
 }

@@ -16,10 +16,10 @@ import (
 // removes a network namespace with a device, and a mounted disk.
 func Possible() error {
 	if os.Geteuid() != 0 {
-		return errors.New("needs root: network namespaces, mounts and control groups")
+		return errors.New("root is required to create network namespaces, mounts and cgroups")
 	}
 	if _, err := exec.LookPath("ip"); err != nil {
-		return errors.New("needs the ip command: install iproute2")
+		return errors.New("the ip command is missing; install iproute2")
 	}
 	return errors.Join(possibleNetwork(), possibleDisk())
 }
@@ -27,12 +27,12 @@ func Possible() error {
 func possibleNetwork() (err error) {
 	n, err := network.NewNamespace(fmt.Sprintf("skcan%d", os.Getpid()), netip.MustParseAddr("10.99.0.1"))
 	if err != nil {
-		return fmt.Errorf("cannot make a network namespace: %w", err)
+		return fmt.Errorf("cannot create a network namespace: %w", err)
 	}
 	defer func() { err = errors.Join(err, n.Delete()) }()
 	device, err := n.Open()
 	if err != nil {
-		return fmt.Errorf("cannot make a network device: %w", err)
+		return fmt.Errorf("cannot create a network device: %w", err)
 	}
 	return device.Close()
 }
@@ -48,7 +48,7 @@ func possibleDisk() (err error) {
 		return err
 	}
 	if err := x.Mount(); err != nil {
-		return errors.Join(fmt.Errorf("cannot mount a disk of our own: %w", err), x.Close())
+		return errors.Join(fmt.Errorf("cannot mount a FUSE file system: %w", err), x.Close())
 	}
 	return x.Close()
 }

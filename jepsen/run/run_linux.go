@@ -49,8 +49,9 @@ type Config struct {
 	// Only names the checkers that a scene is for; with Early it ends when one is red.
 	Only  []string
 	Early bool
-	// Log is told in words what happens.
-	Log func(format string, args ...any)
+	// Progress, if set, receives one line for each fault, and each problem. These lines and
+	// all details are also written to harness.log.
+	Progress func(line string)
 }
 
 // Spans of a run's phases.
@@ -88,6 +89,7 @@ func pools() []node.Pool {
 // world is a run under way.
 type world struct {
 	cfg     Config
+	log     *runLog
 	cluster *node.Cluster
 	probe   *nemesis.Probe
 	rec     *workload.Recorder
@@ -103,11 +105,16 @@ func Execute(ctx context.Context, cfg Config) (err error) {
 	if err := freshDir(cfg.Dir); err != nil {
 		return err
 	}
-	w := &world{cfg: cfg}
+	logFile, err := os.Create(filepath.Join(cfg.Dir, logName))
+	if err != nil {
+		return err
+	}
+	defer logFile.Close()
+	w := &world{cfg: cfg, log: &runLog{file: logFile, console: cfg.Progress, began: time.Now()}}
 	var nem *nemesis.Nemesis
 	w.cluster, err = node.New(node.Options{Run: cfg.Name, Dir: cfg.Dir, Binary: cfg.Binary, Env: cfg.Env, Nodes: cfg.Nodes,
 		Groups: []string{"c1", "c2", "c3", "spare"}, Seed: cfg.Seed, Surprise: func(n *node.Node, e node.Exit) {
-			cfg.Log("%s ended by itself: %v: %s", n.Name, e, e.LastLine)
+			w.log.detail("%s exited unexpectedly: %v: %s", n.Name, e, e.LastLine)
 		}})
 	if err != nil {
 		return err
@@ -124,7 +131,7 @@ func Execute(ctx context.Context, cfg Config) (err error) {
 	}
 	spare := w.cluster.Group("spare")
 	nem = nemesis.New(&nemesis.World{Cluster: w.cluster, Probe: w.probe, Rec: w.rec, Workers: load, Clients: w.cluster.Groups[:3],
-		Spare: spare, Log: cfg.Log}, cfg.Seed)
+		Spare: spare, Log: w.log.detail, Progress: w.log.progress}, cfg.Seed)
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	go w.probe.Watch(watching, w.rec.Now)
@@ -166,7 +173,7 @@ func (w *world) found(ctx context.Context) error {
 			return err
 		}
 		if err := install(ctx, c, signed); err != nil {
-			return fmt.Errorf("licence of %s: %w", id, err)
+			return fmt.Errorf("install the license of tenant %s: %w", id, err)
 		}
 	}
 	return nil
@@ -300,7 +307,7 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		return errors.Join(append(errs, ctx.Err())...) // all of it is taken away at once
 	}
 	if err := nem.Heal(context.WithoutCancel(ctx)); err != nil {
-		errs = append(errs, fmt.Errorf("after healing: %w", err))
+		errs = append(errs, fmt.Errorf("the cluster did not recover after the last fault: %w", err))
 	}
 	w.rec.Phase(history.PhaseHealed)
 	sleep(ctx, healedFor)
@@ -319,7 +326,7 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 	case err := <-ended:
 		errs = append(errs, err)
 	case <-time.After(closeWait):
-		return errors.Join(append(errs, fmt.Errorf("some client did not close its session within %v", closeWait))...)
+		return errors.Join(append(errs, fmt.Errorf("a client did not close its session within %v", closeWait))...)
 	}
 	w.rec.Phase(history.PhaseClosed)
 	sleep(ctx, quietFor)
@@ -357,9 +364,9 @@ func (w *world) store(nem *nemesis.Nemesis) error {
 	for _, n := range w.cluster.Nodes[:w.cfg.Nodes] {
 		errs = append(errs, w.audit(n))
 	}
-	w.cfg.Log("packets: %+v", w.cluster.Switch.Total())
+	w.log.detail("packets: %+v", w.cluster.Switch.Total())
 	for c, n := range w.rec.Counts() {
-		w.cfg.Log("%s %s %s: %d", c.F, c.Type, c.Result, n)
+		w.log.detail("%s %s %s: %d", c.F, c.Type, c.Result, n)
 	}
 	return errors.Join(errs...)
 }
@@ -378,7 +385,7 @@ func (w *world) audit(n *node.Node) error {
 	path := filepath.Join(w.cfg.Dir, "nodes", n.Name, "applied.jsonl")
 	out, err := w.cluster.Command("debug", "log", "--data-dir", n.DataDir())
 	if err != nil {
-		w.cfg.Log("no audit of %s: %v", n.Name, err)
+		w.log.progress("cannot read the log of %s: %v", n.Name, err)
 		return nil // the checkers say what they miss
 	}
 	if err := os.WriteFile(path, out, 0o644); err != nil {
@@ -402,7 +409,7 @@ func (w *world) audit(n *node.Node) error {
 		}
 		final = whole(final, told)
 	} else {
-		w.cfg.Log("the server keeps no audit log: what a snapshot of %s has swallowed is not known", n.Name)
+		w.log.detail("%s has no audit log, so the entries before its snapshot cannot be checked", n.Name)
 	}
 	return writeAudit(w.cfg.Dir, final)
 }

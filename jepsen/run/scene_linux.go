@@ -66,13 +66,13 @@ func (w *world) glance(ctx context.Context, seen func()) {
 	for sleep(ctx, glanceEvery); ctx.Err() == nil; sleep(ctx, glanceEvery) {
 		r, err := w.sofar()
 		if err != nil {
-			w.cfg.Log("cannot judge yet: %v", err)
+			w.log.detail("cannot check the history yet: %v", err)
 			continue
 		}
 		report := checker.Judge(r, checker.Options{Only: only})
 		for _, v := range report.Verdicts {
 			if v.Result == checker.Invalid {
-				w.cfg.Log("%s is red", v.Name)
+				w.log.detail("%s failed", v.Name)
 				seen()
 				return
 			}
@@ -189,11 +189,11 @@ func Try(ctx context.Context, cfg Config, s *Scene, only ...string) (*Trial, err
 	t.Verdicts = report.Verdicts
 	for i := range r.Faults {
 		if f := &r.Faults[i]; !f.Bit && t.Unsure == "" {
-			t.Unsure = fmt.Sprintf("fault %s did not bite: %s", f.ID, f.Proof)
+			t.Unsure = fmt.Sprintf("fault %s had no effect: %s", f.ID, f.Proof)
 		}
 	}
 	if len(r.Faults) < len(s.Faults) && t.Unsure == "" {
-		t.Unsure = fmt.Sprintf("%d of %d faults were made", len(r.Faults), len(s.Faults))
+		t.Unsure = fmt.Sprintf("only %d of %d faults were injected", len(r.Faults), len(s.Faults))
 	}
 	t.Took = time.Since(began)
 	return t, nil

@@ -114,7 +114,7 @@ func freshDir(dir string) error {
 	}
 	err := os.Mkdir(dir, 0o755)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s holds a run already", dir)
+		return fmt.Errorf("%s already contains a run", dir)
 	}
 	return err
 }

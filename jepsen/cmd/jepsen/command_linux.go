@@ -32,24 +32,24 @@ type settings struct {
 
 func command(args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
-		fmt.Fprintln(stderr, "jepsen: name one of run, long, mutants, replay, clean, can")
+		fmt.Fprintln(stderr, "usage: jepsen run|short|long|mutants|replay|clean|can [flags]")
 		return checker.ExitNotConclusive
 	}
 	var s settings
 	f := flag.NewFlagSet("jepsen "+args[0], flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&s.binary, "binary", "bin/seatkeeper", "the server, built without cgo")
-	f.StringVar(&s.store, "store", "bin/jepsen", "folder in which runs are stored")
-	f.StringVar(&s.families, "faults", "", "fault families, comma separated (default: all)")
-	f.String("log-store", "bolt", "has no effect: there is one store")
-	f.IntVar(&s.nodes, "nodes", 3, "nodes of the cluster")
-	f.IntVar(&s.atOnce, "at-once", 2, "faults that may overlap when mixed")
-	f.Uint64Var(&s.seed, "seed", uint64(time.Now().UnixNano()), "seed of the schedule")
-	f.Float64Var(&s.rate, "rate", 4, "operations a second of each client")
-	f.Float64Var(&s.hours, "hours", 1, "how long faults are mixed")
-	f.StringVar(&s.only, "mutants", "", "mutants to try, comma separated (default: all)")
-	f.StringVar(&s.workload, "workload", "plain", "what clients do: plain, rules (queue, bookings, borrowing, policies), or both, one run after the other")
-	f.BoolVar(&s.idle, "idle", false, "let no client work (the run is not conclusive then)")
+	f.StringVar(&s.binary, "binary", "bin/seatkeeper", "server binary, built without cgo")
+	f.StringVar(&s.store, "store", "bin/jepsen", "directory in which runs are stored")
+	f.StringVar(&s.families, "faults", "", "comma-separated faults to inject (default: all)")
+	f.String("log-store", "bolt", "ignored")
+	f.IntVar(&s.nodes, "nodes", 3, "number of nodes")
+	f.IntVar(&s.atOnce, "at-once", 2, "maximum number of overlapping faults in a long run")
+	f.Uint64Var(&s.seed, "seed", uint64(time.Now().UnixNano()), "seed that determines the fault schedule")
+	f.Float64Var(&s.rate, "rate", 4, "operations per second for each client")
+	f.Float64Var(&s.hours, "hours", 1, "duration of a long run in hours")
+	f.StringVar(&s.only, "mutants", "", "comma-separated mutants to test (default: all)")
+	f.StringVar(&s.workload, "workload", "plain", "client workload: plain, rules (queue, bookings, borrowing, policies), or both in separate runs")
+	f.BoolVar(&s.idle, "idle", false, "start no clients, which makes the run inconclusive")
 	if err := f.Parse(args[1:]); err != nil {
 		return checker.ExitNotConclusive
 	}
@@ -59,13 +59,15 @@ func command(args []string, stdout, stderr io.Writer) int {
 	switch args[0] {
 	case "run":
 		return c.runs(ctx, 0)
+	case "short":
+		return c.short(ctx)
 	case "long":
 		return c.runs(ctx, time.Duration(s.hours*float64(time.Hour)))
 	case "mutants":
 		return c.mutants(ctx)
 	case "replay":
 		if f.NArg() != 1 {
-			fmt.Fprintln(stderr, "jepsen replay: name the folder of a run")
+			fmt.Fprintln(stderr, "usage: jepsen replay DIRECTORY")
 			return checker.ExitNotConclusive
 		}
 		return c.judge(f.Arg(0))
@@ -73,11 +75,11 @@ func command(args []string, stdout, stderr io.Writer) int {
 		return c.clean()
 	case "can":
 		if err := run.Possible(); err != nil {
-			return c.fail("cannot run here: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
+			return c.fail("the harness cannot run on this machine: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		return checker.ExitValid
 	}
-	fmt.Fprintf(stderr, "jepsen: no command is called %q\n", args[0])
+	fmt.Fprintf(stderr, "jepsen: unknown command %q\n", args[0])
 	return checker.ExitNotConclusive
 }
 
@@ -109,25 +111,21 @@ func (c *cli) config(name string, families []nemesis.Family) (run.Config, error)
 	if err != nil {
 		return run.Config{}, err
 	}
-	began := time.Now()
-	return run.Config{Name: fmt.Sprintf("sk%d", os.Getpid()), Dir: filepath.Join(store, began.UTC().Format("20060102T150405")+"-"+name),
-		Binary: binary, Nodes: c.nodes, Seed: c.seed, Families: families, AtOnce: c.atOnce, Rate: c.rate, Idle: c.idle,
-		Log: func(format string, args ...any) {
-			fmt.Fprintf(c.out, "%8.3f  "+format+"\n", append([]any{time.Since(began).Seconds()}, args...)...)
-		}}, nil
+	return run.Config{Name: fmt.Sprintf("sk%d", os.Getpid()), Dir: filepath.Join(store, time.Now().UTC().Format("20060102T150405")+"-"+name),
+		Binary: binary, Nodes: c.nodes, Seed: c.seed, Families: families, AtOnce: c.atOnce, Rate: c.rate, Idle: c.idle}, nil
 }
 
 // ready says what keeps a run from starting, after cleaning up after earlier ones.
 func (c *cli) ready() error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("needs root: network namespaces, mounts and control groups; nothing was run")
+		return fmt.Errorf("root is required to create network namespaces, mounts and cgroups")
 	}
 	if _, err := os.Stat(c.binary); err != nil {
-		return fmt.Errorf("no server at %s: build it first", c.binary)
+		return fmt.Errorf("server binary %s not found; run make build", c.binary)
 	}
 	cleaned, err := node.CleanAll()
 	for _, name := range cleaned {
-		fmt.Fprintf(c.out, "cleaned up after %s\n", name)
+		fmt.Fprintf(c.out, "Removed the leftovers of run %s.\n", name)
 	}
 	return err
 }
@@ -164,9 +162,13 @@ func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 		if ctx.Err() != nil {
 			return first
 		}
-		return graver(first, c.run(ctx, mixed/rulesShare, ruled, true))
+		fmt.Fprintln(c.out)
+		second := c.run(ctx, mixed/rulesShare, ruled, true)
+		code := graver(first, second)
+		fmt.Fprintf(c.out, "\nOverall: %s (plain workload %s, rules workload %s)\n", verdicts[code], strings.ToLower(verdicts[first]), strings.ToLower(verdicts[second]))
+		return code
 	}
-	return c.fail("-workload is plain, rules or both, not %q", c.workload)
+	return c.fail("-workload must be plain, rules or both, not %q", c.workload)
 }
 
 // graver is the exit code of two runs: invalid before not conclusive.
@@ -178,19 +180,20 @@ func graver(a, b int) int {
 }
 
 func (c *cli) run(ctx context.Context, mixed time.Duration, families []nemesis.Family, ruled bool) int {
-	name := fmt.Sprintf("seed%d", c.seed)
+	name, workload := fmt.Sprintf("seed%d", c.seed), "plain"
 	if ruled {
-		name += "-rules"
+		name, workload = name+"-rules", "rules"
 	}
 	cfg, err := c.config(name, families)
 	if err != nil {
 		return c.fail("%v", err)
 	}
 	cfg.Mixed, cfg.Ruled = mixed, ruled
-	fmt.Fprintf(c.out, "seed %d, stored in %s\n", c.seed, cfg.Dir)
+	cfg.Progress = func(line string) { fmt.Fprintln(c.out, line) }
+	fmt.Fprintf(c.out, "Running the %s workload on %d nodes with seed %d.\n", workload, c.nodes, c.seed)
 	if err := run.Execute(ctx, cfg); err != nil {
 		if ctx.Err() != nil {
-			return c.fail("stopped by a signal: nothing was judged")
+			return c.fail("interrupted; the incomplete run in %s was not checked", cfg.Dir)
 		}
 		c.fail("%v", err)
 	}
@@ -203,26 +206,55 @@ func (c *cli) judge(dir string) int {
 	if err != nil {
 		return c.fail("%s: %v", dir, err)
 	}
+	printVerdict(c.out, report)
+	fmt.Fprintf(c.out, "Report: %s\n", filepath.Join(dir, "index.html"))
+	return report.Exit()
+}
+
+// verdicts names the exit codes.
+var verdicts = map[int]string{checker.ExitValid: "VALID", checker.ExitInvalid: "INVALID", checker.ExitNotConclusive: "INCONCLUSIVE"}
+
+// shownCases limits the evidence for one check on the console. The report has more.
+const shownCases = 3
+
+// printVerdict prints the checks that did not pass, followed by the verdict.
+func printVerdict(out io.Writer, report *checker.Report) {
+	passed := 0
 	for _, v := range report.Verdicts {
-		fmt.Fprintf(c.out, "%-4s %-8s %s: %s\n", v.Name, v.Result, v.Title, v.Summary)
-		for _, e := range v.Evidence {
-			fmt.Fprintf(c.out, "       %s\n", e)
+		if v.Result == checker.Valid {
+			passed++
+			continue
+		}
+		outcome := "is inconclusive"
+		if v.Result == checker.Invalid {
+			outcome = "failed"
+		}
+		fmt.Fprintf(out, "Check %s (%s) %s:\n", v.Name, v.Title, outcome)
+		shown := v.Evidence[:min(len(v.Evidence), shownCases)]
+		for _, e := range shown {
+			fmt.Fprintf(out, "    %s\n", e)
+		}
+		if v.Cases > len(shown) {
+			fmt.Fprintf(out, "    and %d more\n", v.Cases-len(shown))
 		}
 	}
-	fmt.Fprintf(c.out, "%s: %s\n", report.Result, dir)
-	return report.Exit()
+	fmt.Fprintf(out, "%s: %d of %d checks passed", verdicts[report.Exit()], passed, len(report.Verdicts))
+	if activity := report.Of("C0"); activity != nil {
+		fmt.Fprintf(out, " (%s)", activity.Summary)
+	}
+	fmt.Fprintln(out)
 }
 
 func (c *cli) clean() int {
 	cleaned, err := node.CleanAll()
 	for _, name := range cleaned {
-		fmt.Fprintf(c.out, "cleaned up after %s\n", name)
+		fmt.Fprintf(c.out, "Removed the leftovers of run %s.\n", name)
 	}
 	if err != nil {
 		return c.fail("%v", err)
 	}
 	if len(cleaned) == 0 {
-		fmt.Fprintln(c.out, "nothing was left")
+		fmt.Fprintln(c.out, "There is nothing to clean up.")
 	}
 	return checker.ExitValid
 }

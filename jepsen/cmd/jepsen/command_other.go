@@ -10,6 +10,6 @@ import (
 )
 
 func command(_ []string, _, stderr io.Writer) int {
-	fmt.Fprintln(stderr, "jepsen: runs on Linux only: it needs network namespaces, mounts and control groups")
+	fmt.Fprintln(stderr, "jepsen: the harness requires Linux, because it uses network namespaces, mounts and cgroups")
 	return checker.ExitNotConclusive
 }

@@ -1,14 +1,14 @@
-// Command jepsen runs Seatkeeper's chaos harness, judges stored runs, and cleans up after
-// a run that crashed. See docs/testing.md.
+// Command jepsen runs Seatkeeper's chaos harness. See docs/testing.md.
 //
-//	jepsen run     one fault of each family (needs root)
-//	jepsen long    mixed faults for hours (needs root)
-//	jepsen mutants each seeded bug must turn its checker red (needs root)
-//	jepsen replay  judge a stored run again
-//	jepsen can     say what this machine lacks for a run
-//	jepsen clean   take away what a crashed run left (needs root)
+//	jepsen run      inject each fault once (needs root)
+//	jepsen short    inject a fixed set of faults and a few chosen by the seed (needs root)
+//	jepsen long     inject random, overlapping faults for hours (needs root)
+//	jepsen mutants  verify that the checkers catch deliberate bugs (needs root)
+//	jepsen replay   check a stored run again
+//	jepsen can      report whether this machine can run the harness
+//	jepsen clean    remove the leftovers of a crashed run (needs root)
 //
-// Exit codes: 0 valid, 1 invalid, 2 not conclusive.
+// Exit codes: 0 valid, 1 invalid, 2 inconclusive.
 package main
 
 import (

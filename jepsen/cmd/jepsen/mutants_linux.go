@@ -21,6 +21,8 @@ import (
 // the one that was hoped for is never tried again.
 const trials = 3
 
+const verdictCaught = "caught"
+
 // mutantRow is a line of the table: a sown bug, or the same scene without any.
 type mutantRow struct {
 	bug, what, faults, checker, verdict, evidence string
@@ -40,8 +42,9 @@ func (c *cli) mutants(ctx context.Context) int {
 		return c.only != "" && !slices.Contains(strings.Split(c.only, ","), m.Name)
 	})
 	if len(list) == 0 {
-		return c.fail("no mutant is called %q", c.only)
+		return c.fail("unknown mutant %q; docs/testing.md lists the names", c.only)
 	}
+	fmt.Fprintf(c.out, "Testing %d mutants with seed %d. Each scenario first runs without a mutant.\n", len(list), c.seed)
 	var rows []mutantRow
 	for i, m := range list {
 		if !slices.ContainsFunc(list[:i], func(x run.Mutant) bool { return x.Scene == m.Scene }) {
@@ -54,12 +57,21 @@ func (c *cli) mutants(ctx context.Context) int {
 	}
 	var table bytes.Buffer
 	printTable(&table, rows)
-	fmt.Fprintf(&table, "%d bugs, %.0f s, seed %d\n", len(list), time.Since(began).Seconds(), c.seed)
-	fmt.Fprintf(c.out, "\n%s", table.String())
+	caught := 0
+	for _, r := range rows {
+		if r.verdict == verdictCaught {
+			caught++
+		}
+	}
+	outcome := map[int]string{checker.ExitValid: "PASSED", checker.ExitInvalid: "FAILED", checker.ExitNotConclusive: "INCONCLUSIVE"}[worst(rows)]
+	summary := fmt.Sprintf("%s: caught %d of %d mutants in %.0fs with seed %d\n", outcome, caught, len(list), time.Since(began).Seconds(), c.seed)
+	table.WriteString(summary)
+	fmt.Fprint(c.out, summary)
 	path := filepath.Join(c.store, began.UTC().Format("20060102T150405")+"-mutants.txt")
 	if err := os.WriteFile(path, table.Bytes(), 0o644); err != nil {
 		return c.fail("%v", err)
 	}
+	fmt.Fprintf(c.out, "Report: %s\n", path)
 	return worst(rows)
 }
 
@@ -100,7 +112,7 @@ func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, 
 		if sure {
 			return t, nil
 		}
-		fmt.Fprintf(c.out, "%s: not conclusive: %s\n", name, t.Unsure)
+		fmt.Fprintf(c.out, "%s: attempt %d of %d was inconclusive: %s\n", name, n+1, trials, cmp.Or(t.Unsure, "the checker had too little data"))
 	}
 	return t, nil
 }
@@ -115,7 +127,7 @@ func (c *cli) control(ctx context.Context, s *run.Scene, list []run.Mutant) (row
 	}
 	t, err := c.try(ctx, "none-"+s.Name, s, run.Mutant{}, names...)
 	for _, name := range names {
-		rows = append(rows, controlRow(run.Mutant{Name: "(none)", What: "nothing: " + s.Name, Checker: name, Scene: s}, t, err))
+		rows = append(rows, controlRow(run.Mutant{Name: "(" + s.Name + ")", What: "no mutant", Checker: name, Scene: s}, t, err))
 	}
 	return c.tell(rows...)
 }
@@ -126,7 +138,7 @@ func controlRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	switch {
 	case err != nil:
 	case t.Of(m.Checker).Result == checker.Invalid:
-		r.verdict = "RED WITHOUT A BUG"
+		r.verdict = "FAILED WITHOUT A MUTANT"
 	case t.Of(m.Checker).Result == checker.Valid && t.Unsure == "":
 		r.verdict, r.code = "valid", checker.ExitValid
 	}
@@ -145,9 +157,9 @@ func sownRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	switch {
 	case err != nil:
 	case t.Of(m.Checker).Result == checker.Invalid:
-		r.verdict, r.code = "red", checker.ExitValid
+		r.verdict, r.code = verdictCaught, checker.ExitValid
 	case t.Of(m.Checker).Result == checker.Valid && t.Unsure == "":
-		r.verdict, r.code = "NOT SEEN", checker.ExitInvalid
+		r.verdict, r.code = "MISSED", checker.ExitInvalid
 	}
 	return r
 }
@@ -155,7 +167,7 @@ func sownRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 // row is what is known whatever the verdict; there is none yet.
 func row(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := mutantRow{bug: m.Name, what: m.What, faults: strings.Join(slices.Compact(slices.Clone(m.Scene.Faults)), ", "), checker: m.Checker,
-		verdict: "not conclusive", code: checker.ExitNotConclusive}
+		verdict: "inconclusive", code: checker.ExitNotConclusive}
 	r.faults = cmp.Or(r.faults, "none")
 	if err != nil {
 		r.evidence = err.Error()
@@ -174,7 +186,11 @@ func row(m run.Mutant, t *run.Trial, err error) mutantRow {
 
 func (c *cli) tell(rows ...mutantRow) []mutantRow {
 	for _, r := range rows {
-		fmt.Fprintf(c.out, "=== %s: %s is %s: %s\n", r.bug, r.checker, r.verdict, r.evidence)
+		line := fmt.Sprintf("%-22s %-4s %s", r.bug, r.checker, r.verdict)
+		if r.code != checker.ExitValid {
+			line += ": " + r.evidence
+		}
+		fmt.Fprintln(c.out, line)
 	}
 	return rows
 }
@@ -184,7 +200,7 @@ const maxEvidence = 140
 
 func printTable(out io.Writer, rows []mutantRow) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "mutant\twhat is broken\tfault\tchecker\tverdict\tseconds\tevidence")
+	fmt.Fprintln(w, "mutant\tbug\tfault\tchecker\tverdict\tseconds\tevidence")
 	for _, r := range rows {
 		evidence := strings.Join(strings.Fields(r.evidence), " ")
 		if len(evidence) > maxEvidence {
