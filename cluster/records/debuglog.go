@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
@@ -214,12 +215,7 @@ func (d *debugLog) savePlace() {
 	d.savedAt = time.Now()
 	d.place.Clock, d.place.Stamp = d.text.clock, d.text.stamp
 	data, _ := json.Marshal(d.place) // plain data: it cannot fail
-	tmp := d.placePath + ".tmp"
-	err := os.WriteFile(tmp, data, 0o600)
-	if err == nil {
-		err = os.Rename(tmp, d.placePath)
-	}
-	if err != nil {
+	if err := atomicfile.Write(d.placePath, data, atomicfile.NoSync, atomicfile.SingleWriter); err != nil {
 		d.logFailure(err)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/filelock"
 )
 
 // Names in the data directory.
@@ -79,7 +82,7 @@ func (d *Dir) openWritable(name string, log hclog.Logger) (err error) {
 		return err
 	}
 	removeSegments(d.path, log)
-	return syncDir(d.path) // neither bolt nor the snapshot store syncs the directory it makes files in
+	return atomicfile.SyncDir(d.path) // neither bolt nor the snapshot store syncs the directory it makes files in
 }
 
 // openReadOnly checks all that Open checks and changes neither log nor snapshots.
@@ -114,7 +117,7 @@ func makeDataDir(dir string) error {
 	err := os.Mkdir(dir, 0o700)
 	switch {
 	case err == nil:
-		return syncDir(filepath.Dir(dir))
+		return atomicfile.SyncDir(filepath.Dir(dir))
 	case !errors.Is(err, fs.ErrExist):
 		return fmt.Errorf("data directory %s cannot be created: %w", dir, withoutPath(err))
 	}
@@ -143,14 +146,12 @@ func lockDir(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s cannot be used: %w", dir, withoutPath(err))
 	}
-	if err := lockHandle(f); err != nil {
+	if err := filelock.TryLock(f); err != nil {
 		f.Close()
-		if errors.Is(err, errLocked) {
+		if errors.Is(err, filelock.ErrLocked) {
 			return nil, fmt.Errorf("data directory %s is in use by another seatkeeper process", dir)
 		}
 		return nil, fmt.Errorf("data directory %s cannot be locked: %w", dir, err)
 	}
 	return f, nil
 }
-
-var errLocked = errors.New("locked by another process")

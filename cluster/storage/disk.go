@@ -6,10 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 const (
@@ -23,44 +24,9 @@ const (
 	restoreFile = "restore.tmp"
 )
 
-// writeSynced makes a file that survives a power failure whole, or not at all. After an error it
-// leaves nothing behind.
+// writeSynced atomically and durably replaces a file that only this node writes.
 func writeSynced(path, content string) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(content)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp)
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-func syncDir(dir string) error {
-	if runtime.GOOS == "windows" { // cannot sync a directory, and need not
-		return nil
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("directory %s cannot be read: %w", dir, withoutPath(err))
-	}
-	defer d.Close()
-	if err := d.Sync(); err != nil {
-		return fmt.Errorf("directory %s cannot be synced: %w", dir, withoutPath(err))
-	}
-	return nil
+	return atomicfile.Write(path, []byte(content), atomicfile.SingleWriter)
 }
 
 // withoutPath drops the path that the caller's message has already.

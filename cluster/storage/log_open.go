@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 // Keys in raft.db other than Raft's own.
@@ -129,7 +131,7 @@ func createLog(path, incarnation string) error {
 	err = b.Set(keyIncarnation, sealValue(keyIncarnation, []byte(incarnation)))
 	if err = errors.Join(err, b.Close()); err == nil {
 		if err = os.Rename(tmp, path); err == nil {
-			err = syncDir(filepath.Dir(path))
+			err = atomicfile.SyncDir(filepath.Dir(path))
 		}
 	}
 	if err != nil {

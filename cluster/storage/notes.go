@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 // spentFile says why the directory must never be served again. It is never removed: the operator moves
@@ -188,5 +189,5 @@ func removeSynced(dir, name string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, syncDir(dir))
+	return errors.Join(err, atomicfile.SyncDir(dir))
 }

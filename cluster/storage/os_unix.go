@@ -3,7 +3,6 @@
 package storage
 
 import (
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,16 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 )
-
-// lockHandle takes an exclusive lock that ends with the file handle, so that a
-// process that was killed leaves none behind.
-func lockHandle(f *os.File) error {
-	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return errLocked
-	}
-	return err
-}
 
 // mapFile maps the first size bytes of a file: what is written there is in the file at once.
 func mapFile(f *os.File, size int) ([]byte, error) {

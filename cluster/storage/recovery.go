@@ -17,6 +17,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 // Names in the data directory during a recovery. The new files are made in recoveryTmp. Renaming that
@@ -101,7 +102,7 @@ func (d *Dir) Replace(r Recovered) (kept string, err error) {
 		os.RemoveAll(tmp)
 		return "", fmt.Errorf("nothing was changed: %w", err)
 	}
-	if err := syncDir(d.path); err != nil {
+	if err := atomicfile.SyncDir(d.path); err != nil {
 		return "", err
 	}
 	return finishRecovery(d.path)
@@ -134,7 +135,7 @@ func (r Recovered) build(dir, old string) error {
 			return err
 		}
 	}
-	return errors.Join(os.Remove(filepath.Join(dir, lockFile)), syncDir(dir))
+	return errors.Join(os.Remove(filepath.Join(dir, lockFile)), atomicfile.SyncDir(dir))
 }
 
 // writeNotes writes down the former members, and where the old files go.
@@ -222,10 +223,10 @@ func finishRecovery(dir string) (kept string, err error) {
 			return "", fmt.Errorf("recovery in %s: %w", dir, err)
 		}
 	}
-	if err := errors.Join(keepOwner(kept, filepath.Join(dir, logFile)), syncDir(kept), syncDir(dir)); err != nil {
+	if err := errors.Join(keepOwner(kept, filepath.Join(dir, logFile)), atomicfile.SyncDir(kept), atomicfile.SyncDir(dir)); err != nil {
 		return "", err
 	}
-	return kept, errors.Join(os.RemoveAll(ready), syncDir(dir))
+	return kept, errors.Join(os.RemoveAll(ready), atomicfile.SyncDir(dir))
 }
 
 // swapIn moves the old file away and the new one to its place, unless that is done.

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 // Names that raft's file snapshot store uses.
@@ -57,7 +58,7 @@ func (c *Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft
 		_, err = sink.Write(head)
 	}
 	if err == nil {
-		err = syncDir(s.tmp) // its two files have been made; their contents are synced at Close
+		err = atomicfile.SyncDir(s.tmp) // its two files have been made; their contents are synced at Close
 	}
 	if err != nil {
 		_ = s.Cancel()

@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/filelock"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -73,7 +75,7 @@ func openStore(dir string) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("state_dir: %w", err)
 	}
-	if err := lockFile(lock); err != nil {
+	if err := filelock.TryLock(lock); err != nil {
 		_ = lock.Close()
 		return nil, fmt.Errorf("state_dir %s is used by another agent: give each its own --state-dir and --socket", dir)
 	}
@@ -147,26 +149,10 @@ func (s *store) save(r record) error {
 	if err != nil {
 		return err
 	}
-	// CreateTemp makes the file with mode 0600.
-	tmp, err := os.CreateTemp(s.dir, r.ID+".*.tmp")
-	if err != nil {
+	if err := atomicfile.Write(s.path(r.ID), append(data, '\n')); err != nil {
 		return fmt.Errorf("state: %w", err)
 	}
-	_, err = tmp.Write(append(data, '\n'))
-	if err == nil {
-		err = tmp.Sync()
-	}
-	if e := tmp.Close(); err == nil {
-		err = e
-	}
-	if err == nil {
-		err = os.Rename(tmp.Name(), s.path(r.ID))
-	}
-	if err != nil {
-		_ = os.Remove(tmp.Name())
-		return fmt.Errorf("state: %w", err)
-	}
-	return syncDir(s.dir)
+	return nil
 }
 
 func (s *store) remove(id string) error {

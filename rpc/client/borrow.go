@@ -251,7 +251,7 @@ func (s *BorrowedSeat) keepToken(r loan, sent time.Time) error {
 	if err != nil {
 		return fmt.Errorf("the cluster answered with a token that cannot be verified: %w", err)
 	}
-	if err := disk.Keep(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
+	if err := disk.WriteLine(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
 		return fmt.Errorf("keys of borrowed seats: %w", err)
 	}
 	if err := s.keepProof(token, proofOf(r.GetProof())); err != nil {

@@ -424,7 +424,7 @@ func (s savedSeat) save(path string) error {
 	if err != nil {
 		return err
 	}
-	return disk.Keep(path, data)
+	return disk.WriteLine(path, data)
 }
 
 // forget removes the files of the seat.

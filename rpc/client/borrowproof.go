@@ -43,7 +43,7 @@ func (s *BorrowedSeat) keepProof(token string, p proof.Proof) error {
 	if err != nil {
 		return err
 	}
-	return disk.Keep(s.path+proofSuffix, data)
+	return disk.WriteLine(s.path+proofSuffix, data)
 }
 
 // readToken takes in what the token says: by the vendor's keys if the program has them, else by

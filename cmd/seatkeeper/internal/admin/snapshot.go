@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 func SnapshotCommand(a *cli.App) *cobra.Command {
@@ -121,7 +122,7 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 	if err := os.Rename(tmp, name); err != nil {
 		return info, cli.Exitf(cli.ExitError1, "%s: %w", name, err)
 	}
-	files.SyncFolder(filepath.Dir(name))
+	_ = atomicfile.SyncDir(filepath.Dir(name)) // best effort: some file systems cannot sync a directory
 	info.File = name
 	return info, nil
 }

@@ -49,11 +49,3 @@ func WriteNew(name, text string, mode os.FileMode) error {
 
 // MaxStateBytes bounds a state file; a real one has some 200 bytes.
 const MaxStateBytes = 64 << 10
-
-// SyncFolder makes a new name last through a power failure, where the system can.
-func SyncFolder(dir string) {
-	if d, err := os.Open(dir); err == nil {
-		_ = d.Sync()
-		d.Close()
-	}
-}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
@@ -187,21 +187,8 @@ func (s *Session) save() error {
 	if err != nil {
 		return err
 	}
-	fail := func(err error) error {
+	if err := atomicfile.Write(s.file, append(data, '\n')); err != nil {
 		return cli.Exitf(cli.ExitError1, "cannot keep the session in %s: %s", s.file, files.Message(err))
-	}
-	// CreateTemp makes the file with mode 0600.
-	f, err := os.CreateTemp(filepath.Dir(s.file), ".seatkeeper-*")
-	if err != nil {
-		return fail(err)
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(append(data, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return fail(err)
-	}
-	if err := os.Rename(f.Name(), s.file); err != nil {
-		return fail(err)
 	}
 	return nil
 }

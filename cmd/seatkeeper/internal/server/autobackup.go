@@ -20,6 +20,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
 // backupName is fixed in length and sorts by time; the leader's clock gives it.
@@ -197,7 +198,7 @@ func (k *backupKeeper) write(ctx context.Context, name string) (err error) {
 	if err = os.Rename(tmp, name); err != nil {
 		return err
 	}
-	files.SyncFolder(k.dir)
+	_ = atomicfile.SyncDir(k.dir) // best effort: some file systems cannot sync a directory
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
 )
@@ -91,7 +92,7 @@ func (m *Marks) Save() {
 	}
 	trim(all)
 	if data, err := json.Marshal(all); err == nil {
-		_ = disk.KeepUnsynced(m.path, data)
+		_ = disk.WriteLine(m.path, data, atomicfile.NoSync)
 	}
 }
 

@@ -9,8 +9,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
+	"github.com/seatkeeper/seatkeeper/internal/filelock"
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
 )
 
 // ErrInUse is returned when another process holds the state file.
@@ -72,9 +73,9 @@ func Lock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := disk.Lock(lock); err != nil {
+	if err := filelock.TryLock(lock); err != nil {
 		_ = lock.Close()
-		if errors.Is(err, disk.ErrLocked) {
+		if errors.Is(err, filelock.ErrLocked) {
 			return nil, fmt.Errorf("%s: %w", path, ErrInUse)
 		}
 		return nil, fmt.Errorf("lock %s: %w", lock.Name(), err)
@@ -122,7 +123,7 @@ func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) e
 	if err != nil {
 		return err
 	}
-	if err := disk.Replace(f.path, append(data, '\n')); err != nil {
+	if err := atomicfile.Write(f.path, append(data, '\n')); err != nil {
 		return fmt.Errorf("state file: %w", err)
 	}
 	return nil

@@ -1,4 +1,4 @@
-package disk
+package filelock
 
 import (
 	"errors"
@@ -7,9 +7,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// Lock takes an exclusive lock that ends with the process. It returns ErrLocked
-// when somebody else has it.
-func Lock(f *os.File) error {
+func tryLock(f *os.File) error {
 	const flags = windows.LOCKFILE_EXCLUSIVE_LOCK | windows.LOCKFILE_FAIL_IMMEDIATELY
 	err := windows.LockFileEx(windows.Handle(f.Fd()), flags, 0, 1, 0, new(windows.Overlapped))
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
@@ -17,6 +15,3 @@ func Lock(f *os.File) error {
 	}
 	return err
 }
-
-// syncDir has nothing to do: Windows cannot sync a folder.
-func syncDir(string) error { return nil }

@@ -1,0 +1,89 @@
+// Package atomicfile replaces files atomically: a reader sees either the old or the new content,
+// never a partial write.
+package atomicfile
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+)
+
+// An Option changes how Write replaces a file.
+type Option int
+
+const (
+	// NoSync skips the file and directory syncs. After a power failure, the file may be outdated
+	// or empty.
+	NoSync Option = iota + 1
+
+	// SingleWriter declares that nothing else writes the file concurrently. The temporary file
+	// is then always path+".tmp", so the next write reuses one that a crash left behind.
+	SingleWriter
+)
+
+// Write replaces the file at path with data, with mode 0600. It writes a temporary file in the
+// same directory, syncs it, renames it and syncs the directory, so the new content survives a
+// power failure once Write returns.
+//
+// The name of the temporary file ends in ".tmp". Write removes it if an error occurs.
+func Write(path string, data []byte, opts ...Option) error {
+	durable := !slices.Contains(opts, NoSync)
+	tmp, err := createTemp(path, slices.Contains(opts, SingleWriter))
+	if err != nil {
+		return err
+	}
+	_, err = tmp.Write(data)
+	if err == nil && durable {
+		err = tmp.Sync()
+	}
+	if closeErr := tmp.Close(); err == nil {
+		err = closeErr
+	}
+	if err == nil {
+		err = os.Rename(tmp.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(tmp.Name())
+		return err
+	}
+	if !durable {
+		return nil
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+func createTemp(path string, fixedName bool) (*os.File, error) {
+	if fixedName {
+		return os.OpenFile(path+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	}
+	return os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
+}
+
+// SyncDir makes the creation, renaming and removal of files in dir durable. It does nothing on
+// Windows, which cannot sync a directory; NTFS journals these changes.
+func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	d, err := os.Open(dir)
+	if err != nil {
+		return fmt.Errorf("directory %s cannot be read: %w", dir, withoutPath(err))
+	}
+	defer d.Close()
+	if err := d.Sync(); err != nil {
+		return fmt.Errorf("directory %s cannot be synced: %w", dir, withoutPath(err))
+	}
+	return nil
+}
+
+// withoutPath strips the path from an error, for messages that already name it.
+func withoutPath(err error) error {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return pathErr.Err
+	}
+	return err
+}
