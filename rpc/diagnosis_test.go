@@ -17,17 +17,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
-	"github.com/seatkeeper/seatkeeper/rpc/logbook"
+	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// bookedLog is a log with a LogBook, and what it writes by itself.
-func bookedLog(level hclog.Level) (hclog.InterceptLogger, *logbook.Book, *bytes.Buffer) {
+// bufferedLog returns a logger, the buffer attached to it and its regular output.
+func bufferedLog(level hclog.Level) (hclog.InterceptLogger, *logbuffer.Buffer, *bytes.Buffer) {
 	var out bytes.Buffer
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "test", Level: level, Output: &out})
-	book := logbook.New(level)
-	log.RegisterSink(book)
-	return log, book, &out
+	logs := logbuffer.New(level)
+	log.RegisterSink(logs)
+	return log, logs, &out
 }
 
 // lineNext is the next line of a stream.
@@ -41,8 +41,8 @@ func lineNext(t *testing.T, s grpc.ServerStreamingClient[pb.MonitorResponse]) st
 }
 
 func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
-	log, book, out := bookedLog(hclog.Info)
-	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = book })
+	log, logs, out := bufferedLog(hclog.Info)
+	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	for i := range 5 {
 		log.Named("sub").Info("before", "n", i)
 	}
@@ -67,7 +67,7 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 	if strings.Contains(out.String(), "deeper") {
 		t.Error("a reader changes what the log file has")
 	}
-	if kept, _, _ := book.Recent(hclog.Trace, logbook.Lines, false); strings.Contains(strings.Join(kept, ""), "deeper") {
+	if kept, _, _ := logs.Recent(hclog.Trace, logbuffer.Lines, false); strings.Contains(strings.Join(kept, ""), "deeper") {
 		t.Error("a reader changes what is kept for others")
 	}
 	// Each reader has the level that it asked for, whatever others want.
@@ -93,11 +93,11 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 
 // A log quotes what strangers sent: neither that nor a line that is cut ends a reader.
 func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
-	log, book, _ := bookedLog(hclog.Info)
-	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = book })
+	log, logs, _ := bufferedLog(hclog.Info)
+	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	log.Info("noise \xff\xfe here")
-	log.Info(strings.Repeat("ü", logbook.LogLineBytes))
-	log.Info("x" + strings.Repeat("ü", logbook.LogLineBytes)) // cut within a letter in one of the two
+	log.Info(strings.Repeat("ü", logbuffer.LogLineBytes))
+	log.Info("x" + strings.Repeat("ü", logbuffer.LogLineBytes)) // cut within a letter in one of the two
 	log.Info("after")
 	stream, err := pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Recent: 10})
 	if err != nil {
@@ -111,8 +111,8 @@ func TestMonitorSendsLinesThatAreNoText(t *testing.T) {
 }
 
 func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
-	log, book, _ := bookedLog(hclog.Info)
-	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = book })
+	log, logs, _ := bufferedLog(hclog.Info)
+	a := startAPI(t, newFakeNode(t), func(c *Config) { c.Diagnosis.Log = logs })
 	// Small windows, so that the connection takes little of what is not read.
 	cc, err := grpc.NewClient("passthrough:///"+a.addr, grpc.WithNoProxy(), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
@@ -124,8 +124,8 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the reader to be there", func() bool { return book.Watchers() == 1 })
-	start, lines := time.Now(), 20*logbook.Backlog
+	eventually(t, "the reader to be there", func() bool { return logs.Watchers() == 1 })
+	start, lines := time.Now(), 20*logbuffer.Backlog
 	for i := range lines {
 		log.Info("line", "n", i, "pad", strings.Repeat("x", 1000))
 	}
@@ -156,7 +156,7 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 	if said == 0 || got+int(said) != lines {
 		t.Errorf("%d lines came and %d were said to be dropped, of %d", got, said, lines)
 	}
-	eventually(t, "the reader to be gone", func() bool { return book.Watchers() == 0 })
+	eventually(t, "the reader to be gone", func() bool { return logs.Watchers() == 0 })
 }
 
 func TestCollectSendsProfilesAndRefusesTheRest(t *testing.T) {

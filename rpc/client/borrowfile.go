@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 )
 
 // What a borrowed seat is verified by offline is kept in a folder: a file for each seat,
@@ -100,7 +100,7 @@ type BorrowedSeat struct {
 	wall   func() time.Time
 	clock  func() Instant
 	// examiner is that of the client which borrowed or found it; nil without Config.VendorKeys.
-	examiner *genuine.Examiner
+	examiner *proofcheck.Examiner
 
 	mu     sync.Mutex // not held while a file is written: Valid answers at once
 	using  []*os.File // the locks by which this program has it to itself
@@ -231,7 +231,7 @@ func UnansweredBorrows(dir string) ([]*BorrowedSeat, error) {
 // damaged, or whose answer never came, is not among them.
 func BorrowedSeats(dir string) ([]*BorrowedSeat, error) { return answeredSeats(dir, nil) }
 
-func answeredSeats(dir string, examiner *genuine.Examiner) ([]*BorrowedSeat, error) {
+func answeredSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, error) {
 	all, err := readSeats(dir, examiner)
 	if err != nil {
 		return nil, err
@@ -264,7 +264,7 @@ func LookForBorrowed(dir string, it Item, h offline.Holder) (*BorrowedSeat, erro
 	return findBorrowed(dir, nil, it, func(s *BorrowedSeat) error { return s.Verify(h) })
 }
 
-func findBorrowed(dir string, examiner *genuine.Examiner, it Item, take func(*BorrowedSeat) error) (*BorrowedSeat, error) {
+func findBorrowed(dir string, examiner *proofcheck.Examiner, it Item, take func(*BorrowedSeat) error) (*BorrowedSeat, error) {
 	seats, err := answeredSeats(dir, examiner)
 	if err != nil {
 		return nil, err
@@ -321,7 +321,7 @@ func (s *BorrowedSeat) release() {
 }
 
 // readSeats reads a folder. With an examiner the keys in it do not matter.
-func readSeats(dir string, examiner *genuine.Examiner) ([]*BorrowedSeat, error) {
+func readSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, error) {
 	names, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"+seatSuffix))
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/disk"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -83,7 +83,7 @@ type loan interface {
 }
 
 // examineLoan says why a token that has just come is not genuine, if the program cares.
-func (c *Client) examineLoan(challenge genuine.Challenge, r loan, want Item) error {
+func (c *Client) examineLoan(challenge proofcheck.Challenge, r loan, want Item) error {
 	if c.examiner == nil {
 		return nil
 	}

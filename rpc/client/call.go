@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -125,9 +124,9 @@ func endingWith(ctx, other context.Context, limit time.Duration) (context.Contex
 // pause waits between two laps. It fails at once if the node asked for more patience
 // than the caller has.
 func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit time.Duration) error {
-	d := retry.FullJitter(n, limit, c.jitter())
+	d := fullJitter(n, limit, c.jitter())
 	if hint > 0 {
-		d = retry.After(hint, n, limit, c.jitter())
+		d = backoffWithHint(hint, n, limit, c.jitter())
 		if end, ok := ctx.Deadline(); ok && time.Until(end) < hint {
 			return context.DeadlineExceeded
 		}

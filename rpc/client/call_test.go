@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -247,14 +246,14 @@ func TestANodeThatIsBusyDoesNotSayThatTheLastTryTookNothing(t *testing.T) {
 
 func TestBackOffIsFullJitterWithinGrowingBounds(t *testing.T) {
 	for n, bound := range map[int]time.Duration{0: 100 * time.Millisecond, 1: 200 * time.Millisecond, 5: 3200 * time.Millisecond, 6: 5 * time.Second, 1000: 5 * time.Second} {
-		if got := retry.FullJitter(n, 5*time.Second, 0); got != 0 {
+		if got := fullJitter(n, 5*time.Second, 0); got != 0 {
 			t.Errorf("try %d, random 0: %v", n, got)
 		}
-		if got := retry.FullJitter(n, 5*time.Second, 0.5); got != bound/2 {
+		if got := fullJitter(n, 5*time.Second, 0.5); got != bound/2 {
 			t.Errorf("try %d, random 0.5: %v, want %v", n, got, bound/2)
 		}
 	}
-	if got := retry.After(time.Hour, 0, time.Second, 0); got != time.Minute {
+	if got := backoffWithHint(time.Hour, 0, time.Second, 0); got != time.Minute {
 		t.Errorf("an hour's hint: %v", got)
 	}
 }

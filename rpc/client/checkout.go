@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -113,7 +112,7 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 			}
 		}
 		left = max(until.Sub(s.c.now()), 0)
-		if sleep(ctx, min(retry.After(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
+		if sleep(ctx, min(backoffWithHint(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
 			return nil, nil, s.cutShort(ctx, w, e)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -31,7 +31,7 @@ type Client struct {
 	// together is nil when each session sends its own heartbeats.
 	together *together
 	// examiner is nil without Config.VendorKeys.
-	examiner *genuine.Examiner
+	examiner *proofcheck.Examiner
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc

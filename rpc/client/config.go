@@ -16,7 +16,6 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/tlsfiles"
 )
 
 // Environment variables that FromEnv and Config.WithEnv read.
@@ -309,7 +308,7 @@ func (c Config) credentials() (credentials.TransportCredentials, error) {
 	if c.TLS != nil {
 		return credentials.NewTLS(c.TLS), nil
 	}
-	return tlsfiles.Credentials(c.CACert, c.ClientCert, c.ClientKey)
+	return tlsFileCredentials(c.CACert, c.ClientCert, c.ClientKey)
 }
 
 // HostPort reads an address as Config.Addresses takes it, and says whether TLS is meant.

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/trouble"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
@@ -213,7 +212,7 @@ func judgeCode(code codes.Code, e *Error, onWire bool) verdict {
 		e.Reason, e.Final = reason, true
 		return verdict{kind: refused, err: e}
 	}
-	if code == codes.ResourceExhausted && trouble.TooLarge(e.Message) {
+	if code == codes.ResourceExhausted && isMessageTooLarge(e.Message) {
 		e.Reason, e.Final = lease.Invalid, true
 		e.Message = fmt.Sprintf("the answer is too large (at most %d MiB arrive): ask for less, such as one tenant or one licence", wire.MaxAnswer>>20)
 		return verdict{kind: refused, err: e}
@@ -240,7 +239,7 @@ func badConfig(err error) error {
 
 // PlainMessage words for people what gRPC or crypto/tls says of a connection that failed. The
 // messages of an Error are worded so already.
-func PlainMessage(message string) string { return trouble.Plain(message) }
+func PlainMessage(message string) string { return simplifyConnError(message) }
 
 // closedError is what calls on a closed session or client get.
 func closedError(what string) *Error {

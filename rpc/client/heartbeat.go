@@ -8,8 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -180,7 +179,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	for ref := range s.heldRefs() {
 		req.Held = append(req.Held, &pb.LeaseRef{Id: uint64(ref.ID), FencingToken: uint64(ref.Token)})
 	}
-	var challenge genuine.Challenge
+	var challenge proofcheck.Challenge
 	if nonce == "" && s.proofDue() {
 		challenge = s.c.examiner.Challenge()
 	}
@@ -243,7 +242,7 @@ func (s *Session) beatFailed(gen uint64, err error) error {
 		return s.fence(e)
 	default:
 		limit := s.plan(0).pauseLimit
-		s.nextBeat = s.c.now().Add(max(retry.FullJitter(s.failures, limit, s.c.jitter()), minNap))
+		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minNap))
 		s.failures++
 	}
 	return err

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
@@ -87,7 +86,7 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 		grpc.WithUnaryInterceptor(refuseOversized),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil)), grpc.MaxCallRecvMsgSize(wire.MaxAnswer)),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: connectTimeout,
-			Backoff: backoff.Config{BaseDelay: retry.FirstPause, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
+			Backoff: backoff.Config{BaseDelay: initialBackoff, Multiplier: 1.6, Jitter: 0.2, MaxDelay: reconnectMax}}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
 	}}
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/genuine"
+	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -23,7 +23,7 @@ const (
 	proveSlack = 10 * time.Minute
 )
 
-func (c Config) examiner() (*genuine.Examiner, error) {
+func (c Config) examiner() (*proofcheck.Examiner, error) {
 	if len(c.VendorKeys) == 0 {
 		return nil, nil
 	}
@@ -34,7 +34,7 @@ func (c Config) examiner() (*genuine.Examiner, error) {
 	if dir, err := os.UserConfigDir(); err == nil && c.MarkFile == "" {
 		c.MarkFile = filepath.Join(dir, "seatkeeper", "clusters.json")
 	}
-	e := &genuine.Examiner{Verifier: verifier, Marks: genuine.LoadMarks(c.MarkFile)}
+	e := &proofcheck.Examiner{Verifier: verifier, Marks: proofcheck.LoadMarks(c.MarkFile)}
 	switch {
 	case c.RefuseForked:
 	case c.OnForked != nil:
@@ -70,7 +70,7 @@ type proven struct {
 // prove takes in a genuine seat of a statement whose request was sent at sent.
 func (h *holding) prove(sent Instant, st *proof.Statement, seat proof.Seat) {
 	due := sent.Add(proveEvery)
-	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + genuine.Life(st, seat.ID))}
+	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
 	h.feature, h.version, h.licence = seat.Feature, seat.Version, licenceOfSeat(seat)
 	h.count, h.seats = len(seat.Seats), seat.Seats
 }
@@ -84,7 +84,7 @@ type evidence struct {
 }
 
 // examine opens the proof of an answer. It takes its time: the caller does not hold mu.
-func (c *Client) examine(challenge genuine.Challenge, p *pb.Proof) (ev evidence) {
+func (c *Client) examine(challenge proofcheck.Challenge, p *pb.Proof) (ev evidence) {
 	if challenge.Nonce != "" {
 		ev.asked, ev.missing = true, p.GetStatement() == ""
 		ev.statement, ev.err = c.examiner.Answer(challenge, proofOf(p))

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/trouble"
 )
 
 // startPatience is how long a program that starts goes on while every address turns it away: no
@@ -50,10 +49,10 @@ func (s *search) note(addr string, v verdict) {
 	}
 	s.hint = max(s.hint, v.err.RetryAfter)
 	s.tries++
-	if v.kind == notHere && trouble.WithCertificate(v.err.Message) {
+	if v.kind == notHere && isCertificateError(v.err.Message) {
 		s.certificates++
 	}
-	s.hopeful = s.hopeful || v.err.Reason != Unreachable || !trouble.TurnedAway(v.err.Message)
+	s.hopeful = s.hopeful || v.err.Reason != Unreachable || !isNoServerError(v.err.Message)
 	if v.kind == busy {
 		// The others would only send us back: wait, then ask this node again.
 		s.lap.Over, s.lap.Slow = true, nil
@@ -95,7 +94,7 @@ func (s *search) giveUp(cause error) (answer, error) {
 		return s.answer, s.refusalOfAll()
 	}
 	e := giveUp(s.last, s.answer.doubted, cause)
-	e.Message = trouble.At(s.tried, e.Message)
+	e.Message = describeConnError(s.tried, e.Message)
 	if s.c.ctx.Err() != nil {
 		e.Reason, e.Message, e.Final = Closed, "client is closed", true
 	}

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/seatkeeper/seatkeeper/lease"
-	"github.com/seatkeeper/seatkeeper/rpc/client/internal/retry"
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -324,7 +323,7 @@ func (s *Session) plan(wait time.Duration) plan {
 	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, inTurn: true}
 	if s.heartbeat > 0 {
 		p.attempt = max(min(p.attempt, s.heartbeat/3), minAttemptTimeout)
-		p.pauseLimit = max(min(p.pauseLimit, s.heartbeat/3), retry.FirstPause)
+		p.pauseLimit = max(min(p.pauseLimit, s.heartbeat/3), initialBackoff)
 	}
 	p.attempt += wait
 	return p

@@ -16,7 +16,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
-	"github.com/seatkeeper/seatkeeper/rpc/logbook"
+	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -134,8 +134,8 @@ func (b *boundedWriter) Write(p []byte) (n int, err error) {
 
 // Monitor implements pb.DiagnosisServer.
 func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServer[pb.MonitorResponse]) error {
-	book := d.process.Log
-	if book == nil {
+	logs := d.process.Log
+	if logs == nil {
 		return apierror.Invalid("this node keeps no log for readers")
 	}
 	level := hclog.Info
@@ -144,9 +144,9 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 			return apierror.Invalid(fmt.Sprintf("level %.20q: want trace, debug, info, warn or error", r.GetLevel()))
 		}
 	}
-	lines, w, full := book.Recent(level, int(min(r.GetRecent(), logbook.Lines)), r.GetFollow())
+	lines, w, full := logs.Recent(level, int(min(r.GetRecent(), logbuffer.Lines)), r.GetFollow())
 	if full {
-		return apierror.Overloaded(fmt.Sprintf("%d readers follow this log already", logbook.Readers))
+		return apierror.Overloaded(fmt.Sprintf("%d readers follow this log already", logbuffer.Readers))
 	}
 	send := func(m *pb.MonitorResponse) error {
 		return d.api.Within(gateway.WriteTimeout, func() error { return stream.Send(m) })
@@ -162,7 +162,7 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 	if w == nil {
 		return err
 	}
-	if lost := book.Leave(w); lost > 0 {
+	if lost := logs.Leave(w); lost > 0 {
 		// What is still queued for it came before the gap.
 		message := fmt.Sprintf("%d lines were dropped: this reader was too slow and is cut; ask for a higher level, or read the log file", lost)
 		if err == nil {
@@ -177,7 +177,7 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 const standingEvery = 5 * time.Second
 
 // follow sends lines until the reader leaves, is cut, or the node stops.
-func (d *Service) follow(ctx context.Context, w *logbook.Watcher, send func(*pb.MonitorResponse) error) error {
+func (d *Service) follow(ctx context.Context, w *logbuffer.Watcher, send func(*pb.MonitorResponse) error) error {
 	if w == nil {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/access"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
-	"github.com/seatkeeper/seatkeeper/rpc/logbook"
+	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -47,7 +47,7 @@ type Process struct {
 	// CheckFiles brings the node's alarms about its files up to date, in bounded time.
 	CheckFiles func()
 	// Log is what Monitor reads.
-	Log *logbook.Book
+	Log *logbuffer.Buffer
 }
 
 // Setting is one value of a node's config, and where it comes from.

@@ -16,7 +16,7 @@ import (
 )
 
 // limitRooms have the limits of a server.
-var limitRooms = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "rpc/reports", "rpc/signin", "fsm", "cluster", "cluster/storage", "cluster/records", "cluster/transport", "rpc", "rpc/admission", "rpc/gateway", "rpc/listener", "rpc/logbook", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console"}
+var limitRooms = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "rpc/reports", "rpc/signin", "fsm", "cluster", "cluster/storage", "cluster/records", "cluster/transport", "rpc", "rpc/admission", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console"}
 
 // filesIn parses the Go files of a room, but for its tests.
 func filesIn(t *testing.T, set *token.FileSet, room string) []*ast.File {

@@ -31,7 +31,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc"
 	"github.com/seatkeeper/seatkeeper/rpc/admission"
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
-	"github.com/seatkeeper/seatkeeper/rpc/logbook"
+	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 )
 
 // Bounds of a graceful stop. Together they stay below the ten seconds after which
@@ -82,8 +82,8 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	}
 
 	log := NewLogger(l.Log, a.Stderr)
-	book := logbook.New(log.GetLevel())
-	log.RegisterSink(book)
+	logs := logbuffer.New(log.GetLevel())
+	log.RegisterSink(logs)
 	if runtime.GOOS != "linux" {
 		log.Warn("servers are supported on Linux only: use this one for trials")
 	}
@@ -128,7 +128,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		Limits: inFlight(&l.Limits), Connections: l.Limits.Connections, Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
 		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // four exchanges on a new connection
 		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
-		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: book},
+		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
 	}
 	served.Diagnosis.CheckFiles = fileChecker(node, l.DataDir, keys)
@@ -169,7 +169,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		case <-reloads:
 			node.ReopenAuditLog()
 			running.Store(reload(a, running.Load(), log, api, node, keys))
-			book.SetLevel(log.GetLevel())
+			logs.SetLevel(log.GetLevel())
 		case err := <-ended:
 			return errors.Join(fmt.Errorf("the API stopped: %w", err), stopNode(ctx, node, api, log))
 		case reason := <-fatal:

@@ -1,4 +1,4 @@
-package tlsfiles
+package client
 
 import (
 	"context"
@@ -12,9 +12,10 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// Credentials reads the files now, and again for each connection. Without caFile the system's
-// roots count; without certFile the client shows no certificate.
-func Credentials(caFile, certFile, keyFile string) (credentials.TransportCredentials, error) {
+// tlsFileCredentials reads the PEM files now and again for each connection, so they can be replaced
+// while the program runs. Without caFile it uses the system roots. Without certFile the client
+// presents no certificate.
+func tlsFileCredentials(caFile, certFile, keyFile string) (credentials.TransportCredentials, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if certFile != "" {
 		pair, err := tls.LoadX509KeyPair(certFile, keyFile)

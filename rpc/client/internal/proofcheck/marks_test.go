@@ -1,4 +1,4 @@
-package genuine
+package proofcheck
 
 import (
 	"os"

@@ -1,4 +1,4 @@
-package logbook
+package logbuffer
 
 import (
 	"strings"
@@ -8,22 +8,22 @@ import (
 )
 
 func TestReadersOfTheLogAreBoundedAndSoIsWhatIsKept(t *testing.T) {
-	book := New(hclog.Info)
+	logs := New(hclog.Info)
 	for range Readers {
-		if _, w, full := book.Recent(hclog.Info, 0, true); full || w == nil {
+		if _, w, full := logs.Recent(hclog.Info, 0, true); full || w == nil {
 			t.Fatal("refused too early")
 		}
 	}
-	if _, _, full := book.Recent(hclog.Info, 0, true); !full {
+	if _, _, full := logs.Recent(hclog.Info, 0, true); !full {
 		t.Error("one too many is let in")
 	}
-	if _, _, full := book.Recent(hclog.Info, 10, false); full {
+	if _, _, full := logs.Recent(hclog.Info, 10, false); full {
 		t.Error("the past can be read by any number")
 	}
 	for i := range 3 * logBytes / LogLineBytes {
-		book.Accept("test", hclog.Info, strings.Repeat("y", 2*LogLineBytes), "n", i)
+		logs.Accept("test", hclog.Info, strings.Repeat("y", 2*LogLineBytes), "n", i)
 	}
-	lines, _, _ := book.Recent(hclog.Info, Lines, false)
+	lines, _, _ := logs.Recent(hclog.Info, Lines, false)
 	if total := len(strings.Join(lines, "")); total > logBytes || total < logBytes/2 || len(lines[0]) > LogLineBytes {
 		t.Errorf("%d lines of %d bytes are kept, the first of %d", len(lines), total, len(lines[0]))
 	}

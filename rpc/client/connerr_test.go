@@ -1,16 +1,16 @@
-package trouble
+package client
 
 import "testing"
 
-func TestARefusedConnectionIsKnownInEachSystemsWords(t *testing.T) {
+func TestRefusedConnectionIsRecognizedOnEveryPlatform(t *testing.T) {
 	for message, want := range map[string]bool{
 		"connect: connection refused": true,
 		"connectex: No connection could be made because the target machine actively refused it.": true,
 		"connectex: Connection refused.": true, // Wine
 		"i/o timeout":                    false,
 	} {
-		if TurnedAway(message) != want {
-			t.Errorf("TurnedAway(%q) is not %v", message, want)
+		if isNoServerError(message) != want {
+			t.Errorf("isNoServerError(%q) is not %v", message, want)
 		}
 	}
 }

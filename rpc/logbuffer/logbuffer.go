@@ -1,5 +1,5 @@
-// Package logbook keeps the newest lines of a node's log for "seatkeeper monitor".
-package logbook
+// Package logbuffer keeps the newest lines of a node's log for "seatkeeper monitor".
+package logbuffer
 
 import (
 	"bytes"
@@ -25,11 +25,11 @@ const (
 	Backlog = 1024
 )
 
-// Book keeps the newest lines of a node's log and passes those to come to readers, who
+// Buffer keeps the newest lines of a node's log and passes those to come to readers, who
 // may want more detail than the log file. It is a sink of an hclog.InterceptLogger. The
 // one who logs never waits for a reader: one that is too slow is cut, and told how much it
 // missed.
-type Book struct {
+type Buffer struct {
 	least atomic.Int32 // the lowest level that anybody wants
 
 	mu       sync.Mutex
@@ -59,8 +59,8 @@ type Watcher struct {
 }
 
 // New keeps lines of the given level and above.
-func New(keep hclog.Level) *Book {
-	b := &Book{keep: keep, lines: make([]logLine, Lines), watchers: map[*Watcher]struct{}{},
+func New(keep hclog.Level) *Buffer {
+	b := &Buffer{keep: keep, lines: make([]logLine, Lines), watchers: map[*Watcher]struct{}{},
 		reading: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "watchers",
 			Help: "Readers of this node's live log."}),
 		dropped: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "dropped_lines_total",
@@ -71,7 +71,7 @@ func New(keep hclog.Level) *Book {
 }
 
 // SetLevel changes what is kept from now on.
-func (b *Book) SetLevel(keep hclog.Level) {
+func (b *Buffer) SetLevel(keep hclog.Level) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.keep = keep
@@ -79,7 +79,7 @@ func (b *Book) SetLevel(keep hclog.Level) {
 }
 
 // updateLeastLevel works out which lines may be dropped unread.
-func (b *Book) updateLeastLevel() {
+func (b *Buffer) updateLeastLevel() {
 	least := b.keep
 	for w := range b.watchers {
 		least = min(least, w.level)
@@ -89,7 +89,7 @@ func (b *Book) updateLeastLevel() {
 }
 
 // Accept implements hclog.SinkAdapter.
-func (b *Book) Accept(name string, level hclog.Level, msg string, args ...any) {
+func (b *Buffer) Accept(name string, level hclog.Level, msg string, args ...any) {
 	if int32(level) < b.least.Load() {
 		return
 	}
@@ -111,7 +111,7 @@ func (b *Book) Accept(name string, level hclog.Level, msg string, args ...any) {
 
 // pass gives a line to a reader that has room. From the first that has none on it gets no
 // more, so that what it was sent is without holes.
-func (b *Book) pass(w *Watcher, text string) {
+func (b *Buffer) pass(w *Watcher, text string) {
 	if w.lost == 0 {
 		select {
 		case w.Lines <- text:
@@ -124,7 +124,7 @@ func (b *Book) pass(w *Watcher, text string) {
 	b.dropped.Inc()
 }
 
-func (b *Book) remember(l logLine) {
+func (b *Buffer) remember(l logLine) {
 	for b.n > 0 && (b.n == len(b.lines) || b.bytes+len(l.text) > logBytes) {
 		b.bytes -= len(b.lines[b.first].text)
 		b.lines[b.first] = logLine{}
@@ -138,7 +138,7 @@ func (b *Book) remember(l logLine) {
 
 // Recent returns the newest lines of a level and above, oldest first, and, if follow is
 // set, a watcher of those that come after them; nil where there are too many watchers.
-func (b *Book) Recent(level hclog.Level, most int, follow bool) (lines []string, w *Watcher, full bool) {
+func (b *Buffer) Recent(level hclog.Level, most int, follow bool) (lines []string, w *Watcher, full bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if follow && len(b.watchers) >= Readers {
@@ -159,7 +159,7 @@ func (b *Book) Recent(level hclog.Level, most int, follow bool) (lines []string,
 }
 
 // Leave ends a watcher and returns how many lines it was not given.
-func (b *Book) Leave(w *Watcher) uint64 {
+func (b *Buffer) Leave(w *Watcher) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.watchers, w)
@@ -168,12 +168,12 @@ func (b *Book) Leave(w *Watcher) uint64 {
 }
 
 // Metrics are to be registered by the node.
-func (b *Book) Metrics() []prometheus.Collector {
+func (b *Buffer) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{b.reading, b.dropped}
 }
 
 // Watchers is how many readers follow the log.
-func (b *Book) Watchers() int {
+func (b *Buffer) Watchers() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.watchers)

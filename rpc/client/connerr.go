@@ -1,0 +1,82 @@
+package client
+
+import (
+	"regexp"
+	"strings"
+)
+
+// gRPC passes on only the text of a connection error, so this file classifies errors by their
+// text. Keep all such comparisons here.
+
+// certificatePattern matches TLS handshake failures. A retry cannot succeed until a certificate,
+// a setting or a clock changes.
+var certificatePattern = regexp.MustCompile(`x509: |remote error: tls: .*(certificate|unknown authority)|first record does not look like a TLS handshake`)
+
+// timeoutPattern matches a call that ended without a response.
+var timeoutPattern = regexp.MustCompile(`context (deadline exceeded|canceled)`)
+
+// noServerPattern matches the immediate errors that Unix and Windows report if nothing listens at
+// an address or the network is down.
+var noServerPattern = regexp.MustCompile(`(?i)connection refused|actively refused it|no such host|network is unreachable|unreachable network|no route to host`)
+
+// disconnectPattern matches a connection that was closed during a request.
+var disconnectPattern = regexp.MustCompile(`error reading from server|transport is closing|connection is (closing|draining)|keepalive ping failed`)
+
+// isCertificateError reports whether the TLS handshake was rejected by either side.
+func isCertificateError(message string) bool { return certificatePattern.MatchString(message) }
+
+// isNoServerError reports whether it is certain that no server is reachable at the address.
+func isNoServerError(message string) bool { return noServerPattern.MatchString(message) }
+
+// isMessageTooLarge reports whether a message exceeded the receiver's size limit.
+func isMessageTooLarge(message string) bool { return strings.Contains(message, "larger than max") }
+
+// describeConnError describes, for the user, the last failure after trying these addresses.
+func describeConnError(addresses []string, message string) string {
+	where := strings.Join(addresses, ", ")
+	switch {
+	case where == "", isCertificateError(message):
+	case timeoutPattern.MatchString(message):
+		return "no answer from " + where
+	case isNoServerError(message):
+		return "no licence server answers at " + where + " (" + noServerPattern.FindString(message) + ")"
+	case disconnectPattern.MatchString(message):
+		return "the connection to the licence server broke off (" + where + ")"
+	}
+	return simplifyConnError(message)
+}
+
+// simplifyConnError removes gRPC's wrapping from a message and explains common TLS failures.
+func simplifyConnError(message string) string {
+	if inner := dialPattern.FindStringSubmatch(message); inner != nil {
+		message = inner[1]
+	}
+	switch {
+	case strings.Contains(message, "error reading server preface: EOF"), strings.Contains(message, "error reading server preface: read tcp"):
+		return "the server hung up: if it speaks TLS, write https:// before its address"
+	case strings.Contains(message, "first record does not look like a TLS handshake"):
+		return "the server speaks plain text: write its address without https://"
+	case strings.Contains(message, "certificate required"):
+		return "the server asks for a client certificate (tls: certificate required): set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY"
+	case strings.Contains(message, "remote error: tls: expired certificate"):
+		return "the server says that your certificate (SEATKEEPER_CLIENT_CERT) has expired: make a new one with seatkeeper tls cert renew NAME"
+	case strings.Contains(message, "remote error: tls: bad certificate"), strings.Contains(message, "remote error: tls: unknown certificate"):
+		return "the server does not accept your certificate (SEATKEEPER_CLIENT_CERT): use one that the CA of the cluster has signed"
+	case strings.Contains(message, "certificate has expired or is not yet valid"):
+		return "the server's certificate has expired or begins later: replace it with seatkeeper tls cert renew, and look at the clock of this machine (" + x509Detail(message) + ")"
+	case strings.Contains(message, "x509: certificate is valid for"), strings.Contains(message, "x509: cannot validate certificate for"):
+		return "the server's certificate does not name the address you use: use one that it names, or make it anew with --host (" + x509Detail(message) + ")"
+	case strings.Contains(message, "signed by unknown authority"):
+		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the CA of the cluster"
+	}
+	return message
+}
+
+// x509Detail returns the part of a message that comes from crypto/x509.
+func x509Detail(message string) string {
+	_, detail, _ := strings.Cut(message, "x509: ")
+	return strings.TrimRight(detail, `"`)
+}
+
+// dialPattern extracts the operating system's error from a gRPC dial error.
+var dialPattern = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"$`)

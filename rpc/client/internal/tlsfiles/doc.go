@@ -1,2 +1,0 @@
-// Package tlsfiles makes TLS credentials of PEM files that may be replaced while the program runs.
-package tlsfiles
