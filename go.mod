@@ -6,7 +6,7 @@ go 1.26.0
 // raft 1.8 and memberlist 0.7 need go-metrics 0.7, which dropped the compat package that
 // raft-boltdb imports, and a replace directive would break "go install module@version".
 // Metrics are imported as go-metrics/compat only, so that raft, bolt and memberlist meet
-// on one /metrics. tools/check checks the versions.
+// on one /metrics.
 require (
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-metrics v0.6.1

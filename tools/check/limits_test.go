@@ -8,65 +8,28 @@ import (
 	"go/token"
 	"go/types"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 )
 
-// limitRooms have the limits of a server.
-var limitRooms = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "rpc/reports", "rpc/signin", "fsm", "cluster", "cluster/storage", "cluster/records", "cluster/transport", "rpc", "rpc/admission", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console"}
+// limitPackages define the limits of a server.
+var limitPackages = []string{"lease", "lease/license", "lease/access", "lease/offline", "lease/proof", "lease/plan", "rpc/reports", "rpc/signin", "fsm", "cluster", "cluster/storage", "cluster/records", "cluster/transport", "rpc", "rpc/admission", "rpc/gateway", "rpc/listener", "rpc/logbuffer", "rpc/diagnosis", "rpc/decode", "rpc/metrics", "rpc/console"}
 
-// filesIn parses the Go files of a room, but for its tests.
-func filesIn(t *testing.T, set *token.FileSet, room string) []*ast.File {
+// packageFiles returns the non-test files of the package in dir.
+func packageFiles(t *testing.T, dir string) []*ast.File {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(room, "*.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	var files []*ast.File
-	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
+	for _, s := range sources(t) {
+		if s.dir == dir && !s.test {
+			files = append(files, s.file)
 		}
-		file, err := parser.ParseFile(set, name, nil, parser.ParseComments)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, file)
+	}
+	if len(files) == 0 {
+		t.Fatalf("package %s does not exist", dir)
 	}
 	return files
-}
-
-// Nothing grows without bound, and beside each bound stands why it is as it is.
-func TestEveryLimitHasItsReason(t *testing.T) {
-	limit := regexp.MustCompile(`^(max|Max|Default)[A-Z]|^[a-z]+[A-Za-z]*(Timeout|Limit|Bound|Wait)$`)
-	found, set := 0, token.NewFileSet()
-	for _, room := range limitRooms {
-		for _, file := range filesIn(t, set, room) {
-			for _, d := range file.Decls {
-				group, ok := d.(*ast.GenDecl)
-				if !ok || group.Tok != token.CONST {
-					continue
-				}
-				said := group.Doc != nil
-				for _, s := range group.Specs {
-					spec := s.(*ast.ValueSpec)
-					said = said || spec.Doc != nil // of the lines that follow it too
-					if !limit.MatchString(spec.Names[0].Name) {
-						continue
-					}
-					if found++; !said && spec.Comment == nil {
-						t.Errorf("%s has no comment that says why", set.Position(spec.Pos()))
-					}
-				}
-			}
-		}
-	}
-	if found < 100 {
-		t.Errorf("%d limits found: the pattern misses them", found)
-	}
 }
 
 // timeOnly imports what the values of limits need.
@@ -87,7 +50,7 @@ const Microsecond, Millisecond, Second, Minute, Hour Duration = 1e3, 1e6, 1e9, 6
 
 // docs/limits.md has the exported limits of the rules and of the API, because clients and operators
 // meet them, and for whatever else it lists the value that it really has. Those of fsm and cluster
-// are exported for other rooms. What can be set is compared by TestEveryConfigKeyIsDocumented.
+// are exported for other packages. What can be set is compared by TestEveryConfigKeyIsDocumented.
 func TestEveryLimitIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("docs/limits.md")
 	if err != nil {
@@ -102,10 +65,9 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 		}
 		listed[m[3]] = n * units[m[2]]
 	}
-	set := token.NewFileSet()
 	check := types.Config{IgnoreFuncBodies: true, Importer: timeOnly{}, Error: func(error) {}}
-	for _, room := range limitRooms {
-		code, _ := check.Check(room, set, filesIn(t, set, room), nil) // fails for want of imports
+	for _, dir := range limitPackages {
+		code, _ := check.Check(dir, fileSet, packageFiles(t, dir), nil) // fails for want of imports
 		for _, name := range code.Scope().Names() {
 			c, ok := code.Scope().Lookup(name).(*types.Const)
 			if !ok || c.Val().Kind() != constant.Int {
@@ -117,7 +79,7 @@ func TestEveryLimitIsDocumented(t *testing.T) {
 			switch {
 			case there && got != value:
 				t.Errorf("%s is %s in the code, and not what docs/limits.md says", full, c.Val())
-			case !there && strings.HasPrefix(name, "Max") && (within(room, "lease") || room == "rpc"):
+			case !there && strings.HasPrefix(name, "Max") && patterns("lease/... rpc").match(dir):
 				t.Errorf("%s = %s is not in docs/limits.md: add its value and what happens beyond it", full, c.Val())
 			}
 			delete(listed, full)

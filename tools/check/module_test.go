@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/mod/modfile"
 	"golang.org/x/mod/zip"
 )
 
@@ -40,5 +41,19 @@ func TestGoToolsAcceptEveryFileOfTheModule(t *testing.T) {
 	}
 	if len(checked.Valid) < 500 {
 		t.Errorf("%d files of %d belong to the module", len(checked.Valid), len(files))
+	}
+}
+
+func TestModuleHasNoReplaceDirective(t *testing.T) {
+	data, err := os.ReadFile("go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	mod, err := modfile.Parse("go.mod", data, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(mod.Replace) > 0 {
+		t.Errorf("go.mod has a replace directive, which breaks go install %s/cmd/seatkeeper@version", module)
 	}
 }
