@@ -36,6 +36,9 @@ func mixturePerson(n int) (lease.Principal, string) {
 }
 
 func (m *mixture) item() lease.Item {
+	if m.features != nil {
+		return lease.Item{Feature: among(m, m.features...), Count: among(m, 1, 1, 1, 2)}
+	}
 	return lease.Item{
 		Feature: among(m, "cad", "cad", "cad", "cad", "mesh", "mesh", "mesh", "units", "draft", "draft", "draft", "solver", "paint", "post", "viewer"),
 		Version: among(m, "", "", "", "", "", "", "1", "1", "2"), Count: among(m, 1, 1, 1, 1, 2, 3),
@@ -142,6 +145,9 @@ func (m *mixture) policy() lease.Command {
 			lease.Subject{Type: lease.SubjectUser, Name: fmt.Sprint("u", m.rnd.IntN(4))}, lease.Subject{Type: lease.SubjectHost, Name: "h1"},
 			lease.Subject{Type: lease.SubjectProject, Name: "p*"}, lease.Subject{Type: lease.SubjectInternet, Name: "10.1.0.0/16"})
 		feature := among(m, "cad", "cad", "mesh", "units", "units", "draft", "studio", "paint", "solver", "office")
+		if m.features != nil {
+			feature = among(m, m.features...)
+		}
 		switch m.rnd.IntN(22) {
 		case 16:
 			add(lease.Rule{Kind: among(m, lease.RuleInclude, lease.RuleExclude), Who: who})

@@ -35,6 +35,11 @@ type mixture struct {
 	sum         [32]byte
 	cluster     string // that the backup is of
 	trace       []string
+
+	version  uint32   // of the log
+	features []string // that are requested; nil means all
+	unjudged bool     // the invariants are not checked, because old rules break them
+	inputs   []string // the log in the format of a recording
 }
 
 // A seed reproduces a run, alone with -run TestRulesHoldWhereTheyMeet/SEED;
@@ -71,13 +76,15 @@ func TestRulesHoldWhereTheyMeet(t *testing.T) {
 }
 
 func newMixture(seed uint64) *mixture {
-	m := &mixture{rnd: rand.New(rand.NewPCG(seed, 99)), term: 1, seqs: map[int]uint64{}, judge: newJudge()}
+	m := &mixture{rnd: rand.New(rand.NewPCG(seed, 99)), term: 1, seqs: map[int]uint64{}, judge: newJudge(), version: fsm.LatestVersion}
 	m.whole = fsm.New(fsm.Options{
 		Observe: func(_ *raft.Log, _ *logv1.Entry, _ fsm.Outcome, _ *lease.Book, e []lease.Event) { m.heard[0] = e },
 		Step: func(_ *raft.Log, _ *logv1.Command, r lease.Reply, b *lease.Book, e []lease.Event) {
 			cmd := m.cmds[0]
 			m.cmds = m.cmds[1:]
-			m.judge.saw(cmd, r, b, e)
+			if m.judge.saw(cmd, r, b, e); m.unjudged {
+				m.judge.err = nil
+			}
 		},
 	})
 	m.twin = fsm.New(m.twinOptions())
@@ -104,14 +111,7 @@ func (m *mixture) run(steps int) (err error) {
 			err = fmt.Errorf("%w\nafter:\n%s", err, strings.Join(m.trace[max(0, len(m.trace)-60):], "\n"))
 		}
 	}()
-	if err := m.lead(); err != nil {
-		return err
-	}
-	first := []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}}}
-	for _, id := range []string{"acme-1", "acme-2", "beta-1", "lab-1"} {
-		first = append(first, m.licence(id))
-	}
-	if err := m.apply(0, first...); err != nil {
+	if err := m.start(); err != nil {
 		return err
 	}
 	for range steps {
@@ -120,6 +120,18 @@ func (m *mixture) run(steps int) (err error) {
 		}
 	}
 	return m.drain()
+}
+
+// start elects a leader and installs the licenses.
+func (m *mixture) start() error {
+	if err := m.lead(); err != nil {
+		return err
+	}
+	first := []lease.Command{fsm.RaiseVersion{Version: m.version}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}}}
+	for _, id := range []string{"acme-1", "acme-2", "beta-1", "lab-1"} {
+		first = append(first, m.licence(id))
+	}
+	return m.apply(0, first...)
 }
 
 func (m *mixture) step() error {
@@ -136,9 +148,6 @@ func (m *mixture) step() error {
 	if left := m.whole.Fence(); left > time.Minute {
 		passed = left
 	}
-	if m.whole.LogVersion() < fsm.LatestVersion && m.chance(40) { // what was upgraded goes on with what there is
-		return m.apply(passed, fsm.RaiseVersion{Version: fsm.LatestVersion})
-	}
 	due := m.whole.Due(100)
 	switch n := m.rnd.IntN(300); {
 	case n < 2:
@@ -149,7 +158,7 @@ func (m *mixture) step() error {
 		return m.restore()
 	case n < 12:
 		return m.recover()
-	case n < 40:
+	case n < 40 && !m.unjudged:
 		return m.replaceTwin()
 	case n < 200 && len(due) > 0: // else requests find what is due, and reclaim it
 		return m.apply(passed, due...)
@@ -175,6 +184,9 @@ func (m *mixture) lead() error {
 func (m *mixture) apply(passed time.Duration, cmds ...lease.Command) error {
 	st := m.whole.Status()
 	stamp := st.Now.Add(passed)
+	for i, c := range cmds {
+		cmds[i] = forVersion(c, m.version)
+	}
 	data, err := fsm.EncodeBatch(st.Epoch.Index, stamp, launch+lease.Calendar(stamp/1e6), cmds)
 	if err != nil {
 		return err
@@ -195,6 +207,7 @@ func (m *mixture) apply(passed time.Duration, cmds ...lease.Command) error {
 
 // both has an entry applied by both replicas, which must come to the same.
 func (m *mixture) both(l *raft.Log) error {
+	m.inputs = append(m.inputs, fmt.Sprintf("entry %d %d %x", l.Index, l.Term, l.Data))
 	o, twin := m.whole.Apply(l).(fsm.Outcome), m.twin.Apply(l).(fsm.Outcome)
 	for _, r := range o.Replies {
 		if r.Refusal != nil {
@@ -206,6 +219,7 @@ func (m *mixture) both(l *raft.Log) error {
 		return m.judge.err
 	case o.Stale:
 		return fmt.Errorf("entry %d was stale", l.Index)
+	case m.unjudged: // version 1 has a rule on which replicas can disagree
 	case o.StateHash != twin.StateHash:
 		return fmt.Errorf("F1: the replicas answer differently: %+v\nand %+v", o.Replies, twin.Replies)
 	case fmt.Sprint(m.heard[0]) != fmt.Sprint(m.heard[1]):
@@ -274,9 +288,14 @@ func (m *mixture) recover() error {
 	m.trace = append(m.trace, "the cluster is recovered")
 	clear(m.judge.waiting) // whoever reads a snapshot goes by what is there
 	for _, f := range []*fsm.FSM{m.whole, m.twin} {
-		f.Recover(fsm.Recovery{Index: m.index, Term: m.term, Lineage: "l", Fence: time.Second})
+		f.Recover(mixtureRecovery(m.index, m.term))
 	}
+	m.inputs = append(m.inputs, fmt.Sprintf("recover %d %d", m.index, m.term))
 	return m.lead()
+}
+
+func mixtureRecovery(index, term uint64) fsm.Recovery {
+	return fsm.Recovery{Index: index, Term: term, Lineage: "l", Fence: time.Second}
 }
 
 // command makes one request of anybody.
@@ -295,6 +314,9 @@ func (m *mixture) command() lease.Command {
 		}
 		slices.Sort(ids)
 		some = all[among(m, ids...)].Lease
+	}
+	if m.features != nil && m.chance(5) {
+		return among(m, m.booking, m.booking, m.booking, m.policy)()
 	}
 	switch x := m.rnd.IntN(100); {
 	case x < 36:
@@ -412,7 +434,7 @@ func (m *mixture) booking() lease.Command {
 		who, _ := mixturePerson(m.rnd.IntN(mixtureSessions))
 		c.Only = among(m, lease.Principal{User: who.User}, lease.Principal{User: who.User, Host: who.Host}, lease.Principal{Host: who.Host})
 	}
-	if m.whole.LogVersion() == fsm.LatestVersion && m.chance(2) {
+	if m.chance(2) {
 		c.Items = among(m, c.Items, c.Items, c.Items, nil)
 		return lease.HoldBooking{MakeBooking: c, Wait: among(m, m.upTo(60), time.Hour, time.Hour, 0)}
 	}

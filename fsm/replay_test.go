@@ -1,0 +1,237 @@
+package fsm_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/hex"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// A recording is a gzipped text file that a released build wrote. Its lines are inputs, each followed
+// by the results that the release produced:
+//
+//	entry INDEX TERM HEX    a log entry
+//	recover INDEX TERM      a recovery from the loss of quorum
+//	= TEXT                  a response, an event or the state hash
+//	snapshot HEX            the state at this point
+var recordings = flag.String("recordings", "testdata/recordings", "directory of recorded logs")
+
+// Nodes of different releases apply the same log during a rolling upgrade. A rule may therefore change
+// only with a new log version, and every recorded result must stay as it is.
+func TestRecordedLogsReplayUnchanged(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join(*recordings, "*.gz"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no recordings in %s: %v", *recordings, err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
+			replay(t, readRecording(t, file))
+		})
+	}
+}
+
+func TestRecordingsContainEveryKindOfCommand(t *testing.T) {
+	kinds := (&logv1.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0)
+	for version := uint32(fsm.FirstVersion); version <= lastRecordedVersion; version++ {
+		files, _ := filepath.Glob(filepath.Join(*recordings, fmt.Sprintf("v%d-*.gz", version)))
+		seen := map[string]bool{}
+		for _, file := range files {
+			for _, line := range readRecording(t, file) {
+				if !strings.HasPrefix(line, "entry ") {
+					continue
+				}
+				entry, err := fsm.Decode(parseEntry(t, line).Data)
+				if err != nil {
+					t.Fatal(err)
+				}
+				for _, c := range entry.Commands {
+					seen[string(c.ProtoReflect().WhichOneof(kinds).Name())] = true
+				}
+			}
+		}
+		for number, since := range fsm.Since() {
+			if kind := kinds.Fields().ByNumber(number); since <= version && !seen[string(kind.Name())] {
+				t.Errorf("the recordings of version %d contain no %s command", version, kind.Name())
+			}
+		}
+	}
+}
+
+// replay runs a recording on two replicas. One applies the whole log, and the other restarts from each
+// recorded snapshot.
+func replay(t *testing.T, lines []string) {
+	whole, restarted := newTranscriber(t), newTranscriber(t)
+	for at := 0; at < len(lines); {
+		input, number := lines[at], at+1
+		for at++; at < len(lines) && strings.HasPrefix(lines[at], "= "); {
+			at++
+		}
+		if text, ok := strings.CutPrefix(input, "snapshot "); ok {
+			recorded, err := hex.DecodeString(text)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, r := range []*transcriber{whole, restarted} {
+				if !bytes.Equal(withoutMessages(t, bytesOf(t, r.FSM)), withoutMessages(t, recorded)) {
+					t.Fatalf("line %d: the state differs from the recorded snapshot", number)
+				}
+			}
+			if err := restarted.Restore(readerOf(recorded)); err != nil {
+				t.Fatalf("line %d: %v", number, err)
+			}
+			continue
+		}
+		want := strings.Join(lines[number:at], "\n")
+		for _, r := range []*transcriber{whole, restarted} {
+			if got := strings.Join(r.apply(input), "\n"); got != want {
+				t.Fatalf("line %d: the results differ.\ncommands: %+v\nrecorded:\n%s\ngot:\n%s", number, r.commands, want, got)
+			}
+		}
+	}
+}
+
+func readRecording(t *testing.T, file string) []string {
+	t.Helper()
+	packed, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := io.ReadAll(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(strings.TrimSpace(string(text)), "\n")
+}
+
+func parseEntry(t *testing.T, line string) *raft.Log {
+	t.Helper()
+	l := &raft.Log{}
+	at := strings.LastIndexByte(line, ' ')
+	_, err := fmt.Sscanf(line[:at], "entry %d %d", &l.Index, &l.Term)
+	if err == nil {
+		l.Data, err = hex.DecodeString(line[at+1:])
+	}
+	if err != nil {
+		t.Fatalf("%.40s: %v", line, err)
+	}
+	return l
+}
+
+// withoutMessages removes the text of stored refusals from a snapshot, because it may be reworded.
+func withoutMessages(t *testing.T, snapshot []byte) []byte {
+	t.Helper()
+	records, err := fsm.OpenSnapshot(snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range records {
+		last := r.GetSession().GetLast()
+		if last.GetRefusal() != nil {
+			last.Refusal.Message = ""
+		}
+		for _, item := range last.GetRefused() {
+			item.Refusal.Message = ""
+		}
+	}
+	return fsm.CloseSnapshot(records)
+}
+
+// transcriber is a replica that describes its results as text. It names each field, so that a new
+// field in a response does not invalidate the recordings.
+type transcriber struct {
+	*fsm.FSM
+	t        *testing.T
+	commands []lease.Command
+	lines    []string
+}
+
+func newTranscriber(t *testing.T) *transcriber {
+	r := &transcriber{t: t}
+	r.FSM = fsm.New(fsm.Options{
+		Fatal: func(err error) { t.Fatal(err) },
+		Step: func(_ *raft.Log, c *logv1.Command, reply lease.Reply, _ *lease.Book, events []lease.Event) {
+			if c.GetRestorePart() == nil {
+				r.commands = append(r.commands, fsm.FromCommand(c))
+			}
+			r.writeReply(reply)
+			for _, e := range events {
+				r.write("event", e.Kind, e.At, e.Start, e.Date, e.StartDate, e.Lease, e.Tenant, e.Vendor, e.Feature, e.Version, e.Count,
+					e.Session, e.Principal, e.Release, e.Reason, e.Final, e.Charge, e.Ticket)
+			}
+		},
+	})
+	return r
+}
+
+// apply runs one input line and returns its result lines.
+func (r *transcriber) apply(input string) []string {
+	r.commands, r.lines = nil, nil
+	if strings.HasPrefix(input, "recover ") {
+		var index, term uint64
+		if _, err := fmt.Sscanf(input, "recover %d %d", &index, &term); err != nil {
+			r.t.Fatal(err)
+		}
+		r.Recover(mixtureRecovery(index, term))
+	} else {
+		r.Apply(parseEntry(r.t, input))
+	}
+	hash := r.Status().StateHash
+	r.write("hash", hex.EncodeToString(hash[:4]))
+	return r.lines
+}
+
+func (r *transcriber) write(fields ...any) {
+	r.lines = append(r.lines, "= "+strings.TrimSpace(fmt.Sprintln(fields...)))
+}
+
+func (r *transcriber) writeReply(reply lease.Reply) {
+	r.write("reply", reply.Session.ID, reply.Session.Incarnation, reply.Session.Heartbeat, reply.Replayed, reply.PolicyVersion, reply.PolicySame)
+	if x := reply.Refusal; x != nil {
+		r.write("refusal", x.Reason, x.Final, x.RetryAfter)
+	}
+	for _, l := range reply.Leases {
+		r.write("lease", l.Ref, l.Handle, l.Tenant, l.Vendor, l.Feature, l.Version, l.RequestedVersion, l.Count, l.Seats, l.State, l.Remaining, l.Grace,
+			l.Deadline, l.Since, l.Until, l.Principal, l.Rev, l.Charge, l.Sharers, l.Overdraft, l.Drawn, l.Origin.Licence, l.Origin.End)
+	}
+	for _, x := range reply.Lost {
+		r.write("lost", x.Ref, x.Feature, x.Reason)
+	}
+	for _, x := range reply.Released {
+		r.write("released", x.Ref, x.Feature, x.Count, x.Reason)
+	}
+	for _, x := range reply.Renewed {
+		r.write("renewed", x.Reason, x.News, x.Leases, x.Remaining, x.Grace, x.Heartbeat, x.HeldSum)
+	}
+	for _, x := range reply.Refused {
+		r.write("refused", x.Item.Feature, x.Refusal.Reason, x.Refusal.Final)
+	}
+	if x := reply.Lent; x != nil {
+		r.write("borrow token", x.Kid, x.Vendor, x.Licence, x.Issued)
+	}
+	if x := reply.Place; x != nil {
+		r.write("queued", x.Ticket, x.Handle, x.Position, x.Priority, x.Remaining, x.Aside, x.Booking, x.Books)
+	}
+	if x := reply.Booking; x != nil {
+		r.write("booking", x.Tenant, x.ID, x.Only, x.Since, x.Remaining)
+		for _, l := range x.Lines {
+			r.write("booked", l.Feature, l.Version, l.Count, l.Used)
+		}
+	}
+}
