@@ -529,7 +529,7 @@ func agentMany(t *testing.T, s *story, a *agentProcess) {
 	}
 	alone, batches := s.countOf(t, "Renew"), s.countOf(t, "RenewBatch")
 	began := time.Now()
-	<-time.After(2 * storyLifespan)
+	elapse(t, 2*storyLifespan) // the measurement window; a lease that is not renewed expires within it
 	alone, batches = s.countOf(t, "Renew")-alone, s.countOf(t, "RenewBatch")-batches
 	beats := int(time.Since(began)/storyHeartbeat) * sessions
 	if batches == 0 || alone+batches > beats/4 {

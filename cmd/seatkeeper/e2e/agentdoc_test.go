@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"bufio"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
@@ -58,11 +60,14 @@ func startShell(t *testing.T, env ...string) *shell {
 	}
 	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
-		for end := time.Now().Add(dev.DevStopTimeout); syscall.Kill(-cmd.Process.Pid, 0) == nil && time.Now().Before(end); {
-			_, _ = io.Copy(io.Discard, out) // until all that write to it have ended
-			<-time.After(20 * time.Millisecond)
+		_ = cli.WaitFor(context.Background(), "the exit of the shell's processes", dev.DevStopTimeout, func(context.Context) error {
+			if syscall.Kill(-cmd.Process.Pid, 0) != nil {
+				return nil
+			}
+			_, _ = io.Copy(io.Discard, out) // returns when all writers have exited
 			_, _ = syscall.Wait4(cmd.Process.Pid, nil, syscall.WNOHANG, nil)
-		}
+			return errNotYet
+		})
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	})
 	return s

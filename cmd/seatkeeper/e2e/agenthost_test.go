@@ -253,8 +253,9 @@ func agentStopIsNoLoss(t *testing.T, s *story) {
 				}
 				resp, err := a.http.Get("http://agent/v1/session?pid=" + strconv.Itoa(p.Process.Pid))
 				if err != nil {
-					<-time.After(time.Millisecond)
-					continue // it is down
+					// The agent is down. Retry almost at once, to reach it while it is still starting.
+					elapse(t, time.Millisecond)
+					continue
 				}
 				var got agentAnswer
 				err = json.NewDecoder(resp.Body).Decode(&got)

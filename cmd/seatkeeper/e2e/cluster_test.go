@@ -94,7 +94,7 @@ func unshared(name string, count int, p lease.Profile) dev.SampleFeature {
 // story is one cluster of three.
 type story struct {
 	*dev.Cluster
-	t    *testing.T
+	t    testing.TB
 	conn *cli.Conn
 }
 
@@ -104,7 +104,7 @@ var storyPorts struct {
 }
 
 // takePorts gives each cluster ports of its own: stories run beside each other.
-func takePorts(t *testing.T) int {
+func takePorts(t testing.TB) int {
 	t.Helper()
 	storyPorts.Lock()
 	defer storyPorts.Unlock()
@@ -128,7 +128,7 @@ func takePorts(t *testing.T) int {
 }
 
 // startStory starts three servers from three config files and installs the licence.
-func startStory(t *testing.T, features ...dev.SampleFeature) *story {
+func startStory(t testing.TB, features ...dev.SampleFeature) *story {
 	t.Helper()
 	d, err := dev.NewCluster(programUnderTest(t), t.TempDir(), 3, takePorts(t))
 	if err != nil {
@@ -214,7 +214,7 @@ func (s *story) leases(t *testing.T, feature string) []*pb.LeaseEntry {
 }
 
 // cli runs a command against the cluster and returns its output and exit code.
-func (s *story) cli(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func (s *story) cli(t testing.TB, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	return run(t, map[string]string{"SEATKEEPER_ADDR": s.Address()}, args...)
 }
@@ -273,7 +273,7 @@ func (s *story) sdk(t *testing.T, user string, dial func(context.Context, string
 }
 
 // take checks one feature out.
-func take(t *testing.T, s *client.Session, feature string, count int) *client.Lease {
+func take(t testing.TB, s *client.Session, feature string, count int) *client.Lease {
 	t.Helper()
 	leases, err := s.Checkout(t.Context(), client.Item{Feature: feature, Count: count})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/lease"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -43,7 +44,7 @@ func office() map[string]proto.Message {
 	answers := officeRecords(status.Pools)
 	leases := &pb.LeasesResponse{Totals: &pb.LeaseTotals{Leases: 50, Seats: 50, Users: 50}}
 	for i := range uint64(50) {
-		leases.Leases = append(leases.Leases, entry(i+1, "cad", fmt.Sprintf("user-%d", i), fmt.Sprintf("ws-%03d.example.com", i), 1))
+		leases.Leases = append(leases.Leases, clitest.LeaseEntry(i+1, "cad", fmt.Sprintf("user-%d", i), fmt.Sprintf("ws-%03d.example.com", i), 1))
 	}
 	leases.Leases[1].State, leases.Leases[1].Until = "borrowed", new("2020-12-28T12:00:00Z")
 	leases.Leases[2].Overdraft = new(true)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/rpc/console"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -48,7 +49,7 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
-	lent, shared := entry(1, "cad", "kim", "laptop", 1), entry(2, "cad", "ann", "ws1", 1)
+	lent, shared := clitest.LeaseEntry(1, "cad", "kim", "laptop", 1), clitest.LeaseEntry(2, "cad", "ann", "ws1", 1)
 	lent.State, lent.Until = "borrowed", proto.String("2126-12-28T12:00:00Z")
 	shared.Sharers = 2
 	revoked := proto.CloneOf(lent)
@@ -75,7 +76,7 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	p := openBrowser(t)
-	mine, theirs := entry(1, "cad", "kim", "a-host-with-a-name.far.too-long.example.com", 1), entry(2, "cad", "a.user.with.a.name.far.too.long@example.com", "ws1", 1)
+	mine, theirs := clitest.LeaseEntry(1, "cad", "kim", "a-host-with-a-name.far.too-long.example.com", 1), clitest.LeaseEntry(2, "cad", "a.user.with.a.name.far.too.long@example.com", "ws1", 1)
 	theirs.Tenant, mine.Display = "acme", "/dev/pts/3 of a long session"
 	ui := openPage(t, map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Calendar: "2026-12-20T00:00:00Z", Leases: 2, Nodes: []*pb.NodeStatus{{Id: "n1", Role: "leader", Address: "127.0.0.1:1"}},
@@ -153,7 +154,7 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 		p.see(".findings", "Tenant b, "+over)
 	})
 
-	outsider := entry(1, "mesh", "ann", "ws1", 1)
+	outsider := clitest.LeaseEntry(1, "mesh", "ann", "ws1", 1)
 	outsider.InstanceId = "mirror:old"
 	with("a mirror, and a booking that waits", map[string]proto.Message{
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{

@@ -66,7 +66,7 @@ func (l *lockedBuffer) String() string {
 }
 
 // programUnderTest is the copy of this test binary that TestMain put into the PATH.
-func programUnderTest(t *testing.T) string {
+func programUnderTest(t testing.TB) string {
 	t.Helper()
 	binary, err := exec.LookPath("seatkeeper")
 	if err != nil {

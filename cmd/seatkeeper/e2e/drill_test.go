@@ -21,6 +21,7 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -215,7 +216,7 @@ func (c *crowd) guest(host *crowd, user string, s *client.Session) {
 // configOf reads the config of a node, and writes it back changed.
 func (d *drill) changeConfig(n, from *dev.Node, change func(*config.Config)) {
 	d.t.Helper()
-	l, err := config.Load(from.Config, noEnv, nil)
+	l, err := config.Load(from.Config, clitest.NoEnv, nil)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -291,7 +292,7 @@ func (d *drill) rotateCertificates() {
 // rotateGossipKey adds a key, makes it the first, and takes the old one out.
 func (d *drill) rotateGossipKey() {
 	d.t.Helper()
-	l, err := config.Load(d.Nodes[0].Config, noEnv, nil)
+	l, err := config.Load(d.Nodes[0].Config, clitest.NoEnv, nil)
 	if err != nil {
 		d.t.Fatal(err)
 	}

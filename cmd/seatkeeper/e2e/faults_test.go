@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/notify"
 )
@@ -239,7 +240,7 @@ func TestDoctorKnowsTheRaftPortAndHTTPSOnAPlainNode(t *testing.T) {
 	defer d.Stop()
 	for address, want := range map[string]string{d.Nodes[0].Raft: "is a Raft port", "https://" + d.Nodes[0].API: "speaks plain text, and was asked by https"} {
 		eventually(t, want, func() error {
-			if _, r := runDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
+			if _, r := clitest.RunDoctor(t, map[string]string{"SEATKEEPER_ADDR": address}); r.Failed != 1 || !strings.Contains(r.String(), want) {
 				return fmt.Errorf("it says %s", r)
 			}
 			return nil

@@ -83,7 +83,7 @@ func TestPodsTakeTurnsOnTwentySeats(t *testing.T) {
 		}
 		killed := ended%killEvery == 0
 		if killed {
-			<-time.After(time.Duration(random.Int64N(int64(gap)))) // at some step of the handover
+			elapse(t, time.Duration(random.Int64N(int64(gap)))) // kill it at a random step of the handover
 			gate.signal(os.Kill)
 			gate = start(t, nil, flags...)
 		}

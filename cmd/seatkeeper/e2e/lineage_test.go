@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
@@ -25,7 +26,7 @@ import (
 // configure changes the config file of a node for its next start.
 func configure(n *dev.Node, t *testing.T, change func(*config.Config)) {
 	t.Helper()
-	l, err := config.Load(n.Config, noEnv, nil)
+	l, err := config.Load(n.Config, clitest.NoEnv, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

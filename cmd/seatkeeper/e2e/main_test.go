@@ -1,15 +1,13 @@
 package e2e
 
 import (
-	"bytes"
-	"context"
+	"errors"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 )
 
@@ -19,16 +17,21 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"seatkeeper": func() { os.Exit(root.Main("")) }})
 }
 
-// patience bounds every wait in these tests. It only ends a hang: how quick a busy machine is
-// proves nothing. What the cluster promises in time is judged by its own clock.
-const patience = 2 * time.Minute
+// patience bounds every wait in these tests.
+const patience = clitest.Timeout
 
-// inFull leaves a test to make stories: it runs real processes, and all such tests take
-// minutes with the race detector. The core's own stories are not among these.
+var (
+	run   = clitest.Run
+	write = clitest.WriteFile
+
+	errNotYet = errors.New("not yet")
+)
+
+// inFull skips a slow test under -short.
 func inFull(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("slow: make test-e2e runs it")
 	}
 }
 
@@ -45,24 +48,11 @@ func TestTranscripts(t *testing.T) {
 	})
 }
 
-// run runs one command line in this process.
-func run(t *testing.T, env map[string]string, args ...string) (code int, stdout, stderr string) {
+func readAll(t testing.TB, name string) []byte {
 	t.Helper()
-	var out, errOut bytes.Buffer
-	a := &cli.App{Stdin: bytes.NewReader(nil), Stdout: &out, Stderr: &errOut, LookupEnv: func(name string) (string, bool) {
-		v, ok := env[name]
-		return v, ok
-	}}
-	code = a.RunLine(context.Background(), root.Command(a), args)
-	return code, out.String(), errOut.String()
-}
-
-// write writes a file of a test and returns its path.
-func write(t *testing.T, name, text string) string {
-	t.Helper()
-	path := t.TempDir() + "/" + name
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	data, err := os.ReadFile(name)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return path
+	return data
 }

@@ -4,7 +4,7 @@ package e2e
 
 import (
 	"context"
-	"flag"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -15,43 +15,39 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-var proofRounds = flag.Int("proof-rounds", 0, "measure so many lone checkouts with a proof and without")
-
-// Two programs take turns at three servers, so that both meet the same machine. It judges nothing.
+// BenchmarkCheckoutProof measures what a proof adds to the latency of a checkout. A client that
+// checks proofs alternates with one that does not, so that both see the same load on the machine.
 //
-//	go test ./cmd/seatkeeper/e2e -run TestMeasureProof -v -proof-rounds 5000
-func TestMeasureProof(t *testing.T) {
-	if *proofRounds <= 0 {
-		t.Skip("run with -proof-rounds to measure")
-	}
-	s := startStory(t, unshared("cad", 1, lease.DefaultProfile))
+//	go test ./cmd/seatkeeper/e2e -run '^$' -bench CheckoutProof -benchtime 3000x
+func BenchmarkCheckoutProof(b *testing.B) {
+	s := startStory(b, unshared("cad", 1, lease.DefaultProfile))
 	var sessions [2]*client.Session
-	for i, keys := range [][]string{nil, {string(readAll(t, filepath.Join(s.Dir, "vendor.verifier.key")))}} {
+	for i, keys := range [][]string{nil, {string(readAll(b, filepath.Join(s.Dir, "vendor.verifier.key")))}} {
 		c, err := client.New(client.Config{Addresses: config.SplitList(s.Address()), VendorKeys: keys, MarkFile: filepath.Join(s.Dir, "marks.json")})
 		if err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 		defer c.Close(context.Background())
-		if sessions[i], err = c.OpenSession(t.Context(), client.SessionConfig{}); err != nil {
-			t.Fatal(err)
+		if sessions[i], err = c.OpenSession(b.Context(), client.SessionConfig{}); err != nil {
+			b.Fatal(err)
 		}
 	}
 	var took [2][]time.Duration
-	for range *proofRounds {
+	for b.Loop() {
 		for i, session := range sessions {
 			began := time.Now()
-			held := take(t, session, "cad", 1)
+			held := take(b, session, "cad", 1)
 			took[i] = append(took[i], time.Since(began))
 			if err := held.Close(); err != nil {
-				t.Fatal(err)
+				b.Fatal(err)
 			}
 		}
 	}
 	slices.Sort(took[0])
 	slices.Sort(took[1])
 	for _, percentile := range []int{50, 90, 99} {
-		at := *proofRounds * percentile / 100
-		without, with := took[0][at], took[1][at]
-		t.Logf("p%d: %v without a proof, %v with one: %+.1f %%", percentile, without, with, 100*float64(with-without)/float64(without))
+		at := len(took[0]) * percentile / 100
+		b.ReportMetric(float64(took[0][at]), fmt.Sprintf("ns-p%d-plain", percentile))
+		b.ReportMetric(float64(took[1][at]), fmt.Sprintf("ns-p%d-proof", percentile))
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -91,7 +92,7 @@ func startSecureOf(t *testing.T, binary string, change func(*config.Config)) *se
 	s.mint("tls", "ca", "create")
 	for _, n := range d.Nodes {
 		s.mint("tls", "cert", "create", n.Name)
-		l, err := config.Load(n.Config, noEnv, nil)
+		l, err := config.Load(n.Config, clitest.NoEnv, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -151,7 +152,7 @@ func (s *site) blocks(title string) []string {
 // quote returns the first command in the text of a page that begins with a prefix.
 func (s *site) quote(title, prefix string) string {
 	s.t.Helper()
-	codes := markdownCode.FindAllString(sectionOf(s.t, "docs/runbook.md", title), -1)
+	codes := regexp.MustCompile("(?s)```.*?```|`[^`]*`").FindAllString(sectionOf(s.t, "docs/runbook.md", title), -1)
 	at := slices.IndexFunc(codes, func(code string) bool { return strings.HasPrefix(code, "`"+prefix) })
 	if at < 0 {
 		s.t.Fatalf("%q has no command %q", title, prefix)

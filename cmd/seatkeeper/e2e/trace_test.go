@@ -17,19 +17,16 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
-
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
-
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
-
 	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
-
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
 
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	"github.com/seatkeeper/seatkeeper/rpc/client/oteltrace"
@@ -133,7 +130,7 @@ func startTraced(t *testing.T, to *collector) *story {
 		t.Fatal(err)
 	}
 	for _, n := range d.Nodes {
-		l, err := config.Load(n.Config, noEnv, nil)
+		l, err := config.Load(n.Config, clitest.NoEnv, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -259,7 +256,7 @@ func TestTracingIsConfiguredInOneLineOrNotAtAll(t *testing.T) {
 		"{otlp_endpoint: nowhere}": "otlp_endpoint", "{otlp_endpoint: 'https://user:pass@host:4317'}": "otlp_endpoint", "{otlp_endpoint: 'ftp://host'}": "otlp_endpoint",
 		"{otlp_endpoint: 'collector:4317'}": "", "{otlp_endpoint: 'https://collector:4317', sample_ratio: 0.5}": "",
 	} {
-		l, err := config.Load(write(t, "c.yaml", "tracing: "+text+"\n"), noEnv, nil)
+		l, err := config.Load(write(t, "c.yaml", "tracing: "+text+"\n"), clitest.NoEnv, nil)
 		if err == nil {
 			err = l.Check()
 		}

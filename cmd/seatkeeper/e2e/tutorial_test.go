@@ -63,7 +63,7 @@ func wantPrinted(t *testing.T, printed string, failures int, texts ...string) {
 
 func TestReadmeIsFollowedToTheLetter(t *testing.T) {
 	t.Parallel()
-	page := documents(t)["README.md"]
+	page := string(readAll(t, "../../../README.md"))
 	_, rest, _ := strings.Cut(page, "In another terminal:\n\n")
 	commands, _, _ := strings.Cut(rest, "\n\n")
 	wantPrinted(t, followPage(t, commands), 0, "HANDLE", "cad", `"fencing_token"`)
@@ -79,7 +79,7 @@ func TestTutorialIsFollowedToTheLetter(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	var blocks strings.Builder
-	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(documents(t)["docs/tutorial.md"], -1) {
+	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(readAll(t, "../../../docs/tutorial.md")), -1) {
 		blocks.WriteString(m[1])
 	}
 	commands, ok := strings.CutPrefix(blocks.String(), "make dev\n")

@@ -1,4 +1,4 @@
-package e2e
+package doctor_test
 
 import (
 	"bytes"
@@ -48,7 +48,9 @@ func TestWhatLooksLikeASecretIsTakenOut(t *testing.T) {
 }
 
 func TestBundleIsBoundedAndSaysWhatItLeftOut(t *testing.T) {
-	inFull(t)
+	if testing.Short() {
+		t.Skip("slow: make test-e2e runs it")
+	}
 	b := doctor.NewBundle()
 	b.Add("huge.pb.gz", make([]byte, doctor.MaxBundlePart+1))
 	for i := range doctor.MaxBundle/doctor.MaxBundlePart + 2 {

@@ -1,4 +1,4 @@
-package e2e
+package server_test
 
 import (
 	"bytes"

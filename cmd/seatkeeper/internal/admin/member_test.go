@@ -1,4 +1,4 @@
-package e2e
+package admin_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -25,7 +26,7 @@ type forgetful struct {
 }
 
 func (f *forgetful) unknown() error {
-	return problemError(codes.Unknown, "unknown_outcome", "nobody knows whether it was done (leadership lost)")
+	return clitest.ProblemError(codes.Unknown, "unknown_outcome", "nobody knows whether it was done (leadership lost)")
 }
 
 func (f *forgetful) RemovePeer(_ context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
@@ -76,7 +77,7 @@ func TestWhereNobodyKnowsWhatBecameOfAChangeTheCommandLooks(t *testing.T) {
 			pb.RegisterMembershipServer(s, f)
 			go func() { _ = s.Serve(l) }()
 			t.Cleanup(s.Stop)
-			code, out, said := run(t, nil, append(strings.Fields("--addr "+l.Addr().String()+" operator raft"), strings.Fields(c.command)...)...)
+			code, out, said := clitest.Run(t, nil, append(strings.Fields("--addr "+l.Addr().String()+" operator raft"), strings.Fields(c.command)...)...)
 			if code != c.code || !strings.Contains(out+said, c.says) || strings.Count(out+said, "\n") != 1 {
 				t.Errorf("exit code %d: %s%s", code, out, said)
 			}

@@ -1,4 +1,4 @@
-package e2e
+package root_test
 
 import (
 	"errors"
@@ -85,7 +85,7 @@ func documents(t *testing.T) map[string]string {
 	t.Helper()
 	pages := map[string]string{}
 	for _, pattern := range []string{"README.md", "docs/*.md", "deploy/examples/*.*", "deploy/examples/*/*"} {
-		found, err := filepath.Glob(filepath.Join("../../..", pattern))
+		found, err := filepath.Glob(filepath.Join("../../../..", pattern))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +94,7 @@ func documents(t *testing.T) map[string]string {
 			if err != nil {
 				t.Fatal(err)
 			}
-			pages[strings.TrimPrefix(filepath.ToSlash(page), "../../../")] = string(text)
+			pages[strings.TrimPrefix(filepath.ToSlash(page), "../../../../")] = string(text)
 		}
 	}
 	return pages
@@ -126,7 +126,7 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	variable := regexp.MustCompile(`\bSEATKEEPER_[A-Z_]*[A-Z]\b`)
-	for _, dir := range []string{"..", "../../../rpc/client", "../../../deploy"} {
+	for _, dir := range []string{"../..", "../../../../rpc/client", "../../../../deploy"} {
 		err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 			if err == nil && d.Name() == "testdata" {
 				return fs.SkipDir
@@ -144,7 +144,7 @@ func TestDocumentsNameVariablesThatExist(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, test := range []string{"../../../fsm/program_test.go", "../../../lease/property_test.go"} { // docs/testing.md names theirs
+	for _, test := range []string{"../../../../fsm/program_test.go", "../../../../lease/property_test.go"} { // docs/testing.md names theirs
 		for _, v := range variable.FindAllString(string(readAll(t, test)), -1) {
 			there[v] = true
 		}

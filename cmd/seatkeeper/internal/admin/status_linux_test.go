@@ -1,4 +1,4 @@
-package e2e
+package admin_test
 
 import (
 	"bufio"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -70,7 +71,7 @@ func TestWatchedStatusIsClearedOnlyForTheNext(t *testing.T) {
 	a.Cfg.Client.Addr = l.Addr().String()
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
-	go func() { done <- admin.WatchStatus(ctx, a, patience) }()
+	go func() { done <- admin.WatchStatus(ctx, a, clitest.Timeout) }()
 	var seen strings.Builder
 	for in := bufio.NewScanner(screen); !strings.Contains(seen.String(), "leader node-1") && in.Scan(); {
 		seen.WriteString(in.Text() + "\n")

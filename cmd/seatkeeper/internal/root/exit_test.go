@@ -1,10 +1,11 @@
-package e2e
+package root_test
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
@@ -67,7 +68,7 @@ func TestOnlyCommandsThatCanWaitOfferIt(t *testing.T) {
 
 func TestExitCodesWithoutACluster(t *testing.T) {
 	nobody := map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}
-	typo := write(t, "typo.yaml", "nmae: x\n")
+	typo := clitest.WriteFile(t, "typo.yaml", "nmae: x\n")
 	for _, c := range []struct {
 		name string
 		env  map[string]string
@@ -90,7 +91,7 @@ func TestExitCodesWithoutACluster(t *testing.T) {
 		{"command not executable", nobody, []string{"run", "cad", "--", typo}, 126},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			code, _, stderr := run(t, c.env, c.args...)
+			code, _, stderr := clitest.Run(t, c.env, c.args...)
 			if code != c.want {
 				t.Errorf("exit code %d, want %d; stderr: %s", code, c.want, stderr)
 			}

@@ -1,4 +1,4 @@
-package e2e
+package root_test
 
 import (
 	"os"
@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
 func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
@@ -20,7 +21,7 @@ func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
 	}
 	first, second := t.TempDir(), t.TempDir()
 	for _, dir := range []string{first, second} {
-		if code, _, stderr := run(t, map[string]string{"SOURCE_DATE_EPOCH": "1700000000"}, "man", dir); code != 0 {
+		if code, _, stderr := clitest.Run(t, map[string]string{"SOURCE_DATE_EPOCH": "1700000000"}, "man", dir); code != 0 {
 			t.Fatal(stderr)
 		}
 	}
@@ -41,7 +42,7 @@ func TestManualPagesAreOfEveryCommandAndTheSameEachTime(t *testing.T) {
 	if !strings.Contains(page(first, "seatkeeper.1"), ".EX\nTry it:") {
 		t.Error("the examples of seatkeeper(1) run into one paragraph")
 	}
-	if code, _, stderr := run(t, map[string]string{"SOURCE_DATE_EPOCH": "today"}, "man", first); code != cli.ExitUsage || !strings.Contains(stderr, "SOURCE_DATE_EPOCH") {
+	if code, _, stderr := clitest.Run(t, map[string]string{"SOURCE_DATE_EPOCH": "today"}, "man", first); code != cli.ExitUsage || !strings.Contains(stderr, "SOURCE_DATE_EPOCH") {
 		t.Errorf("a date that is none: %d %s", code, stderr)
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package admin_test
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/admin"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
 func TestBarShowsHowFarATransferIs(t *testing.T) {
@@ -42,10 +43,12 @@ func TestBarShowsHowFarATransferIs(t *testing.T) {
 }
 
 func TestFailedSaveLeavesNothing(t *testing.T) {
-	inFull(t)
+	if testing.Short() {
+		t.Skip("slow: make test-e2e runs it")
+	}
 	dir := t.TempDir()
 	file := filepath.Join(dir, "b")
-	code, _, stderr := run(t, map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}, "snapshot", "save", file)
+	code, _, stderr := clitest.Run(t, map[string]string{"SEATKEEPER_ADDR": "127.0.0.1:1"}, "snapshot", "save", file)
 	if code != cli.ExitUnreachable || strings.Count(stderr, "\n") != 1 {
 		t.Errorf("%d, %s", code, stderr)
 	}

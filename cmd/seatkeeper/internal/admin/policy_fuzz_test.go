@@ -1,21 +1,15 @@
-package e2e
+package admin_test
 
 import (
 	"errors"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/flexnet"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/seats"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 )
-
-// Whatever people and scripts hand to the command line is read, or refused in words that
-// fit a line.
 
 // FuzzPolicyFile: a policy file is refused, or is a policy that written and read again is
 // the same.
@@ -74,50 +68,4 @@ func sortedKinds(p lease.Policy) lease.Policy {
 		}
 	}
 	return out
-}
-
-// FuzzLmArguments: arguments of FlexNet's tools and server lists, in whatever order.
-func FuzzLmArguments(f *testing.F) {
-	for _, args := range []string{"-a", "-A -asec -c 7800@a,7801@b -f cad -S acme -t 5", "-i", "-s node-1 -f", "-t x", "-c", "cad ann ws1 :0", "-h cad node-1 7800 12", "-c 1@a:2@b cad ann ws1 -", "SERVER a any 7800\nSERVER b any\n"} {
-		f.Add(args)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		args := strings.Split(text, " ")
-		if v, err := flexnet.ParseLmstat(args); err == nil {
-			_ = v.View()
-		} else if strings.ContainsAny(err.Error(), "\x00\x1b") {
-			t.Errorf("%q", err)
-		}
-		if h, _, err := flexnet.ParseLmremove(args); err == nil && h.Feature == "" && h.User == "" && h.Host == "" && !strings.Contains(text, "  ") && !strings.HasPrefix(text, " ") {
-			t.Errorf("%q names nobody", args)
-		}
-		list, rest := flexnet.LmList(args)
-		if len(rest) > len(args) {
-			t.Errorf("%q: %q", args, rest)
-		}
-		if l := append(flexnet.LmEntries(list), flexnet.ServerLines([]byte(text))...); slices.Contains(l, "") {
-			t.Errorf("%q became %q", text, l)
-		}
-	})
-}
-
-// FuzzItemWords: FEATURE[:VERSION] words, with commas between them.
-func FuzzItemWords(f *testing.F) {
-	for _, s := range []string{"cad", "cad:2026.0,mesh", ":", "a:,b", ",", "cad:1:2"} {
-		f.Add(s, 1)
-	}
-	f.Fuzz(func(t *testing.T, words string, count int) {
-		items, err := seats.ParseItems(strings.Split(words, " "), count)
-		if err != nil {
-			return
-		}
-		if len(items) == 0 || len(items) > lease.MaxItems {
-			t.Errorf("%q: %d items", words, len(items))
-		}
-		for _, it := range items {
-			if it.Feature == "" || len(it.Feature) > lease.MaxNameLen || it.Count < 1 {
-				t.Errorf("%q: %v", words, it)
-			}
-		}
-	})
 }

@@ -1,7 +1,6 @@
-package e2e
+package doctor_test
 
 import (
-	"bytes"
 	"context"
 	"crypto"
 	"crypto/tls"
@@ -26,11 +25,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/doctor"
-	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/root"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
@@ -77,7 +75,7 @@ func (n *doctorNode) Clock(context.Context, *pb.ClockRequest) (*pb.ClockResponse
 
 func (n *doctorNode) LicenseList(context.Context, *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
 	if n.w.leaderless {
-		return nil, problemError(codes.Unavailable, "not_leader", "no node leads")
+		return nil, clitest.ProblemError(codes.Unavailable, "not_leader", "no node leads")
 	}
 	return &pb.LicenseListResponse{Licenses: n.w.licences}, nil
 }
@@ -88,14 +86,6 @@ func (n *doctorNode) Status(context.Context, *pb.StatusRequest) (*pb.StatusRespo
 
 func (n *doctorNode) Usage(context.Context, *pb.UsageRequest) (*pb.UsageResponse, error) {
 	return &pb.UsageResponse{Records: n.w.usage}, n.w.usageError
-}
-
-func problemError(code codes.Code, reason, message string) error {
-	st, err := status.New(code, message).WithDetails(&pb.Problem{Reason: reason, Message: message, Final: true})
-	if err != nil {
-		panic(err)
-	}
-	return st.Err()
 }
 
 // doctorWorld is a cluster of three that is well, before a test plants a fault.
@@ -289,23 +279,7 @@ func (w *doctorWorld) examine(plant func(w *doctorWorld)) (int, *doctor.Report) 
 	if w.env["SEATKEEPER_ADDR"] == "" {
 		w.env["SEATKEEPER_ADDR"] = strings.Join(addresses, ",")
 	}
-	return runDoctor(w.t, w.env, w.args...) // whoever hangs must not keep it for ever
-}
-
-// runDoctor runs the command, which looks at the clocks twice in a shorter time than usual.
-func runDoctor(t *testing.T, env map[string]string, args ...string) (int, *doctor.Report) {
-	t.Helper()
-	var stdout, stderr bytes.Buffer
-	a := &cli.App{Stdin: bytes.NewReader(nil), Stdout: &stdout, Stderr: &stderr, ClockApart: 200 * time.Millisecond, LookupEnv: func(name string) (string, bool) {
-		v, ok := env[name]
-		return v, ok
-	}}
-	code := a.RunLine(t.Context(), root.Command(a), append([]string{"doctor", "-o", "json"}, args...))
-	var r doctor.Report
-	if err := json.Unmarshal(stdout.Bytes(), &r); err != nil {
-		t.Fatalf("exit code %d, no report: %v\n%s%s", code, err, stdout.String(), stderr.String())
-	}
-	return code, &r
+	return clitest.RunDoctor(w.t, w.env, w.args...) // whoever hangs must not keep it for ever
 }
 
 // config writes a config of node-1 of this world, changed as a test likes.
@@ -323,10 +297,4 @@ func (w *doctorWorld) config(change func(c *config.Config)) string {
 	file := filepath.Join(w.dir, "node-1.yaml")
 	writeYAML(w.t, file, c)
 	return file
-}
-
-func find(r *doctor.Report, level, check, what, do string) bool {
-	return slices.ContainsFunc(r.Findings, func(x doctor.Finding) bool {
-		return x.Level == level && x.Check == check && strings.Contains(x.What, what) && strings.Contains(x.Do, do)
-	})
 }

@@ -1,4 +1,4 @@
-package e2e
+package config_test
 
 import (
 	"errors"
@@ -13,13 +13,12 @@ import (
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/server"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
-
-func noEnv(string) (string, bool) { return "", false }
 
 func TestDefaultConfigIsValid(t *testing.T) {
 	c := config.Default()
@@ -33,7 +32,7 @@ func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := config.Load(write(t, "node.yaml", text), noEnv, nil)
+	l, err := config.Load(clitest.WriteFile(t, "node.yaml", text), clitest.NoEnv, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +64,7 @@ func TestConfigInitIsValidAndHoldsTheDefaults(t *testing.T) {
 }
 
 func TestSettingsComeFromFlagThenEnvironmentThenFileThenDefault(t *testing.T) {
-	file := write(t, "c.yaml", "client:\n  tenant: from-file\n  addr: 10.0.0.1:1\n  format: yaml\n")
+	file := clitest.WriteFile(t, "c.yaml", "client:\n  tenant: from-file\n  addr: 10.0.0.1:1\n  format: yaml\n")
 	env := func(name string) (string, bool) {
 		v, ok := map[string]string{"SEATKEEPER_TENANT": "from-env", "SEATKEEPER_ADDR": "10.0.0.2:2"}[name]
 		return v, ok
@@ -97,7 +96,7 @@ func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
 		env := func(key string) (string, bool) {
 			return map[string]string{"SEATKEEPER_LIMITS_IN_FLIGHT_OF": c.env}[key], true
 		}
-		l, err := config.Load(write(t, "node.yaml", c.file), env, nil)
+		l, err := config.Load(clitest.WriteFile(t, "node.yaml", c.file), env, nil)
 		got := ""
 		if err != nil {
 			got = err.Error()
@@ -115,7 +114,7 @@ func TestTenantsHaveANumberOfTheirOwn(t *testing.T) {
 }
 
 func TestANodeWaitsAsLongAsItsConfigSays(t *testing.T) {
-	l, err := config.Load(write(t, "node.yaml", "raft: {timeout: 800ms}"), noEnv, nil)
+	l, err := config.Load(clitest.WriteFile(t, "node.yaml", "raft: {timeout: 800ms}"), clitest.NoEnv, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +125,7 @@ func TestANodeWaitsAsLongAsItsConfigSays(t *testing.T) {
 
 func TestFileWithoutAKeyLeavesTheDefaults(t *testing.T) {
 	for _, text := range []string{"", "# all is commented out\n", "---\n"} {
-		l, err := config.Load(write(t, "node.yaml", text), noEnv, nil)
+		l, err := config.Load(clitest.WriteFile(t, "node.yaml", text), clitest.NoEnv, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +150,7 @@ func TestYAMLIsReadAsWindowsSavesIt(t *testing.T) {
 			}
 			return file
 		}
-		if l, err := config.Load(write(t, "node.yaml", saved(settings)), noEnv, nil); err != nil || l.Name != "node-7" {
+		if l, err := config.Load(clitest.WriteFile(t, "node.yaml", saved(settings)), clitest.NoEnv, nil); err != nil || l.Name != "node-7" {
 			t.Errorf("%s: config %v", how, err)
 		}
 		if src, err := policyfile.Read("p.yaml", []byte(saved(policy))); err != nil || len(src.Policy.Groups) != 1 || src.Policy.Groups[0].Members[0] != "jörg" {
@@ -245,8 +244,8 @@ func TestAMistakeInAConfigFileShowsNoSecret(t *testing.T) {
 		"-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nSECRET\n-----END RSA PRIVATE KEY-----\n",
 	} {
 		var out strings.Builder
-		a := &cli.App{Stderr: &out, LookupEnv: noEnv}
-		_, err := server.LoadServerConfig(a, []string{write(t, "node.yaml", strings.ReplaceAll(text, "SECRET", secret))})
+		a := &cli.App{Stderr: &out, LookupEnv: clitest.NoEnv}
+		_, err := server.LoadServerConfig(a, []string{clitest.WriteFile(t, "node.yaml", strings.ReplaceAll(text, "SECRET", secret))})
 		if err == nil {
 			t.Errorf("%q is taken", text)
 			continue
@@ -263,7 +262,7 @@ func TestExcerptShowsTheFaultyLine(t *testing.T) {
 		"gossip: {key: 0123456789, bind: nowhere} # a comment\n":      ">  1 | gossip: {key: ***       , bind: nowhere}\n                                       ^",
 		"name: n1\nraft: {bind: \"7801\"}\njoin: [127.0.0.1:1]\n\n\n": ">  2 | raft: {bind: \"7801\"}\n                    ^",
 	} {
-		l, err := config.Load(write(t, "node.yaml", text), noEnv, nil)
+		l, err := config.Load(clitest.WriteFile(t, "node.yaml", text), clitest.NoEnv, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -291,7 +290,7 @@ func FuzzConfigFileNeverPanics(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		l, err := config.Load(write(t, "f.yaml", text), noEnv, nil)
+		l, err := config.Load(clitest.WriteFile(t, "f.yaml", text), clitest.NoEnv, nil)
 		if err == nil {
 			_ = l.Check()
 		}

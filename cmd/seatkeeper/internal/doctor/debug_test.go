@@ -1,15 +1,17 @@
-package e2e
+package doctor_test
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
 )
 
 // chains end the lines of a file, and not those of a replay.
@@ -27,8 +29,13 @@ func appliedDir(t *testing.T) (dir, file string, while func(func())) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(patience); !n.Leading() && time.Now().Before(deadline); {
-			<-time.After(5 * time.Millisecond)
+		if err := cli.WaitFor(t.Context(), "leadership", clitest.Timeout, func(context.Context) error {
+			if !n.Leading() {
+				return errors.New("the node is not the leader")
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
 		}
 		do()
 		if err := n.Shutdown(t.Context()); err != nil {
@@ -45,19 +52,19 @@ func TestDebugLogPrintsWhatANodeApplied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	code, fromFile, stderr := run(t, nil, "debug", "log", "--file", file)
+	code, fromFile, stderr := clitest.Run(t, nil, "debug", "log", "--file", file)
 	if code != 0 || fromFile != string(text) {
 		t.Errorf("exit code %d, %s, the file is\n%s\nshown\n%s", code, stderr, text, fromFile)
 	}
-	code, fromDir, stderr := run(t, nil, "debug", "log", "--data-dir", dir)
+	code, fromDir, stderr := clitest.Run(t, nil, "debug", "log", "--data-dir", dir)
 	if code != 0 || !strings.Contains(fromDir, `"lead":{"node":"n-`) || !strings.HasSuffix(chains.ReplaceAllString(fromFile, "}"), fromDir) {
 		t.Errorf("exit code %d, %s, the file says\n%s\nreplayed\n%s", code, stderr, fromFile, fromDir)
 	}
-	if code, out, _ := run(t, nil, "debug", "log", "--file", file, "--from", "1000"); code != 0 || strings.Contains(out, `"index"`) {
+	if code, out, _ := clitest.Run(t, nil, "debug", "log", "--file", file, "--from", "1000"); code != 0 || strings.Contains(out, `"index"`) {
 		t.Errorf("exit code %d, entries from 1000 on: %s", code, out)
 	}
 	while(func() {
-		code, out, stderr := run(t, nil, "debug", "log", "--data-dir", dir)
+		code, out, stderr := clitest.Run(t, nil, "debug", "log", "--data-dir", dir)
 		if code != cli.ExitError1 || out != "" || !strings.Contains(stderr, "is in use by another seatkeeper process") || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("a directory in use: exit code %d, %q, %q", code, out, stderr)
 		}
@@ -65,7 +72,7 @@ func TestDebugLogPrintsWhatANodeApplied(t *testing.T) {
 }
 
 func TestDebugLogSaysWhatIsWrong(t *testing.T) {
-	junk := write(t, "junk", "hello\n")
+	junk := clitest.WriteFile(t, "junk", "hello\n")
 	for want, args := range map[string][]string{
 		"name one of --data-dir":         nil,
 		"is no data directory":           {"--data-dir", t.TempDir()},
@@ -74,7 +81,7 @@ func TestDebugLogSaysWhatIsWrong(t *testing.T) {
 		"--from 5 is after --to 4":       {"--file", junk, "--from", "5", "--to", "4"},
 		"name one of --data-dir (of a s": {"--file", junk, "--data-dir", "x"},
 	} {
-		code, out, stderr := run(t, nil, append([]string{"debug", "log"}, args...)...)
+		code, out, stderr := clitest.Run(t, nil, append([]string{"debug", "log"}, args...)...)
 		if code == 0 || out != "" || !strings.Contains(stderr, want) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%v: exit code %d, %q, %q", args, code, out, stderr)
 		}

@@ -1,0 +1,2 @@
+// Package clitest runs seatkeeper commands in process. Only tests import it.
+package clitest

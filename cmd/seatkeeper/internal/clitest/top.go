@@ -1,0 +1,92 @@
+package clitest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	tea "charm.land/bubbletea/v2"
+	"github.com/charmbracelet/x/ansi"
+	"github.com/charmbracelet/x/exp/teatest/v2"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
+)
+
+// watched keeps the screen as it was drawn last.
+type watched struct {
+	*top.Model
+	mu     *sync.Mutex
+	screen *string
+}
+
+func (w watched) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+	_, cmd := w.Model.Update(msg)
+	return w, cmd
+}
+
+func (w watched) View() tea.View {
+	v := w.Model.View()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	*w.screen = ansi.Strip(v.Content)
+	return v
+}
+
+// Screen is "seatkeeper top" running in a virtual terminal.
+type Screen struct {
+	*teatest.TestModel
+	t *testing.T
+	w watched
+}
+
+// OpenTop starts top with the data of source.
+func OpenTop(t *testing.T, source top.Source, options ...tea.ProgramOption) *Screen {
+	t.Helper()
+	w := watched{top.NewModel(t.Context(), source, 10*time.Millisecond), &sync.Mutex{}, new(string)}
+	return &Screen{teatest.NewTestModel(t, w, teatest.WithInitialTermSize(110, 20), teatest.WithProgramOptions(options...)), t, w}
+}
+
+// Text returns the last frame without terminal escape codes.
+func (s *Screen) Text() string {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	return *s.w.screen
+}
+
+// See waits until the screen shows all of wants.
+func (s *Screen) See(wants ...string) {
+	s.t.Helper()
+	s.Until("see "+strings.Join(wants, ", "), func(text string) error {
+		for _, want := range wants {
+			if !strings.Contains(text, want) {
+				return fmt.Errorf("no %q on the screen:\n%s", want, text)
+			}
+		}
+		return nil
+	})
+}
+
+// Until waits until check accepts the text of the screen.
+func (s *Screen) Until(what string, check func(text string) error) {
+	s.t.Helper()
+	if err := cli.WaitFor(s.t.Context(), what, Timeout, func(context.Context) error { return check(s.Text()) }); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// Press sends a special key, such as tea.KeyEnter.
+func (s *Screen) Press(code rune) { s.Send(tea.KeyPressMsg{Code: code}) }
+
+// Row returns the index of the first line that contains text, or -1.
+func (s *Screen) Row(text string) int {
+	for i, line := range strings.Split(s.Text(), "\n") {
+		if strings.Contains(line, text) {
+			return i
+		}
+	}
+	return -1
+}

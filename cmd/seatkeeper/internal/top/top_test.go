@@ -1,0 +1,312 @@
+package top_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	tea "charm.land/bubbletea/v2"
+	"github.com/charmbracelet/colorprofile"
+	"github.com/charmbracelet/x/ansi"
+	"github.com/charmbracelet/x/exp/teatest/v2"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/clitest"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// fakeTop is a cluster that says what a test wants.
+type fakeTop struct {
+	mu     sync.Mutex
+	frame  top.Frame
+	err    error
+	killed []uint64
+}
+
+func (f *fakeTop) Look(_ context.Context, search string) (top.Frame, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	frame := f.frame
+	frame.Leases = nil
+	for _, l := range f.frame.Leases {
+		if strings.Contains(l.User+l.Host+l.Feature, search) {
+			frame.Leases = append(frame.Leases, l)
+		}
+	}
+	return frame, f.err
+}
+
+func (f *fakeTop) Kill(_ context.Context, l *pb.LeaseEntry) ([]*pb.LeaseEntry, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.killed = append(f.killed, l.Id)
+	return slices.Repeat([]*pb.LeaseEntry{l}, int(l.Sharers)+1), nil
+}
+
+func (f *fakeTop) set(change func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change()
+}
+
+func busyTop() *fakeTop {
+	return &fakeTop{frame: top.Frame{
+		Status: &pb.StatusResponse{Leader: "node-1-0001", Epoch: 3, RaftIndex: 99, Leases: 3,
+			Nodes: []*pb.NodeStatus{{Id: "node-1-0001", Role: "leader"}, {Id: "node-2-0002", Role: "follower"}, {Id: "node-3-0003", Role: "follower"}},
+			Pools: []*pb.PoolStatus{{Feature: "cad", Version: "1.0", Total: 10, InUse: 3, Reserved: 2}, {Feature: "mesh", Version: "1.0", Total: 1, InUse: 1, Queued: 4}}},
+		Leases: []*pb.LeaseEntry{clitest.LeaseEntry(1, "cad", "ann", "ws1", 2), clitest.LeaseEntry(2, "cad", "bob", "ws2", 1), clitest.LeaseEntry(3, "mesh", "kim", "ws3", 1)},
+	}}
+}
+
+func TestTopShowsPoolsAllocationsAndQuits(t *testing.T) {
+	s := clitest.OpenTop(t, busyTop())
+	s.See("leader node-1-0001", "3 of 3 nodes answer", "cad 1.0", "3 of 10", "5 free", "none free", "4 wait", "ann", "kim", "q quit", "█", "▒")
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+func TestTopSortsAndTurnsAround(t *testing.T) {
+	s := clitest.OpenTop(t, busyTop())
+	s.See("FEATURE↑")
+	s.Type("s")
+	s.See("USER↑")
+	s.Type("S")
+	s.See("USER↓")
+	s.Until("kim stands above ann", func(text string) error {
+		if k, a := s.Row("kim"), s.Row("ann"); k > a || k < 0 {
+			return errors.New(text)
+		}
+		return nil
+	})
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+func TestTopSearchesAsOneTypes(t *testing.T) {
+	s := clitest.OpenTop(t, busyTop())
+	s.See("ann")
+	s.Type("/kiq") // q is a letter here
+	s.See("no allocation is like that")
+	s.Press(tea.KeyBackspace)
+	s.Until("kim alone", func(text string) error {
+		if s.Row("kim") < 0 || s.Row("ann") >= 0 {
+			return errors.New(text)
+		}
+		return nil
+	})
+	s.Press(tea.KeyEscape)
+	s.See("ann", "kim", "q quit")
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+func TestTopKillsOnlyAfterAYes(t *testing.T) {
+	source := busyTop()
+	s := clitest.OpenTop(t, source)
+	s.See("bob")
+	s.Press(tea.KeyDown)
+	s.Type("K")
+	s.See("Take cad (1 seat) back from bob on ws2?")
+	s.Type("n")
+	s.See("kept")
+	source.set(func() {
+		if len(source.killed) != 0 {
+			t.Errorf("killed %v after a no", source.killed)
+		}
+	})
+	s.Type("K")
+	// While it asks, the list moves under it; what was asked about is what is taken.
+	source.set(func() {
+		source.frame.Leases = append([]*pb.LeaseEntry{clitest.LeaseEntry(9, "cad", "aaa", "ws0", 1)}, source.frame.Leases...)
+	})
+	s.See("aaa", "from bob on ws2?")
+	s.Type("y")
+	s.See("taken back: cad from bob on ws2")
+	source.set(func() {
+		if len(source.killed) != 1 || source.killed[0] != 2 {
+			t.Errorf("killed %v, want bob's lease 2", source.killed)
+		}
+	})
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+// All who share a seat lose it: that is said before the yes and after it.
+func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
+	source := busyTop()
+	for _, l := range source.frame.Leases[:2] {
+		l.Charge, l.Sharers = 7, 2 // the third is beyond what is shown
+	}
+	s := clitest.OpenTop(t, source)
+	s.See("ann")
+	s.Type("K")
+	s.See("3 sessions of ann on ws1, bob on ws2 share it, and all lose it.")
+	s.Type("y")
+	s.See("taken back: cad from ann on ws1, 3 sessions")
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(10*time.Second))
+}
+
+// A borrowed seat is not free when it is taken back: that is said before the yes and after it.
+func TestTopSaysUntilWhenABorrowedSeatStaysInUse(t *testing.T) {
+	source := busyTop()
+	lent := source.frame.Leases[0]
+	lent.State, lent.Until = "borrowed", new("2026-02-05T04:05:06Z")
+	until := "stays in use until " + cli.LocalTime(*lent.Until)
+	s := clitest.OpenTop(t, source)
+	s.See("ann")
+	s.Type("K")
+	s.See("back from ann on ws1? It " + until)
+	s.Type("y")
+	s.See("revoked: cad of ann on ws1 " + until)
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+func TestTopKeepsTheLastStateWhenNobodyAnswers(t *testing.T) {
+	source := busyTop()
+	s := clitest.OpenTop(t, source)
+	s.See("ann")
+	source.set(func() { source.err = errors.New("connection refused") })
+	s.See("as it was at ", "s ago; no answer now: connection refused", "ann")
+	source.set(func() { source.err, source.frame.Stale = nil, true })
+	s.See("leader none", "no leader for ", "one node's own state")
+	source.set(func() { source.frame.Stale = false })
+	s.See("leader node-1-0001")
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+func TestTopFitsEveryTerminal(t *testing.T) {
+	m := top.NewModel(t.Context(), busyTop(), time.Second)
+	m.Update(m.Init()())
+	for _, size := range [][2]int{{200, 60}, {110, 20}, {80, 24}, {40, 10}, {20, 5}, {5, 2}, {1, 1}} {
+		m.Update(tea.WindowSizeMsg{Width: size[0], Height: size[1]})
+		lines := strings.Split(m.View().Content, "\n")
+		if len(lines) > size[1] {
+			t.Errorf("%d lines on a terminal of %d", len(lines), size[1])
+		}
+		for _, l := range lines {
+			if w := ansi.StringWidth(l); w > size[0] {
+				t.Errorf("a line of %d on a terminal of %d columns: %q", w, size[0], ansi.Strip(l))
+			}
+		}
+		for range 5 {
+			m.Move(1)
+			m.View()
+		}
+	}
+}
+
+// drawn is the screen of a terminal of that size, without colours.
+func drawn(m *top.Model, width, height int) string {
+	m.Update(tea.WindowSizeMsg{Width: width, Height: height})
+	return ansi.Strip(m.View().Content)
+}
+
+func TestTopOnANarrowTerminalKeepsWhatMatters(t *testing.T) {
+	m := top.NewModel(t.Context(), busyTop(), time.Second)
+	m.Update(m.Init()())
+	for width, want := range map[int][]string{
+		120: {"FEATURE↑", "USER", "HOST", "SEATS", "STATE", "DUE", "SINCE", "HANDLE"},
+		60:  {"FEATURE↑", "USER", "HOST", "SEATS", "STATE", "DUE"},
+		40:  {"FEATURE↑", "USER", "SEATS", "STATE"},
+		30:  {"FEATURE↑", "USER", "SEATS"},
+	} {
+		for line := range strings.Lines(drawn(m, width, 20)) {
+			if strings.HasPrefix(line, "FEATURE") && !slices.Equal(strings.Fields(line), want) {
+				t.Errorf("%d columns wide the titles are %q, want %q", width, strings.Fields(line), want)
+			}
+		}
+	}
+	// What is asked is read whole, and so is how to answer.
+	m.Update(tea.KeyPressMsg{Code: 'K', Text: "K"})
+	text := strings.Join(strings.Fields(drawn(m, 36, 20)), " ")
+	if !strings.Contains(text, "Take cad (2 seats) back from ann on ws1? y takes it, any other key keeps it") {
+		t.Errorf("the question is\n%s", text)
+	}
+	m.Update(tea.KeyPressMsg{Code: 'n', Text: "n"})
+	// Sorting goes through the columns that are there.
+	for _, want := range []string{"USER↑", "SEATS↑", "STATE↑", "FEATURE↑"} {
+		m.Update(tea.KeyPressMsg{Code: 's', Text: "s"})
+		if text := drawn(m, 40, 20); !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
+	}
+}
+
+func TestTopShowsTheFullestPoolsWhereNotAllFit(t *testing.T) {
+	source := busyTop()
+	pools := source.frame.Status.Pools[:0:0]
+	for i := range 40 {
+		pools = append(pools, &pb.PoolStatus{Feature: fmt.Sprintf("feature-%02d", i), Version: "1.0", Total: 10, InUse: int32(i % 9)})
+	}
+	pools[33].InUse = 10
+	source.frame.Status.Pools = pools
+	m := top.NewModel(t.Context(), source, time.Second)
+	m.Update(m.Init()())
+	text := drawn(m, 110, 24)
+	if !strings.Contains(text, "feature-33") || !strings.Contains(text, "33 emptier") || strings.Contains(text, "feature-00") {
+		t.Errorf("what is full is not shown:\n%s", text)
+	}
+}
+
+func TestTopHelpsAndGoesBack(t *testing.T) {
+	s := clitest.OpenTop(t, busyTop())
+	s.See("ann", "? help")
+	s.Type("?")
+	s.See("take the chosen lease back", "sort by the next column", "any key goes back")
+	s.Type("q")
+	s.See("ann", "? help")
+	s.Type("q")
+	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
+}
+
+func TestTopShowsHostileNamesHarmlessly(t *testing.T) {
+	source := busyTop()
+	source.frame.Leases = []*pb.LeaseEntry{clitest.LeaseEntry(1, "cad", "\x1b[2J\x07evil\u202e", "\nws", 1)}
+	m := top.NewModel(t.Context(), source, time.Second)
+	m.Update(tea.WindowSizeMsg{Width: 160, Height: 20})
+	m.Update(m.Init()())
+	text := m.View().Content
+	if strings.Contains(text, "\x1b[2J") || strings.ContainsAny(text, "\x07\u202e") || !strings.Contains(ansi.Strip(text), "\ufffd[2J\ufffdevil\ufffd") {
+		t.Errorf("%q", text)
+	}
+}
+
+func TestTopHasNoColourWhereNoneIsWanted(t *testing.T) {
+	s := clitest.OpenTop(t, busyTop(), tea.WithColorProfile(colorprofile.Ascii))
+	s.See("none free", "ann")
+	s.Type("q")
+	var out strings.Builder
+	buf := make([]byte, 1<<16)
+	for r := s.FinalOutput(t, teatest.WithFinalTimeout(clitest.Timeout)); ; {
+		n, err := r.Read(buf)
+		out.Write(buf[:n])
+		if err != nil {
+			break
+		}
+	}
+	for _, colour := range []string{"\x1b[33m", "\x1b[34m", "\x1b[32m", "\x1b[31m"} {
+		if strings.Contains(out.String(), colour) {
+			t.Errorf("a colour is written: %q", colour)
+		}
+	}
+	// The variable chooses that profile.
+	if p := colorprofile.Env([]string{"TERM=xterm-256color", "NO_COLOR=1"}); p != colorprofile.Ascii {
+		t.Errorf("NO_COLOR gives %v", p)
+	}
+}
+
+func TestTopNeedsATerminal(t *testing.T) {
+	code, stdout, stderr := clitest.Run(t, nil, "top")
+	if code != cli.ExitError1 || stdout != "" || strings.Count(stderr, "\n") != 1 || !strings.Contains(stderr, "terminal") || !strings.Contains(stderr, "status") {
+		t.Errorf("exit code %d, stdout %q, stderr %q", code, stdout, stderr)
+	}
+}
