@@ -293,14 +293,8 @@ func TestProgramsOfTheFirstSDKWorkUnchanged(t *testing.T) {
 	}
 	t.Run("built today", func(t *testing.T) { works(t, ".") })
 	t.Run("built then", func(t *testing.T) {
-		archive, err := exec.Command("git", "-C", "../../..", "archive", firstRelease, "go.mod", "go.sum", "lease", "rpc").Output()
-		if err != nil {
-			t.Skipf("a release is built from the history, which is not here: %v", err)
-		}
-		dir := t.TempDir()
-		unpack := exec.Command("tar", "-C", dir, "-x")
-		unpack.Stdin = bytes.NewReader(archive)
-		if err := cmp.Or(unpack.Run(), os.CopyFS(filepath.Join(dir, source), os.DirFS(source))); err != nil {
+		dir := releasedSource(t, firstRelease)
+		if err := os.CopyFS(filepath.Join(dir, source), os.DirFS(source)); err != nil {
 			t.Fatal(err)
 		}
 		works(t, dir)

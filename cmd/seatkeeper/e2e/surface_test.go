@@ -1,3 +1,5 @@
+//go:build linux
+
 package e2e
 
 import (
@@ -18,7 +20,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
 )
 
-var surfaceOf = flag.String("surface-of", "", "a checkout after make build: write its surface to bin/surface.txt there")
+var surfaceOf = flag.String("surface-of", "", "record the surface of this commit in the current set in testdata/released")
 
 // movedToUsage are the only released names without an alias: lease/usage imports lease. They add up
 // a server's reports, and no package for vendors shows them.
@@ -36,10 +38,7 @@ const neverServed = "path /v1/borrows"
 func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 	t.Parallel()
 	if *surfaceOf != "" {
-		list := surface(t, *surfaceOf, filepath.Join(*surfaceOf, "bin/seatkeeper"))
-		if err := os.WriteFile(filepath.Join(*surfaceOf, "bin/surface.txt"), []byte(strings.Join(list, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		recordSurface(t, *surfaceOf)
 	}
 	today := surface(t, "../../..", programUnderTest(t))
 	for _, list := range textsOf(t, "testdata/released/*/surface.txt") {
@@ -48,6 +47,25 @@ func TestNothingIsMissingFromTheReleasedSurface(t *testing.T) {
 				t.Errorf("%s was released and is gone: leave an alias", item)
 			}
 		}
+	}
+}
+
+// recordSurface writes the items of a commit's surface that no earlier set contains.
+func recordSurface(t *testing.T, commit string) {
+	file := filepath.Join(releasedDir, releasedSet, "surface.txt")
+	if _, err := os.Stat(file); err == nil {
+		t.Fatalf("%s already exists, and a released set is never changed", file)
+	}
+	recorded := map[string]bool{}
+	for _, list := range textsOf(t, releasedDir+"/*/surface.txt") {
+		for item := range strings.SplitSeq(list, "\n") {
+			recorded[movedToUsage.Replace(item)] = true
+		}
+	}
+	binary := releasedBuild(t, commit)
+	added := slices.DeleteFunc(surface(t, filepath.Dir(binary), binary), func(item string) bool { return recorded[item] })
+	if err := os.WriteFile(file, []byte(strings.Join(added, "\n")+"\n"), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -93,13 +111,40 @@ func surface(t *testing.T, root, program string) (list []string) {
 			collect(block[2], `(?m)^ +(\w[^=/\n]* = \d+)`, "field "+block[1]+" $1")
 		}
 	}
+	for _, text := range textsOf(t, root+"/cmd/seatkeeper/internal/notify/conditions.go", root+"/cmd/seatkeeper/internal/notify/hook.go") {
+		collect(text, `kind\w+ += "(\w+)"`, "notification kind $1")
+		collect(text, `json:"(\w+)`, "notification field $1")
+		collect(text, `"(SEATKEEPER_NOTICE_\w+)=`, "notification variable $1")
+	}
+	for _, text := range textsOf(t, root+"/cmd/seatkeeper/internal/gate/*.go") {
+		collect(text, `"(seatkeeper\.dev/[\w-]+)"`, "annotation $1")
+	}
+	list = append(list, cDeclarations(t, root)...)
 	packages := sourceImporter{t, root, map[string]*types.Package{}}
-	for _, dir := range []string{"lease", "lease/access", "lease/license", "lease/offline", "lease/usage", "rpc/client", "rpc/client/oteltrace"} {
+	for _, dir := range []string{"lease", "lease/access", "lease/license", "lease/offline", "lease/proof", "lease/usage",
+		"rpc/agent/verify", "rpc/client", "rpc/client/clienttest", "rpc/client/oteltrace"} {
 		p, _ := packages.Import(modulePrefix + dir)
 		list = append(list, exportedNames(p)...)
 	}
 	slices.Sort(list)
 	return slices.Compact(list)
+}
+
+// cDeclarations lists the declarations of the C header with their types and values, which
+// make up the ABI. Parameter names are left out.
+func cDeclarations(t *testing.T, root string) (list []string) {
+	header := root + "/sdk/c/include/seatkeeper.h"
+	if _, err := os.Stat(header); err != nil {
+		header = root + "/rpc/client/c/include/seatkeeper.h" // its place in release v4
+	}
+	text := regexp.MustCompile(`(?s)/\*.*?\*/`).ReplaceAllString(string(readAll(t, header)), "")
+	declaration := regexp.MustCompile(`(?m)^(SEATKEEPER_API [^;]+|typedef struct[^}]+\} \w+|typedef [^;{]+;|#define \w+ \d+| +SEATKEEPER_\w+ = \d+)`)
+	parameterName := regexp.MustCompile(`(?: |( \*))\w+([,)])`)
+	for _, d := range declaration.FindAllString(text, -1) {
+		d = strings.Join(strings.Fields(strings.TrimPrefix(d, "SEATKEEPER_API ")), " ")
+		list = append(list, "c "+parameterName.ReplaceAllString(d, "$1$2"))
+	}
+	return list
 }
 
 // textsOf reads the files that match, but for tests.

@@ -19,30 +19,45 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// firstRelease is the commit whose log is of version 1.
-const firstRelease = "d9d2096"
+// Releases are named by commit, because a clone may lack the tags.
+const (
+	firstRelease  = "d9d2096626b90fcce831feaf1a9ffd819c680610" // log version 1
+	latestRelease = "0cf3ca9d417dd584b947f5d3483467eed705d94d"
 
-// releasedBuild builds an earlier release from the history of this repository.
+	latestReleaseLogVersion = 4
+)
+
+// releasedSource unpacks the source of a release from the history of this repository. If the
+// commit is missing, as in a shallow clone, the test is skipped. CI sets
+// REQUIRE_RELEASED_COMMITS, which makes the test fail instead.
+func releasedSource(t *testing.T, commit string) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	archive := filepath.Join(t.TempDir(), "source.tar")
+	if out, err := exec.CommandContext(t.Context(), "git", "-C", "../../..", "archive", "--output", archive, commit).CombinedOutput(); err != nil {
+		stop := t.Skipf
+		if os.Getenv("REQUIRE_RELEASED_COMMITS") != "" {
+			stop = t.Fatalf
+		}
+		stop("cannot read the released commit %s; fetch the full history (git fetch --unshallow): %v: %s", commit, err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), "tar", "-C", dir, "-xf", archive).CombinedOutput(); err != nil {
+		t.Fatalf("tar: %v\n%s", err, out)
+	}
+	return dir
+}
+
+// releasedBuild builds a release and returns the path of its binary, which is in the root of its source.
 func releasedBuild(t *testing.T, commit string) string {
 	t.Helper()
-	dir := t.TempDir()
-	out := filepath.Join(dir, "seatkeeper-"+commit)
-	for _, args := range [][]string{
-		{"git", "-C", filepath.Join("..", "..", ".."), "archive", "--output", filepath.Join(dir, "source.tar"), commit},
-		{"tar", "-C", dir, "-xf", filepath.Join(dir, "source.tar")},
-		{"go", "build", "-C", dir, "-ldflags", "-X main.version=" + commit, "-o", out, "./cmd/seatkeeper"},
-	} {
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		text, err := cmd.CombinedOutput()
-		if err != nil && args[0] == "git" { // a shallow clone, or a copy without history
-			t.Skipf("a release is built from the history, which is not here: %v: %s", err, text)
-		}
-		if err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, text)
-		}
+	dir := releasedSource(t, commit)
+	binary := filepath.Join(dir, "seatkeeper-"+commit[:7])
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-ldflags", "-X main.version="+commit[:7], "-o", binary, "./cmd/seatkeeper")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build of %s: %v\n%s", commit, err, out)
 	}
-	return out
+	return binary
 }
 
 // keysOfTheFirstRelease are those of a config file that a small cluster needs.
@@ -77,14 +92,10 @@ func writeForRelease(t *testing.T, n *dev.Node) {
 	}
 }
 
-// A rule that the first release had wrong is corrected on all nodes at once, when the last of
-// them is upgraded: the suite of a licence and a feature that is sold alone have one name, and
-// seats of it are reserved. The corrected rule refuses some of the clients that were served
-// before, so a node that goes over by itself would differ. No seat is lost or issued twice.
-func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
-	inFull(t)
-	t.Parallel()
-	d, err := dev.NewCluster(releasedBuild(t, firstRelease), t.TempDir(), 3, takePorts(t))
+// startRelease starts a three-node cluster of a release, without a license.
+func startRelease(t *testing.T, commit string) *story {
+	t.Helper()
+	d, err := dev.NewCluster(releasedBuild(t, commit), t.TempDir(), 3, takePorts(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,6 +113,29 @@ func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 	if s.conn, err = cli.DialCluster(config.Client{Addr: d.Address()}, cli.CallTimeout); err != nil {
 		t.Fatal(err)
 	}
+	return s
+}
+
+// A cluster of the latest release is upgraded to this build while clients use it.
+func TestRollingUpgradeFromTheLatestRelease(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startRelease(t, latestRelease)
+	s.applyLicence(t, "crowd", fmt.Sprintf("feature: crowd\nversion: 1\ncount: %d\nserial: 1\nshare: none\nprofile: %s\nexpiry: never\n", crowdSeats, profileOf(crowdProfile)))
+	s.applyLicence(t, "proved", provedBlock)
+	program := s.newProgram(t, "prover", false)
+	program.checkout(t, "proved", 1)
+	s.upgradeUnderLoad(t, latestReleaseLogVersion, program)
+}
+
+// A rule that the first release had wrong is corrected on all nodes at once, when the last of
+// them is upgraded: the suite of a licence and a feature that is sold alone have one name, and
+// seats of it are reserved. The corrected rule refuses some of the clients that were served
+// before, so a node that goes over by itself would differ. No seat is lost or issued twice.
+func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startRelease(t, firstRelease)
 	profile := "profile: " + profileOf(crowdProfile) + "\nexpiry: never\n"
 	s.applyLicence(t, "first", "feature: other\nversion: 1\ncount: 1\nserial: 1\n"+profile)
 	s.applyLicence(t, "suite", "suite: crowd\nversion: 1\ncount: 30\nserial: 2\ncomponent: paint\n"+profile)
@@ -121,12 +155,19 @@ func TestUpgradeOfTheFirstReleaseAcrossCorrectedRules(t *testing.T) {
 	program := s.newProgram(t, "prover", false)
 	program.checkout(t, "proved", 1)
 
+	s.upgradeUnderLoad(t, 1, program)
+}
+
+// upgradeUnderLoad replaces the nodes of a cluster at log version from with this build, one at
+// a time, while clients check the feature "crowd" out and in. No seat may be lost or granted
+// twice, and program must still be able to verify its seat afterwards.
+func (s *story) upgradeUnderLoad(t *testing.T, from uint32, program *provingProgram) {
 	c, end := s.crowdOf(t, upgradeClients)
 	defer end()
 	c.waitActs(t, 100)
 	_, version, _ := run(t, nil, "version")
 	for _, n := range s.leaderLast(t) {
-		if st := s.status(t); st.LogVersion != 1 {
+		if st := s.status(t); st.LogVersion != from {
 			t.Errorf("log version %d before all are upgraded", st.LogVersion)
 		}
 		s.upgrade(t, n, programUnderTest(t), strings.Fields(version)[1], thisVersion)
