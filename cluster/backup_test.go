@@ -123,6 +123,7 @@ func (o *office) sameEverywhere() {
 }
 
 func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 3)
 		o.license()
@@ -187,6 +188,7 @@ func TestRestoreGoesBackButNeverInTimeOrTokens(t *testing.T) {
 // Whoever held a seat at the time of the backup has heartbeat since, and was promised a
 // whole term each time.
 func TestRestoreCutsNobodyShort(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 3)
 		o.license()
@@ -210,6 +212,7 @@ func TestRestoreCutsNobodyShort(t *testing.T) {
 }
 
 func TestBadBackupChangesNothing(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o, other := newOffice(t, 1), newOffice(t, 1)
 		o.license()
@@ -246,6 +249,7 @@ type zeros struct{}
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
 func TestTooBigBackupIsRefusedWithTheLimit(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
 		_, err := o.leader().Restore(t.Context(), zeros{}, RestoreOptions{})
@@ -259,6 +263,7 @@ func TestTooBigBackupIsRefusedWithTheLimit(t *testing.T) {
 // A new cluster takes over what an older one left: its time goes on from the later of the
 // two, and moves as real time does.
 func TestNewClusterGoesOnWhereTheBackupEnds(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		old := newOffice(t, 1)
 		old.license()
@@ -322,6 +327,7 @@ func (s *stuck) Read(p []byte) (int, error) {
 }
 
 func TestSecondRestoreAtTheSameTimeIsRefused(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
 		file := o.backup()
@@ -344,6 +350,7 @@ func TestSecondRestoreAtTheSameTimeIsRefused(t *testing.T) {
 }
 
 func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
 		for i := range 3 * loadRate / largeLicence {
@@ -363,6 +370,7 @@ func TestALargeBackupHasTimeToBeLoaded(t *testing.T) {
 }
 
 func TestRestoreNeedsTheLeaderAndAMajority(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 3)
 		o.license()

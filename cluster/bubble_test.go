@@ -163,6 +163,7 @@ func (b *bench) index(n *Node) int {
 }
 
 func TestOneNodeLivesAndStopsInABubble(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
 		n := b.nodes[0]
@@ -181,6 +182,7 @@ func TestOneNodeLivesAndStopsInABubble(t *testing.T) {
 }
 
 func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
 		n := b.nodes[0]
@@ -219,6 +221,7 @@ func TestLeasesThatAreNotRenewedAreReclaimedInTime(t *testing.T) {
 }
 
 func TestThreeNodesFailOverInABubble(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
 		leader := leaderOf(t, b.nodes...)
@@ -248,6 +251,7 @@ func TestThreeNodesFailOverInABubble(t *testing.T) {
 }
 
 func TestShutdownHandsLeadershipOverWithoutAnElectionTimeout(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
 		leader := leaderOf(t, b.nodes...)
@@ -268,6 +272,7 @@ func TestShutdownHandsLeadershipOverWithoutAnElectionTimeout(t *testing.T) {
 }
 
 func TestLeaderWithOnlyANonVoterServesNoRead(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 4, 1)
 		leader := leaderOf(t, b.nodes...)
@@ -285,6 +290,7 @@ func TestLeaderWithOnlyANonVoterServesNoRead(t *testing.T) {
 }
 
 func TestTimeThatCouldNotBeCommittedIsForgotten(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.Watchdog = time.Minute })
 		n := b.nodes[0]
@@ -305,6 +311,7 @@ func TestTimeThatCouldNotBeCommittedIsForgotten(t *testing.T) {
 // A leader whose disk hangs keeps its leadership in raft, commits nothing, and keeps all others
 // from leading.
 func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
 		n := b.nodes[0]
@@ -326,6 +333,7 @@ func TestWatchdogStopsALeaderWithAHungDisk(t *testing.T) {
 }
 
 func TestCrashInTheMiddleOfWorkLeavesNoGoroutine(t *testing.T) {
+	t.Parallel()
 	for _, hung := range []bool{false, true} {
 		for size := 1; size <= 3; size += 2 {
 			synctest.Test(t, func(t *testing.T) {
@@ -353,6 +361,7 @@ func TestCrashInTheMiddleOfWorkLeavesNoGoroutine(t *testing.T) {
 }
 
 func TestWatchdogLeavesAnIdleLeaderAlone(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
 		leaderOf(t, b.nodes...)
@@ -367,6 +376,7 @@ func TestWatchdogLeavesAnIdleLeaderAlone(t *testing.T) {
 }
 
 func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)
 		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}
@@ -399,6 +409,7 @@ func TestWatchdogStopsALeaderThatTransfersForEver(t *testing.T) {
 // A leader's disk takes its time: its followers have the entry meanwhile, and nobody is
 // answered or applies it before the leader's disk has it, too.
 func TestNothingIsKnownOfAnEntryBeforeTheLeadersDiskHasIt(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 3, 0)
 		leader := leaderOf(t, b.nodes...)

@@ -111,6 +111,7 @@ func TestDiskIsTriedAndAHungOneCostsNobodyTheirTime(t *testing.T) {
 }
 
 func TestLooksAtTheDiskAtOneTimeShareTheirAnswer(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, tries := &Node{cfg: Config{DataDir: t.TempDir()}.withDefaults()}, 0
 		n.cfg.SyncProbe = func(string) ([]time.Duration, error) {

@@ -12,6 +12,7 @@ import (
 
 // A leader that loses its office does not know whether the next one commits the change.
 func TestNobodyClaimsThatAChangeOfMembersWasNotMadeWhereNobodyKnows(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		do   func(ctx context.Context, b *bench, leader *Node, rest []*Node) error
@@ -53,6 +54,7 @@ func TestNobodyClaimsThatAChangeOfMembersWasNotMadeWhereNobodyKnows(t *testing.T
 }
 
 func TestALoneNodeKeepsLeadership(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
 		err := leaderOf(t, b.nodes...).TransferLeadership(t.Context(), "")
@@ -69,6 +71,7 @@ type answered struct{ error }
 func (a answered) Error() error { return a.error }
 
 func TestWhatRaftSaysOfAChangeIsOneOfTheOutcomes(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, 1, 0)
 		n := leaderOf(t, b.nodes...)

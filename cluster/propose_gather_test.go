@@ -120,6 +120,7 @@ func TestEnoughHeartbeatsWaitForNoMore(t *testing.T) {
 // Clients that wait for each answer before they send again do not wait for each other when
 // all are there, whatever their number, and from rallyFrom on they share entries.
 func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
+	t.Parallel()
 	for name, cmd := range map[string]lease.Command{"heartbeats": lease.Renew{}, "checkouts": lease.Checkout{}} {
 		for _, clients := range []int{1, 2, 4, 8, 16, 31, 64, 200} {
 			proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {

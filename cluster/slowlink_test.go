@@ -53,6 +53,7 @@ func level(t *testing.T, n, leader *Node) {
 // Raft puts up to 64 entries of any size into one message and sends the same ones again when they
 // do not arrive within its time-out. With large entries over a slow link that would never end.
 func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		what string
 		rate int
@@ -84,6 +85,7 @@ func TestANodeThatWasAwayGetsLevelOverASlowLink(t *testing.T) {
 }
 
 func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newWiredBench(t, 3, func(*Config) {})
 		defer b.stop(t)
@@ -106,6 +108,7 @@ func TestLargeEntriesOverSlowLinksCostNoLeader(t *testing.T) {
 
 // Raft sends ahead here, from where the last message ended, and many of them are cut.
 func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newWiredBench(t, 3, func(c *Config) { c.EntriesInFlight = 32 })
 		defer b.stop(t)
@@ -131,6 +134,7 @@ func TestAFollowerMissesNothingOfWhatIsSentAheadOfItsAnswers(t *testing.T) {
 
 // While a state of 8 MiB is sent, others are written and what was logged before them is deleted.
 func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, ports := newWiredBench(t, 3, func(c *Config) {
 			c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 500, time.Second, MaxEntriesInFlight+1
@@ -160,6 +164,7 @@ func TestAMemberThatWasSentALargeStateFindsTheLogBehindIt(t *testing.T) {
 
 // Raft waits for all that is under way before it has stopped.
 func TestANodeStopsWhileAStateIsOnItsWay(t *testing.T) {
+	t.Parallel()
 	for _, who := range []string{"who sends it", "who gets it"} {
 		t.Run(who, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -44,6 +44,7 @@ func (s *sizedSnapshots) newest(t *testing.T) (index uint64) {
 // A restart applies again what no snapshot has. How long that takes depends on bytes, too, and not
 // on the number of entries alone.
 func TestALogThatHasGrownLargeIsShortenedWhateverItsEntriesAre(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n, snaps := b.nodes[0], b.snaps[0]
@@ -79,6 +80,7 @@ func TestALogThatHasGrownLargeIsShortenedWhateverItsEntriesAre(t *testing.T) {
 }
 
 func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := newBenchWith(t, 1, 0, func(c *Config) { c.SnapshotBytes = minSnapshotBytes })
 		n := b.nodes[0]
@@ -131,6 +133,7 @@ func TestLargeEntriesLeaveFewerBehindASnapshot(t *testing.T) {
 // After a restart under load a new leader's first entry stands behind all that it has to apply
 // again. Ended for that, no leader would ever get through a long log.
 func TestWatchdogLeavesALeaderAloneThatAppliesWhatOthersWrote(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fatal := make(chan string, 1)
 		n := &Node{fsm: fsm.New(fsm.Options{}), cfg: Config{Fatal: func(reason string) { fatal <- reason }}.withDefaults(), log: testLogger("n")}

@@ -48,6 +48,7 @@ func checkoutOf(session byte) lease.Checkout {
 
 // Lending and booking take seats, too, and stop with checkouts. What gives seats back goes on.
 func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disk fakeDisk
 		disk.percent.Store(50)
@@ -111,6 +112,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 }
 
 func TestFollowerWithAFullDiskDoesNotSayThatTheLeaderHasOne(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		b := newBenchWith(t, 3, 0, fakeDisks(&disks))
@@ -238,6 +240,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 }
 
 func TestLeadershipStaysWhereThereIsSpace(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		b := newBenchWith(t, 3, 0, fakeDisks(&disks))
@@ -254,6 +257,7 @@ func TestLeadershipStaysWhereThereIsSpace(t *testing.T) {
 
 // Disks that fill up together: for a moment each node takes the others' for empty ones.
 func TestLeadershipDoesNotBounceWhereNobodyKnowsOfTheOthersDisks(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var disks map[string]*fakeDisk
 		b := newBenchWith(t, 3, 0, fakeDisks(&disks))
