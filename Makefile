@@ -1,5 +1,4 @@
-# Everything a developer does. "make" alone lists it. Needs Go; the race detector also
-# needs a C compiler, and without one the tests run without it and say so.
+# Run "make" to list the targets. Most need only Go; the race detector also needs a C compiler.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -15,13 +14,20 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 # memberlist use hashicorp/go-metrics in place of the abandoned armon/go-metrics.
 export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
 SEEDS ?= 25
-# Two packages at a time: the cluster's tests start real servers and time real elections.
-TEST_FLAGS := -timeout 30m -p 2
-# What takes longest begins first.
-TEST_FIRST := ./cmd/seatkeeper/e2e ./cluster ./bench ./jepsen/checker
-# Whose tests try a part of what they can in make test: make stories tries all of it, without
-# the race detector, which makes their loops eight times as long and has one goroutine to watch.
-SHORTENED = $(filter-out ./cmd/seatkeeper/e2e/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
+# Test two packages at a time, because the cluster tests run real elections with real timeouts.
+TEST_FLAGS := -vet=off -timeout 30m -p 2
+E2E := ./cmd/seatkeeper/e2e
+MODULE := github.com/seatkeeper/seatkeeper
+# The packages with unit and integration tests, slowest first. check-imports runs tools/check.
+SLOW_PACKAGES := ./cluster ./cmd/seatkeeper/internal/doctor ./bench ./jepsen/checker
+PACKAGES = $(SLOW_PACKAGES) $(filter-out $(SLOW_PACKAGES) $(E2E) ./tools/check, \
+  $(patsubst $(MODULE)/%,./%,$(or $(shell go list -e -find ./...),$(error go list failed))))
+# These packages start no goroutines, so the race detector has nothing to find in them.
+SEQUENTIAL_PACKAGES = $(filter-out ./lease/plan,$(filter ./lease ./lease/% ./jepsen/checker ./jepsen/model ./jepsen/report,$(PACKAGES)))
+# The packages whose tests skip cases under -short. test-e2e runs them in full.
+SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_test.go' --exclude-dir=bin 'testing.Short()' .))))
+# The tests of $(E2E) that "make test" also runs: one leader kill, and two that start no cluster.
+SMOKE_TESTS := TestFiftyClientsSurviveALeaderKill|TestTranscripts|TestNothingIsMissingFromTheReleasedSurface
 TOOLS := bin/tools
 WEB_TOOLS := tools/web/node_modules
 # What so many calls carry that their encoding has generated code.
@@ -32,60 +38,67 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 win
 ROOT := $(filter 0,$(shell id -u))
 # -race needs cgo and a C compiler.
 HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>&1 || command -v clang >/dev/null 2>&1 && echo yes)
-# Each process of the program makes go-runewidth's tables before anything else, which takes
-# a quarter of a second with the race detector and is done by one goroutine.
-RACE := $(if $(HAVE_CC),-race -gcflags=github.com/mattn/go-runewidth=-race=false,)
-# How long a process that was built with the race detector lives on when it is done; else it is
-# a second, and the tests start hundreds.
-RACE_ENDS := GORACE="atexit_sleep_ms=50 $${GORACE:-}"
+# go-runewidth builds its tables at startup, which would add a quarter of a second to every
+# process under the race detector. The detector's default delay at exit would add another second.
+RACE_TEST := CGO_ENABLED=1 GORACE="atexit_sleep_ms=50 $${GORACE:-}" tools/gotest -race -gcflags=github.com/mattn/go-runewidth=-race=false
+
+# Without cgo, these targets share the build cache of "make build".
+test test-e2e test-next-version test-crash-points test-runbook test-slurm test-kubernetes sim sim-long sim-rules \
+  vet staticcheck check-imports packages-check install-check: export CGO_ENABLED := 0
 
 .PHONY: help
-help: ## list what can be made
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sort | awk -F ':.*## ' '{printf "  make %-12s %s\n", $$1, $$2}'
+help: ## list the targets
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | LC_ALL=C sort -t: -k1,1 | awk -F ':.*## ' '{printf "  make %-18s %s\n", $$1, $$2}'
 
 .PHONY: build
 build: ## build bin/seatkeeper
 	@CGO_ENABLED=0 go build -ldflags '$(LDFLAGS)' -o bin/seatkeeper ./cmd/seatkeeper
 
 .PHONY: demo
-demo: build ## run the story against three server processes: kill the leader, lose nothing
+demo: build ## start three servers, kill the leader and show that no seat is lost
 	@bin/seatkeeper demo
 
 .PHONY: dev
-dev: build ## keep a three-node cluster running on this machine
+dev: build ## run a three-node cluster on this machine
 	@bin/seatkeeper dev
 
 .PHONY: test
-test: ## run the tests of every package, with the race detector where there is a C compiler (five to ten minutes)
-	@$(if $(HAVE_CC),,echo 'no C compiler found: running the tests WITHOUT the race detector';) \
-	$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) tools/gotest -short -vet=off $(RACE) $(TEST_FLAGS) $(TEST_FIRST) ./...
+test: ## run the unit and integration tests, and one test that kills the leader of a real cluster
+	@for name in $(subst |, ,$(SMOKE_TESTS)); do grep -q "^func $$name(" $(E2E)/*_test.go || { echo "SMOKE_TESTS: $$name does not exist" >&2; exit 1; }; done
+	@tools/gotest -short $(TEST_FLAGS) $(PACKAGES)
+	@tools/gotest -short $(TEST_FLAGS) -run '^($(SMOKE_TESTS))$$' $(E2E)
 
-.PHONY: stories
-stories: $(WEB_TOOLS) ## run the long stories on real processes too, those in a browser among them, and in full what make test tries a part of (a quarter of an hour)
-	@tools/gotest -vet=off $(TEST_FLAGS) $(SHORTENED)
-	@$(RACE_ENDS) $(if $(HAVE_CC),CGO_ENABLED=1,CGO_ENABLED=0) tools/gotest -vet=off $(RACE) $(TEST_FLAGS) ./cmd/seatkeeper/e2e
+.PHONY: test-race
+test-race: ## run the tests of the concurrent packages with the race detector (needs a C compiler)
+	@$(if $(HAVE_CC),,echo 'the race detector needs a C compiler: install gcc or clang' >&2; exit 1)
+	@$(RACE_TEST) -short $(TEST_FLAGS) $(filter-out $(SEQUENTIAL_PACKAGES),$(PACKAGES))
+
+.PHONY: test-e2e
+test-e2e: $(WEB_TOOLS) ## run the end-to-end and browser tests, and the long variants of the unit tests (needs npm)
+	@tools/gotest $(TEST_FLAGS) $(SHORTENED)
+	@$(if $(HAVE_CC),$(RACE_TEST),echo 'no C compiler found: running WITHOUT the race detector'; tools/gotest) $(TEST_FLAGS) $(E2E)
 
 .PHONY: sim
-sim: ## simulate the cluster on virtual time, SEEDS=n seeds; of three worlds one has policies, queue, bookings, borrowing
+sim: ## simulate clusters with faults on virtual time; SEEDS=n sets the number of runs
 	@go test ./cluster/sim -count=1 -timeout 60m -run TestInvariantsHoldUnderFaults -seeds $(SEEDS) -length 10m
 
 .PHONY: sim-long
-sim-long: ## simulate 1,000 seeds of one virtual hour; what fails is kept in bin/trails
+sim-long: ## simulate 1,000 runs of one virtual hour; failed runs are saved in bin/trails
 	@GOGC=300 go test ./cluster/sim -count=1 -timeout 120m -v -run TestInvariantsHoldUnderFaults -seeds 1000 -length 1h -trails $(CURDIR)/bin/trails
 
-.PHONY: sim-ruled
-sim-ruled: ## simulate 240 seeds of 20 virtual minutes, two worlds of three with rules
+.PHONY: sim-rules
+sim-rules: ## simulate 240 runs of 20 virtual minutes, most with policies, queues, bookings and borrowing
 	@go test ./cluster/sim -count=1 -timeout 60m -v -run TestInvariantsHoldUnderFaults -ruled -seed 2040 -seeds 240 -length 20m -trails $(CURDIR)/bin/trails
 
-.PHONY: crash-points
-crash-points: ## lose power in each log, stable and snapshot write of a scripted run, 3,000 points
+.PHONY: test-crash-points
+test-crash-points: ## simulate a power failure at about 3,000 points in log and snapshot writes
 	@go test ./cluster/sim -count=1 -timeout 60m -v -run TestNoCrashPointLosesAnything -points 3150 -trails $(CURDIR)/bin/trails
 
 # What depends on the log's version, and what holds it together, in the build that tests upgrade to.
 NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 
-.PHONY: next
-next: ## vet the build that upgrades are tested with (tag nextversion), and run its tests of versions and formats
+.PHONY: test-next-version
+test-next-version: ## vet and test the build that the upgrade tests use as the next version (tag nextversion)
 	@go vet -tags nextversion ./fsm/... ./cluster ./rpc ./cmd/seatkeeper/...
 	@go test -tags nextversion -count=1 -timeout 8m -run '$(NEXT_TESTS)' ./fsm ./cluster ./cluster/storage ./rpc
 
@@ -94,17 +107,17 @@ peers-build:
 	@cd jepsen/peers && CGO_ENABLED=0 go build -o $(CURDIR)/bin/peers .
 
 .PHONY: bench
-bench: build peers-build ## measure beside etcd and Redis in turn, write docs/benchmarks.md; QUICK=1 only tries it, RESUME=1 goes on where one was stopped (needs redis-server)
+bench: build peers-build ## benchmark against etcd and Redis and write docs/benchmarks.md; QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
 	@command -v redis-server >/dev/null || { echo 'redis-server is missing: apt-get install redis-server' >&2; exit 1; }
 	@bin/peers compare $(if $(RESUME),-resume) -seatkeeper bin/seatkeeper \
 	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
 
 .PHONY: third-party
-third-party: ## collect the licence texts of all that is linked into bin/third-party.txt, for packages and images
+third-party: ## collect the license texts of all linked libraries in bin/third-party.txt
 	@mkdir -p bin && CGO_ENABLED=0 GOOS=linux deploy/third-party.sh ./cmd/seatkeeper > bin/third-party.txt
 
 .PHONY: packages
-packages: build third-party $(TOOLS)/nfpm ## Debian and RPM packages for amd64 and arm64 in bin/packages
+packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for amd64 and arm64 in bin/packages
 	@rm -rf bin/packages && mkdir -p bin/packages/completion
 	@bin/seatkeeper completion bash > bin/packages/completion/seatkeeper.bash
 	@bin/seatkeeper completion zsh > bin/packages/completion/_seatkeeper
@@ -119,51 +132,51 @@ packages: build third-party $(TOOLS)/nfpm ## Debian and RPM packages for amd64 a
 	done
 
 .PHONY: packages-check
-packages-check: packages ## make the packages twice: they must be the same byte for byte, and hold what they should
+packages-check: packages ## check that the packages are reproducible and have the right contents
 	@cd bin/packages && sha256sum *.deb *.rpm > ../packages.sha256
 	@$(MAKE) --no-print-directory packages >/dev/null
 	@cd bin/packages && sha256sum --quiet -c ../packages.sha256 && echo "packages are the same each time"
 	@go test -count=1 -run 'TestPackagesHold' ./deploy
 
 .PHONY: cleanroot
-cleanroot: $(ROOT:0=bin/cleanroot.tar) ## make a Debian with nothing in it, for the two below (root: debootstrap)
+cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for install-check and test-runbook (needs root and debootstrap)
 
 .PHONY: install-check
-install-check: packages cleanroot ## install, upgrade, remove and purge the packages on a clean Debian (root: debootstrap)
+install-check: packages cleanroot ## install, upgrade, remove and purge the packages on a minimal Debian (needs root and debootstrap)
 	@$(if $(ROOT),,echo 'not root: the packages were NOT installed';) \
 	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/cleanroot.tar) go test -count=1 -timeout 10m -v -run 'Package' ./deploy
 
-.PHONY: drill
-drill: packages cleanroot ## work through the runbook on machines with the Debian package, under clients (root: debootstrap)
+.PHONY: test-runbook
+test-runbook: packages cleanroot ## run the runbook's procedures on the Debian package under client load (needs root and debootstrap)
 	@deploy/drill.sh bin/packages/seatkeeper_*_$$(dpkg --print-architecture).deb
 
 bin/cleanroot.tar: deploy/cleanroot.sh
 	@deploy/cleanroot.sh make $@
 
-.PHONY: slurm
-slurm: ## run JOBS=500 jobs for five seats under Slurm, then as many for mirrored seats (root: slurmctld, slurmd, munge)
+.PHONY: test-slurm
+test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, native and mirrored (needs root, slurmctld, slurmd and munge)
 	@SEATKEEPER_SLURM_JOBS=$(or $(JOBS),500) go test -vet=off -count=1 -v -timeout 1h -run TestSlurm ./cmd/seatkeeper/e2e
 
-.PHONY: chart
-chart: image ## check chart and compose file by their tools' own code, follow their pages with the image (root)
+.PHONY: chart-check
+chart-check: image ## validate the Helm chart and the Compose file, and run their documented steps (needs root)
 	@cd tools/chart && go vet . && go test -count=1 .
 
 # A folder with kube-apiserver and etcd.
 KUBERNETES ?= bin/kubernetes/bin
 
-.PHONY: kubernetes
-kubernetes: $(KUBERNETES) ## send 1,000 pods through the gate on a real API server on loopback (needs micromamba, or KUBERNETES=folder)
+.PHONY: test-kubernetes
+test-kubernetes: $(KUBERNETES) ## send 1,000 pods through the gate on a local API server (needs micromamba, or KUBERNETES=directory)
 	@go test -vet=off -count=1 -v ./cmd/seatkeeper/e2e -run TestPodsTakeTurns -pods 1000 -kubernetes $(abspath $(KUBERNETES))
 
 bin/kubernetes/bin:
 	@micromamba create -y -q -p $(CURDIR)/bin/kubernetes -c conda-forge kubernetes-server=1.34 etcd
 
 .PHONY: image-check
-image-check: ## build the image twice, and run it in an otherwise empty root (root)
+image-check: ## check that the container image is reproducible and runs (needs root)
 	@cd tools/image && go vet . && go test -count=1 .
 
 .PHONY: image
-image: third-party $(TOOLS)/image ## container images for amd64 and arm64 in bin/image, for docker load; needs no Docker
+image: third-party $(TOOLS)/image ## build container images for amd64 and arm64 in bin/image (does not need Docker)
 	@rm -rf bin/image && mkdir -p bin/image
 	@for arch in amd64 arm64; do \
 	  CGO_ENABLED=0 GOOS=linux GOARCH=$$arch go build -ldflags '$(LDFLAGS)' -o bin/image/seatkeeper-$$arch ./cmd/seatkeeper && \
@@ -171,14 +184,14 @@ image: third-party $(TOOLS)/image ## container images for amd64 and arm64 in bin
 	done
 
 .PHONY: check
-check: fmt shellcheck vet web-check staticcheck gen-check cross arrows guards test ## all checks: format, vet, staticcheck, generated code, platforms, arrows, race, short simulation
+check: fmt-check shellcheck vet web-check staticcheck gen-check cross-build check-imports test-mutants test test-race ## run the linters, the cross builds, the mutation tests, test and test-race
 
-.PHONY: fmt
-fmt: ## check the format of all Go files
+.PHONY: fmt-check
+fmt-check: ## check the formatting of the Go files
 	@bad=$$(gofmt -l $(GO_FILES)); if [ -n "$$bad" ]; then echo "not formatted (run gofmt -w): $$bad" >&2; exit 1; fi
 
 .PHONY: shellcheck
-shellcheck: ## check all shell files: those named so, and those that begin so
+shellcheck: ## run shellcheck on all shell scripts
 	@{ git ls-files -co --exclude-standard -- '*.sh'; git grep --untracked -InE '^#!.*[/ ](ba)?sh( |$$)' | sed -n 's/:1:#!.*//p'; } | sort -u | xargs shellcheck -x
 
 .PHONY: vet
@@ -198,8 +211,8 @@ web-check: $(WEB_TOOLS) $(TOOLS)/buf ## lint the dashboard's JavaScript and chec
 $(WEB_TOOLS): tools/web/package-lock.json
 	@cd tools/web && npm ci --ignore-scripts --no-audit --no-fund
 
-.PHONY: arrows
-arrows: ## check which package may import which, and the pinned versions
+.PHONY: check-imports
+check-imports: ## check the import rules, and the links and test names in the documents
 	@go test -count=1 ./tools/check
 
 .PHONY: gen
@@ -209,7 +222,7 @@ gen: $(TOOLS)/buf $(TOOLS)/protogen ## generate Go code from the .proto files
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate fsm/proto --template fsm/proto/buf.gen.yaml
 
 .PHONY: gen-check
-gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code is that of the .proto files
+gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code matches the .proto files
 	@PATH="$(CURDIR)/$(TOOLS):$$PATH" buf lint
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && \
 	PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.yaml -o "$$tmp" && \
@@ -222,8 +235,8 @@ gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code is th
 	  [ -f "$$tmp/$$f" ] || { echo "$$f comes from no .proto file: remove it" >&2; exit 1; }; \
 	done
 
-.PHONY: cross
-cross: ## build binary and SDK for every platform
+.PHONY: cross-build
+cross-build: ## compile the binary and the Go SDK for every platform
 	@for p in $(PLATFORMS); do \
 	  echo "build $$p"; \
 	  CGO_ENABLED=0 GOOS=$${p%/*} GOARCH=$${p#*/} go build -o /dev/null ./cmd/seatkeeper; \
@@ -232,8 +245,22 @@ cross: ## build binary and SDK for every platform
 
 include jepsen/jepsen.mk sdk/sdk.mk
 
+# Former names of targets. "make help" does not list them.
+.PHONY: arrows chart crash-points cross drill fmt kubernetes next sim-ruled slurm stories
+arrows: check-imports
+chart: chart-check
+crash-points: test-crash-points
+cross: cross-build
+drill: test-runbook
+fmt: fmt-check
+kubernetes: test-kubernetes
+next: test-next-version
+sim-ruled: sim-rules
+slurm: test-slurm
+stories: test-e2e
+
 .PHONY: clean
-clean: ## remove what was built
+clean: ## remove the build output
 	@rm -rf bin
 
 # Tools are built from tools/*/go.mod, whose versions are pinned apart from ours.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make drill: four machines, each a clean Debian into which its own dpkg installs the
+# make test-runbook: four machines, each a clean Debian into which its own dpkg installs the
 # package, and the runbook worked through on them. Without root the package is only
 # unpacked.
 set -euo pipefail

@@ -73,7 +73,7 @@ func restoring(t testing.TB, seed uint64) []*raft.Log {
 // snapshot between two pieces, or after it, comes to the same bytes.
 func TestRestoreIsTheSameOnEveryReplica(t *testing.T) {
 	seeds := uint64(4)
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		seeds = 2
 	}
 	for seed := range seeds {

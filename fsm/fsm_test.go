@@ -134,7 +134,7 @@ func restore(t testing.TB, snap []byte) *fsm.FSM {
 // F1: the same log gives byte-equal snapshots, with a restore at any prefix too.
 func TestSameLogGivesEqualSnapshotsAcrossRestores(t *testing.T) {
 	compared, seeds := 0, uint64(5)
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		seeds = 2
 	}
 	for seed := range seeds {

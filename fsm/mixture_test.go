@@ -46,7 +46,7 @@ type mixture struct {
 // SEATKEEPER_PROPERTY_SEEDS asks for more of them.
 func TestRulesHoldWhereTheyMeet(t *testing.T) {
 	seeds := 20
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		seeds = 2
 	}
 	if s := os.Getenv("SEATKEEPER_PROPERTY_SEEDS"); s != "" {

@@ -178,7 +178,7 @@ func shrink(prog []operation, class string) []operation {
 // SEATKEEPER_PROGRAMS_FOR=1h tries them for longer, SEATKEEPER_PROGRAM=seed begins with that one.
 func TestReplicasAgreeWhateverTheirHistory(t *testing.T) {
 	lasts, first := 30*time.Second, uint64(time.Now().UnixNano())
-	if testing.Short() { // make stories tries them for longer
+	if testing.Short() { // make test-e2e tries them for longer
 		lasts = 2 * time.Second
 	}
 	if s := os.Getenv("SEATKEEPER_PROGRAMS_FOR"); s != "" {

@@ -117,7 +117,7 @@ func TestARestoredReplicaOrdersPoolsAsTheOthersDo(t *testing.T) {
 // A cluster that takes the place of another one has the access tokens of both.
 func TestTheTokensOfTwoFullClustersLoad(t *testing.T) {
 	if testing.Short() {
-		t.Skip("makes thousands of tokens; make stories runs it")
+		t.Skip("makes thousands of tokens; make test-e2e runs it")
 	}
 	const each = access.MaxTokens/2 + 100
 	fill := func(r *replica, from int) {

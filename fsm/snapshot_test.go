@@ -51,7 +51,7 @@ func TestInconsistentSnapshotNeverPanics(t *testing.T) {
 	}
 	refused := 0
 	trials := 800
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		trials = 200
 	}
 	for seed := range uint64(trials) {

@@ -187,7 +187,7 @@ func TestReclaimingOnesOwnLeaseIsTheSameAfterAFreeze(t *testing.T) {
 // pool of what it asks for, in one that pays for it, or in one that is paid by the same.
 func TestNothingIsDeniedThatIsDueInAPoolAskedFor(t *testing.T) {
 	seeds, enough, refused := uint64(40), 1000, 0
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		seeds, enough = 12, 300
 	}
 	for seed := range seeds {

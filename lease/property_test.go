@@ -509,7 +509,7 @@ func propertySeeds(t testing.TB) uint64 {
 
 const propertySteps = 1500
 
-// inFull chooses how much of something is tried: all of it in make stories, without the race
+// inFull chooses how much of something is tried: all of it in make test-e2e, without the race
 // detector, and a part of it in make test, where each step takes many times as long.
 func inFull[T any](full, short T) T {
 	if testing.Short() {

@@ -93,7 +93,7 @@ func TestRefusedSessionsOfATenantAreBounded(t *testing.T) {
 // Names that nobody has licensed have one bound together, and take nothing from others.
 func TestInventedTenantsShareOneBoundOfSessions(t *testing.T) {
 	if testing.Short() {
-		t.Skip("opens 100,000 sessions; make stories runs it")
+		t.Skip("opens 100,000 sessions; make test-e2e runs it")
 	}
 	w := newWorld(t, feature("cad", 1))
 	invented := func(n uint64) lease.Checkout { return stranger(n, fmt.Sprint("t", n%5000), "cad") }

@@ -28,7 +28,7 @@ func pointsOf(t *testing.T, seed uint64, leader bool) (list []CrashPoint) {
 // invariant. Each script gives some hundred points for the leader and for a follower.
 func TestNoCrashPointLosesAnything(t *testing.T) {
 	wanted := *points
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		wanted = min(wanted, 12)
 	}
 	var list []CrashPoint

@@ -136,7 +136,7 @@ func TestInvariantsHoldUnderFaults(t *testing.T) {
 	var mu sync.Mutex
 	var total sums
 	bad, worlds := 0, *seeds
-	if testing.Short() { // make stories simulates all
+	if testing.Short() { // make test-e2e simulates all
 		worlds = min(worlds, 4) // plain and ruled, each with and without liveness
 	}
 	start := time.Now()

@@ -181,7 +181,7 @@ func TestARunSaysWhatItLacks(t *testing.T) {
 
 func TestJudgingIsDeterministic(t *testing.T) {
 	times := 3
-	if testing.Short() { // make stories does it all
+	if testing.Short() { // make test-e2e does it all
 		times = 1
 	}
 	for _, bug := range []string{"none", "capacity", "forget", "early"} {

@@ -318,7 +318,7 @@ func TestServiceBugsAreFoundInOtherRunsToo(t *testing.T) {
 		t.Run(c.bug, func(t *testing.T) {
 			t.Parallel()
 			seeds := uint64(4)
-			if testing.Short() { // make stories tries all
+			if testing.Short() { // make test-e2e tries all
 				seeds = 1
 			}
 			for seed := range seeds {

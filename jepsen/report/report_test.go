@@ -276,7 +276,7 @@ func TestHugeRunHasASmallPageSoon(t *testing.T) {
 		longest = 2 * time.Minute // ends what grows with the square of the run; two seconds are usual
 	)
 	calls := 250_000
-	if testing.Short() { // make stories draws all
+	if testing.Short() { // make test-e2e draws all
 		calls /= 10
 	}
 	m, r := huge(int64(calls))

@@ -115,7 +115,7 @@ func (p *page) accessible(name string) {
 		if !eval[bool](p, `'axe' in window`) {
 			source, err := os.ReadFile("../../../tools/web/node_modules/axe-core/axe.min.js")
 			if err != nil {
-				t.Skip("axe-core is missing: make stories installs it")
+				t.Skip("axe-core is missing: make test-e2e installs it")
 			}
 			p.script("%s\n", source)
 		}

@@ -48,7 +48,7 @@ type drill struct {
 // holders, and no client hears anything but that no seat is free, or when to come back.
 func TestRunbookDrill(t *testing.T) {
 	if os.Getenv("SEATKEEPER_DRILL") == "" {
-		t.Skip("takes a minute and a second build: make drill")
+		t.Skip("takes a minute and a second build: make test-runbook")
 	}
 	next := nextBuild(t)
 	if machines != "" {

@@ -55,7 +55,7 @@ func TestHangupsThatAreIgnoredAtTheStartNeverEndAServer(t *testing.T) {
 	t.Parallel()
 	config := write(t, "wrong.yaml", "no_such_key: 1\n")
 	sent, servers := 0, 20
-	if testing.Short() { // make stories tries all
+	if testing.Short() { // make test-e2e tries all
 		servers = 5
 	}
 	for range servers {

@@ -41,7 +41,7 @@ EpilogSlurmctld=FARM/slurm/epilog
 TaskProlog=FARM/slurm/task-prolog
 `
 
-// SEATKEEPER_SLURM_JOBS says how many jobs compete; make slurm has 500.
+// SEATKEEPER_SLURM_JOBS says how many jobs compete; make test-slurm has 500.
 func TestSlurmStartsNoJobBeforeItsSeats(t *testing.T) {
 	inFull(t)
 	if os.Getenv("IN_SLURM_NAMESPACES") == "" {

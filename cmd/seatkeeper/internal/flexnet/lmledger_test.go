@@ -127,7 +127,7 @@ func (l *ledger) state() *lmState {
 // says what the ledger counts, and the lines below come to it.
 func TestLmstatSaysWhatTheLedgerCounts(t *testing.T) {
 	if testing.Short() {
-		t.Skip("make stories runs it")
+		t.Skip("make test-e2e runs it")
 	}
 	seen := map[string]int{}
 	for seed := range uint64(20) {
