@@ -124,7 +124,7 @@ func TestDocumentsNameMakeTargetsThatExist(t *testing.T) {
 	named := 0
 	for page, text := range documents(t) {
 		for _, code := range regexp.MustCompile("(?ms)^ *```.*?^ *```$|^(?: {4}|\t)[^\n]+$|`[^`]+`").FindAllString(text, -1) {
-			for _, m := range regexp.MustCompile("(?m)(?:^ *|[`;&] *)make[ \n]+([a-z][a-z-]*)").FindAllStringSubmatch(code, -1) {
+			for _, m := range regexp.MustCompile("(?m)(?:^ *|[`;&] *)make[ \n]+([a-z][a-z0-9-]*)").FindAllStringSubmatch(code, -1) {
 				named++
 				if !regexp.MustCompile("(?m)^" + m[1] + ":").Match(makefile) {
 					t.Errorf("%s names make %s, which is no target", page, m[1])
