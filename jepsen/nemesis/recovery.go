@@ -128,7 +128,9 @@ const recoveryLift = 1 << 32
 // recoverNode makes a stopped node the only voter, which goes on from index. The fence is the
 // longest term of a licence.
 func recoverNode(x *node.Node, index uint64) error {
-	log, err := x.Command("debug", "log", "--data-dir", x.DataDir())
+	// Recovery applies the whole log, so the model also needs the entries that the node had
+	// not applied yet when it was killed.
+	log, err := x.Command("debug", "log", "--tail", "--data-dir", x.DataDir())
 	if err == nil {
 		err = os.WriteFile(x.BeforeRecovery(index), log, 0o644)
 	}
