@@ -98,7 +98,7 @@ func (r *runner) prepare(ctx context.Context, t test) error {
 }
 
 // failure matches the name of a failed test and the first line of its output.
-var failure = regexp.MustCompile(`--- FAIL: (\S+).*\n\s*(?:\S+\.go:\d+: )?(.*)`)
+var failure = regexp.MustCompile(`--- FAIL: (\S+).*\n(?:\s*--- FAIL.*\n)*\s*(?:\S+\.go:\d+: )?(.*)`)
 
 // catch runs the tests of a mutant and returns the first failure. A timeout, or a process
 // that exits without a failed test, does not count as a catch.

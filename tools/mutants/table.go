@@ -76,11 +76,12 @@ var single = []mutant{
 		tests: []test{model, simulator("L7 I4 U1", "")},
 	},
 	{
+		// The map is large because a small one iterates in nearly the same order everywhere.
 		name: "order", what: "a check-in releases leases in map order, which differs between replicas",
 		edits: []edit{{
 			"lease/release.go",
 			"if len(c.Refs) == 0 {\n\t\t\treturn slots, nil",
-			"set := map[uint32]bool{}\nfor _, slot := range slots { set[slot] = true }\nslots = nil\nfor slot := range set { slots = append(slots, slot) }\nif len(c.Refs) == 0 { return slots, nil",
+			"set := make(map[uint32]bool, 64)\nfor _, slot := range slots { set[slot] = true }\nslots = nil\nfor slot := range set { slots = append(slots, slot) }\nif len(c.Refs) == 0 { return slots, nil",
 		}},
 	},
 	{
@@ -212,8 +213,14 @@ var single = []mutant{
 		tests: []test{simulator("C5", "stray-entries transfer crash-leader")},
 	},
 	{
+		// The first entries are spared. Otherwise the nodes may detect the divergence and stop
+		// serving before the chaos harness has installed its license.
 		name: "stamp", what: "applying an entry reads the local clock",
-		edits: []edit{{"fsm/fsm.go", "f.book.Advance(lease.Time(e.Stamp),", "f.book.Advance(lease.Time(mutantUptime()),"}},
+		edits: []edit{{
+			"fsm/fsm.go",
+			"f.book.Advance(lease.Time(e.Stamp),",
+			"now := lease.Time(e.Stamp)\nif l.Index > 30 { now = lease.Time(mutantUptime()) }\nf.book.Advance(now,",
+		}},
 	},
 	{
 		name: "dedupe-saved", what: "snapshots omit the last response of each session",
