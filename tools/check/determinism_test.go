@@ -51,8 +51,7 @@ var clockFuncs = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc"
 
 func TestRulesUseNoClockOrGoroutine(t *testing.T) {
 	for _, s := range sources(t) {
-		mutant := strings.HasSuffix(s.path, "_broken.go") // built only with the tag "mutants"
-		if s.test || mutant || !(purePackages + " lease/license fsm").match(s.dir) {
+		if s.test || !(purePackages + " lease/license fsm").match(s.dir) {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
