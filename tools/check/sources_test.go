@@ -37,7 +37,7 @@ type source struct {
 var fileSet = token.NewFileSet()
 
 // sources returns the repository's Go files regardless of their build constraints, except for
-// test data and development tools. All tests share the result and must not modify it.
+// test data and the pinned tools. All tests share the result and must not modify it.
 func sources(t *testing.T) []source {
 	t.Helper()
 	list, err := parseOnce()
@@ -79,7 +79,7 @@ var parseOnce = sync.OnceValues(func() (list []source, err error) {
 func skipDir(dir string) bool {
 	base := path.Base(dir)
 	hidden := dir != "." && strings.HasPrefix(base, ".")
-	tool := path.Dir(dir) == "tools" && base != "check"
+	tool := path.Dir(dir) == "tools" && base != "check" && base != "mutants"
 	return hidden || tool || dir == "bin" || base == "testdata" || base == "node_modules"
 }
 
