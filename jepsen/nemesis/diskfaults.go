@@ -178,9 +178,9 @@ func flipBits(a *attempt, path string) (change, error) {
 	const flips, tries = 24, 100_000
 	c := change{path: path, length: int64(len(data))}
 	bad := append([]byte(nil), data...)
-	n := 0
+	n, inUse := 0, max(len(used(data)), 1)
 	for i := 0; i < tries && n < flips; i++ {
-		if at := a.rng.IntN(max(len(used(data)), 1)); bad[at] != 0 && bad[at] == data[at] {
+		if at := a.rng.IntN(inUse); bad[at] != 0 && bad[at] == data[at] {
 			bad[at] ^= 1 << a.rng.IntN(8)
 			n++
 		}
