@@ -57,6 +57,8 @@ type AuditCommand struct {
 	Booking     string          `json:"booking,omitempty"`
 	Partial     bool            `json:"partial,omitempty"`
 	Ticket      uint64          `json:"ticket,string,omitempty"` // of a place in the queue
+	Handle      uint32          `json:"handle,omitempty"`        // of a cancel_waiter
+	Feature     string          `json:"feature,omitempty"`       // of a lift_fence
 	ForNS       int64           `json:"for_ns,string,omitempty"` // of a booking
 	Refs        []AuditRef      `json:"refs,omitempty"`
 	Rev         uint64          `json:"rev,string,omitempty"`
@@ -318,6 +320,10 @@ func auditCommand(cmd lease.Command) AuditCommand {
 		return AuditCommand{Kind: "set_cluster_key"}
 	case lease.Fence:
 		return AuditCommand{Kind: "fence"}
+	case lease.LiftFence:
+		return AuditCommand{Kind: "lift_fence", Tenant: c.Tenant, Feature: c.Feature, By: c.By}
+	case lease.CancelWaiter:
+		return AuditCommand{Kind: "cancel_waiter", Tenant: c.Tenant, Handle: uint32(c.Handle), By: c.By}
 	case lease.Leave:
 		return AuditCommand{Kind: "leave", Ticket: c.Ticket}.of(c.Session)
 	case lease.Dequeue:

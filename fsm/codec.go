@@ -210,6 +210,8 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 		}
 	case lease.Fence:
 		pb.Kind = &logv1.Command_Fence{Fence: &logv1.Fence{}}
+	case lease.LiftFence:
+		pb.Kind = &logv1.Command_LiftFence{LiftFence: &logv1.LiftFence{Tenant: c.Tenant, Feature: c.Feature, By: c.By}}
 	case lease.Tick:
 		pb.Kind = &logv1.Command_Tick{Tick: &logv1.Tick{Agreed: int64(c.Agreed)}}
 	case RestorePart:
@@ -295,13 +297,17 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 	case *logv1.Command_Kill:
 		return lease.Kill{Refs: fromRefs(k.Kill.Refs), By: k.Kill.By}
 	case *logv1.Command_InstallLicence:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicence.Licence), Replace: k.InstallLicence.Replace, By: k.InstallLicence.By}
+		return fromInstall(k.InstallLicence)
 	case *logv1.Command_InstallLicenceBy:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceBy.Licence), Replace: k.InstallLicenceBy.Replace, By: k.InstallLicenceBy.By}
+		return fromInstall(k.InstallLicenceBy)
 	case *logv1.Command_InstallLicenceV2:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV2.Licence), Replace: k.InstallLicenceV2.Replace, By: k.InstallLicenceV2.By}
+		return fromInstall(k.InstallLicenceV2)
 	case *logv1.Command_InstallLicenceV3:
-		return lease.InstallLicence{Licence: fromLicence(k.InstallLicenceV3.Licence), Replace: k.InstallLicenceV3.Replace, By: k.InstallLicenceV3.By}
+		return fromInstall(k.InstallLicenceV3)
+	case *logv1.Command_InstallLicenceV5:
+		return fromInstall(k.InstallLicenceV5)
+	case *logv1.Command_LiftFence:
+		return lease.LiftFence{Tenant: k.LiftFence.Tenant, Feature: k.LiftFence.Feature, By: k.LiftFence.By}
 	case *logv1.Command_SetNote:
 		return lease.SetNote{Note: fromNote(k.SetNote), Keep: time.Duration(k.SetNote.GetTime())}
 	case *logv1.Command_SetClusterKey:

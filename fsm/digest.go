@@ -57,7 +57,7 @@ const keptChain = 256 << 10
 
 // extendHash extends the state hash by the entry and by what came of it, so that replicas
 // that read the same log and judged it differently are found out too.
-func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply) {
+func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Event) {
 	h := sha256.New()
 	h.Write(f.status.StateHash[:])
 	buf := f.chained[:0]
@@ -67,12 +67,37 @@ func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply) {
 	for i := range replies {
 		buf = appendReply(buf, &replies[i])
 	}
+	if f.book.LogVersion >= widerHashVersion {
+		buf = appendSideEffects(buf, f.book, replies, events)
+	}
 	h.Write(l.Data)
 	h.Write(buf)
 	h.Sum(f.status.StateHash[:0])
 	if f.chained = buf; cap(buf) > keptChain {
 		f.chained = nil
 	}
+}
+
+// widerHashVersion is the log version from which the state hash includes appendSideEffects.
+const widerHashVersion = 5
+
+// appendSideEffects encodes what an entry changed without saying so in a reply: the grants from the queue
+// and other events, and the pools and seats of all bookings.
+func appendSideEffects(buf []byte, b *lease.Book, replies []lease.Reply, events []lease.Event) []byte {
+	for i := range events {
+		e := &events[i]
+		buf = append(buf, byte(e.Kind))
+		for _, n := range [...]uint64{uint64(e.Lease.ID), uint64(e.Lease.Token), uint64(e.Count), uint64(e.Charge), e.Ticket} {
+			buf = binary.AppendUvarint(buf, n)
+		}
+		buf = append(append(append(buf, e.Session[:4]...), e.Vendor...), e.Version...)
+	}
+	for i := range replies {
+		if x := replies[i].Booking; x != nil {
+			buf = binary.AppendUvarint(buf, uint64(x.Remaining))
+		}
+	}
+	return binary.BigEndian.AppendUint64(buf, b.BookingsDigest())
 }
 
 // appendReply encodes what a reply says that another replica must say too, whatever its build: a node

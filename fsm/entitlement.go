@@ -16,6 +16,8 @@ import (
 func toInstall(c lease.InstallLicence) *logv1.Command {
 	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
+	case slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion5):
+		return &logv1.Command{Kind: &logv1.Command_InstallLicenceV5{InstallLicenceV5: x}}
 	case c.By != "", slices.ContainsFunc(c.Licence.Entitlements, lineNeedsVersion4):
 		return &logv1.Command{Kind: &logv1.Command_InstallLicenceBy{InstallLicenceBy: x}}
 	case c.Licence.Customer != "":
@@ -25,6 +27,9 @@ func toInstall(c lease.InstallLicence) *logv1.Command {
 	}
 	return &logv1.Command{Kind: &logv1.Command_InstallLicence{InstallLicence: x}}
 }
+
+// lineNeedsVersion5 reports whether older builds would skip a term of the entitlement.
+func lineNeedsVersion5(e lease.Entitlement) bool { return e.MaxLeaseTime != 0 || e.NoBorrowReclaim }
 
 // lineNeedsVersion4 reports whether older builds would skip or refuse a part of the entitlement, or misread
 // a rule that names it.
@@ -70,6 +75,7 @@ func toTerms(t *lease.Terms) *logv1.Terms {
 	x := &logv1.Terms{
 		Uncounted: t.Uncounted, BorrowHours: int64(t.BorrowHours), LingerMin: int64(t.LingerMin),
 		IdleFloor: int64(t.IdleFloor), MinCheckout: int64(t.MinCheckout), Variant: t.Variant, Suite: t.Suite,
+		MaxLeaseTime: int64(t.MaxLeaseTime), NoBorrowReclaim: t.NoBorrowReclaim,
 	}
 	if d := t.Draw; d != (lease.Draw{}) {
 		x.Draw = &logv1.Draw{Of: d.Of, Cost: int64(d.Cost), Per: int64(d.Per), Suite: d.Suite, Version: d.Version}
@@ -81,6 +87,7 @@ func fromTerms(x *logv1.Terms) lease.Terms {
 	t := lease.Terms{
 		Uncounted: x.GetUncounted(), BorrowHours: int(x.GetBorrowHours()), LingerMin: time.Duration(x.GetLingerMin()),
 		IdleFloor: time.Duration(x.GetIdleFloor()), MinCheckout: time.Duration(x.GetMinCheckout()), Variant: x.GetVariant(), Suite: x.GetSuite(),
+		MaxLeaseTime: time.Duration(x.GetMaxLeaseTime()), NoBorrowReclaim: x.GetNoBorrowReclaim(),
 	}
 	if d := x.GetDraw(); d != nil {
 		t.Draw = lease.Draw{Of: d.Of, Cost: int(d.Cost), Per: int(d.Per), Suite: d.Suite, Version: d.Version}
@@ -96,4 +103,8 @@ func drawRecord(slot uint32, d *lease.DrawRecord) *logv1.SnapshotRecord {
 
 func fromDraw(x *logv1.DrawRecord) lease.DrawRecord {
 	return lease.DrawRecord{Pool: x.Pool, Seats: x.Seats, Charges: x.Charges}
+}
+
+func fromInstall(x *logv1.InstallLicence) lease.InstallLicence {
+	return lease.InstallLicence{Licence: fromLicence(x.Licence), Replace: x.Replace, By: x.By}
 }

@@ -55,7 +55,7 @@ func EveryCommand() []lease.Command {
 		&lease.InstallLicence{}, &lease.RemoveLicence{}, &lease.Fence{}, &lease.Tick{}, &RestorePart{}, &Restore{}, &lease.RenewMany{}, &lease.RenewAt{}, &lease.ApplyPolicy{},
 		&lease.Borrow{}, &lease.RenewBorrow{}, &lease.ReturnEarly{}, &lease.RevokeBorrow{}, &lease.RotateBorrowKey{}, &lease.SetClusterKey{},
 		&lease.Leave{}, &lease.Dequeue{}, &lease.MakeBooking{}, &lease.HoldBooking{}, &lease.CancelBooking{}, &lease.ExpireBooking{},
-		&CreateToken{}, &RevokeToken{}, &RaiseVersion{}, &lease.SetNote{},
+		&CreateToken{}, &RevokeToken{}, &RaiseVersion{}, &lease.SetNote{}, &lease.CancelWaiter{}, &lease.LiftFence{},
 	} {
 		v := reflect.ValueOf(c).Elem()
 		Fill(v, &n)
@@ -63,6 +63,14 @@ func EveryCommand() []lease.Command {
 			raise.Version = FirstVersion // a higher one would stop whoever applies it
 		}
 		out = append(out, v.Interface().(lease.Command))
+		if install, ok := c.(*lease.InstallLicence); ok { // and as before log version 5
+			install.Licence.Entitlements = slices.Clone(install.Licence.Entitlements)
+			for i := range install.Licence.Entitlements {
+				e := &install.Licence.Entitlements[i]
+				e.MaxLeaseTime, e.NoBorrowReclaim = 0, false
+			}
+			out = append(out, *install)
+		}
 		switch c.(type) {
 		case *lease.InstallLicence, *lease.RemoveLicence, *lease.ApplyPolicy: // and as before AuthorsVersion
 			v.FieldByName("By").SetZero()
@@ -109,7 +117,7 @@ func Fill(v reflect.Value, n *int) {
 		v.SetBool(true)
 	case reflect.Int, reflect.Int64:
 		v.SetInt(int64(*n))
-	case reflect.Uint8, reflect.Uint32, reflect.Uint64:
+	case reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		v.SetUint(uint64(*n%200 + 1))
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 3, 3))
@@ -150,7 +158,8 @@ func Records() map[string][2]any {
 	var place lease.PlaceRecord
 	var booking lease.BookingRecord
 	var booked lease.BookedLease
-	for _, v := range []any{&h, &st, &p, &s, &g, &l, &pin, &key, &over, &d, &place, &booking, &booked} {
+	var fence lease.FenceRecord
+	for _, v := range []any{&h, &st, &p, &s, &g, &l, &pin, &key, &over, &d, &place, &booking, &booked, &fence} {
 		Fill(reflect.ValueOf(v).Elem(), &n)
 	}
 	g.N, s.Last.Kind = uint8(len(g.Members)), lease.DoneCheckIn
@@ -164,6 +173,7 @@ func Records() map[string][2]any {
 		"lease": {l, fromLeaseRecord(leaseRecord(1, &l).GetLease())}, "pin": {pin, fromPin(pinRecord(&pin).GetPin())},
 		"borrow key": {key, fromBorrowKey(borrowKeyRecord(&key).GetBorrowKey())}, "overdrawn": {over, fromOverdrawn(overdrawnRecord(&over).GetOverdrawn())},
 		"place": {place, fromPlace(placeRecord(1, &place).GetPlace())}, "booking": {booking, fromBooking(bookingRecord(1, &booking).GetBooking())},
+		"fence":        {fence, fromFence(fenceRecord(fence).GetFence())},
 		"booked lease": {booked, fromBookedLease(bookedLeaseRecord(1, booked).GetBookedLease())},
 	}
 }

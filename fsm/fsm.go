@@ -176,7 +176,7 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	}
 	f.status.AppliedIndex, f.status.AppliedTerm = l.Index, l.Term
 	o.Now, o.Epoch = f.book.Now(), f.status.Epoch
-	f.extendHash(l, o.Replies)
+	f.extendHash(l, o.Replies, f.events.last)
 	o.StateHash = f.status.StateHash
 	f.today.Store(int64(f.book.Calendar()))
 	return o

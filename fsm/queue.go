@@ -44,6 +44,8 @@ func toQueueCommand(cmd lease.Command) *logv1.Command {
 		return &logv1.Command{Kind: &logv1.Command_Leave{Leave: &logv1.Leave{Session: toSession(c.Session), Ticket: c.Ticket}}}
 	case lease.Dequeue:
 		return &logv1.Command{Kind: &logv1.Command_Dequeue{Dequeue: &logv1.Dequeue{Slot: c.Slot, Ticket: c.Ticket}}}
+	case lease.CancelWaiter:
+		return &logv1.Command{Kind: &logv1.Command_CancelWaiter{CancelWaiter: &logv1.CancelWaiter{Tenant: c.Tenant, Handle: uint32(c.Handle), By: c.By}}}
 	case lease.MakeBooking:
 		return &logv1.Command{Kind: &logv1.Command_MakeBooking{MakeBooking: toMakeBooking(c)}}
 	case lease.HoldBooking:
@@ -62,6 +64,8 @@ func fromQueueCommand(pb *logv1.Command) lease.Command {
 		return lease.Leave{Session: fromSession(k.Leave.Session), Ticket: k.Leave.Ticket}
 	case *logv1.Command_Dequeue:
 		return lease.Dequeue{Slot: k.Dequeue.Slot, Ticket: k.Dequeue.Ticket}
+	case *logv1.Command_CancelWaiter:
+		return lease.CancelWaiter{Tenant: k.CancelWaiter.Tenant, Handle: lease.Handle(k.CancelWaiter.Handle), By: k.CancelWaiter.By}
 	case *logv1.Command_MakeBooking:
 		return fromMakeBooking(k.MakeBooking)
 	case *logv1.Command_HoldBooking:
@@ -117,7 +121,7 @@ func placeRecord(slot uint32, p *lease.PlaceRecord) *logv1.SnapshotRecord {
 		Slot: slot, Ticket: p.Ticket, Handle: uint32(p.Handle), Session: p.Session, Items: toItems(p.Items), Booking: p.Booking, Priority: int64(p.Priority),
 		Joined: int64(p.Joined), JoinedDate: int64(p.JoinedDate), Until: int64(p.Until),
 		Lifespan: int64(p.Profile.Lifespan), Grace: int64(p.Profile.Grace), Short: int64(p.Short), Aside: p.Aside,
-		Books: p.Books, By: p.By,
+		Books: p.Books, By: p.By, Cap: uint32(p.Cap), Cancelled: p.Cancelled,
 	}}}
 }
 
@@ -126,7 +130,7 @@ func fromPlace(x *logv1.PlaceRecord) lease.PlaceRecord {
 		Ticket: x.Ticket, Handle: lease.Handle(x.Handle), Session: x.Session, Items: fromItems(x.Items), Booking: x.Booking, Priority: int(x.Priority),
 		Joined: lease.Time(x.Joined), JoinedDate: lease.Calendar(x.JoinedDate), Until: lease.Time(x.Until),
 		Profile: lease.Profile{Lifespan: time.Duration(x.Lifespan), Grace: time.Duration(x.Grace)}, Short: int(x.Short), Aside: x.Aside,
-		Books: x.Books, By: x.By,
+		Books: x.Books, By: x.By, Cap: uint16(x.Cap), Cancelled: x.Cancelled,
 	}
 }
 

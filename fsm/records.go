@@ -16,7 +16,8 @@ func headerRecord(st Status, h lease.Header) *logv1.SnapshotRecord {
 		EpochIndex: st.Epoch.Index, EpochTerm: st.Epoch.Term, EpochNode: st.Epoch.Node, EpochApiAddress: st.Epoch.APIAddress,
 		AppliedIndex: st.AppliedIndex, AppliedTerm: st.AppliedTerm, StateHash: st.StateHash[:],
 		Now: int64(h.Now), Calendar: int64(h.Calendar), Anchor: int64(h.Anchor), AnchorTime: int64(h.AnchorTime),
-		HeldSince: int64(h.HeldSince), FenceUntil: int64(h.FenceUntil),
+		HeldSince: int64(h.HeldSince), FenceUntil: int64(h.FenceUntil), UnknownSince: int64(h.UnknownSince),
+		ServedPriority: int64(h.ServedTo.Priority), ServedTicket: h.ServedTo.Ticket,
 		Floor: uint64(h.Floor), High: uint64(h.High), Grants: h.Grants, Places: h.Places, Bookings: h.Bookings, Handles: h.Handles,
 		Recoveries: st.Recoveries, Lineage: st.Lineage,
 	}}}
@@ -33,8 +34,9 @@ func fromHeader(x *logv1.SnapshotHeader) (Status, lease.Header) {
 	copy(st.StateHash[:], x.StateHash)
 	return st, lease.Header{
 		LogVersion: x.Version, Now: lease.Time(x.Now), Calendar: lease.Calendar(x.Calendar), Anchor: lease.Calendar(x.Anchor), AnchorTime: lease.Time(x.AnchorTime),
-		HeldSince: lease.Time(x.HeldSince), FenceUntil: lease.Time(x.FenceUntil),
-		Floor: lease.Token(x.Floor), High: lease.Token(x.High), Grants: x.Grants, Places: x.Places, Bookings: x.Bookings, Handles: x.Handles,
+		HeldSince: lease.Time(x.HeldSince), FenceUntil: lease.Time(x.FenceUntil), UnknownSince: lease.Time(x.UnknownSince),
+		ServedTo: lease.Turn{Priority: int(x.ServedPriority), Ticket: x.ServedTicket},
+		Floor:    lease.Token(x.Floor), High: lease.Token(x.High), Grants: x.Grants, Places: x.Places, Bookings: x.Bookings, Handles: x.Handles,
 	}
 }
 
@@ -163,6 +165,16 @@ func fromPin(x *logv1.PinRecord) lease.PinRecord {
 	}}
 }
 
+func fenceRecord(f lease.FenceRecord) *logv1.SnapshotRecord {
+	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Fence{Fence: &logv1.FenceRecord{
+		Tenant: f.Tenant, Feature: f.Feature, Until: int64(f.Until), Lifted: f.Lifted, By: f.By,
+	}}}
+}
+
+func fromFence(x *logv1.FenceRecord) lease.FenceRecord {
+	return lease.FenceRecord{Tenant: x.Tenant, Feature: x.Feature, Until: lease.Time(x.Until), Lifted: x.Lifted, By: x.By}
+}
+
 func toNote(n lease.Note, time int64) *logv1.Note {
 	return &logv1.Note{Tenant: n.Tenant, Key: n.Key, Text: n.Text, Author: n.Author, Time: time}
 }
@@ -234,6 +246,9 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	case *logv1.SnapshotRecord_Note:
 		load.Note(lease.NoteRecord{Note: fromNote(k.Note), Until: lease.Time(k.Note.GetTime())})
 		return nil
+	case *logv1.SnapshotRecord_Fence:
+		load.Fence(fromFence(k.Fence))
+		return nil
 	case *logv1.SnapshotRecord_ClusterKey:
 		load.ClusterSeed(fromClusterKey(k.ClusterKey))
 		return nil
@@ -274,7 +289,7 @@ func loadSeats(load *lease.Loader, x *logv1.SeatRecords) error {
 func toLost(list []lease.Lost) []*logv1.LostRecord {
 	var out []*logv1.LostRecord
 	for _, x := range list {
-		out = append(out, &logv1.LostRecord{Ref: toRef(x.Ref), Feature: x.Feature, Reason: uint32(x.Reason)})
+		out = append(out, &logv1.LostRecord{Ref: toRef(x.Ref), Feature: x.Feature, Reason: uint32(x.Reason), Count: int64(x.Count), Until: int64(x.Until)})
 	}
 	return out
 }
@@ -282,7 +297,7 @@ func toLost(list []lease.Lost) []*logv1.LostRecord {
 func fromLost(list []*logv1.LostRecord) []lease.Lost {
 	var out []lease.Lost
 	for _, x := range list {
-		out = append(out, lease.Lost{Ref: fromRef(x.Ref), Feature: x.Feature, Reason: lease.Release(x.Reason)})
+		out = append(out, lease.Lost{Ref: fromRef(x.Ref), Feature: x.Feature, Reason: lease.Release(x.Reason), Count: int(x.Count), Until: lease.Time(x.Until)})
 	}
 	return out
 }

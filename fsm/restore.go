@@ -166,9 +166,9 @@ func fromRestore(x *logv1.Restore) Restore {
 	return r
 }
 
-// Fence is how long checkouts still wait after a restore; 0: they do not.
+// Fence is how long the longest fence after a restore still lasts, or 0.
 func (f *FSM) Fence() (left time.Duration) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return max(0, f.book.FenceUntil.Sub(f.book.Now()))
+	return f.book.FenceLeft("")
 }

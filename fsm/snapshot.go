@@ -148,6 +148,9 @@ func writeSnapshot(out io.Writer, st Status, f *lease.Frozen, staged stage, toke
 	putBorrowing(w, f)
 	f.Draws(func(slot uint32, d *lease.DrawRecord) bool { return w.put(drawRecord(slot, d)) })
 	writeQueue(w, f)
+	for _, fence := range f.Fences() {
+		w.put(fenceRecord(fence))
+	}
 	putTokens(w, tokens)
 	staged.each(func(p RestorePart) bool {
 		return w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Staged{Staged: toPart(p)}})

@@ -59,6 +59,9 @@ var since = map[protowire.Number]uint32{
 	104: 4, // apply_policy_by
 	130: 1, // raise_version
 	140: 4, // set_note
+	150: 5, // install_licence_v5
+	151: 5, // cancel_waiter
+	152: 5, // lift_fence
 }
 
 // Needs is the log version that a cluster must have before the command may be proposed.

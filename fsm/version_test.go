@@ -57,6 +57,14 @@ func TestEveryKindOfCommandSaysWhatItNeeds(t *testing.T) {
 				want = fsm.AuthorsVersion
 			}
 		}
+		switch c := cmd.(type) {
+		case lease.CancelWaiter, lease.LiftFence:
+			want = 5
+		case lease.InstallLicence:
+			if c.Licence.Entitlements[0].MaxLeaseTime != 0 {
+				want = 5
+			}
+		}
 		if got := e.Needs(); got != want {
 			t.Errorf("%T needs %d, want %d: %+v", cmd, got, want, cmd)
 		}

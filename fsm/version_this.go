@@ -14,6 +14,7 @@ import (
 //	3  the cluster key, and licences that name their customer
 //	4  notes, bookings that wait, who changed a licence or policy, and the version that a lease was asked for with;
 //	   rules for vendors, packages, attributes and each user; feature names with "/", ":" and "#"
+//	5  one admission path, fences by feature, vendor bounds on lease time and reclaiming, cancelling a waiter
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

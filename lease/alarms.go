@@ -16,12 +16,14 @@ type Alarm struct {
 
 // The kinds of alarms that follow from the ledger.
 const (
-	AlarmCalendar  = "calendar"
-	AlarmRestored  = "restored"
-	AlarmSoftLimit = "soft_limit"
-	AlarmOverUse   = "over_use"
-	AlarmGrace     = "grace"
-	AlarmRevoked   = "revoked"
+	AlarmCalendar    = "calendar"
+	AlarmRestored    = "restored"
+	AlarmSoftLimit   = "soft_limit"
+	AlarmOverUse     = "over_use"
+	AlarmGrace       = "grace"
+	AlarmRevoked     = "revoked"
+	AlarmReclaimed   = "reclaimed"
+	AlarmFenceLifted = "fence_lifted"
 )
 
 // AlarmTexts returns the line of each alarm.
@@ -40,9 +42,8 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 	if b.HeldSince != 0 {
 		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock runs ahead of what is believable; licence dates follow cluster time until it is checked"})
 	}
-	if b.FenceUntil > b.Now() {
-		out = append(out, Alarm{AlarmRestored, "", "restored from a backup, or recovered without its majority: checkouts wait for " + b.FenceUntil.Sub(b.Now()).Round(time.Second).String()})
-	}
+	out = append(out, b.fenceAlarms(tenant)...)
+	out = append(out, b.reclaimAlarms(tenant)...)
 	out = append(out, b.softAlarms(tenant)...)
 	reported := map[*siblings]int{}
 	b.pools.All(func(i uint32, p *PoolRecord) bool {

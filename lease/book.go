@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -37,8 +38,11 @@ type Book struct {
 	dueSessions                                     table.Due[Time] // those without a lease
 	liveSessions, liveLeases                        int
 	tenants                                         map[string]*tenantUse
-	unleased, unlicensed                            int                   // sessions that never had a lease; those of tenants without pools
-	lentSeats                                       map[uint32]int        // borrowed, by pool slot
+	unleased, unlicensed                            int                     // sessions that never had a lease; those of tenants without pools
+	pinned                                          map[uint32]*pinnedSeats // by pool slot
+	reclaimed                                       map[uint32]bool         // sessions that have not heard of a forced reclaim
+	fenceEnds                                       map[string]Time         // by tenant, including lifted fences
+	lastFenceEnd                                    Time
 	packages                                        map[featureKey]string // what each consists of
 	queue                                           queueState
 	booking                                         bookingState
@@ -68,6 +72,12 @@ type poolState struct {
 	packages  []string       // that bring seats now
 	lines     []*Entitlement // that count now, as signed: of a component, its package
 	ends      []End
+	// signed is the sum of the lines that count now, whatever can pay for them. expiring says when they end.
+	signed   int
+	expiring []expiringSeats
+	// paidOverdraft is how many seats above total the overdraft of a pool with a draw and of its payers
+	// allows. mostOverdrawn is most with that overdraft.
+	paidOverdraft, mostOverdrawn int
 	// origin and sources are made anew by each recount, because answers share them.
 	origin  *Origin
 	sources []Source
@@ -80,6 +90,10 @@ type poolState struct {
 func (st *poolState) licensed() bool { return st.valid || st.expired || st.early }
 
 type featureKey struct{ tenant, feature string }
+
+func compareFeatures(x, y featureKey) int {
+	return cmp.Or(cmp.Compare(x.tenant, y.tenant), cmp.Compare(x.feature, y.feature))
+}
 
 // NewBook returns an empty ledger at time 0, with the latest rules.
 func NewBook() *Book {
@@ -101,6 +115,7 @@ func (b *Book) Apply(index uint64, cmd Command) Reply {
 	if len(b.toServe) > 0 || len(b.queue.changed) > 0 {
 		b.serveQueue(index)
 	}
+	b.settleReservations()
 	return r
 }
 
@@ -130,6 +145,10 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		return b.applyPolicy(c)
 	case Fence:
 		return b.fence()
+	case LiftFence:
+		return b.liftFence(c)
+	case CancelWaiter:
+		return b.cancelWaiter(c)
 	case Leave:
 		return b.leave(c)
 	case Dequeue:
@@ -207,9 +226,9 @@ const (
 // reindex rebuilds everything that is derived from the tables. A duplicate key is an error.
 func (b *Book) reindex() error {
 	b.poolsByFeature, b.drawers = map[featureKey][]uint32{}, map[featureKey][]uint32{}
-	b.state = nil
+	b.state, b.compiled = nil, compiledPolicies{}
 	b.dueLeases, b.dueSessions = table.DueByPool[Time]{}, table.Due[Time]{}
-	b.crowds = crowds{of: map[shareKey]*table.Due[Time]{}, seats: map[uint32]*table.Positions{}}
+	b.crowds = crowds{of: map[shareKey]*table.Due[Time]{}, seats: map[uint32]*table.Positions{}, jobs: map[shareKey]map[uint64]int{}}
 	b.liveSessions, b.liveLeases = 0, 0
 	b.tenants, b.unleased, b.unlicensed = map[string]*tenantUse{}, 0, 0
 	b.poolSlots, b.sessionSlots, b.leaseSlots, b.groupSlots = table.Numbers{}, table.Numbers{}, table.Numbers{}, table.Numbers{}
@@ -246,8 +265,10 @@ func (b *Book) reindex() error {
 		return true
 	})
 	err := b.indexKeys()
-	b.lentSeats = b.countLent()
 	b.indexDraws()
+	b.indexPins()
+	b.indexFences()
+	b.indexReclaimed()
 	b.reindexQueue()
 	b.reindexBookings()
 	toServe := b.toServe // rebuilding must not add marks
@@ -276,8 +297,9 @@ func (b *Book) indexKeys() error {
 		return fmt.Errorf("charge %d is shared by a principal that shares another one", twins[0])
 	}
 	for _, twin := range twins {
-		b.indexGroup(b.shareKeyAt(twin), seatGroup(twin))
+		b.addGroup(b.shareKeyAt(twin), seatGroup(twin))
 	}
+	b.countAllJobGroups()
 	return b.indexHandles()
 }
 

@@ -44,7 +44,7 @@ func (b *Book) checkIndexes() (err error) {
 }
 
 func (b *Book) checkRules() error {
-	for _, check := range []func() error{b.checkLeases, b.checkGroups, b.checkPools, b.checkHeldBack, b.checkSessions, b.checkPins, b.checkDraws, b.checkQueue, b.checkBookings, b.checkPolicies, b.checkTenants} {
+	for _, check := range []func() error{b.checkLeases, b.checkGroups, b.checkPools, b.checkHeldBack, b.checkSessions, b.checkPins, b.checkDraws, b.checkPinned, b.checkQueue, b.checkBookings, b.checkPolicies, b.checkTenants} {
 		if err := check(); err != nil {
 			return err
 		}
@@ -114,7 +114,7 @@ func (b *Book) checkGroups() (err error) {
 			if len(b.members(i)) == 1 {
 				break // there is nobody to agree with
 			}
-			k := shareKeyOf(g.Pool, p.Share.By, b.principalOf(l.Session))
+			k := b.shareKeyOfLease(g.Pool, m)
 			if n > 0 && k != key {
 				err = fmt.Errorf("charge %d is shared by different principals", i)
 				return false

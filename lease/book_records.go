@@ -22,8 +22,13 @@ type Header struct {
 	AnchorTime       Time
 	// HeldSince is when a wall clock first ran ahead of what is believable; 0: it does not.
 	HeldSince Time
-	// FenceUntil forbids checkouts before it.
+	// FenceUntil forbids checkouts of all features before it. FenceRecords extend it for single features.
 	FenceUntil Time
+	// UnknownSince is when the ledger was last restored without knowing what happened after the backup.
+	// Licenses installed later are fenced from then on. 0 means never.
+	UnknownSince Time
+	// ServedTo is how far the interrupted service of a waitlist has got; see resumeMark.
+	ServedTo Turn
 	// Floor is below every token still to be given; High is the highest one given.
 	Floor, High Token
 	// Grants counts grants ever made; it makes lease ids unique.
@@ -148,7 +153,9 @@ type tables struct {
 	draws     table.Rows[DrawRecord] // of what few pools cost
 	places    table.Rows[*PlaceRecord]
 	// toServe are the pools that are marked for service; snapshots call them stirred.
-	toServe      []uint32
+	toServe []uint32
+	// fences are sorted by tenant and feature; the slice is replaced on every change.
+	fences       []FenceRecord
 	bookings     table.Rows[*BookingRecord]
 	bookedLeases table.Rows[BookedLease] // by lease slot
 	// licences are sorted by tenant and id; the slice is replaced on every change.

@@ -55,6 +55,9 @@ func (t *tables) more(slot uint32) sessionMore {
 }
 
 func (b *Book) setMore(slot uint32, x sessionMore) {
+	if len(b.reclaimed) > 0 && x.told == len(x.lost) {
+		delete(b.reclaimed, slot)
+	}
 	if x.done != nil || len(x.lost) > 0 {
 		kept := x // only what is remembered goes to the heap
 		*b.mores.Edit(b.gen, slot) = &kept

@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,8 +18,10 @@ import (
 
 // Limits of bookings, each with its reason.
 const (
-	// MaxBookings is how many there are in all: some for every job of a large cluster.
+	// MaxBookings is the quota of one tenant, which is enough for every job of a large farm.
 	MaxBookings = 10_000
+	// maxClusterBookings bounds the memory that the bookings of all tenants use.
+	maxClusterBookings = 1_000_000
 	// MinBooking and MaxBooking bound how long seats are kept: below a second a change of
 	// leader alone would use it up; what is kept for longer than a week is a reservation.
 	MinBooking = time.Second
@@ -81,7 +85,15 @@ type BookedLine struct {
 	Payer uint32
 }
 
-// BookedLease says which seats of a lease are those of a booking.
+// digest mixes the state of a line of a booking into a number.
+func (l *BookedLine) digest(booking uint64) uint64 {
+	where := Ref{ID(booking), Token(l.Pool)<<32 | Token(l.Payer)}.mix()
+	return Ref{ID(where), Token(l.Item.Count)<<32 | Token(l.Used)}.mix()
+}
+
+// BookedLease says which seats of a lease come from a booking. If the line is of the tokens that pay for
+// the lease, Seats counts tokens. Leases that share seats all name the same line, and together they use
+// as much of it as the largest of them.
 type BookedLease struct {
 	Booking     uint32 // slot
 	Number      uint64 // zero: none; of another booking than stands there: it is over
@@ -112,10 +124,14 @@ type bookingState struct {
 	byID  map[featureKey]uint32 // tenant and id
 	due   table.Due[Time]
 	kept  map[uint32]int // by pool: seats booked and not leased
+	// ofTenant holds the slots of each tenant's bookings.
+	ofTenant slotsByTenant
+	// digest is the sum of the digests of all lines.
+	digest uint64
 }
 
 func newBookingState() bookingState {
-	return bookingState{byID: map[featureKey]uint32{}, kept: map[uint32]int{}}
+	return bookingState{byID: map[featureKey]uint32{}, kept: map[uint32]int{}, ofTenant: slotsByTenant{}}
 }
 
 func (t *tables) bookingAt(slot uint32) *BookingRecord {
@@ -144,11 +160,14 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 	if place := b.queue.ofBooking[c.key()]; place != 0 {
 		return b.bookOrWait(&HoldBooking{MakeBooking: c}, place)
 	}
-	if r := b.bookingsFull(); r != nil {
+	if r := b.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
 	// It finds its seats as a checkout by somebody new would.
 	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}, 0)
+	if !b.legacy() {
+		req.books = &c
+	}
 	lines, refusal := b.planBookingReclaiming(&req)
 	if refusal != nil {
 		return Reply{Refusal: refusal}
@@ -169,12 +188,20 @@ func (b *Book) liveBooking(k featureKey) uint32 {
 	return slot
 }
 
-// bookingsFull refuses one booking too many. Those that wait count, so that each can be served.
-func (b *Book) bookingsFull() *Refusal {
-	if len(b.booking.byID)+len(b.queue.ofBooking) < MaxBookings {
-		return nil
+// bookingsFull refuses a booking beyond the tenant's quota. Waiting bookings count, so that each of them
+// can be served.
+func (b *Book) bookingsFull(tenant string) *Refusal {
+	all, limit := len(b.booking.byID)+len(b.queue.ofBooking), maxClusterBookings
+	if b.legacy() {
+		limit = MaxBookings
 	}
-	return refuse(Overloaded, "the cluster holds %d bookings, the most it takes; cancel some", MaxBookings)
+	switch {
+	case all >= limit:
+		return refuse(Overloaded, "the cluster has reached its limit of %d bookings; cancel some", limit)
+	case len(b.booking.ofTenant[tenant])+len(b.queue.bookingsOfTenant[tenant]) >= MaxBookings:
+		return refuse(Overloaded, "tenant %s has reached its quota of %d bookings; cancel some", tenant, MaxBookings)
+	}
+	return nil
 }
 
 func otherBooking(id string) *Refusal {
@@ -237,29 +264,6 @@ func (b *Book) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	return n
 }
 
-// countBookedItem adds the seats that an item of a booking keeps (sign 1) or subtracts them (-1).
-func (b *Book) countBookedItem(l *BookedLine, sign int) {
-	b.addBooked(l.Pool, sign*b.seatsKeptBy(l, l.Pool))
-	if l.Payer != 0 {
-		b.addBooked(l.Payer, sign*b.seatsKeptBy(l, l.Payer))
-	}
-}
-
-// bookedPayer is the pool that keeps the tokens for what a checkout takes of a booking, and
-// how many; 0: the checkout takes nothing of one, or that costs no tokens.
-func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
-	if x.Seats == 0 {
-		return 0, 0
-	}
-	l := &b.bookingAt(x.Booking).Lines[x.Line]
-	if l.Payer == 0 || !b.state[l.Payer].valid { // what was kept is gone with its licence
-		return 0, 0
-	}
-	after := *l
-	after.Used += int(x.Seats)
-	return l.Payer, b.seatsKeptBy(l, l.Payer) - b.seatsKeptBy(&after, l.Payer)
-}
-
 func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
 	x := b.bookingAt(slot)
 	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
@@ -278,14 +282,9 @@ func (b *Book) indexBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	b.booking.byID[featureKey{x.Tenant, x.ID}] = slot
 	b.booking.due.Push(slot, x.Until)
+	b.booking.ofTenant.add(x.Tenant, slot)
 	for k := range x.Lines {
-		b.countBookedItem(&x.Lines[k], 1)
-	}
-}
-
-func (b *Book) addBooked(pool uint32, n int) {
-	if b.booking.kept[pool] += n; b.booking.kept[pool] == 0 {
-		delete(b.booking.kept, pool)
+		b.postBookedLine(x, &x.Lines[k], 1)
 	}
 }
 
@@ -322,14 +321,15 @@ func (b *Book) endBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	delete(b.booking.byID, featureKey{x.Tenant, x.ID})
 	b.booking.due.Remove(slot)
+	b.booking.ofTenant.remove(x.Tenant, slot)
 	for k := range x.Lines {
 		l := &x.Lines[k]
-		b.countBookedItem(l, -1)
+		b.postBookedLine(x, l, -1)
 		b.markForService(l.Pool)
 		b.markForService(l.Payer)
 		b.markOtherVersions(l.Pool)
 		b.markOtherVersions(l.Payer)
-		if len(b.queue.ofBooking) > 0 { // for these its seats counted under caps
+		if !b.legacy() || len(b.queue.ofBooking) > 0 { // its seats counted toward caps
 			b.markAfterReturn(l.Pool)
 			b.markAfterReturn(l.Payer)
 		}
@@ -396,6 +396,16 @@ func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Boo
 		last = b.bookingAt(few[len(few)-1]).Number
 	}
 	return out, last
+}
+
+// BookingsDigest changes whenever a booking begins, ends, is used or moves to another pool.
+func (b *Book) BookingsDigest() uint64 { return b.booking.digest }
+
+// bookingsOf lists the slots of a tenant's bookings, the oldest first.
+func (b *Book) bookingsOf(tenant string) []uint32 {
+	return slices.SortedFunc(maps.Keys(b.booking.ofTenant[tenant]), func(x, y uint32) int {
+		return cmp.Compare(b.bookingAt(x).Number, b.bookingAt(y).Number)
+	})
 }
 
 // BookingCounts says how many bookings there are.

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// bookingsFenced refuses new bookings while checkouts wait after a restore.
-func (b *Book) bookingsFenced() *Refusal {
-	left := b.FenceUntil.Sub(b.Now())
+// bookingsFenced refuses a tenant's request while some of its features are fenced after a restore.
+func (b *Book) bookingsFenced(tenant string) *Refusal {
+	left := b.FenceLeft(tenant)
 	if left <= 0 {
 		return nil
 	}
@@ -29,44 +29,19 @@ func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal 
 	return lines, refusal
 }
 
-// planBooking finds the seats of each item in one pool. With a refusal, lines are those of the items
-// before the refused one.
+// planBooking plans a booking like a checkout that shares nothing. With a refusal, lines are those of
+// the items before the refused one.
 func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
-	if r := b.bookingsFenced(); r != nil {
-		return nil, r
+	if b.legacy() {
+		return b.planBookingV4(req)
 	}
-	for _, it := range req.Items {
-		pools, r := b.bookable(req.Tenant, it)
-		if r != nil {
-			return lines, r
+	plans, refusal := b.planCheckout(req, nil)
+	for _, p := range plans {
+		if p.refusal == nil {
+			lines = append(lines, BookedLine{Item: p.item, Pool: p.pool, Payer: p.draw.pool})
 		}
-		line, ok := BookedLine{Item: it}, false
-		var denied *Refusal
-		for _, i := range pools {
-			if line.Pool, line.Payer, ok = b.bookFrom(req, i, it.Count, lines); !ok {
-				continue
-			}
-			r := b.jobForbidden(req.who, append(slices.Clip(lines), line))
-			if r == nil && req.books != nil {
-				r = b.cappedWithBookings(req.who, &line)
-			}
-			if ok = r == nil; ok {
-				break
-			}
-			denied = preferTemporary(denied, r)
-		}
-		if !ok && denied != nil {
-			return lines, denied
-		}
-		if !ok {
-			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
-		}
-		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
-			return lines, refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
-		}
-		lines = append(lines, line)
 	}
-	return lines, nil
+	return lines, refusal
 }
 
 // bookable lists the pools in which an item could ever be booked, lowest version first. Components
@@ -88,115 +63,6 @@ func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 		return nil, refuse(TooManyRequested, "feature %s: %d seats asked, the licence counts %d outside of suites; only these can be booked", it.Feature, it.Count, largest)
 	}
 	return pools, nil
-}
-
-// bookFrom reports whether n seats of a pool can be booked in addition to the items planned before,
-// and which pool would pay for them.
-func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
-	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
-		return pool, 0, n <= b.available(pool, req) // named twice, which planBooking refuses
-	}
-	fits := func(i uint32, n int) bool {
-		for k := range before {
-			n += b.seatsKeptBy(&before[k], i)
-		}
-		return n <= b.available(i, req)
-	}
-	if !fits(pool, n) {
-		return 0, 0, false
-	}
-	p := b.pools.At(pool)
-	if p.Draw.Of == "" {
-		return pool, 0, true
-	}
-	for _, i := range b.payers(p) {
-		if fits(i, p.Draw.cost(n)) {
-			return pool, i, true
-		}
-	}
-	return 0, 0, false
-}
-
-// A booking whose job the policy will refuse would keep seats from everybody. So the policy is
-// applied to what is known of the job when the booking is made.
-
-// jobForbidden returns why the policy would refuse the last of these items to the booking's job. It
-// returns nil also where that depends on what is not yet known of the job.
-func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
-	last := len(lines) - 1
-	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
-		x := b.rulesOf(pool)
-		if x == nil {
-			continue
-		}
-		var others []newSeats
-		for k := range lines {
-			for _, i := range [...]uint32{lines[k].Pool, lines[k].Payer} {
-				if i != 0 && (k != last || i != pool) && b.pools.At(i).Feature == x.feature {
-					others = append(others, newSeats{i, b.seatsKeptBy(&lines[k], i)})
-				}
-			}
-		}
-		n := b.seatsKeptBy(&lines[last], pool)
-		r := b.forbids(pool, who, n, 0)
-		if r == nil {
-			r = b.forbidsWith(newSeats{pool, n}, who, others)
-		}
-		if r != nil && (r.Reason == Excluded || !x.mayExempt(who.Principal)) {
-			return r
-		}
-	}
-	return nil
-}
-
-// cappedWithBookings refuses an item for now if a cap would stop its job once the other booked jobs
-// under that cap have taken their seats. It looks at all bookings, but only where a cap applies.
-func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
-	for _, pool := range [...]uint32{line.Pool, line.Payer} {
-		x := b.rulesOf(pool)
-		if x == nil {
-			continue
-		}
-		for _, rule := range x.rules[RuleMax] {
-			r := &x.tenant.policy.Rules[rule]
-			unknown := r.Per == SubjectUser && who.User == "" || r.Per == SubjectHost && who.Host == ""
-			if unknown || !who.is.has(x.tenant.who[rule]) {
-				continue
-			}
-			booked, held := b.bookedUnderCap(b.pools.At(pool).feature(), rule, who.Principal), x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
-			if booked > 0 && held+booked+b.seatsKeptBy(line, pool) > r.Seats {
-				return refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held and %d booked; wait until one comes back",
-					x.feature, x.tenant.subjectText(int(rule), who.Principal), r.Seats, held, booked)
-			}
-		}
-	}
-	return nil
-}
-
-// bookedUnderCap counts the seats of a feature that are booked, not leased, and known to count
-// under a cap together with those of a principal.
-func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
-	for _, pool := range b.poolsByFeature[feature] {
-		x := b.rulesOf(pool)
-		if x == nil || b.booked(pool) == 0 || !slices.Contains(x.rules[RuleMax], rule) {
-			continue
-		}
-		counts := func(who Principal) bool {
-			return x.tenant.capShareOf(rule, &who) == x.tenant.capShareOf(rule, &with) && b.match(feature.tenant, who).is.has(x.tenant.who[rule])
-		}
-		b.bookings.All(func(_ uint32, r **BookingRecord) bool {
-			if *r == nil {
-				return true
-			}
-			for k := range (*r).Lines {
-				if n := b.seatsKeptBy(&(*r).Lines[k], pool); n > 0 && counts((*r).Only) {
-					seats += n
-				}
-			}
-			return true
-		})
-	}
-	return seats
 }
 
 // mayExempt reports whether a reservation or allow list could turn out to match a job whose
@@ -225,61 +91,4 @@ func (s Subject) mayMatch(known Principal) bool {
 		return known.Host == "" || strings.ContainsAny(s.Name, ".:*?/")
 	}
 	return true
-}
-
-// rebook moves what bookings keep in pools that no valid licence has any more to pools that
-// serve the same items, if they have seats beyond what is kept for others. It is called when
-// licences change, and when a date makes a line begin or end: the new file, or next year's,
-// may bring the seats in another pool. What the job has leased stays where it is.
-func (b *Book) rebook() {
-	var slots []uint32
-	b.bookings.All(func(slot uint32, r **BookingRecord) bool {
-		if *r != nil && slices.ContainsFunc((*r).Lines, b.lostItsPool) {
-			slots = append(slots, slot)
-		}
-		return true
-	})
-	for _, slot := range slots {
-		own := *b.bookingAt(slot)
-		own.Lines = slices.Clone(own.Lines) // replaced, never written into
-		for k := range own.Lines {
-			if b.lostItsPool(own.Lines[k]) {
-				b.rebookItem(&own, k)
-			}
-		}
-		*b.bookings.Edit(b.gen, slot) = &own
-	}
-}
-
-// lostItsPool reports whether an unused item of a booking has lost the licence of its pool or of its
-// payer.
-func (b *Book) lostItsPool(l BookedLine) bool {
-	return l.Used == 0 && (!b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid)
-}
-
-// rebookItem finds another pool for an item of a booking; without one it stays as it is.
-func (b *Book) rebookItem(r *BookingRecord, k int) {
-	l := &r.Lines[k]
-	fit, _ := b.bookable(r.Tenant, l.Item)
-	b.countBookedItem(l, -1)
-	fits := func(pool uint32, n int) bool { return n <= b.freeSeats(pool)-b.booked(pool)-b.keptByReservations(pool) }
-	for _, i := range fit {
-		p := b.pools.At(i)
-		taken := slices.ContainsFunc(r.Lines, func(o BookedLine) bool { return o != *l && o.Pool == i })
-		if taken || !fits(i, l.Item.Count) {
-			continue
-		}
-		payer := uint32(0)
-		if p.Draw.Of != "" {
-			payers := b.payers(p)
-			at := slices.IndexFunc(payers, func(t uint32) bool { return fits(t, p.Draw.cost(l.Item.Count)) })
-			if at < 0 {
-				continue
-			}
-			payer = payers[at]
-		}
-		l.Pool, l.Payer = i, payer
-		break
-	}
-	b.countBookedItem(l, 1)
 }

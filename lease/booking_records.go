@@ -69,14 +69,16 @@ func (b *Book) checkBookings() (err error) {
 		if x.Number == 0 {
 			return true
 		}
-		if l := b.leases.At(i); l == nil || l.free() || x.Seats < 1 || x.Seats > l.Count {
+		if l := b.leases.At(i); l == nil || l.free() || x.Seats < 1 || int(x.Seats) > max(int(l.Count), b.costOf(i)) {
 			err = fmt.Errorf("slot %d has booked seats and no lease", i)
 			return false
 		}
 		if used[x.Number] == nil {
 			used[x.Number] = map[uint32]int{}
 		}
-		used[x.Number][x.Line] += int(x.Seats)
+		if charge := b.leases.At(i).Group; b.members(charge)[0] == i {
+			used[x.Number][x.Line] += int(b.bookedOfCharge(charge).Seats)
+		}
 		return true
 	})
 	kept, n := map[uint32]int{}, 0

@@ -46,10 +46,13 @@ func TestABookingKeepsTheTokensThatItsSeatsCost(t *testing.T) {
 	w.must(checkout(5, "post", 1))
 }
 
-func TestBookedTokensPayForNothingElse(t *testing.T) {
+func TestBookedTokensPayOnlyForTheirJob(t *testing.T) {
 	w := newWorld(t, feature("units", 10), priced("sim", 5, 4))
 	w.must(booking("job", lease.Item{Feature: "units", Count: 8}))
-	w.refused(lease.NoSeats, withBooking(checkout(1, "sim", 1), "job"))
+	w.refused(lease.NoSeats, checkout(1, "sim", 1))
+	w.must(withBooking(checkout(1, "sim", 2), "job"))
+	w.equal("used of the booking", w.ListBookings("", 1)[0].Lines[0].Used, 8)
+	w.must(lease.CheckIn{Session: session(1)})
 	w.must(withBooking(checkout(1, "units", 8), "job"))
 	w.refused(lease.NoSeats, booking("more", lease.Item{Feature: "sim", Count: 1}))
 	w.must(lease.CheckIn{Session: session(1)})

@@ -22,7 +22,7 @@ const MaxBookingWait = 4 * time.Minute
 type HoldBooking struct {
 	MakeBooking
 	// Wait asks for a place in the queue where there are no seats, kept so long from now, at most
-	// MaxBookingWait. Without Wait the booking's place is given up.
+	// MaxBookingWait. With Items and without Wait, the booking's place is given up.
 	Wait time.Duration
 }
 
@@ -35,8 +35,11 @@ func (b *Book) holdBooking(c HoldBooking) Reply {
 			c.Items, c.Only = b.bookingAt(slot).items(), b.bookingAt(slot).Only
 		case place != 0:
 			c.MakeBooking = b.bookingAskedBy(place, c.For)
+			if c.Wait == 0 && !b.legacy() {
+				c.Wait = MaxBookingWait
+			}
 		default: // a restore empties the queue, which cancels nothing
-			return Reply{Refusal: cmp.Or(b.bookingsFenced(), unknownBooking(c.ID))}
+			return Reply{Refusal: cmp.Or(b.bookingsFenced(c.Tenant), unknownBooking(c.ID))}
 		}
 	}
 	if r := checkHold(&c); r != nil {
@@ -48,13 +51,17 @@ func (b *Book) holdBooking(c HoldBooking) Reply {
 	if !b.sameBooking(slot, &c.MakeBooking) {
 		return Reply{Refusal: otherBooking(c.ID)}
 	}
-	record := *b.bookingAt(slot)
-	record.Until = b.Now().Add(c.For)
-	*b.bookings.Edit(b.gen, slot) = &record
-	b.booking.due.Remove(slot)
-	b.booking.due.Push(slot, record.Until)
+	b.setBookingEnd(slot, b.Now().Add(c.For))
 	shown := b.showBooking(slot)
 	return Reply{Booking: &shown, Replayed: true}
+}
+
+func (b *Book) setBookingEnd(slot uint32, until Time) {
+	record := *b.bookingAt(slot)
+	record.Until = until
+	*b.bookings.Edit(b.gen, slot) = &record
+	b.booking.due.Remove(slot)
+	b.booking.due.Push(slot, until)
 }
 
 func checkHold(c *HoldBooking) *Refusal {
@@ -78,7 +85,7 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 		if asked := b.bookingAskedBy(place, c.For); asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
 			return Reply{Refusal: otherBooking(c.ID)}
 		}
-	} else if r := b.bookingsFull(); r != nil {
+	} else if r := b.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
 	req := b.bookingRequest(&c.MakeBooking, place)
@@ -89,16 +96,16 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 		b.endBookingPlace(place, "")
 		return Reply{Booking: &shown}
 	}
-	short, refusal := b.decidingBookingRefusal(&req, len(lines), refusal)
+	why := b.whyBookingWaits(&req, len(lines), refusal)
 	switch {
-	case refusal.Reason == Overloaded: // not decided yet
-	case c.Wait > 0 && reclaimHelps(refusal):
-		return b.takePlace(&req, short, refusal)
+	case why.Reason == Overloaded: // not decided yet
+	case c.Wait > 0 && reclaimHelps(why.Refusal):
+		return b.takePlace(&req, why)
 	default:
-		b.endBookingPlace(place, refusal.Reason)
-		b.recordDenial(&req, c.Items[short], refusal)
+		b.endBookingPlace(place, why.Reason)
+		b.recordDenial(&req, c.Items[why.item], why.Refusal)
 	}
-	return Reply{Refusal: refusal}
+	return Reply{Refusal: why.Refusal}
 }
 
 // bookingAskedBy is the booking for which a place waits, to last for span.
@@ -131,33 +138,17 @@ func (b *Book) unusedSessionID(k featureKey) SessionID {
 	return SessionID(sum[:])
 }
 
-// decidingBookingRefusal is decidingRefusal for a booking whose item short lacks seats: it returns
-// what free seats would not lift, with its item if it is final.
-func (b *Book) decidingBookingRefusal(req *request, short int, decides *Refusal) (int, *Refusal) {
-	if !queueHelps(decides) {
-		return short, decides
+// whyBookingWaits is whyWaits for a booking whose item short was refused.
+func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) hindrance {
+	if b.legacy() {
+		short, refusal = b.decidingBookingRefusalV4(req, short, refusal)
 	}
-	for n, it := range req.Items {
-		if r := b.refuseDespiteSeats(req, it); r != nil && r.Final {
-			return n, r
-		} else if r != nil && !queueHelps(r) {
-			decides = r
-		}
+	if b.legacy() || refusal.Reason == Overloaded {
+		return hindrance{denial{Refusal: refusal}, short}
 	}
-	return short, decides
-}
-
-// refuseDespiteSeats returns why an item could not be booked even if its seats were free.
-func (b *Book) refuseDespiteSeats(req *request, it Item) *Refusal {
-	pools, refusal := b.bookable(req.Tenant, it)
-	for _, pool := range pools {
-		r := b.jobForbidden(req.who, []BookedLine{{Item: it, Pool: pool}})
-		if r == nil {
-			return nil
-		}
-		refusal = preferTemporary(refusal, r)
-	}
-	return refusal
+	plans, refusal := b.planCheckout(req, nil)
+	_, why := b.whyWaits(req, plans, refusal)
+	return why
 }
 
 // serveBooking is servePlace for the place of a booking. The scheduler may be gone, so the booking
@@ -167,8 +158,7 @@ func (b *Book) serveBooking(place uint32) bool {
 	req := b.bookingRequest(&c, place)
 	lines, refusal := b.planBooking(&req)
 	if refusal != nil {
-		short, decides := b.decidingBookingRefusal(&req, len(lines), refusal)
-		return b.refusePlace(place, &req, short, decides)
+		return b.refusePlace(place, &req, b.whyBookingWaits(&req, len(lines), refusal))
 	}
 	b.addBooking(&c, lines)
 	b.endBookingPlace(place, "")

@@ -16,8 +16,8 @@ const (
 	DefaultBorrow = 168 * time.Hour
 	// MinBorrow is the shortest: below it the way to the cluster takes most of the term.
 	MinBorrow = time.Second
-	// MaxOverdrawn bounds the seats that were taken from borrowers at once and are not
-	// over yet: each is an alarm.
+	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their term
+	// ends. Each raises an alarm.
 	MaxOverdrawn = 1000
 )
 
@@ -145,38 +145,6 @@ func (b *Book) licenceOf(pool uint32) (id string) {
 	return id
 }
 
-// borrowRefusal says why a request may not borrow n more seats of the pool; nil if it may,
-// or does not want to borrow.
-func (b *Book) borrowRefusal(pool uint32, req *request, n int) *Refusal {
-	p, st := b.pools.At(pool), &b.state[pool]
-	hours, home, refusal := b.borrowAllowed(pool, req.who)
-	most := time.Duration(p.Terms.BorrowHours) * time.Hour
-	if hours > 0 {
-		most = min(most, time.Duration(hours)*time.Hour)
-	}
-	switch {
-	case req.who.Host == "" && req.InstanceID == "":
-		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
-	case most == 0:
-		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
-	case !st.valid: // of what was borrowed or is held from before
-		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
-	case refusal != nil:
-		return refusal
-	case req.borrow > most:
-		return refuse(BorrowTooLong, "feature %s: may be borrowed for at most %d hours", p.Feature, most/time.Hour)
-	case st.expiry != 0 && b.Calendar()+Calendar(req.borrow.Milliseconds()) > st.expiry:
-		return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", p.Feature, st.expiry.Time().Format(time.DateTime))
-	case n > 0 && !p.Terms.Uncounted:
-		seats, lent := b.lendable(pool, req.who, home)
-		if lent+n <= seats && b.lentSeats[pool]+n <= st.total {
-			return nil
-		}
-		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, %d may be at a time)", p.Feature, lent, max(0, seats))
-	}
-	return nil
-}
-
 // milderBorrowRefusal returns the refusal that is easier to overcome: by waiting, else by asking for
 // less time.
 func milderBorrowRefusal(r, s *Refusal) *Refusal {
@@ -185,16 +153,6 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 		return s
 	}
 	return r
-}
-
-// lentOf is how many seats of a charge are borrowed. A shared seat counts once.
-func (b *Book) lentOf(charge uint32) (n int) {
-	for _, slot := range b.members(charge) {
-		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
-			n = max(n, int(b.leases.At(slot).Count))
-		}
-	}
-	return n
 }
 
 // borrowedLease finds a borrowed lease by what its holder's token says.
@@ -232,8 +190,10 @@ func (b *Book) renewBorrow(c RenewBorrow) Reply {
 	default:
 		own := b.owner(session)
 		req := b.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
-		if refusal = b.forbids(pool, req.who, 0, int(l.Count)); refusal == nil {
-			refusal = b.borrowRefusal(pool, &req, 0)
+		if !b.legacy() {
+			refusal = b.admitHeld(&req, slot)
+		} else if refusal = b.forbidsV4(pool, req.who, 0, int(l.Count)); refusal == nil {
+			refusal = b.borrowRefusalV4(pool, &req, 0)
 		}
 	}
 	if refusal != nil {
@@ -248,7 +208,7 @@ func (b *Book) returnEarly(c ReturnEarly) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	return Reply{Released: []Released{b.release(slot, ReleasedNormal)}}
+	return Reply{Released: []Released{b.end(slot, returned, ReleasedNormal, b.matchHolder(slot))}}
 }
 
 func (b *Book) revokeBorrow(c RevokeBorrow) Reply {
@@ -278,18 +238,29 @@ func (b *Book) quarantine(slot uint32) {
 	b.pin(slot, p)
 }
 
-// overdraw frees the seats of a borrowed lease while its holder may still use them.
+// overdraw reclaims a borrowed lease while its holder may still use it offline.
 func (b *Book) overdraw(slot uint32, by string) Reply {
+	x, p := b.showLease(slot), *b.pinAt(slot)
+	if b.pools.At(b.poolAt(slot)).NoBorrowReclaim {
+		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its term ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
+	}
 	left := slices.DeleteFunc(slices.Clone(b.overdrawn), func(o Overdrawn) bool { return o.End <= b.Now() })
-	if len(left) >= MaxOverdrawn {
+	counted := 0
+	for i := range left {
+		if left[i].Tenant == x.Tenant || b.legacy() {
+			counted++
+		}
+	}
+	if counted >= MaxOverdrawn {
 		return Reply{Refusal: refuse(Overloaded, "%d borrowed leases were taken back at once and are not over, the most that is possible", MaxOverdrawn)}
 	}
-	x, p := b.showLease(slot), b.pinAt(slot)
 	b.overdrawn = append(left, Overdrawn{
 		Ref: x.Ref, Tenant: x.Tenant, Feature: x.Feature, Version: x.Version, Count: x.Count,
 		End: p.End, Until: p.Until, Principal: x.Principal, By: by,
 	})
-	return Reply{Released: []Released{b.release(slot, ReleasedByAdmin)}}
+	var r Reply
+	b.reclaim(slot, reclaimedOffline, &r)
+	return r
 }
 
 // Overdrawn lists the seats of a tenant ("" = all) that were taken from borrowers at once
@@ -301,20 +272,4 @@ func (b *Book) Overdrawn(tenant string) (out []Overdrawn) {
 		}
 	}
 	return out
-}
-
-// countLent derives how many seats of each pool are borrowed.
-func (b *Book) countLent() map[uint32]int {
-	count, seen := map[uint32]int{}, map[uint32]bool{}
-	b.pins.All(func(i uint32, p **Pin) bool {
-		if *p == nil || (*p).Kind != PinBorrowed {
-			return true
-		}
-		if charge := b.leases.At(i).Group; !seen[charge] {
-			seen[charge] = true
-			count[b.groups.At(charge).Pool] += b.lentOf(charge)
-		}
-		return true
-	})
-	return count
 }

@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -16,8 +17,10 @@ type request struct {
 	slot uint32      // of its session; 0: there is none yet
 	row  *sessionRow // of its session; nil: there is none yet
 	who  matched
-	// books is the booking that it is made for, if that may wait; nil for a checkout.
+	// books is the booking that it is made for; nil for a checkout.
 	books *MakeBooking
+	// moves marks a booking that moves to another pool. It is not held up by the queue or a fence.
+	moves bool
 }
 
 // newRequest prepares a checkout for planning. A session keeps the principal that it was opened with.
@@ -38,10 +41,16 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
+	if replay && !b.legacy() && !b.sameItems(slot, c.Items) {
+		return Reply{Refusal: refuse(StaleRequest, "request %d was for other features; give each new request a higher number", c.Session.Seq)}
+	}
 	if replay {
 		return b.replayCheckout(slot)
 	}
 	req := b.newRequest(&c, slot)
+	if r := b.refuseCancelled(&req); r != nil {
+		return Reply{Refusal: r}
+	}
 	var buffer [1]plan
 	plans, refusal := b.planCheckout(&req, buffer[:])
 	reclaimedAll := true
@@ -52,7 +61,7 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 		})
 	}
 	switch {
-	case refusal != nil && c.Wait > 0 && queueHelps(refusal):
+	case refusal != nil && c.Wait > 0 && (queueHelps(refusal) || b.mayWaitForCap(&req, plans)):
 		return b.enqueue(&req, plans, refusal)
 	case !reclaimedAll:
 		return Reply{Refusal: stillDue()}
@@ -172,6 +181,34 @@ func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal
 	return slot, replay, refusal
 }
 
+// sameItems reports whether a repeated checkout asks for what the session's last request was granted.
+// Leases that have ended since then are compared as far as they are remembered.
+func (b *Book) sameItems(session uint32, items []Item) bool {
+	last := b.lastAnswer(session)
+	if last.Refusal != nil {
+		return true
+	}
+	if len(items) != len(last.Granted)+len(last.Refused) {
+		return false
+	}
+	for _, ref := range last.Granted {
+		matches := func(Item) bool { return true }
+		lost := b.more(session).lost
+		if slot := b.findLease(ref.ID); slot != 0 {
+			p := b.pools.At(b.poolAt(slot))
+			matches = func(it Item) bool {
+				return it.Feature == p.Feature && it.Count == int(b.leases.At(slot).Count) && CompareVersions(p.Version, it.Version) >= 0
+			}
+		} else if at := slices.IndexFunc(lost, func(x Lost) bool { return x.ID == ref.ID }); at >= 0 {
+			matches = func(it Item) bool { return it.Feature == lost[at].Feature }
+		}
+		if !slices.ContainsFunc(items, matches) {
+			return false
+		}
+	}
+	return true
+}
+
 // replayCheckout answers the last numbered checkout a second time: the same leases, with the time
 // that remains now. One that has ended since is reported as lost.
 func (b *Book) replayCheckout(slot uint32) Reply {
@@ -189,7 +226,7 @@ func (b *Book) replayCheckout(slot uint32) Reply {
 		lost := Lost{Ref: ref}
 		for _, x := range b.more(slot).lost {
 			if x.ID == ref.ID {
-				lost = x
+				lost = x.told()
 			}
 		}
 		r.Lost = append(r.Lost, lost)

@@ -6,7 +6,9 @@ import "slices"
 func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 {
 	if p.lingers != 0 && p.group == 0 { // its seats are charged anew
 		b.release(p.lingers, ReleasedLingerOver)
-		p.seats = p.item.Count
+	}
+	for _, slot := range b.leasesOn(p.draw.takesOver) {
+		b.release(slot, ReleasedLingerOver)
 	}
 	slot, s := b.leaseSlots.Take(), b.sessions.Edit(b.gen, session)
 	b.Grants++
@@ -17,14 +19,15 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	charge := p.group
 	if charge == 0 {
 		charge = b.groupSlots.Take()
-		shared := p.booked.Seats == 0 && !p.alone && b.shares(b.pools.At(p.pool).Share.By, who.Principal)
+		shared := (p.booked.Seats == 0 || !b.legacy()) && !p.alone && b.shares(b.pools.At(p.pool).Share.By, who.Principal)
 		*b.groups.Edit(b.gen, charge) = groupRow{Pool: p.pool, Shared: shared}
 	} else {
-		b.countHeld(charge, -1, who)
+		b.postCharge(charge, -1, who)
 	}
+	p.seats = max(0, p.item.Count-len(b.seats(charge)))
 	b.chargeSeats(charge, p.seats)
 	if p.booked.Seats != 0 {
-		b.useBooked(slot, p.booked)
+		b.useBooked(slot, charge, p.booked)
 	}
 	b.addMember(charge, slot)
 	l := b.leases.Edit(b.gen, slot)
@@ -42,7 +45,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	}
 	l.Token = b.issueToken(index, charge, l.Count)
 	if who.is != nil {
-		b.countHeld(charge, 1, who)
+		b.postCharge(charge, 1, who)
 		b.setProfile(slot, p.pool, who)
 	}
 	if s.Leases == 0 {
@@ -166,11 +169,20 @@ func (b *Book) showLease(slot uint32) Lease {
 		x.State = Expiring
 		x.Grace = max(0, end.Add(grace).Sub(b.Now()))
 	}
-	// Seats are given out lowest first, so their numbers show which are above the licensed count.
-	x.Overdraft = st.total > 0 && slices.Max(b.seats(l.Group)) > uint32(st.total)
+	x.Overdraft = st.overdrawn(b.seats(l.Group))
+	if draw := b.drawOf[l.Group]; draw != 0 && !b.legacy() {
+		d := b.draws.At(draw)
+		x.Overdraft = x.Overdraft || b.state[d.Pool].overdrawn(d.Seats)
+	}
 	if pin := b.pinAt(slot); pin != nil {
 		x.State, x.Deadline, x.Until = b.stateOf(slot), pin.End, pin.Until
 		x.Remaining, x.Grace = max(0, pin.End.Sub(b.Now())), 0
 	}
 	return x
+}
+
+// overdrawn reports whether one of these seats is above the licensed count. The lowest free seat is
+// always granted first, so the numbers show it.
+func (st *poolState) overdrawn(seats []uint32) bool {
+	return st.total > 0 && slices.Max(seats) > uint32(st.total)
 }

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"slices"
-	"time"
 )
 
 // plan is what one item of a checkout comes to before anything is changed.
@@ -17,45 +16,38 @@ type plan struct {
 	replaces uint32 // a lease of the session that makes way for it on the seats that it joins
 	draw     drawPlan
 	booked   BookedLease
-	refusal  *Refusal
+	// taken is how many seats or tokens it takes from the line of its booking.
+	taken int
+	// uses is what admit accepted: the usage of pool, and that of the pool that pays.
+	uses    [2]usage
+	refusal *Refusal
+	cap     uint16 // as in denial
 }
 
-// planCheckout decides for each item where its seats would come from. The first refusal ends it.
-// The plans are written into buffer if they fit.
+// planCheckout decides where the seats of each item would come from, for a checkout or a booking. It
+// stops at the first refusal. The plans are written into buffer if they fit.
 func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
-	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
-		r := refuse(Overloaded, "the cluster was restored from a backup, or recovered without its majority; checkouts resume in %v", left.Round(time.Second))
-		r.RetryAfter = left
-		return nil, r
+	if b.legacy() {
+		return b.planCheckoutV4(req, buffer)
 	}
-	if req.Booking != "" {
-		if _, r := b.bookingOf(req); r != nil {
+	// A fence comes before other refusals, because what the request names may only be missing from the backup.
+	for _, it := range req.Items {
+		if r := b.refuseFenced(featureKey{req.Tenant, it.Feature}); r != nil {
 			return nil, r
 		}
+	}
+	if _, r := b.bookingOf(req); r != nil {
+		return nil, r
 	}
 	plans := slices.Grow(buffer[:0], len(req.Items))
 	fresh := 0
 	for _, it := range req.Items {
 		p := b.planItem(req, it, plans)
-		for i := range plans {
-			if p.refusal == nil && plans[i].refusal == nil && plans[i].pool == p.pool {
-				p.refusal = refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
-			}
-		}
-		if len(plans) > 0 {
-			b.forbidTogether(req.who, plans, &p)
-		}
-		if p.refusal != nil { // nothing is taken for it, so it covers and delays nobody
-			p.seats, p.draw, p.booked = 0, drawPlan{}, BookedLease{}
-		}
 		plans = append(plans, p)
-		if p.refusal != nil {
-			if req.Partial {
-				continue
-			}
+		if p.refusal != nil && !req.Partial {
 			return plans, p.refusal
 		}
-		if p.held == 0 {
+		if p.refusal == nil && p.held == 0 && req.books == nil {
 			fresh++
 		}
 	}
@@ -73,42 +65,33 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	return plans, nil
 }
 
-// planItem chooses a pool for an item: the one that the session holds already, else the first that
-// fits and has seats in addition to those that earlier items of the request take.
+// planItem plans one item after some earlier ones. A refused plan uses nothing.
 func (b *Book) planItem(req *request, it Item, earlier []plan) plan {
-	if req.row != nil {
-		if held := b.heldBy(req.row, it); held != 0 {
-			return b.planHeld(req, it, held)
-		}
+	if b.legacy() {
+		return b.planItemV4(req, it, earlier)
 	}
-	pools, refusal := b.fittingPools(req.Tenant, it)
-	if refusal != nil {
-		return plan{item: it, refusal: refusal}
+	var p plan
+	if held := b.heldBy(req.row, it); held != 0 {
+		p = b.planHeld(req, it, held)
+	} else {
+		p = b.choosePool(req, it, earlier)
 	}
-	if len(pools) > 1 {
-		pools = b.coveredFirst(pools, it, req, earlier)
+	if p.refusal == nil && plannedIn(earlier, p.pool) {
+		return plan{item: it, refusal: refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)}
 	}
-	if req.Booking != "" {
-		pools = b.bookedFirst(pools, req)
-	}
-	last := plan{item: it}
-	var met obstacles
-	for _, pool := range pools {
-		p, ok := b.planInPool(req, it, pool, earlier, &met)
-		if ok {
-			return p
-		}
-		if p.pool != 0 {
-			last = p
-		}
-	}
-	if last.refusal = met.borrowing; last.pool != 0 {
-		last.refusal = b.refuseItem(req, it, pools, &met)
-	}
-	return last
+	return p
 }
 
-// planHeld answers an item with the lease that the session has for it.
+func plannedIn(earlier []plan, pool uint32) bool {
+	for i := range earlier {
+		if earlier[i].refusal == nil && earlier[i].pool == pool {
+			return true
+		}
+	}
+	return false
+}
+
+// planHeld answers an item with the lease that the session already has.
 func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
@@ -116,83 +99,117 @@ func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	case int(l.Count) != it.Count:
 		p.refusal = refuse(Invalid, "the session holds %d of %s already (lease %d); check it in before asking for %d", l.Count, it.Feature, l.id(held), it.Count)
 	case req.borrow > 0:
-		p.refusal = b.borrowRefusal(p.pool, req, it.Count-b.lentOf(l.Group))
+		p.refusal = b.admitHeld(req, held)
 	}
 	return p
+}
+
+// admitHeld decides whether a live lease may be borrowed, or borrowed for longer.
+func (b *Book) admitHeld(req *request, slot uint32) *Refusal {
+	l, pool := b.leases.At(slot), b.poolAt(slot)
+	d := b.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Group), held: true}, nil)
+	if draw := b.drawOf[l.Group]; draw != 0 && d.Refusal == nil {
+		cost := b.pools.At(pool).Draw.cost(int(l.Count))
+		d = b.admit(req, usage{pool: b.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true}, nil)
+	}
+	return d.Refusal
+}
+
+// choosePool plans an item in the first pool that admits it.
+func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
+	pools, refusal := b.poolsThatServe(req.Tenant, it, req.books != nil)
+	if refusal != nil {
+		return plan{item: it, refusal: refusal}
+	}
+	if len(pools) > 1 && req.books == nil {
+		pools = b.coveredFirst(pools, it, req, earlier)
+	}
+	if req.Booking != "" {
+		pools = b.bookedFirst(pools, req)
+	}
+	var met obstacles
+	for _, pool := range pools {
+		p := plan{item: it, pool: pool}
+		with := earlier
+		if plannedIn(earlier, pool) { // planItem refuses it as a duplicate if it would fit here alone
+			with = nil
+		}
+		d := b.planInPool(&p, req, with)
+		if d.Refusal == nil {
+			return p
+		}
+		met.add(d)
+	}
+	refused := plan{item: it, refusal: met.borrowing}
+	if met.policy != nil || met.sharing != nil || met.full {
+		refused.refusal = b.refuseItem(req, it, pools, &met)
+	}
+	if refused.refusal == met.policy {
+		refused.cap = met.cap
+	}
+	return refused
+}
+
+// planInPool works out what an item would use of p.pool and of the pool that pays, and admits both.
+func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
+	line := b.bookedFor(p.pool, req, earlier)
+	if req.books == nil {
+		if r := b.planReuse(p, req, line.Seats > 0, earlier); r != nil {
+			return denial{Refusal: r}
+		}
+	}
+	d := b.admitPlan(p, req, line, earlier)
+	// If the tokens behind a shared seat cannot grow, another pool may pay for a new seat.
+	if x := b.pools.At(p.pool); d.Refusal != nil && p.group != 0 && p.lingers == 0 && p.draw.pool != 0 && !x.Draw.Suite && (p.replaces == 0 || x.Share.Total == 0) {
+		alone := plan{item: p.item, pool: p.pool}
+		if b.admitPlan(&alone, req, line, earlier).Refusal == nil {
+			*p = alone
+			return denial{}
+		}
+	}
+	return d
+}
+
+// admitPlan completes a plan whose reused seats are decided. line is what the request's booking offers.
+func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
+	own := usage{pool: p.pool, group: seatGroup(p.group), reused: min(p.item.Count, b.reusedSeats(p))}
+	own.seats = p.item.Count - own.reused
+	left, tokens := b.planBooked(p, line)
+	if !tokens {
+		own.booked = p.takeBooked(left, own)
+	}
+	if d := b.admit(req, own, earlier); d.Refusal != nil {
+		return d
+	}
+	p.uses[0] = own
+	if b.pools.At(p.pool).Draw.Of == "" {
+		return denial{}
+	}
+	return b.planPayment(p, req, left, earlier)
 }
 
 // obstacles are the reasons why the pools that were tried cannot serve an item.
 type obstacles struct {
 	policy, borrowing, sharing *Refusal
-	full                       bool // some pool simply lacks seats
-	most                       int  // the largest count that some pool could serve
+	full                       bool   // some pool simply lacks seats
+	most                       int    // the largest count that some pool could serve
+	cap                        uint16 // of the policy refusal
 }
 
-// planInPool plans an item in one pool. If that fails it adds the reason to met; the plan is empty
-// if the request may not borrow from the pool.
-func (b *Book) planInPool(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
-	who, record := req.who, b.pools.At(pool)
-	p = plan{item: it, pool: pool, seats: it.Count, lingers: b.lingeringFor(pool, who.Principal)}
-	booked := 0
-	if req.Booking != "" {
-		p.booked = b.ownBooked(pool, req)
-		booked = int(p.booked.Seats) + b.bookedBefore(earlier, pool)
-		p.booked.Seats = min(p.booked.Seats, uint32(it.Count))
-	}
-	if p.lingers != 0 && b.corrects(lingeringStaysBooked) {
-		b.planBookedLingering(&p, req)
-	}
-	var tooManySessions *Refusal
-	if p.booked.Seats == 0 && b.shares(record.Share.By, who.Principal) {
-		tooManySessions = b.planSharing(&p, req, earlier)
-	}
-	if req.borrow > 0 {
-		more := it.Count
-		if p.group != 0 {
-			more -= b.lentOf(p.group)
-		}
-		if r := b.borrowRefusal(pool, req, more); r != nil {
-			met.borrowing = milderBorrowRefusal(met.borrowing, r)
-			return plan{}, false
-		}
-	}
-	switch {
-	case tooManySessions != nil:
-		met.sharing = tooManySessions
-		return p, false
-	case p.group != 0:
-		p.seats = max(0, it.Count-len(b.seats(p.group)))
-	case p.lingers != 0:
-		p.seats = max(0, it.Count-b.lingerSeats(p.lingers))
-	}
-	if who.is != nil {
-		if r := b.forbids(pool, who, p.seats, it.Count-p.seats); r != nil {
-			met.policy = preferTemporary(met.policy, r)
-			return p, false
-		}
-	}
-	if available := b.availableWith(pool, req, booked) - drawnBefore(earlier, pool); p.seats > available {
-		r := b.refuseReserved(pool, who, p.seats, available)
-		met.policy, met.full = preferTemporary(met.policy, r), met.full || r == nil
-		if available > 0 {
-			met.most = max(met.most, available+it.Count-p.seats)
-		}
-		return p, false
-	}
-	if record.Draw.Of == "" {
-		return p, true
-	}
-	switch r := b.planDraw(&p, req, earlier); {
-	case r == nil:
-		return p, true
-	case r.Reason == SessionsExceeded:
-		met.sharing = r
-	case r.Reason == NoSeats:
+func (met *obstacles) add(d denial) {
+	met.most = max(met.most, d.most)
+	switch d.Reason {
+	case NoSeats:
 		met.full = true
+	case SessionsExceeded:
+		met.sharing = d.Refusal
+	case Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft:
+		met.borrowing = milderBorrowRefusal(met.borrowing, d.Refusal)
 	default:
-		met.policy = preferTemporary(met.policy, r)
+		if met.policy = preferTemporary(met.policy, d.Refusal); met.policy == d.Refusal {
+			met.cap = d.cap
+		}
 	}
-	return p, false
 }
 
 // refuseItem chooses the refusal of an item that none of its pools can serve.
@@ -204,6 +221,8 @@ func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles)
 		return met.sharing
 	case met.sharing != nil:
 		return refuse(SessionsExceeded, "feature %s: %s has the most sessions that may share a seat already; close one", it.Feature, req.who.User+"@"+req.who.Host)
+	case req.books != nil:
+		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
 	case met.most > 0:
 		return refuse(NoSeats, "feature %s: %d asked, %d can be had (%s); ask for fewer, or wait", it.Feature, it.Count, met.most, b.usageText(pools))
 	}
@@ -212,6 +231,9 @@ func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles)
 
 // heldBy finds the session's lease that answers the item; 0 if there is none.
 func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
+	if s == nil {
+		return 0
+	}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
 		p := b.pools.At(b.groups.At(l.Group).Pool)
 		if held == 0 && b.stillHeld(slot) && p.Feature == it.Feature && CompareVersions(p.Version, it.Version) >= 0 {
@@ -237,7 +259,7 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 			continue
 		}
 		expired, early = expired || st.expired, early || st.early
-		if st.total > 0 {
+		if st.total > 0 || st.paidOverdraft > 0 && !b.legacy() {
 			fit = append(fit, i)
 			largest = max(largest, b.largestCheckout(i))
 		}
@@ -278,6 +300,8 @@ func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal 
 func (b *Book) largestCheckout(i uint32) int {
 	st := &b.state[i]
 	switch {
+	case st.mostOverdrawn > 0 && !b.legacy():
+		return min(b.seatsOf(i), st.mostOverdrawn)
 	case st.most > 0:
 		return min(st.total+b.overdraft(i), st.most)
 	case b.pools.At(i).Uncounted:
@@ -289,34 +313,3 @@ func (b *Book) largestCheckout(i uint32) int {
 // MaxUncounted bounds one checkout of an uncounted feature. Its seats are numbered like
 // others, so that what is in use can be shown, and must not fill the ledger.
 const MaxUncounted = 10_000
-
-// plannedBefore is how many seats of a pool the items planned before take.
-func plannedBefore(earlier []plan, pool uint32) int {
-	n := drawnBefore(earlier, pool)
-	for i := range earlier {
-		if earlier[i].pool == pool && earlier[i].held == 0 {
-			n += earlier[i].seats
-		}
-	}
-	return n
-}
-
-// drawnBefore is how many they take as payment alone.
-func drawnBefore(earlier []plan, pool uint32) (n int) {
-	for i := range earlier {
-		if earlier[i].draw.pool == pool {
-			n += earlier[i].draw.extra
-		}
-	}
-	return n
-}
-
-// bookedBefore is how many of these a booking keeps for them.
-func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
-	for k := range earlier {
-		if kept, tokens := b.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
-			n += tokens
-		}
-	}
-	return n
-}

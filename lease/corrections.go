@@ -1,7 +1,5 @@
 package lease
 
-import "slices"
-
 // A rule that was wrong in a release is corrected by log version: nodes are upgraded one after
 // another, and until all of them know the new rule they have to give the same wrong answer. The
 // version rises by an entry of the log, so all go over at one place.
@@ -34,13 +32,19 @@ const (
 	unknownBookingIsNoDenial = 4
 	// requestedVersionIsKept: a lease has the version that was asked for. Before, only its pool's.
 	requestedVersionIsKept = 4
+	// oneAdmissionPath: every command uses admit, post and end. The rules that these replace are in the
+	// legacy files.
+	oneAdmissionPath = 5
 )
 
 // LatestLogVersion is the highest for which there are rules. A new ledger has it.
-const LatestLogVersion = 4
+const LatestLogVersion = 5
 
 // corrects says whether a corrected rule holds.
 func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }
+
+// legacy reports whether the rules of log versions 1 to 4 apply.
+func (b *Book) legacy() bool { return !b.corrects(oneAdmissionPath) }
 
 // SetLogVersion switches to the rules of another log version. It rebuilds what is derived, as
 // loading a snapshot does, and marks the queue for service under the new rules.
@@ -55,54 +59,12 @@ func (b *Book) SetLogVersion(v uint32) error {
 	if err := b.reindex(); err != nil {
 		return err
 	}
-	b.markAllForService()
-	return nil
-}
-
-// planSharingV1 is planSharing before nextSeat, when a share key had one charge.
-func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
-	share := b.pools.At(p.pool).Share
-	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
-	if p.group != 0 && len(b.members(p.group)) >= share.MaxSessions {
-		if p.lingers = b.lingererIn(p.group); p.lingers == 0 {
-			return onlyShared
-		}
+	if b.legacy() {
+		b.markAllForService()
+		return nil
 	}
-	return nil
-}
-
-// onlyShared is the refusal of the rules before nextSeat; refuseItem gives it its message.
-var onlyShared = refuse(SessionsExceeded, "as many sessions as may share it do")
-
-// drawFullV1 reports whether a draw has as many other sessions as may share it, by the rule before
-// nextSeat. Lingering leases do not count.
-func (b *Book) drawFullV1(slot, session uint32) bool {
-	d := b.draws.At(slot)
-	rule := b.pools.At(d.Pool).Share
-	if rule.By == 0 {
-		return false
-	}
-	var sessions []uint32
-	for _, g := range d.Charges {
-		for _, m := range b.members(g) {
-			switch at := b.leases.At(m).Session; {
-			case b.lingers(m):
-			case at == session:
-				return false
-			case !slices.Contains(sessions, at):
-				sessions = append(sessions, at)
-			}
-		}
-	}
-	return len(sessions) >= rule.MaxSessions
-}
-
-// checkNamesV3 refuses a colon in the name of a feature, as was the rule before rulesSelectLines.
-func (b *Book) checkNamesV3(p *Policy) *Refusal {
-	for i := range p.Rules {
-		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !b.corrects(rulesSelectLines) {
-			return refuse(Invalid, "feature %q is neither a name nor NAME:KEY=VALUE", p.Rules[i].Feature)
-		}
-	}
+	b.rebook() // older rules may have left bookings in pools without a license
+	b.rebuildWaitlists()
+	b.settleReservations()
 	return nil
 }

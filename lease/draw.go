@@ -89,64 +89,6 @@ func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
 	t.draws.All(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
 }
 
-// drawPlan is what an item takes from a second pool.
-type drawPlan struct {
-	pool  uint32 // 0: nothing
-	slot  uint32 // of the draw on a suite that it joins; 0: it begins one, or an item before it does
-	want  int    // how large the draw shall be
-	extra int    // seats to be charged anew
-}
-
-// notPaid is what planDraw returns when no payer has enough seats; refuseItem gives it its message.
-var notPaid = refuse(NoSeats, "what it costs is not free")
-
-// planDraw decides what pays for a plan; it says why nothing can.
-func (b *Book) planDraw(p *plan, req *request, earlier []plan) *Refusal {
-	x := b.pools.At(p.pool)
-	p.draw = drawPlan{}
-	if x.Draw.Of == "" {
-		return nil
-	}
-	after := p.seats
-	if p.group != 0 {
-		after += len(b.seats(p.group))
-	}
-	want := x.Draw.cost(after)
-	if p.group != 0 && !x.Draw.Suite {
-		d := b.draws.At(b.drawOf[p.group])
-		return b.drawFrom(p, d.Pool, want, len(d.Seats), req, earlier)
-	}
-	payers := b.payers(x)
-	if kept, _ := b.bookedPayer(p.booked); kept != 0 {
-		payers = []uint32{kept} // what the booking gets back is what it gave
-	}
-	if x.Draw.Suite {
-		for _, i := range payers {
-			x, refusal := b.findDrawFor(i, req.slot, req.who.Principal, earlier)
-			if refusal != nil {
-				return refusal
-			}
-			if have := b.covered(x.group.draw(), i, earlier); have > 0 {
-				refusal = b.drawFrom(p, i, want, have, req, earlier)
-				p.draw.slot, p.replaces = x.group.draw(), x.replaces
-				return refusal
-			}
-		}
-	}
-	var refusal *Refusal
-	for _, i := range payers {
-		r := b.drawFrom(p, i, want, 0, req, earlier)
-		if r == nil {
-			return nil
-		}
-		refusal = preferTemporary(refusal, r)
-	}
-	if refusal == nil {
-		return notPaid
-	}
-	return refusal
-}
-
 // covered is how many seats of a suite the holder has, or will have by what was planned
 // before.
 func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
@@ -179,49 +121,6 @@ func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []pla
 	return pools
 }
 
-// drawFrom plans to let a draw on pool i grow from have seats to want.
-func (b *Book) drawFrom(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
-	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
-	if p.draw.extra == 0 {
-		return nil
-	}
-	n := p.draw.extra + plannedBefore(earlier, i)
-	if r := b.forbids(i, req.who, n, 0); r != nil {
-		return r
-	}
-	// Tokens that are booked by themselves pay for nothing.
-	own := b.bookedBefore(earlier, i)
-	if kept, tokens := b.bookedPayer(p.booked); kept == i {
-		own += tokens
-	}
-	for k := range earlier {
-		if x := &earlier[k]; x.pool == i && x.refusal == nil {
-			own += int(x.booked.Seats)
-		}
-	}
-	room := b.availableWith(i, req, own)
-	if n <= room {
-		return nil
-	}
-	if r := b.refuseReserved(i, req.who, n, room); r != nil {
-		return r
-	}
-	return notPaid
-}
-
-// countDraw is countHeld for a draw.
-func (b *Book) countDraw(slot uint32, sign int, who matched) {
-	if slot == 0 {
-		return
-	}
-	d := b.draws.At(slot)
-	x := b.rulesOf(d.Pool)
-	if x == nil || len(x.rules[RuleMax])+len(x.rules[RuleReserve]) == 0 || len(d.Charges) == 0 {
-		return
-	}
-	b.countSeats(d.Pool, sign*len(d.Seats), b.holderOfCharge(x, d.Charges[0], who))
-}
-
 // payForCharge starts, joins or enlarges the draw that pays for a charge, which has its new member
 // already.
 func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) {
@@ -235,14 +134,14 @@ func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) 
 		slot = b.drawSlots.Take()
 		*b.draws.Edit(b.gen, slot) = DrawRecord{Pool: plan.pool}
 	}
-	b.countDraw(slot, -1, who)
+	b.postDraw(slot, -1, who)
 	d := b.draws.Edit(b.gen, slot)
 	if !slices.Contains(d.Charges, charge) {
 		d.Charges = append(slices.Clone(d.Charges), charge)
 		b.drawOf[charge] = slot
 	}
 	b.fitDraw(slot)
-	b.countDraw(slot, 1, who)
+	b.postDraw(slot, 1, who)
 	if fresh && suite {
 		b.indexDraw(slot)
 	}
@@ -270,7 +169,7 @@ func (b *Book) indexDraw(slot uint32) {
 }
 
 // shrinkDraw shrinks the draw behind a charge to what is still needed, and ends it with its last
-// charge. The caller has subtracted the draw with countDraw and removed the session's lease from the
+// charge. The caller has subtracted the draw with postDraw and removed the session's lease from the
 // charge, but has not freed the lease's seats.
 func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	slot := b.drawOf[charge]
@@ -290,7 +189,7 @@ func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 		}
 	}
 	b.fitDraw(slot)
-	b.countDraw(slot, 1, who)
+	b.postDraw(slot, 1, who)
 	if len(d.Charges) == 0 {
 		*d = DrawRecord{}
 		b.drawSlots.Put(slot)
@@ -392,4 +291,12 @@ func (b *Book) showDraw(slot uint32) *Drawn {
 	d := b.draws.At(slot)
 	payer := b.pools.At(d.Pool)
 	return &Drawn{ID: slot, Feature: payer.Feature, Version: payer.Version, Seats: len(d.Seats)}
+}
+
+// costOf is how many tokens or suite seats a lease costs, or 0.
+func (b *Book) costOf(slot uint32) int {
+	if d := &b.pools.At(b.poolAt(slot)).Draw; d.Of != "" {
+		return d.cost(int(b.leases.At(slot).Count))
+	}
+	return 0
 }

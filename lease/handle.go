@@ -74,9 +74,13 @@ func (b *Book) numberAll() {
 // assignHandle gives a new lease its handle.
 func (b *Book) assignHandle(slot uint32) {
 	if h := b.nextHandle(); h != 0 {
-		*b.handles.Edit(b.gen, slot) = h
-		b.leaseByHandle.Add(b.handleHash(slot), slot, b.handleHash)
+		b.setHandle(slot, h)
 	}
+}
+
+func (b *Book) setHandle(slot uint32, h Handle) {
+	*b.handles.Edit(b.gen, slot) = h
+	b.leaseByHandle.Add(b.handleHash(slot), slot, b.handleHash)
 }
 
 // freeHandle frees the handle of a lease that ends.
@@ -135,7 +139,7 @@ func (b *Book) hashOf(h Handle) uint64 { return maphash.Comparable(b.leaseByHand
 // PlaceNamed gives the place in the queue of a tenant ("" = any) with a handle.
 func (b *Book) PlaceNamed(tenant string, h Handle) (Place, bool) {
 	slot := b.queue.named[h]
-	if slot == 0 || tenant != "" && tenant != b.owner(b.placeAt(slot).Session).tenant() {
+	if slot == 0 || b.placeAt(slot).Cancelled || tenant != "" && tenant != b.owner(b.placeAt(slot).Session).tenant() {
 		return Place{}, false
 	}
 	return b.showPlace(slot), true

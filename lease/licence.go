@@ -63,7 +63,13 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 		list = slices.Insert(list, at, &x)
 	}
 	b.licences = list
-	x.eachLine(func(e *Entitlement, _ string) { b.ensurePool(x.poolKey(e)) })
+	var added []uint32
+	x.eachLine(func(e *Entitlement, _ string) {
+		if k := x.poolKey(e); b.ensurePool(k) {
+			added = append(added, b.findPool(k))
+		}
+	})
+	b.fenceNewPools(added)
 	b.recount()
 	b.rebook()
 	b.dropUnusedPools()

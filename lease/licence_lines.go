@@ -158,6 +158,8 @@ func (e *Entitlement) checkTerms() *Refusal {
 		return bad("%d borrow hours are not between 0 and %d", e.BorrowHours, MaxBorrowHours)
 	case e.Issued < 0 || e.Zone < -MaxZone || e.Zone > MaxZone:
 		return bad("it has an impossible date of issue or time zone")
+	case e.MaxLeaseTime != 0 && (e.MaxLeaseTime < e.Profile.Lifespan+e.Profile.Grace || e.MaxLeaseTime > MaxLifespan+MaxGrace):
+		return bad("the maximum lease time %v must be between the line's own lifespan plus grace (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxLifespan+MaxGrace)
 	case e.Suite:
 		return bad("only its package makes a suite's seats")
 	case len(e.Supersedes) > MaxSupersedes:

@@ -73,7 +73,7 @@ func (b *Book) Backings(ref Ref) []Backing {
 func (b *Book) backing(pool uint32, seats []uint32) Backing {
 	p, st, highest := b.pools.At(pool), &b.state[pool], int(slices.Max(seats))
 	return Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources,
-		Highest: highest, LeftOver: highest > st.total+st.overdraft, InUse: int(p.Charged)}
+		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
 }
 
 // Lines lists what the licence grants, one line for each pool: a package has one for each component,

@@ -128,6 +128,9 @@ func restate(f *lease.Frozen, load *lease.Loader, change func(*lease.DrawRecord)
 	f.Bookings(func(i uint32, x *lease.BookingRecord) bool { load.Booking(i, *x); return true })
 	f.BookedLeases(func(i uint32, x lease.BookedLease) bool { load.BookedLease(i, x); return true })
 	load.Stirred(f.Stirred())
+	for _, fence := range f.Fences() {
+		load.Fence(fence)
+	}
 	for _, k := range f.BorrowKeys() {
 		load.BorrowKey(*k)
 	}

@@ -20,6 +20,11 @@ type Terms struct {
 	// least idle time before an idle seat may be taken back, MinCheckout the least time a
 	// checkout is charged for. No policy may go below them.
 	LingerMin, IdleFloor, MinCheckout time.Duration
+	// MaxLeaseTime bounds the sum of a lease's TTL and grace period, whatever the policy sets. 0 means no
+	// bound.
+	MaxLeaseTime time.Duration
+	// NoBorrowReclaim forbids operators to free a borrowed seat before its term ends.
+	NoBorrowReclaim bool
 	// Variant keeps entitlements apart that the vendor wants apart though all else agrees
 	// (FlexNet's VENDOR_STRING, PLATFORMS and the like). Nothing else looks at it.
 	Variant string
@@ -85,7 +90,8 @@ func compareTerms(t, u *Terms) int {
 		compareBool(u.Uncounted, t.Uncounted), cmp.Compare(t.Draw.Of, u.Draw.Of), cmp.Compare(t.Draw.Version, u.Draw.Version),
 		compareBool(t.Draw.Suite, u.Draw.Suite), cmp.Compare(t.Draw.Cost, u.Draw.Cost), cmp.Compare(t.Draw.Per, u.Draw.Per),
 		cmp.Compare(t.BorrowHours, u.BorrowHours), cmp.Compare(t.LingerMin, u.LingerMin),
-		cmp.Compare(t.IdleFloor, u.IdleFloor), cmp.Compare(t.MinCheckout, u.MinCheckout), cmp.Compare(t.Variant, u.Variant))
+		cmp.Compare(t.IdleFloor, u.IdleFloor), cmp.Compare(t.MinCheckout, u.MinCheckout), cmp.Compare(t.Variant, u.Variant),
+		cmp.Compare(t.MaxLeaseTime, u.MaxLeaseTime), compareBool(t.NoBorrowReclaim, u.NoBorrowReclaim))
 }
 
 // compareBool puts false first.

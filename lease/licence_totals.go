@@ -23,7 +23,7 @@ func (b *Book) recount() {
 			b.nextDate = d
 		}
 	}
-	before := b.superseded()
+	before, superseding := b.superseded(), b.supersedingTerms()
 	for _, x := range b.licences {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
@@ -31,15 +31,20 @@ func (b *Book) recount() {
 			next(e.Expiry)
 			next(e.GraceEnd())
 			stands := standing(x, e, before, now) // a package's components stand and fall with it
+			end := endOfLine(x, e, superseding)
 			e.eachLine(func(line *Entitlement, pkg string) {
 				st := &b.state[b.findPool(x.poolKey(line))]
 				st.add(line, pkg, stands)
 				st.addSource(x, line, stands)
 				if stands == Valid || stands == InGrace {
 					st.lines = append(st.lines, e)
+					st.addTerm(line, end)
 				}
 			})
 		}
+	}
+	for i := range b.state {
+		b.state[i].sortTerms()
 	}
 	b.recountDraws()
 	b.countEnds(before)
@@ -103,6 +108,18 @@ func (b *Book) recountDraws() {
 		st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 		return true
 	})
+}
+
+// countPaidOverdraft derives how far the overdraft of its payers lets a pool with a draw exceed its total.
+func (b *Book) countPaidOverdraft(pool uint32, p *PoolRecord) {
+	st := &b.state[pool]
+	sum, most := 0, 0
+	for _, payer := range b.payers(p) {
+		seats := b.seatsOf(payer) * p.Draw.Per / p.Draw.Cost
+		sum, most = sum+seats, max(most, seats)
+	}
+	st.paidOverdraft = min(st.signed+b.policyOverdraft(pool), sum, MaxSeatNumber) - st.total
+	st.mostOverdrawn = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
 // countPackages records what each package consists of.

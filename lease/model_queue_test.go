@@ -160,7 +160,10 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.Place, pool string)
 	}
 	claimed := 0
 	for _, x := range s.after.places {
-		if old, waited := s.before.place(x.Ticket); waited && servedBefore(x, own) && !old.Aside && !x.Aside {
+		if old, waited := s.before.place(x.Ticket); waited && servedBefore(x, own) && !old.Aside && !x.Aside && s.inReach(x, pool) {
+			if s.mayNeedSeatsOf(x, g) {
+				break
+			}
 			claimed += s.after.wants(x, pool)
 		}
 	}
@@ -168,6 +171,26 @@ func (s *queueStep) overtakesNobody(g lease.Event, own lease.Place, pool string)
 		return fmt.Errorf("overtaken: session %d got %s; those ahead want %d of %s, %d are free; queue %+v", g.Session[0], g.Feature, claimed, pool, free, s.before.places)
 	}
 	return nil
+}
+
+// inReach reports whether enough seats of a pool can be free before the deadline of a place.
+func (s *queueStep) inReach(x lease.Place, pool string) bool {
+	left := s.after.pools[pool].most
+	for _, l := range slices.Concat(s.before.leases, s.after.leases) {
+		if (l.State == lease.Borrowed || l.State == lease.Lingering) && l.Deadline > s.after.now.Add(x.Remaining) {
+			left -= cost(l.Feature, l.Count, pool)
+		}
+	}
+	return s.after.wants(x, pool) <= left
+}
+
+// mayNeedSeatsOf reports whether a place waits for a pool in which the session of a grant had seats.
+func (s *queueStep) mayNeedSeatsOf(x lease.Place, g lease.Event) bool {
+	return slices.ContainsFunc(slices.Concat(s.before.leases, s.after.leases), func(l lease.Lease) bool {
+		return l.Session == g.Session && l.ID != g.Lease.ID && slices.ContainsFunc(queueFeatures, func(pool string) bool {
+			return cost(l.Feature, 1, pool) > 0 && s.after.wants(x, pool) > 0
+		})
+	})
 }
 
 // nobodyStarves wants no place to wait that could be served together with all ahead of it.
@@ -263,7 +286,8 @@ func (s *queueStep) refusedRightly() error {
 		}
 	case lease.MaxReached, lease.NotIncluded:
 		reclaimed := slices.ContainsFunc(s.events, func(e lease.Event) bool { return e.Kind == lease.Ended })
-		if want := pool.verdict(c.Principal, it.Count); want != reason && !reclaimed {
+		capClaimed := reason == lease.MaxReached && slices.ContainsFunc(s.before.places, func(x lease.Place) bool { return x.Aside && s.before.wants(x, it.Feature) > 0 })
+		if want := pool.verdict(c.Principal, it.Count); want != reason && !reclaimed && !capClaimed {
 			return fmt.Errorf("policy: %v, and the model says %q", s.reply.Refusal, want)
 		}
 	}

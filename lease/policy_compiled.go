@@ -12,8 +12,10 @@ import (
 type compiledPolicies struct {
 	tenants map[string]*tenantRules
 	pools   []*poolRules // by pool slot; nil: no rule is about the pool
-	// lingering are the leases that linger, by who may take them up again, in slot order.
+	// lingering are the leases that linger, by who may reuse them.
 	lingering map[lingerKey][]uint32
+	// stale are the reservations that settleReservations must recompute.
+	stale []*reservations
 }
 
 // tenantRules is one policy, compiled.
@@ -150,11 +152,17 @@ func (b *Book) compilePolicies() {
 	b.compilePools()
 	b.compiled.setRecounting(true)
 	b.eachGroup(func(slot uint32, g *groupRow) bool {
-		b.countHeld(slot, 1, matched{})
+		b.postCharge(slot, 1, matched{})
 		return true
 	})
 	b.eachDraw(func(slot uint32, _ *DrawRecord) bool {
-		b.countDraw(slot, 1, matched{})
+		b.postDraw(slot, 1, matched{})
+		return true
+	})
+	b.bookings.All(func(_ uint32, r **BookingRecord) bool {
+		for k := 0; *r != nil && k < len((*r).Lines); k++ {
+			b.postBooker(*r, &(*r).Lines[k], 1)
+		}
 		return true
 	})
 	b.compiled.setRecounting(false)
@@ -285,43 +293,32 @@ func (b *Book) priority(tenant string, who matched) int {
 	return most
 }
 
-// borrowAllowed says whether the policy lets a principal borrow from a pool, for how many
-// hours at most (0: the policy sets no limit), and by which rule seats must stay at home
-// (nil: by none).
-func (b *Book) borrowAllowed(pool uint32, who matched) (maxHours int, lowWater *Rule, refusal *Refusal) {
+// borrowAllowed returns the policy's limits on borrowing from a pool: the longest term in hours (0 if
+// there is no limit) and the rule that keeps seats available online (nil if there is none). For a pool
+// that only pays for the borrowed feature, rules that apply to all features are left out, so that they
+// cannot override a rule for that feature.
+func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
 	x := b.rulesOf(pool)
 	if x == nil {
 		return 0, nil, nil
 	}
-	feature := b.pools.At(pool).Feature
+	lowWater = x.setting(RuleBorrowLow, who.is)
+	if pays && b.pools.At(pool).Suite { // a suite's other rules already apply to its components
+		return 0, lowWater, nil
+	}
+	applies := func(i uint16) bool { return !pays || x.tenant.policy.Rules[i].Feature != "" }
 	if x.firstRule(RuleExcludeBorrow, who.is) >= 0 {
-		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets %s borrow nothing", feature, nameOf(who.Principal))
+		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets %s borrow nothing", x.feature, nameOf(who.Principal))
 	}
-	if len(x.rules[RuleIncludeBorrow]) > 0 && x.firstRule(RuleIncludeBorrow, who.is) < 0 {
-		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets only others borrow, not %s", feature, nameOf(who.Principal))
+	if slices.ContainsFunc(x.rules[RuleIncludeBorrow], applies) && x.firstRule(RuleIncludeBorrow, who.is) < 0 {
+		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets only others borrow, not %s", x.feature, nameOf(who.Principal))
 	}
-	if r := x.setting(RuleMaxBorrow, who.is); r != nil {
-		if r.Seats == 0 {
-			return 0, nil, refuse(BorrowOff, "feature %s: the policy allows 0 hours of borrowing", feature)
-		}
-		maxHours = r.Seats
-	}
-	return maxHours, x.setting(RuleBorrowLow, who.is), nil
-}
-
-// lendable returns how many seats may be borrowed at a time and how many are, over all pools that
-// the low-water rule applies to.
-func (b *Book) lendable(pool uint32, who matched, lowWater *Rule) (most, lent int) {
-	if lowWater == nil {
-		return b.state[pool].total, b.lentSeats[pool]
-	}
-	p := b.pools.At(pool)
-	for _, i := range b.poolsByFeature[p.feature()] {
-		if x := b.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
-			most, lent = most+b.state[i].total, lent+b.lentSeats[i]
+	if at := x.firstRule(RuleMaxBorrow, who.is); at >= 0 && applies(uint16(at)) {
+		if maxHours = x.tenant.policy.Rules[at].Seats; maxHours == 0 {
+			return 0, nil, refuse(BorrowOff, "feature %s: the policy allows 0 hours of borrowing", x.feature)
 		}
 	}
-	return most - lowWater.Seats, lent
+	return maxHours, lowWater, nil
 }
 
 // nameOf names a principal in a message.

@@ -1,36 +1,8 @@
 package lease
 
 import (
-	"maps"
 	"slices"
 )
-
-// forbids returns why the policy does not let a principal charge n more seats of a pool, or nil.
-// charged is how many lingering or shared seats it would use with them. EXCLUDE comes first. Neither
-// MAX nor INCLUDE stops a seat that is reserved for the principal.
-func (b *Book) forbids(pool uint32, who matched, n, charged int) *Refusal {
-	x := b.rulesOf(pool)
-	if x == nil {
-		return nil
-	}
-	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
-		return refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))
-	}
-	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) {
-		if own := x.couldFill(who.is, n+charged); own > 0 && own == n+charged {
-			return refuse(ReservedForOthers, "feature %s: %d asked, of the seats reserved for %s %d are free; try again later, or wait", x.feature, n, nameOf(who.Principal), b.ownReserved(x, who, n))
-		}
-		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
-	}
-	own := 0
-	if len(x.rules[RuleReserve]) > 0 {
-		own = b.ownReserved(x, who, n)
-	}
-	if own < n {
-		return x.capped(x.rules[RuleMax], n-own, who)
-	}
-	return nil
-}
 
 // notIncluded reports whether the pool has an allow list that leaves these subjects out.
 func (x *poolRules) notIncluded(is *subjects) bool {
@@ -43,38 +15,6 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 		own += x.want[r] - left
 	}
 	return own
-}
-
-// fillsOwn says whether each of n seats more, and of those that are charged and used again,
-// fills a reservation for the principal.
-func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
-	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 {
-		return false
-	}
-	c := x.classOf(is)
-	if c.empty() || x.held[c] < charged {
-		return false
-	}
-	return x.shortWith(c, -charged)-x.shortWith(c, n) == n+charged
-}
-
-// capped says which of these caps n seats more would break.
-func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
-	for _, i := range caps {
-		if !who.is.has(x.tenant.who[i]) {
-			continue
-		}
-		r := &x.tenant.policy.Rules[i]
-		if held := x.underCaps[x.tenant.capShareOf(i, &who.Principal)]; held+n > r.Seats {
-			refusal := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held; wait until one comes back", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, held)
-			if n > r.Seats {
-				refusal = refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, n)
-				refusal.Final = true
-			}
-			return refusal
-		}
-	}
-	return nil
 }
 
 // subjectText names the subject of a rule in a message to a principal.
@@ -90,11 +30,14 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 }
 
 // refuseReserved returns a refusal if a pool has n free seats and reservations keep them from the
-// principal, else nil.
-func (b *Book) refuseReserved(pool uint32, who matched, n, available int) *Refusal {
+// principal, else nil. booked of the n seats come from the request's booking.
+func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
 	free := b.freeSeats(pool)
+	if !b.legacy() {
+		free, n, available = b.unbooked(pool), n-booked, available-booked
+	}
 	others := free - b.unreservedFor(pool, who, free)
-	if n > free || n <= free-others {
+	if n > free || n <= free-others || others == 0 {
 		return nil
 	}
 	x := b.rulesOf(pool)
@@ -136,7 +79,7 @@ func (x *poolRules) forWhom() (names string) {
 	const shown = 3
 	var list []string
 	for n := range x.keeps.each {
-		if name := x.tenant.policy.Rules[x.reserve[n]].Who.String(); x.unfilled[n] > 0 && !slices.Contains(list, name) {
+		if name := x.tenant.policy.Rules[x.reserve[n]].Who.String(); x.settled().unfilled[n] > 0 && !slices.Contains(list, name) {
 			list = append(list, name)
 		}
 	}
@@ -150,62 +93,4 @@ func (x *poolRules) forWhom() (names string) {
 		names += name
 	}
 	return names
-}
-
-// forbidTogether refuses a plan that the policy forbids together with what earlier items take of the
-// same feature, as seats or as payment.
-func (b *Book) forbidTogether(who matched, before []plan, p *plan) {
-	if p.refusal != nil || p.held != 0 || p.seats == 0 {
-		return
-	}
-	var others []newSeats
-	for i := range before {
-		if before[i].held == 0 && before[i].refusal == nil && before[i].item.Feature == p.item.Feature {
-			others = append(others, newSeats{before[i].pool, before[i].seats})
-		}
-		if d := before[i].draw.pool; d != 0 && b.pools.At(d).Feature == p.item.Feature {
-			others = append(others, newSeats{d, before[i].draw.extra})
-		}
-	}
-	p.refusal = b.forbidsWith(newSeats{p.pool, p.seats}, who, others)
-}
-
-// newSeats is seats of a pool that are to be charged anew.
-type newSeats struct {
-	pool uint32
-	n    int
-}
-
-// forbidsWith returns why the policy forbids seats together with others of the same feature, or nil.
-// Each rule counts the pools that it applies to.
-func (b *Book) forbidsWith(t newSeats, who matched, others []newSeats) *Refusal {
-	x := b.rulesOf(t.pool)
-	if x == nil || len(others) == 0 {
-		return nil
-	}
-	// beyond is how many of the seats that a rule counts fill no reservation of the principal.
-	beyond := func(counts func(*poolRules) bool) (n int) {
-		held := maps.Clone(x.held)
-		for _, o := range append(others, t) {
-			if y := b.rulesOf(o.pool); y != nil && counts(y) {
-				held[y.classOf(who.is)] += o.n
-				n += o.n
-			}
-		}
-		return n - (x.short - x.shortOf(held))
-	}
-	if x.notIncluded(who.is) && beyond(func(y *poolRules) bool { return y.notIncluded(who.is) }) > 0 {
-		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
-	}
-	for k, i := range x.rules[RuleMax] {
-		if !who.is.has(x.tenant.who[i]) {
-			continue
-		}
-		if n := beyond(func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], i) }); n > 0 {
-			if r := x.capped(x.rules[RuleMax][k:k+1], n, who); r != nil {
-				return r
-			}
-		}
-	}
-	return nil
 }

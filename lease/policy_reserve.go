@@ -62,6 +62,7 @@ type reservations struct {
 	held     map[class]int // charged seats that may fill a reservation
 	unfilled []int         // by reservation
 	short    int           // their sum
+	stale    bool          // unfilled and short are outdated; see settled
 	counting bool          // a recount is under way; see setRecounting
 }
 
@@ -94,11 +95,23 @@ func (x *poolRules) classOf(is *subjects) (c class) {
 // recountUnfilled derives what is unfilled.
 func (x *reservations) recountUnfilled() {
 	x.unfilled = fill(x.want, x.held)
-	x.short = 0
+	x.short, x.stale = 0, false
 	for _, n := range x.unfilled {
 		x.short += n
 	}
 }
+
+// settled brings unfilled and short up to date. They are computed on demand, so that a command that
+// ends many leases computes them once.
+func (x *reservations) settled() *reservations {
+	if x.stale {
+		x.recountUnfilled()
+	}
+	return x
+}
+
+// shortfall is how many reserved seats are not filled.
+func (x *reservations) shortfall() int { return x.settled().short }
 
 // shortOf is what would be unfilled if these seats were held.
 func (x *reservations) shortOf(held map[class]int) (short int) {
@@ -288,48 +301,15 @@ func (b *Book) shareOutSeats(pools []uint32, met class) class {
 	return meets
 }
 
-// countHeld adds a charge to the counts of caps and reservations (sign 1) or subtracts it (-1). Code
-// that changes a charge subtracts it before and adds it afterwards.
-func (b *Book) countHeld(slot uint32, sign int, who matched) {
-	g := b.groups.At(slot)
-	x := b.rulesOf(g.Pool)
-	if x == nil || len(x.rules[RuleMax])+len(x.rules[RuleReserve]) == 0 || len(b.members(slot)) == 0 {
-		return
-	}
-	b.countSeats(g.Pool, sign*len(b.seats(slot)), b.holderOfCharge(x, slot, who))
-}
-
-// countSeats adds n held seats to the caps and reservations of a principal.
-func (b *Book) countSeats(pool uint32, n int, who matched) {
-	x := b.rulesOf(pool)
-	for _, i := range x.rules[RuleMax] {
-		if who.is.has(x.tenant.who[i]) {
-			k := x.tenant.capShareOf(i, &who.Principal)
-			if x.underCaps[k] += n; x.underCaps[k] == 0 {
-				delete(x.underCaps, k)
-			}
-		}
-	}
-	if !x.counting {
-		b.markOtherVersions(pool)
-	}
-	c := x.classOf(who.is)
-	if c.empty() {
-		return
-	}
-	if x.held[c] += n; x.held[c] == 0 {
-		delete(x.held, c)
-	}
-	if !x.counting && (x.short > 0 || n < 0) { // what is full stays full
-		x.recountUnfilled()
-	}
+func (x *reservations) hasOtherPools(pool uint32) bool {
+	return len(x.pools) > 1 || len(x.pools) == 1 && x.pools[0] != pool
 }
 
 // markOtherVersions marks the feature's other pools when the free seats of one have changed: a
 // reservation may now be filled, or keep its seats elsewhere.
 func (b *Book) markOtherVersions(pool uint32) {
 	x := b.rulesOf(pool)
-	if x == nil || x.short == 0 {
+	if x == nil || b.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
 		return
 	}
 	for _, i := range x.pools {
@@ -343,7 +323,7 @@ func (b *Book) markOtherVersions(pool uint32) {
 // filled and that no more useful pool has free.
 func (b *Book) wantedByReservations(pool uint32) int {
 	x := b.rulesOf(pool)
-	if x == nil || x.short == 0 {
+	if x == nil || x.shortfall() == 0 {
 		return 0
 	}
 	if x.alike {
@@ -379,7 +359,7 @@ func (b *Book) keptByReservations(pool uint32) int {
 // and those that fill its own.
 func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	x := b.rulesOf(pool)
-	if x == nil || x.short == 0 {
+	if x == nil || x.shortfall() == 0 {
 		return n
 	}
 	own := b.ownReserved(x, who, n)
@@ -402,7 +382,7 @@ func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 
 // ownReserved is how many of n seats would fill reservations for the principal.
 func (b *Book) ownReserved(x *poolRules, who matched, n int) int {
-	if x.short == 0 || n <= 0 {
+	if n <= 0 || x.shortfall() == 0 {
 		return 0
 	}
 	c := x.classOf(who.is)

@@ -7,12 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Ann's job has a booked seat, and ann a reserved one. When the job starts, its seat is what
+// A booking that names no user is for ann's job, and ann has a reserved seat. When the job starts, its seat is what
 // was reserved: the other one is kept for nobody any more.
 func TestAJobThatFillsAReservationLetsWaitersIn(t *testing.T) {
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "cad", user("ann"), 1)}}, feature("cad", 3))
 	w.must(as(checkout(1, "cad", 1), "zoe", "ws"))
-	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour, Only: lease.Principal{User: "ann"}})
+	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "cad", Count: 1}}, For: time.Hour})
 	w.queued(1, waiting(as(checkout(2, "cad", 1), "bob", "ws")))
 	job := as(checkout(3, "cad", 1), "ann", "ws")
 	job.Booking = "job"
@@ -27,7 +27,7 @@ func TestAJobWhoseTokensFillAReservationLetsWaitersIn(t *testing.T) {
 	draft.Uncounted, draft.Draw = true, lease.Draw{Of: "units", Cost: 2, Per: 1}
 	w := ruled(t, lease.Policy{Rules: []lease.Rule{rule(lease.RuleReserve, "units", user("ann"), 2)}}, feature("units", 6), draft)
 	w.must(as(checkout(1, "units", 2), "zoe", "ws"))
-	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "draft", Count: 1}}, For: time.Hour, Only: lease.Principal{User: "ann"}})
+	w.must(lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "draft", Count: 1}}, For: time.Hour})
 	w.queued(1, waiting(as(checkout(2, "draft", 1), "bob", "ws")))
 	job := as(checkout(3, "draft", 1), "ann", "ws")
 	job.Booking = "job"

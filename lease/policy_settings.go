@@ -11,31 +11,24 @@ import (
 // setProfile gives a new lease the profile that the policy sets for it.
 func (b *Book) setProfile(slot, pool uint32, who matched) {
 	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
-		*b.profiles.Edit(b.gen, slot) = Profile{r.Time, r.Grace}
+		*b.profiles.Edit(b.gen, slot) = b.pools.At(pool).boundProfile(r)
 	}
+}
+
+// boundProfile returns the profile of a rule, shortened to the license's bound. The grace period is
+// shortened first.
+func (t *Terms) boundProfile(r *Rule) Profile {
+	if t.MaxLeaseTime == 0 {
+		return Profile{r.Time, r.Grace}
+	}
+	lifespan := min(r.Time, t.MaxLeaseTime)
+	return Profile{lifespan, min(r.Grace, t.MaxLeaseTime-lifespan)}
 }
 
 func (b *Book) dropProfile(slot uint32) {
 	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		*b.profiles.Edit(b.gen, slot) = Profile{}
 	}
-}
-
-// longestProfile is the longest lifespan and grace that a policy sets, or that a live lease
-// has of a policy that was replaced since.
-func (b *Book) longestProfile() (longest time.Duration) {
-	for _, p := range b.policies {
-		for i := range p.Rules {
-			if r := &p.Rules[i]; r.Kind == RuleProfile {
-				longest = max(longest, r.Time+r.Grace)
-			}
-		}
-	}
-	b.profiles.All(func(_ uint32, p *Profile) bool {
-		longest = max(longest, p.Lifespan+p.Grace)
-		return true
-	})
-	return longest
 }
 
 // profile records that the lease has a profile of its own.
@@ -65,7 +58,7 @@ func (b *Book) reclaimIdle(session uint32, idle time.Duration) {
 		}
 	})
 	for _, slot := range gone {
-		b.releaseMatched(slot, ReleasedTimeout, who)
+		b.end(slot, idled, ReleasedTimeout, who)
 	}
 }
 
@@ -93,9 +86,16 @@ func (b *Book) killRefused(slot uint32) *Refusal {
 	return nil
 }
 
-// overdraft is how many seats of a pool above its total may be used: what the licence
-// grants, as far as the policy allows it.
+// overdraft is how many seats of a pool above its total may be used.
 func (b *Book) overdraft(pool uint32) int {
+	if b.pools.At(pool).Draw.Of != "" && !b.legacy() {
+		return b.state[pool].paidOverdraft
+	}
+	return b.policyOverdraft(pool)
+}
+
+// policyOverdraft is the part of a pool's own licensed overdraft that the policy allows.
+func (b *Book) policyOverdraft(pool uint32) int {
 	if x := b.rulesOf(pool); x != nil {
 		return x.overdraft
 	}

@@ -12,27 +12,24 @@ import (
 // waitlist of every pool that could serve an item which the session lacks, and claims as many seats
 // as the item asks for. All waitlists have one order: priority, then arrival. A later request may
 // charge only what is free beyond the claims ahead of it, so overtaking delays nobody. A place is
-// served when all its items can be had at once. The first place waits only for holders, so there is
-// no deadlock and no starvation.
+// served when all its items can be had at once. queue_claims.go decides which claims count.
 
 // Limits of the queue, each with its reason.
 const (
 	// MaxQueue is how many places the waitlist of one pool has: seats that come free may make
 	// the ledger look at all of them.
 	MaxQueue = 1000
-	// MaxPlaces is how many places there are in all: a licence change looks at each.
+	// MaxPlaces is the quota of one tenant. A change of its licenses or policy rechecks each place.
 	MaxPlaces = 10_000
+	// maxClusterPlaces bounds the memory that the places of all tenants use.
+	maxClusterPlaces = 1_000_000
 	// MaxPlacesPerSession lets a program wait for several things and no program fill a waitlist.
 	MaxPlacesPerSession = 16
 	// MaxWait bounds the deadline of a place; a client that waits longer asks again.
 	MaxWait = 24 * time.Hour
-	// serveTries bounds how many places of one waitlist a command tries in vain. The others are
-	// tried when their clients next ask.
-	serveTries = 64
-	// serveWork bounds how many items of waiting places one command plans: some milliseconds, in
-	// which nothing else is applied. It is enough for one waitlist; the next commands serve the
-	// rest.
-	serveWork = serveTries * MaxItems
+	// serveWork bounds how many items of waiting places one command plans, which takes some
+	// milliseconds. The next command continues where it stopped.
+	serveWork = 4096
 )
 
 // InQueue is the reason of a checkout that got a place in the queue (Reply.Place).
@@ -57,8 +54,12 @@ type PlaceRecord struct {
 	Profile Profile
 	// Short is the item that had no seats when it was last looked at.
 	Short int
-	// Aside: a limit of its own holds it up, not a lack of seats. It claims nothing then.
+	// Aside: a limit of its own holds it up, or it cannot be served in time. It claims no seats then.
 	Aside bool
+	// Cap is one more than the index of the MAX rule for which it waits, or 0. It has a claim on that cap.
+	Cap uint16
+	// Cancelled: an operator removed it. It is kept only to refuse its client, which keeps asking.
+	Cancelled bool
 	// Books is the id of the booking that it becomes when it is served, By who asked for that; empty:
 	// it becomes leases.
 	Books, By string
@@ -120,12 +121,23 @@ type queueState struct {
 	unfit map[uint32]bool
 	// changed are the sessions that hold other leases than when their places were put on waitlists.
 	changed []uint32
+	// ofTenant holds the places of each tenant, and bookingsOfTenant those of them that are for bookings.
+	ofTenant, bookingsOfTenant slotsByTenant
+	cancelled                  int // of n
+	// capWaiters holds the claims on each cap, in the order of service. capOf is the cap of each place.
+	capWaiters map[capKey][]claim
+	capOf      map[uint32]capKey
+	// heldByWaiters counts by pool the seats of sessions that are waiting. holdings has them by session.
+	heldByWaiters map[uint32]int
+	holdings      map[uint32]map[uint32]int
 }
 
 func newQueueState() queueState {
 	return queueState{
 		of: map[uint32][]uint32{}, poolsOf: map[uint32][]uint32{}, named: map[Handle]uint32{},
 		ofBooking: map[featureKey]uint32{}, unfit: map[uint32]bool{}, waitlists: map[uint32]*waitlist{},
+		ofTenant: slotsByTenant{}, bookingsOfTenant: slotsByTenant{}, capWaiters: map[capKey][]claim{}, capOf: map[uint32]capKey{},
+		heldByWaiters: map[uint32]int{}, holdings: map[uint32]map[uint32]int{},
 	}
 }
 
@@ -166,24 +178,63 @@ func queueHelps(r *Refusal) bool {
 
 // enqueue gives a refused checkout its place in the queue, or keeps the one it has.
 func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
-	all, decides := b.decidingRefusal(req, plans, refusal)
-	if decides.Final {
-		return b.deny(req, all, decides)
+	all, why := b.whyWaits(req, plans, refusal)
+	if why.Final {
+		return b.deny(req, all, why.Refusal)
 	}
-	return b.takePlace(req, len(plans)-1, decides)
+	return b.takePlace(req, why)
 }
 
-// takePlace queues a request whose item short was refused for now, or keeps the place that it has.
-func (b *Book) takePlace(req *request, short int, decides *Refusal) Reply {
+// mayWaitForCap reports whether a checkout that a cap has refused gets a place. Such checkouts may fill
+// only half of a waitlist, so that one user cannot keep others out. The rest are refused and ask again.
+func (b *Book) mayWaitForCap(req *request, plans []plan) bool {
+	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
+		return false
+	}
+	pools, _ := b.poolsToWaitFor(req)
+	return b.placeFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i uint32) bool { return b.waiting(i) >= MaxQueue/2 })
+}
+
+// hindrance is the denial that decides how a request waits, and the index of its item.
+type hindrance struct {
+	denial
+	item int
+}
+
+// whyWaits plans the items after the one at which planning stopped. A final refusal among them is
+// reported now instead of when the first seats are freed, and its plan is the last one returned. A
+// refusal that free seats would not lift, such as a cap, decides before a lack of seats.
+func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, hindrance) {
+	if b.legacy() {
+		plans, first = b.decidingRefusalV4(req, plans, first)
+	}
+	why := hindrance{denial{Refusal: first}, max(0, len(plans)-1)}
+	if b.legacy() || len(plans) == 0 || first.Final {
+		return plans, why
+	}
+	why.cap = plans[why.item].cap
+	for _, it := range req.Items[len(plans):] {
+		p := b.planItem(req, it, plans)
+		if p.refusal != nil && (p.refusal.Final || queueHelps(why.Refusal) && !queueHelps(p.refusal)) {
+			why = hindrance{denial{Refusal: p.refusal, cap: p.cap}, len(plans)}
+		}
+		if plans = append(plans, p); why.Final {
+			break
+		}
+	}
+	return plans, why
+}
+
+// takePlace queues a request that was refused for now, or keeps the place that it has.
+func (b *Book) takePlace(req *request, why hindrance) Reply {
 	slot := req.slot
 	place := b.placeFor(slot, req)
-	aside := !queueHelps(decides) || !b.everServable(req)
 	pools, profile := b.poolsToWaitFor(req)
 	if req.books != nil { // its scheduler knows no heartbeat, only the wait that it asked for
 		profile = DefaultProfile
 	}
 	if place == 0 {
-		if r := b.queueFull(slot, pools); r != nil {
+		if r := b.queueFull(req, pools); r != nil {
 			return Reply{Refusal: r}
 		}
 	}
@@ -202,21 +253,19 @@ func (b *Book) takePlace(req *request, short int, decides *Refusal) Reply {
 		place = b.queue.slots.Take()
 		b.Places++
 		p.Ticket, p.Priority, p.Handle = b.Places, b.priority(req.Tenant, req.who), b.nextHandle()
-		b.queue.name(p.Handle, place)
-		b.queue.of[slot] = append(b.queue.of[slot], place)
-		b.queue.n++
 		if c := req.books; c != nil {
 			p.Books, p.By = c.ID, c.By
-			b.queue.ofBooking[c.key()] = place
 		}
+		b.indexPlace(place, &p)
 	} else {
 		p = *b.placeAt(place)
 	}
-	passed := p.Aside
-	p.Until, p.Short, p.Aside = b.Now().Add(min(req.Wait, MaxWait)), short, aside
+	old := p
+	p.Until = b.Now().Add(min(req.Wait, MaxWait))
+	b.decideClaims(&p, req, why)
 	b.setPlace(place, p)
 	b.enterWaitlists(place)
-	if p.Aside && !passed && !fresh {
+	if !fresh && b.claimsLess(&old, &p) {
 		b.markWaitlistsOf(place)
 	}
 	b.queue.due.Remove(place)
@@ -229,89 +278,10 @@ func (b *Book) takePlace(req *request, short int, decides *Refusal) Reply {
 	info.Heartbeat = min(info.Heartbeat, profile.Lifespan/HeartbeatFraction)
 	it := p.Items[p.Short]
 	r := refuse(InQueue, "feature %s: no free seat; waiting at position %d", it.Feature, shown.Position)
+	if why.cap != 0 {
+		r = refuse(InQueue, "feature %s: a cap of the policy is reached; waiting at position %d", it.Feature, shown.Position)
+	}
 	return Reply{Refusal: r, Session: info, Place: &shown}
-}
-
-// decidingRefusal plans the items behind the one at which planning stopped for lack of seats. A
-// final refusal among them is reported now and not when the first seats come, and its plan is the
-// last one returned. One that seats do not lift, such as a cap, makes the place yield.
-func (b *Book) decidingRefusal(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
-	decides, all := first, plans
-	if !queueHelps(first) {
-		return plans, first
-	}
-	for _, it := range req.Items[len(plans):] {
-		p := b.planItem(req, it, all)
-		b.forbidTogether(req.who, all, &p)
-		all = append(all, p)
-		r := p.refusal
-		if r == nil {
-			continue
-		}
-		if r.Final {
-			return all, r
-		}
-		if !queueHelps(r) {
-			decides = r
-		}
-		last := &all[len(all)-1]
-		last.seats, last.draw, last.booked = 0, drawPlan{}, BookedLease{}
-	}
-	return plans, decides
-}
-
-// everServable reports whether a request could have all its items if every seat came back. One that
-// could not waits for another policy or licence, and must not block free seats meanwhile.
-func (b *Book) everServable(req *request) bool {
-	least := map[string]int{} // what the items take of each feature, whichever pools serve them
-	for _, it := range req.Items {
-		if req.row != nil && b.heldBy(req.row, it) != 0 {
-			continue
-		}
-		of, tokens, ways := "", 0, 0
-		for _, i := range b.poolsThatServe(req.Tenant, it, req.books != nil) {
-			cost, ok := b.price(i, req.who, it.Count)
-			if !ok {
-				continue
-			}
-			if paidIn := b.pools.At(i).Draw.Of; ways == 0 {
-				of, tokens = paidIn, cost
-			} else if tokens = min(tokens, cost); of != paidIn {
-				tokens = 0
-			}
-			ways++
-		}
-		if ways == 0 {
-			return false
-		}
-		least[it.Feature] += it.Count
-		least[of] += tokens
-	}
-	for name, n := range least {
-		if name != "" && n > b.mostFor(req.who, b.serving(featureKey{req.Tenant, name})...) {
-			return false
-		}
-	}
-	return true
-}
-
-// price is the least number of tokens that n seats of a pool cost; a suite counts as none, because
-// it is paid once for all components. ok is false if the principal could not have n even with every
-// seat returned.
-func (b *Book) price(pool uint32, who matched, n int) (tokens int, ok bool) {
-	p := b.pools.At(pool)
-	if n > min(b.largestCheckout(pool), b.mostFor(who, pool)) {
-		return 0, false
-	}
-	if p.Draw.Of == "" {
-		return 0, true
-	}
-	cost := p.Draw.cost(n)
-	ok = slices.ContainsFunc(b.payers(p), func(i uint32) bool { return cost <= b.mostFor(who, i) })
-	if p.Draw.Suite {
-		cost = 0
-	}
-	return cost, ok
 }
 
 // poolsToWaitFor lists the pools that could serve an item of the checkout, and the longest of their
@@ -328,12 +298,15 @@ func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 }
 
 // queueFull says which limit forbids one more place.
-func (b *Book) queueFull(session uint32, pools []uint32) *Refusal {
-	if len(b.queue.of[session]) >= MaxPlacesPerSession {
+func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
+	if len(b.queue.of[req.slot]) >= MaxPlacesPerSession {
 		return refuse(Overloaded, "a session waits in at most %d places; open another", MaxPlacesPerSession)
 	}
-	if b.queue.n >= MaxPlaces {
-		return refuse(Overloaded, "the queue has %d places, the most it takes; try again later", MaxPlaces)
+	if b.queue.n >= maxClusterPlaces || b.queue.n >= MaxPlaces && b.legacy() {
+		return refuse(Overloaded, "the cluster's queue is full with %d requests; try again later", b.queue.n)
+	}
+	if len(b.queue.ofTenant[req.Tenant]) >= MaxPlaces {
+		return refuse(Overloaded, "tenant %s has reached its quota of %d waiting requests; try again later", req.Tenant, MaxPlaces)
 	}
 	for _, i := range pools {
 		if l := b.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
@@ -346,13 +319,20 @@ func (b *Book) queueFull(session uint32, pools []uint32) *Refusal {
 // endPlace ends a place. reason is empty when it was served.
 func (b *Book) endPlace(slot uint32, reason Reason) {
 	p := *b.placeAt(slot)
-	b.events = append(b.events, b.placeEvent(Dequeued, slot, reason))
+	if p.Cancelled { // its end was recorded then
+		b.queue.cancelled--
+	} else {
+		b.events = append(b.events, b.placeEvent(Dequeued, slot, reason))
+	}
+	b.queue.ofTenant.remove(b.owner(p.Session).tenant(), slot)
+	b.queue.bookingsOfTenant.remove(b.owner(p.Session).tenant(), slot)
 	b.leaveWaitlists(slot, true)
 	b.queue.due.Remove(slot)
 	of := slices.DeleteFunc(b.queue.of[p.Session], func(x uint32) bool { return x == slot })
 	if b.queue.of[p.Session] = of; len(of) == 0 {
 		delete(b.queue.of, p.Session)
 	}
+	b.countHoldings(p.Session)
 	*b.places.Edit(b.gen, slot) = nil
 	delete(b.queue.named, p.Handle)
 	delete(b.queue.ofBooking, b.bookingKeyOf(&p))
@@ -369,9 +349,10 @@ func (b *Book) endPlacesOf(session uint32, reason Reason) {
 
 // denyPlace ends a place whose request is refused permanently, which is a denial.
 func (b *Book) denyPlace(slot uint32, reason Reason) {
-	e := b.placeEvent(Denied, slot, reason)
-	b.endPlace(slot, reason)
-	b.events = append(b.events, e)
+	e, cancelled := b.placeEvent(Denied, slot, reason), b.placeAt(slot).Cancelled
+	if b.endPlace(slot, reason); !cancelled {
+		b.events = append(b.events, e)
+	}
 }
 
 // dropEphemeral forgets a session that the server made for one request and that has nothing left:
@@ -417,8 +398,11 @@ func (b *Book) dequeue(c Dequeue) Reply {
 
 // expirePlace ends a place whose time is over.
 func (b *Book) expirePlace(slot uint32) {
-	session := b.placeAt(slot).Session
-	b.denyPlace(slot, NoSeats)
+	session, reason := b.placeAt(slot).Session, NoSeats
+	if b.placeAt(slot).Cap != 0 {
+		reason = MaxReached
+	}
+	b.denyPlace(slot, reason)
 	b.dropEphemeral(session)
 }
 
@@ -463,7 +447,7 @@ func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []
 	var slots []uint32
 	last := PlaceRecord{Priority: after.Priority, Ticket: after.Ticket}
 	b.places.All(func(i uint32, p **PlaceRecord) bool {
-		if *p != nil && (after == Turn{} || comparePlaces(&last, *p) < 0) && (tenant == "" || b.owner((*p).Session).tenant() == tenant) &&
+		if *p != nil && !(*p).Cancelled && (after == Turn{} || comparePlaces(&last, *p) < 0) && (tenant == "" || b.owner((*p).Session).tenant() == tenant) &&
 			(feature == "" || slices.ContainsFunc((*p).Items, func(it Item) bool { return it.Feature == feature })) {
 			slots = append(slots, i)
 		}
@@ -483,4 +467,4 @@ func comparePlaces(p, q *PlaceRecord) int {
 }
 
 // QueueCounts says how many places there are.
-func (b *Book) QueueCounts() int { return b.queue.n }
+func (b *Book) QueueCounts() int { return b.queue.n - b.queue.cancelled }

@@ -42,9 +42,7 @@ func (p *queueProgram) licence() lease.Licence {
 	for _, name := range queueFeatures {
 		e := feature(name, 2+p.rnd.IntN(4))
 		e.Profile, e.BorrowHours = lease.Profiles["ci"], 1
-		if name != "units" { // an overdraft of tokens does not raise the total of draft
-			e.Overdraft = 1
-		}
+		e.Overdraft = 1
 		ents = append(ents, e)
 	}
 	draft := feature("draft", 0)

@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -17,13 +18,8 @@ func (b *Book) reindexQueue() {
 	b.queue, b.offers = newQueueState(), 0
 	b.places.All(func(i uint32, p **PlaceRecord) bool {
 		if *p != nil {
-			b.queue.n++
 			b.queue.slots.MarkTaken(i)
-			b.queue.name((*p).Handle, i)
-			b.queue.of[(*p).Session] = append(b.queue.of[(*p).Session], i)
-			if (*p).Books != "" {
-				b.queue.ofBooking[b.bookingKeyOf(*p)] = i
-			}
+			b.indexPlace(i, *p)
 			b.queue.due.Push(i, b.placeDue(i))
 		}
 		return true
@@ -39,12 +35,28 @@ func (b *Book) reindexQueue() {
 	})
 }
 
+// indexPlace counts a place and makes it findable.
+func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
+	q, tenant := &b.queue, b.owner(p.Session).tenant()
+	q.n++
+	q.name(p.Handle, slot)
+	q.of[p.Session] = append(q.of[p.Session], slot)
+	q.ofTenant.add(tenant, slot)
+	if p.Books != "" {
+		q.ofBooking[b.bookingKeyOf(p)] = slot
+		q.bookingsOfTenant.add(tenant, slot)
+	}
+	if p.Cancelled {
+		q.cancelled++
+	}
+}
+
 // emptyQueue removes all places from a ledger that comes from a backup, without events: waiting
 // clients ask again, and the ledger that is replaced reports the places that ended.
 func (b *Book) emptyQueue() {
 	events := b.events
 	b.endAllPlaces()
-	b.toServe, b.events = nil, events
+	b.toServe, b.ServedTo, b.events = nil, Turn{}, events
 }
 
 // endAllPlaces ends all places.
@@ -91,7 +103,7 @@ func (l *Loader) Place(slot uint32, r PlaceRecord) {
 
 func (l *Loader) checkQueue() {
 	b := l.b
-	if len(b.toServe) > MaxPlaces*MaxItems {
+	if len(b.toServe) > maxClusterPlaces*MaxItems {
 		l.fail("%d pools are stirred", len(b.toServe))
 	}
 	tickets := map[uint64]bool{}
@@ -147,6 +159,7 @@ func (b *Book) checkQueue() (err error) {
 			err = fmt.Errorf("booking %s is not place %d alone", p.Books, p.Ticket)
 		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(b.queue.of[p.Session]) > 1):
 			err = fmt.Errorf("booking %s waits in the session of a client", p.Books)
+		case p.Cancelled:
 		default:
 			err = b.checkClaims(i, p, s)
 		}
@@ -170,10 +183,26 @@ func (b *Book) checkQueue() (err error) {
 		}
 		return true
 	})
-	if err == nil && (n != b.queue.n || n > MaxPlaces || claims != 0 || offers != b.offers) {
+	if err == nil {
+		err = b.checkHoldings()
+	}
+	if err == nil && (n != b.queue.n || n > maxClusterPlaces || claims != 0 || offers != b.offers) {
 		err = fmt.Errorf("%d places, %d counted; %d claims of nobody; %d offers, %d counted", n, b.queue.n, -claims, offers, b.offers)
 	}
 	return err
+}
+
+// checkHoldings recounts the seats that waiting sessions hold.
+func (b *Book) checkHoldings() error {
+	fresh := *b
+	fresh.queue.heldByWaiters, fresh.queue.holdings = map[uint32]int{}, map[uint32]map[uint32]int{}
+	for session := range b.queue.of {
+		fresh.countHoldings(session)
+	}
+	if !maps.Equal(fresh.queue.heldByWaiters, b.queue.heldByWaiters) {
+		return fmt.Errorf("waiting sessions hold %v seats, but %v are counted", fresh.queue.heldByWaiters, b.queue.heldByWaiters)
+	}
+	return nil
 }
 
 // checkClaims requires a place on the waitlist of every pool that could serve it, and nowhere else.

@@ -36,86 +36,130 @@ func (b *Book) markWaitlistsOf(slot uint32) {
 // unfitPlaces, among the marked pools, stands for the places that no pool can serve.
 const unfitPlaces = 0
 
-func (b *Book) markAllForService() {
-	if b.queue.n == 0 {
+// A mark in toServe is the slot of a pool, with these flags.
+const (
+	// reviewMark: try every place on the waitlist, because licenses or the policy have changed.
+	reviewMark = 1 << 31
+	// resumeMark: continue after Header.ServedTo. Only the first mark has it.
+	resumeMark = 1 << 30
+)
+
+// markForReview marks the waitlists of some places, so that each of them is tried again.
+func (b *Book) markForReview(places []uint32) {
+	if len(places) == 0 {
 		return
 	}
-	all := []uint32{unfitPlaces}
-	b.pools.All(func(i uint32, _ *PoolRecord) bool {
-		if b.queue.waitlists[i] != nil {
-			all = append(all, i)
-		}
-		return true
-	})
-	b.toServe = all
-}
-
-// serveQueue grants free seats to waiting places. Pools that one command does not get to stay
-// marked; each command starts with a different pool, so none starves.
-func (b *Book) serveQueue(index uint64) {
-	b.updateClaims()
-	for left := serveWork; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
-		list := slices.Sorted(slices.Values(b.toServe))
-		b.toServe = nil
-		first := int(index % uint64(len(list)))
-		for _, pool := range slices.Concat(list[first:], list[:first]) {
-			if pool == unfitPlaces {
-				b.serveUnfit(index)
-			} else {
-				left = b.serveWaitlist(index, pool, left)
-			}
+	marked := map[uint32]bool{}
+	for _, mark := range b.toServe {
+		marked[mark] = true
+	}
+	add := func(mark uint32) {
+		if !marked[mark] {
+			marked[mark], b.toServe = true, append(b.toServe, mark)
 		}
 	}
+	add(unfitPlaces)
+	for _, slot := range places {
+		for _, pool := range b.queue.poolsOf[slot] {
+			add(pool | reviewMark)
+		}
+	}
+}
+
+// serveQueue grants free seats to waiting places, pool by pool in the order in which they were marked.
+// When the work of one command is used up, the next command continues at the same place.
+func (b *Book) serveQueue(index uint64) {
+	if b.legacy() {
+		b.serveQueueV4(index)
+		return
+	}
+	b.updateClaims()
+	for work := serveWork; len(b.toServe) > 0 && work > 0; {
+		mark := b.toServe[0]
+		if b.toServe = b.toServe[1:]; mark == unfitPlaces {
+			b.serveUnfit(index)
+			continue
+		}
+		after := claim{priority: math.MaxInt}
+		if mark&resumeMark != 0 {
+			after, b.ServedTo = claim{priority: b.ServedTo.Priority, ticket: b.ServedTo.Ticket}, Turn{}
+		}
+		pool := mark &^ (reviewMark | resumeMark)
+		for {
+			next, found := b.nextToTry(pool, after, mark&reviewMark != 0)
+			if !found {
+				break
+			}
+			if work <= 0 {
+				b.toServe, b.ServedTo = append([]uint32{mark | resumeMark}, b.toServe...), Turn{after.priority, after.ticket}
+				break
+			}
+			work, after = work-b.workToTry(pool, next.place), next
+			b.servePlace(index, next.place)
+		}
+	}
+}
+
+// workToTry estimates what it costs to plan a place. Overlapping reservations make planning slower.
+func (b *Book) workToTry(pool, place uint32) int {
+	perItem := 1
+	if x := b.rulesOf(pool); x != nil {
+		perItem += len(x.held) / 4
+	}
+	return perItem * len(b.placeAt(place).Items)
+}
+
+// nextToTry returns the next claim on a pool whose place may be served now, or may have to give up its
+// claims. It only saves work: admit decides.
+func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
+	l := b.queue.waitlists[pool]
+	if l == nil {
+		return claim{}, false
+	}
+	kept := b.keptByReservations(pool) + b.booked(pool)
+	free := b.freeSeats(pool) - kept
+	reusable := len(b.compiled.lingering) > 0 || b.pools.At(pool).Share.By != 0
+	unclaimed := free
+	worthTrying := func(x *claim) bool {
+		p, inReach := b.placeAt(x.place), b.inReach(pool, x)
+		switch {
+		case !x.aside && !inReach:
+			return true
+		case !x.retry:
+			return false
+		case review, p.Booking != "":
+			return true
+		case x.capped && b.capMayAdmit(pool, x):
+			return true
+		case !x.capped && inReach && (unclaimed > 0 || free > 0 && b.queue.holdings[p.Session] != nil):
+			return true
+		}
+		return kept > 0 && b.keepsFor(pool, x.place) || reusable && p.Books == "" && b.reuses(pool, p.Session)
+	}
+	for i := range l.claims {
+		x := &l.claims[i]
+		if compareClaims(*x, after) > 0 && worthTrying(x) {
+			return *x, true
+		}
+		if b.claimCounts(pool, x) {
+			unclaimed -= x.need
+		}
+	}
+	return claim{}, false
 }
 
 // serveUnfit ends the places that no licence can serve any more, and those whose session has all
 // their items by now.
 func (b *Book) serveUnfit(index uint64) {
-	for _, slot := range slices.Sorted(maps.Keys(b.queue.unfit)) {
+	slots := slices.Sorted(maps.Keys(b.queue.unfit))
+	if !b.legacy() {
+		slices.SortFunc(slots, func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
+	}
+	for _, slot := range slots {
 		if b.queue.unfit[slot] { // it may have ended with another
 			b.servePlace(index, slot)
 		}
 	}
-}
-
-// serveWaitlist serves a waitlist from its head until no free seat is left, then only places that
-// need none. It returns what is left of work; see serveWork.
-func (b *Book) serveWaitlist(index uint64, pool uint32, work int) int {
-	last := claim{priority: math.MaxInt}
-	for tries := 0; tries < serveTries; {
-		l := b.queue.waitlists[pool]
-		if l == nil {
-			return work
-		}
-		kept := b.keptByReservations(pool) + b.booked(pool)
-		free := b.freeSeats(pool) - kept
-		at := -1
-		for i, x := range l.claims {
-			if free <= 0 && kept == 0 && len(b.compiled.lingering) == 0 && b.pools.At(pool).Share.By == 0 {
-				return work
-			}
-			if x.retry && compareClaims(x, last) > 0 && (free > 0 || kept > 0 && b.keepsFor(pool, x.place) || b.reuses(pool, b.placeAt(x.place).Session)) {
-				at = i
-				break
-			}
-			if !x.aside {
-				free -= x.need
-			}
-		}
-		if at < 0 {
-			return work
-		}
-		if work <= 0 {
-			b.markForService(pool)
-			return work
-		}
-		last = l.claims[at]
-		work -= len(b.placeAt(last.place).Items)
-		if !b.servePlace(index, last.place) {
-			tries++
-		}
-	}
-	return work
 }
 
 // keepsFor says whether seats of the pool may be kept for a place, by a booking or a reservation.
@@ -125,7 +169,7 @@ func (b *Book) keepsFor(pool, place uint32) bool {
 		return true
 	}
 	x, is := b.rulesForSession(pool, p.Session)
-	if x == nil || x.short == 0 {
+	if x == nil || x.shortfall() == 0 {
 		return false
 	}
 	c := x.classOf(is)
@@ -150,7 +194,10 @@ func (b *Book) reuses(pool, session uint32) bool {
 			return true
 		}
 	}
-	return b.lingeringFor(pool, who) != 0
+	if b.legacy() {
+		return b.lingeringForV4(pool, who) != 0
+	}
+	return len(b.compiled.lingering[lingerKey{pool, who}]) > 0
 }
 
 // servePlace grants a place all it asks for, if it can be had now. It says whether the place ended
@@ -175,32 +222,31 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 		b.updateClaims()
 		return true
 	}
-	plans, refusal = b.decidingRefusal(&req, plans, refusal)
-	return b.refusePlace(slot, &req, len(plans)-1, refusal)
+	_, why := b.whyWaits(&req, plans, refusal)
+	return b.refusePlace(slot, &req, why)
 }
 
-// refusePlace records that item short of a place cannot be had, and ends the place if that is final.
-// It says whether the place ended or moved.
-func (b *Book) refusePlace(slot uint32, req *request, short int, refusal *Refusal) bool {
+// refusePlace records why a place cannot be served, and ends it if that is final. It reports whether
+// the place ended or now waits for another item.
+func (b *Book) refusePlace(slot uint32, req *request, why hindrance) bool {
 	old := *b.placeAt(slot)
 	p := old
-	if refusal.Final {
-		p.Short = max(0, short)
-		b.setPlace(slot, p) // what is denied is that item
-		b.denyPlace(slot, refusal.Reason)
+	if why.Final {
+		p.Short = why.item
+		b.setPlace(slot, p) // the denial names that item
+		b.denyPlace(slot, why.Reason)
 		b.dropEphemeral(p.Session)
 		return true
 	}
-	p.Aside = !queueHelps(refusal) || !b.everServable(req)
-	if !p.Aside {
-		p.Short = short
+	if b.decideClaims(&p, req, why); p.Aside && b.legacy() {
+		p.Short = old.Short
 	}
-	if p.Short == old.Short && p.Aside == old.Aside {
+	if p.Short == old.Short && p.Aside == old.Aside && p.Cap == old.Cap {
 		return false
 	}
 	b.setPlace(slot, p)
 	b.enterWaitlists(slot)
-	if p.Aside && !old.Aside {
+	if b.claimsLess(&old, &p) {
 		b.markWaitlistsOf(slot)
 	}
 	return p.Short != old.Short

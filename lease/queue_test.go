@@ -284,9 +284,8 @@ func TestADenialAfterAWaitNamesTheItem(t *testing.T) {
 	w := newWorld(t, feature("cad", 1), feature("mesh", 1))
 	w.must(checkout(1, "cad", 1))
 	w.queued(1, waiting(and(as(checkout(2, "cad", 1), "bob", "ws"), "mesh", 1)))
-	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("bob"), 0)}}})
 	w.TakeEvents()
-	w.must(lease.CheckIn{Session: session(1)})
+	w.must(lease.ApplyPolicy{Policy: lease.Policy{Rules: []lease.Rule{rule(lease.RuleExclude, "mesh", user("bob"), 0)}}})
 	w.waits()
 	denied := slices.DeleteFunc(w.TakeEvents(), func(e lease.Event) bool { return e.Kind != lease.Denied })
 	if len(denied) != 1 || denied[0].Feature != "mesh" || denied[0].Reason != lease.Excluded {

@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"iter"
+	"maps"
 	"slices"
 )
 
@@ -19,6 +20,9 @@ type claim struct {
 	// retry: the place is tried again when seats of this pool come free, because it last lacked them
 	// or has yielded. On other waitlists it only claims.
 	retry, aside bool
+	// capped: the place waits for a cap that applies to this pool.
+	capped bool
+	by     deadline
 }
 
 func compareClaims(x, y claim) int {
@@ -31,6 +35,9 @@ func (b *Book) enterWaitlists(slot uint32) {
 	b.leaveWaitlists(slot, false)
 	p := b.placeAt(slot)
 	s, tenant := b.sessions.At(p.Session), b.owner(p.Session).tenant()
+	if b.countHoldings(p.Session); p.Cancelled {
+		return
+	}
 	unfit := false
 	for n, it := range p.Items {
 		if b.heldBy(s, it) != 0 {
@@ -39,7 +46,10 @@ func (b *Book) enterWaitlists(slot uint32) {
 		none := true
 		for pool, need := range b.claimsOf(tenant, it, p.Books != "") {
 			none = false
-			x := claim{priority: p.Priority, ticket: p.Ticket, place: slot, need: need, retry: n == p.Short || p.Aside, aside: p.Aside}
+			x := claim{priority: p.Priority, ticket: p.Ticket, place: slot, need: need, retry: n == p.Short || p.Aside && p.Cap == 0, aside: p.Aside, by: b.deadlineOfPlace(p)}
+			if n == p.Short {
+				b.claimCap(p, pool, &x)
+			}
 			l := b.queue.waitlists[pool]
 			if l == nil {
 				l = &waitlist{}
@@ -49,6 +59,7 @@ func (b *Book) enterWaitlists(slot uint32) {
 			if found { // two items of the place fit this pool
 				l.claims[at].need += x.need
 				l.claims[at].retry = l.claims[at].retry || x.retry
+				l.claims[at].capped = l.claims[at].capped || x.capped
 				continue
 			}
 			l.claims = slices.Insert(l.claims, at, x)
@@ -62,20 +73,19 @@ func (b *Book) enterWaitlists(slot uint32) {
 }
 
 // poolsThatServe lists the pools that could ever serve an item of a checkout, or of a booking.
-func (b *Book) poolsThatServe(tenant string, it Item, books bool) (pools []uint32) {
+func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Refusal) {
 	if books {
-		pools, _ = b.bookable(tenant, it)
-	} else {
-		pools, _ = b.fittingPools(tenant, it)
+		return b.bookable(tenant, it)
 	}
-	return pools
+	return b.fittingPools(tenant, it)
 }
 
 // claimsOf yields the pools that could serve an item or pay for it, with the seats that this takes.
 // Pools that are too small are left out, so their free seats stay available to others.
 func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
 	return func(yield func(pool uint32, need int) bool) {
-		for _, i := range b.poolsThatServe(tenant, it, books) {
+		pools, _ := b.poolsThatServe(tenant, it, books)
+		for _, i := range pools {
 			if it.Count > b.largestCheckout(i) {
 				continue
 			}
@@ -107,6 +117,7 @@ func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 			b.markForService(pool)
 		}
 	}
+	b.unclaimCap(slot, mark)
 	delete(b.queue.poolsOf, slot)
 	delete(b.queue.unfit, slot)
 }
@@ -130,7 +141,7 @@ func (b *Book) updateClaims() {
 			b.advanceShortItem(slot)
 			b.enterWaitlists(slot)
 			b.markWaitlistsOf(slot)
-			if len(b.queue.poolsOf[slot]) == 0 && !slices.Contains(b.toServe, unfitPlaces) {
+			if b.queue.unfit[slot] && len(b.queue.poolsOf[slot]) == 0 && !slices.Contains(b.toServe, unfitPlaces) {
 				b.toServe = append(b.toServe, unfitPlaces)
 			}
 		}
@@ -148,59 +159,40 @@ func (b *Book) advanceShortItem(slot uint32) {
 		return
 	}
 	if i := slices.IndexFunc(p.Items, lacks); i >= 0 {
-		p.Short = i
+		p.Short, p.Cap = i, 0
 		b.setPlace(slot, p)
 	}
 }
 
-// rebuildWaitlists recomputes all claims after totals have changed.
+// rebuildWaitlists recomputes the claims of all tenants.
 func (b *Book) rebuildWaitlists() {
-	if b.queue.n == 0 {
-		return
+	for _, tenant := range slices.Sorted(maps.Keys(b.queue.ofTenant)) {
+		b.rebuildWaitlistsOf(tenant)
 	}
-	var slots []uint32
-	b.places.All(func(i uint32, p **PlaceRecord) bool {
-		if *p != nil {
-			slots = append(slots, i)
-		}
-		return true
-	})
-	b.queue.poolsOf, b.queue.unfit, b.queue.waitlists = map[uint32][]uint32{}, map[uint32]bool{}, map[uint32]*waitlist{}
-	slices.SortFunc(slots, func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
-	for _, slot := range slots { // each at the end of its waitlists
-		b.enterWaitlists(slot)
+	if b.legacy() {
+		b.markAllForService()
 	}
-	b.markAllForService()
 }
 
-// claimsAhead is how many seats of the pool are claimed by those whom the checkout must not delay:
-// all before its own place, or all that a newcomer of its priority would stand behind.
-func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
-	b.updateClaims()
-	l := b.queue.waitlists[pool]
-	if l == nil {
-		return 0, 0
-	}
-	place := uint32(0)
-	if session := b.findSession(req.Session.ID); session != 0 {
-		place = b.placeFor(session, req)
-	}
-	own := claim{ticket: b.Places + 1}
-	if place != 0 {
-		p := b.placeAt(place)
-		own.priority, own.ticket = p.Priority, p.Ticket
-	} else {
-		own.priority = b.priority(req.Tenant, req.who)
-	}
-	for i := range l.claims {
-		if x := &l.claims[i]; compareClaims(*x, own) >= 0 {
-			break
-		} else if !x.aside {
-			seats += x.need
-			places++
+// rebuildWaitlistsOf recomputes the claims of a tenant after its totals or its policy have changed, and
+// has all its places checked again. With the legacy rules the caller must call markAllForService.
+func (b *Book) rebuildWaitlistsOf(tenant string) {
+	q := &b.queue
+	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
+	for _, slot := range slots {
+		for _, pool := range q.poolsOf[slot] {
+			delete(q.waitlists, pool)
 		}
+		delete(q.capWaiters, q.capOf[slot])
+		delete(q.capOf, slot)
+		delete(q.poolsOf, slot)
 	}
-	return seats, places
+	for _, slot := range slots { // each goes to the end of its waitlists
+		b.enterWaitlists(slot)
+	}
+	if !b.legacy() {
+		b.markForReview(slots)
+	}
 }
 
 // position is where a place stands in the longest of its waitlists, from 1.

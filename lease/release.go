@@ -32,7 +32,7 @@ func (b *Book) checkIn(c CheckIn) Reply {
 	r, who := Reply{Lost: lost}, b.matchSession(slot)
 	for _, l := range slots {
 		b.acceptOffer(l)
-		r.Released = append(r.Released, b.giveBack(l, why, who))
+		r.Released = append(r.Released, b.end(l, checkedIn, why, who))
 	}
 	b.rememberAnswer(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Released: r.Released, Lost: lost})
 	if c.Close && b.holdsNone(s) {
@@ -70,6 +70,9 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 
 // lentTo says whether the lease is one that a session borrowed.
 func (b *Book) lentTo(session uint32, r Ref) bool {
+	if slot := b.findLease(r.ID); r.Token == 0 && slot != 0 && !b.legacy() { // a check-in may omit the fencing token
+		r.Token = b.leases.At(slot).Token
+	}
 	slot := b.borrowedSlot(r)
 	return slot != 0 && b.leases.At(slot).Session == session
 }
@@ -121,19 +124,14 @@ func (b *Book) kill(c Kill) Reply {
 		if slot == 0 || ref.Token != 0 && ref.Token != b.leases.At(slot).Token {
 			continue
 		}
-		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
-			b.quarantine(slot) // its holder may not know
-			r.Leases = append(r.Leases, b.showLease(slot))
-			continue
-		}
-		r.Released = append(r.Released, b.release(slot, ReleasedByAdmin))
+		b.reclaim(slot, killed, &r)
 	}
 	return r
 }
 
 // release ends a lease and frees what it alone was charged.
 func (b *Book) release(slot uint32, why Release) Released {
-	return b.releaseMatched(slot, why, b.matchSession(b.leases.At(slot).Session))
+	return b.releaseMatched(slot, why, b.matchHolder(slot))
 }
 
 // releaseMatched is release for a caller that has matched the holder already.
@@ -152,17 +150,17 @@ func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	b.forgetPin(slot)
 	b.dropProfile(slot)
 	charge := l.Group
-	b.countHeld(charge, -1, who)
-	b.countDraw(b.drawOf[charge], -1, who)
+	b.postCharge(charge, -1, who)
+	b.postDraw(b.drawOf[charge], -1, who)
 	b.removeMember(charge, slot)
 	pool, payer := b.groups.At(charge).Pool, b.payerOf(charge)
 	b.shrinkDraw(charge, l.Session, who)
 	p := b.pools.Edit(b.gen, pool)
 	p.Releases++
 	p.SeatMillis += uint64(l.Count) * uint64(b.Now().Sub(l.Granted).Milliseconds())
-	b.shrinkCharge(charge, who.Principal)
+	b.shrinkCharge(charge, who.Principal, b.bookedLease(slot).Number)
 	b.reindexGroup(shared)
-	b.countHeld(charge, 1, who)
+	b.postCharge(charge, 1, who)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: p.Feature, Count: int(l.Count), Reason: why}
 	switch why {
 	case ReleasedNormal, ReleasedClientExit, ReleasedDequeued:
@@ -172,7 +170,7 @@ func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 		}
 		b.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: p.Feature, Reason: why})
 	}
-	b.returnBooked(slot)
+	b.returnBooked(slot, charge)
 	session := l.Session
 	*l = leaseRow{}
 	b.freeHandle(slot)
@@ -199,8 +197,8 @@ func (b *Book) unlink(s *sessionRow, l *leaseRow) {
 }
 
 // shrinkCharge frees the seats of a charge that no member needs any more, and ends the charge with
-// its last member. who is the principal of the member that left.
-func (b *Book) shrinkCharge(charge uint32, who Principal) {
+// its last member. who and job are of the member that left.
+func (b *Book) shrinkCharge(charge uint32, who Principal, job uint64) {
 	g := b.groups.Edit(b.gen, charge)
 	p := b.pools.Edit(b.gen, g.Pool)
 	need, first := uint32(0), b.seats(charge)[0]
@@ -218,7 +216,9 @@ func (b *Book) shrinkCharge(charge uint32, who Principal) {
 		return
 	}
 	if g.Shared && !b.sharedByDraw(g.Pool) {
-		b.unindexGroup(shareKeyOf(g.Pool, p.Share.By, who), seatGroup(charge), first)
+		k := shareKeyOf(g.Pool, p.Share.By, who)
+		k.job = job
+		b.unindexGroup(k, seatGroup(charge), first)
 	}
 	*g = groupRow{}
 	b.groupSlots.Put(charge)

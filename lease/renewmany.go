@@ -186,6 +186,6 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	more := b.more(slot)
 	// A restored ledger does not know what was granted since the backup, so it cannot
 	// confirm what it does not list: until the fence lifts each holder has to ask.
-	r.News = len(more.lost) > more.told || len(b.offersOf(s)) > 0 || b.Now() < b.FenceUntil
+	r.News = len(more.lost) > more.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
 	return r
 }

@@ -90,6 +90,10 @@ type Lost struct {
 	Ref
 	Feature string
 	Reason  Release
+	// Count and Until are set in a snapshot if an operator freed the seats of a holder that has not been
+	// told: how many, and until when it may keep using them. They are zero in a reply.
+	Count int
+	Until Time
 }
 
 // Released is the closing record of one lease.

@@ -1,7 +1,7 @@
 package lease
 
 import (
-	"encoding/binary"
+	"slices"
 	"time"
 )
 
@@ -16,20 +16,29 @@ const grantsLift = 1 << 28
 //   - time and calendar go on from the later of the two, never back;
 //   - every session of the backup is renewed: its holder has heartbeat meanwhile, and was
 //     promised a time that the backup does not know of;
-//   - checkouts wait until every lease that either ledger may have granted has run out:
-//     those granted since the backup are unknown to b, and their holders still believe;
+//   - each feature is fenced until every lease that either ledger may have granted has expired
+//     (fence.go);
 //   - tokens and lease ids start above all that either gave.
 //
 // known says that old is where b's own cluster went since the backup. Then what has ended
-// since does not come back: its seat may be somebody else's by now. Requests that were
-// answered since stay answered. If it is not known, nobody can say, and the fence lasts
+// since does not come back: its seat may be somebody else's by now. Bookings and borrowed
+// leases are those of old. Requests that were answered since stay answered. If it is not known, nobody can say, and the fence lasts
 // for one term of the default profile at least; what nobody renews runs out.
-func (b *Book) Resume(old *Book, known bool) {
-	longest := max(b.longestTerm(), old.longestTerm())
-	if known = known && old.Now() >= b.Now(); !known {
-		longest = max(longest, DefaultProfile.Lifespan+DefaultProfile.Grace)
+func (b *Book) Resume(old *Book, known bool) { b.resume(old, known && old.Now() >= b.Now(), 0) }
+
+// resume is Resume. A chosen fence other than 0 replaces unknownFence.
+func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
+	fence := max(0, b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), chosen)
+	if !known && chosen == 0 {
+		fence = max(fence, unknownFence)
 	}
-	fence := max(b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), longest)
+	times := leaseTimes{}
+	if b.legacy() {
+		fence = max(fence, b.longestTerm(), old.longestTerm())
+	} else {
+		times.coverLedger(b)
+		times.coverLedger(old)
+	}
 	was, date := b.Now(), b.Header.Calendar
 	if old.Now() >= b.Now() { // else b is of a cluster that got further: its own clock holds
 		h := &old.Header
@@ -41,7 +50,10 @@ func (b *Book) Resume(old *Book, known bool) {
 	}
 	b.emptyQueue()
 	b.recount()
-	b.FenceUntil = b.Now().Add(fence)
+	b.startFences(times, fence)
+	if b.UnknownSince = old.UnknownSince; !known && chosen == 0 && !b.legacy() {
+		b.UnknownSince = max(b.Now(), 1)
+	}
 	b.High = max(b.High, b.Floor, old.High, old.Floor) + generation
 	b.Floor = b.High
 	b.Grants = max(b.Grants, old.Grants) + grantsLift
@@ -59,9 +71,14 @@ func (b *Book) Resume(old *Book, known bool) {
 	})
 	b.keepKeys(old, known)
 	b.offerClusterKey(old.clusterSeed) // the backup's own comes first: its licences name it
-	b.restoreBorrowed(old, b.Now()-old.Now())
+	b.restoreBorrowed(old, b.Now()-old.Now(), known && !b.legacy())
+	if !b.legacy() {
+		b.restoreBookings(old, known, b.Now()-was)
+	}
 	b.acceptAllOffers()
 	old.endMissing(b)
+	b.settleReservations()
+	old.settleReservations()
 }
 
 // Recover makes b, the ledger of one node that is left of a cluster that has lost its
@@ -71,12 +88,74 @@ func (b *Book) Resume(old *Book, known bool) {
 // for how long, but never less than the longest term that the ledger knows; 0 means that
 // and one term of the default profile at least, for licences that the lost nodes may have
 // known of.
-func (b *Book) Recover(fence time.Duration) {
-	left := b.FenceUntil.Sub(b.Now())
-	b.Resume(NewBook(), false)
-	if fence > 0 {
-		b.FenceUntil = b.Now().Add(max(fence, left, b.longestTerm()))
+func (b *Book) Recover(fence time.Duration) { b.resume(NewBook(), false, max(0, fence)) }
+
+// restoreBookings replaces the bookings of the backup with those of the later ledger, if that is known.
+// Otherwise it moves their ends with the clock, so that none ends early.
+func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
+	(&Frozen{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
+		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
+		case !known:
+			b.setBookingEnd(slot, r.Until+moved)
+		case now == nil || now.Number != r.Number:
+			b.endBooking(slot)
+		default:
+			b.setBookingEnd(slot, now.Until)
+		}
+		return true
+	})
+	if known {
+		b.copyBookings(later)
 	}
+	b.rebook()
+}
+
+// copyBookings adds the bookings that were made after the backup. The leases of their jobs are lost, so
+// all their seats are unused.
+func (b *Book) copyBookings(later *Book) {
+	var missing []BookingRecord
+	var pools []uint32
+	(&Frozen{later.tables}).Bookings(func(_ uint32, r *BookingRecord) bool {
+		if b.booking.byID[featureKey{r.Tenant, r.ID}] == 0 {
+			missing = append(missing, *r)
+			for _, l := range r.Lines {
+				pools = append(pools, l.Pool, l.Payer)
+			}
+		}
+		return true
+	})
+	b.restorePools(later, pools)
+	for _, r := range missing {
+		r.Lines = slices.Clone(r.Lines)
+		for k, l := range r.Lines {
+			r.Lines[k] = BookedLine{Item: l.Item, Pool: b.samePool(later, l.Pool), Payer: b.samePool(later, l.Payer)}
+		}
+		slot := b.booking.slots.Take()
+		*b.bookings.Edit(b.gen, slot) = &r
+		b.indexBooking(slot)
+	}
+}
+
+// restorePools adds those of some pools of old that the backup lacks, because it is older than their
+// license.
+func (b *Book) restorePools(old *Book, pools []uint32) {
+	added := false
+	for _, i := range pools {
+		if i != 0 && b.ensurePool(old.pools.At(i).PoolKey) {
+			added = true
+		}
+	}
+	if added {
+		b.recount()
+	}
+}
+
+// samePool finds a pool of another ledger in this one.
+func (b *Book) samePool(other *Book, pool uint32) uint32 {
+	if pool == 0 {
+		return 0
+	}
+	return b.findPool(other.pools.At(pool).PoolKey)
 }
 
 // hasLease says whether the ledger has this lease of this session.
@@ -135,22 +214,16 @@ func (b *Book) endMissing(next *Book) {
 	}
 }
 
-// longestTerm is the longest time that a lease of the ledger may be held or believed in
-// after its last heartbeat. A pool stays for as long as it has a lease.
-func (b *Book) longestTerm() (longest time.Duration) {
-	longest = b.longestProfile()
-	b.pools.All(func(_ uint32, p *PoolRecord) bool {
-		longest = max(longest, p.Profile.Lifespan+p.Profile.Grace)
-		return true
-	})
-	return longest
-}
-
 // fence starts the time after a restore in which leases may be held that the ledger
 // does not know.
 func (b *Book) fence() Reply {
-	longest := max(DefaultProfile.Lifespan+DefaultProfile.Grace, b.longestTerm())
-	b.FenceUntil = max(b.FenceUntil, b.Now().Add(longest))
+	minimum, times := max(unknownFence, b.FenceUntil.Sub(b.Now())), leaseTimes{}
+	if b.legacy() {
+		minimum = max(minimum, b.longestTerm())
+	} else {
+		times.coverLedger(b)
+	}
+	b.startFences(times, minimum)
 	b.High = max(b.High, b.Floor) + generation
 	b.Floor = b.High
 	return Reply{}
@@ -159,107 +232,3 @@ func (b *Book) fence() Reply {
 // generation is how far a restore lifts the tokens: more entries than a cluster can
 // write between a backup and its restore.
 const generation = 1 << 32
-
-// restoreBorrowed keeps seats charged that were borrowed in the old ledger after the backup: their
-// tokens are valid for days, and no fence can wait that long. Each comes back quarantined under a
-// new id and ends with its token, whatever licence, policy and bookings the backup has. moved is how
-// far the clock of old is behind.
-func (b *Book) restoreBorrowed(old *Book, moved Time) {
-	var lent []uint32
-	old.pins.All(func(i uint32, p **Pin) bool {
-		if *p != nil && (*p).Kind == PinBorrowed && (*p).End > old.Now() {
-			l := old.leases.At(i)
-			if !b.hasLease(Ref{l.id(i), l.Token}, old.sessions.At(l.Session).ID) {
-				lent = append(lent, i)
-			} else if q := b.pinAt(i); q == nil || q.End < (*p).End+moved { // borrowed, or for longer, since
-				longer := **p
-				longer.End += moved
-				b.pin(i, longer)
-			}
-		}
-		return true
-	})
-	b.restorePools(old, lent)
-	for _, slot := range lent {
-		kept, ok := b.keepLent(old, slot)
-		if !ok {
-			continue
-		}
-		p := *old.pinAt(slot)
-		p.End, p.Revoked = p.End+moved, true
-		b.pin(kept, p)
-	}
-}
-
-// restorePools makes the pools that some leases of old charge, where the backup is from before their
-// licence.
-func (b *Book) restorePools(old *Book, leases []uint32) {
-	added := false
-	for _, slot := range leases {
-		for _, i := range [...]uint32{old.poolAt(slot), old.payerOf(old.leases.At(slot).Group)} {
-			if i != 0 && b.ensurePool(old.pools.At(i).PoolKey) {
-				added = true
-			}
-		}
-	}
-	if added {
-		b.recount()
-	}
-}
-
-// keepLent grants the seats of a lease of old to a closed session of their own.
-func (b *Book) keepLent(old *Book, slot uint32) (kept uint32, ok bool) {
-	l := old.leases.At(slot)
-	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
-	who := old.principalOf(l.Session)
-	p := plan{item: Item{Feature: b.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
-	if rule := b.pools.At(pool).Share; b.corrects(nextSeat) && b.shares(rule.By, who) {
-		p.group = b.shareOn(pool, old.seats(l.Group)[0], who)
-	} else if b.shares(rule.By, who) {
-		if p.group = b.findGroup(shareKeyOf(pool, rule.By, who)); p.group != 0 && len(b.members(p.group)) >= rule.MaxSessions {
-			p.group, p.alone = 0, true // those who share the seat may all give it back before
-		}
-	}
-	if p.group != 0 {
-		p.seats = max(0, p.seats-len(b.seats(p.group)))
-	}
-	if payer := old.payerOf(l.Group); payer != 0 {
-		p.draw.pool = b.findPool(old.pools.At(payer).PoolKey)
-		if b.sharedByDraw(pool) && b.shares(b.pools.At(pool).Share.By, who) {
-			if x, full := b.findDrawFor(p.draw.pool, 0, who, nil); full == nil && x.replaces == 0 {
-				p.draw.slot = x.group.draw()
-			}
-		}
-	}
-	record := SessionRecord{Tenant: old.owner(l.Session).tenant(), Principal: who, InstanceID: old.owner(l.Session).instance(), Incarnation: 1,
-		Renewed: b.Now(), Rev: unleasedRev, Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace, Closed: true}
-	binary.BigEndian.PutUint64(record.ID[:], uint64(l.id(slot)))
-	binary.BigEndian.PutUint64(record.ID[8:], uint64(l.Token))
-	if b.findSession(record.ID) != 0 {
-		return 0, false
-	}
-	session := b.sessionSlots.Take()
-	b.putSession(session, &record)
-	b.sessionByID.Add(b.sessionHash(session), session, b.sessionHash)
-	b.dueSessions.Push(session, b.sessionDue(session))
-	b.countSession(record.Tenant, 0, 1) // until it has its lease
-	seats := &b.state[pool].seats
-	others := seats.SetAside(old.seats(l.Group)) // its holder believes in these very seats
-	kept = b.grant(0, session, b.matchSession(session), &p)
-	for _, n := range others {
-		seats.Put(n)
-	}
-	return kept, true
-}
-
-// shareOn returns the charge on a seat if one more session of the principal can share it, else 0.
-func (b *Book) shareOn(pool, seat uint32, who Principal) uint32 {
-	g := b.groupOn(pool, seat)
-	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {
-		return 0
-	}
-	if len(b.sharers(nil, g)) >= b.pools.At(pool).Share.MaxSessions {
-		return 0
-	}
-	return uint32(g)
-}

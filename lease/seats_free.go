@@ -6,7 +6,7 @@ import "slices"
 // and bookings keep for others, less the claims ahead of it in the queue. Claims do not count
 // against seats that are kept for this request, which those ahead could not have.
 func (b *Book) available(pool uint32, req *request) int {
-	return b.availableWith(pool, req, int(b.ownBooked(pool, req).Seats))
+	return b.availableWith(pool, req, int(b.bookedIn(pool, req, nil).Seats))
 }
 
 // availableWith is available for a request whose booking keeps booked seats of the pool.
@@ -30,7 +30,7 @@ func (b *Book) freeForAnybody(pool uint32) int {
 	free := b.unbooked(pool) - b.keptByReservations(pool) - b.overdraft(pool)
 	if l := b.queue.waitlists[pool]; l != nil {
 		for _, x := range l.claims {
-			if !x.aside {
+			if b.claimCounts(pool, &x) {
 				free -= x.need
 			}
 		}
@@ -49,13 +49,13 @@ func (b *Book) freeForAnybody(pool uint32) int {
 func (b *Book) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
 
 // mostFor is how many seats of these pools, all of one feature, a principal could claim if all came
-// back. Seats reserved for others do not count. A principal that an allow list leaves out claims
+// back that can by a deadline. Seats reserved for others do not count. A principal that an allow list leaves out claims
 // nothing: it can only have seats reserved for it.
-func (b *Book) mostFor(who matched, pools ...uint32) (most int) {
+func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}
 	for _, i := range pools {
-		x, n := b.rulesOf(i), b.seatsOf(i)
+		x, n := b.rulesOf(i), b.seatsBy(i, by)
 		if x == nil {
 			most += n
 			continue

@@ -1,30 +1,9 @@
 package lease
 
-import "slices"
-
-// giveBack ends a lease that was checked in: at once, or after the linger and minimum checkout time
-// of policy and licence. A lingering seat is charged and held by nobody; the same principal may have
-// it again.
-func (b *Book) giveBack(slot uint32, why Release, who matched) Released {
-	l := b.leases.At(slot)
-	pool := b.groups.At(l.Group).Pool
-	p := b.pools.At(pool)
-	linger, least := p.LingerMin, p.MinCheckout
-	if x := b.rulesOf(pool); x != nil {
-		if r := x.setting(RuleLinger, who.is); r != nil {
-			linger = max(linger, r.Time)
-		}
-		if r := x.setting(RuleMinCheckout, who.is); r != nil {
-			least = max(least, r.Time)
-		}
-	}
-	end := max(b.Now().Add(linger), l.Granted.Add(least))
-	if end <= b.Now() || b.pinAt(slot) != nil {
-		return b.releaseMatched(slot, why, who)
-	}
-	b.pin(slot, Pin{Kind: PinLingering, End: end})
-	return Released{Ref: Ref{l.id(slot), l.Token}, Feature: p.Feature, Count: int(l.Count), Reason: why}
-}
+import (
+	"cmp"
+	"slices"
+)
 
 // lingerKey is who may take a lingering seat up again.
 type lingerKey struct {
@@ -32,34 +11,43 @@ type lingerKey struct {
 	who  Principal
 }
 
-func (b *Book) lingerKeyOf(slot uint32) lingerKey {
+// lingerKeysOf returns where a lingering lease is indexed: under its pool and, for a component, under
+// the suite.
+func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
 	l := b.leases.At(slot)
-	return lingerKey{b.groups.At(l.Group).Pool, b.principalOf(l.Session)}
+	keys := []lingerKey{{b.poolAt(slot), b.principalOf(l.Session)}}
+	if b.pools.At(keys[0].pool).Draw.Suite && !b.legacy() {
+		keys = append(keys, lingerKey{b.payerOf(l.Group), keys[0].who})
+	}
+	return keys
 }
 
-// indexLingering makes a lingering lease findable by its principal.
+// indexLingering makes a lingering lease findable by its principal. The oldest lease comes first.
 func (b *Book) indexLingering(slot uint32) {
-	k := b.lingerKeyOf(slot)
-	list := append(slices.Clone(b.compiled.lingering[k]), slot)
-	slices.Sort(list) // which is taken up first must not depend on the order of what happened
 	if b.compiled.lingering == nil {
 		b.compiled.lingering = map[lingerKey][]uint32{}
 	}
-	b.compiled.lingering[k] = list
+	order := func(x, y uint32) int { return cmp.Compare(b.leases.At(x).id(x), b.leases.At(y).id(y)) }
+	if b.legacy() {
+		order = cmp.Compare
+	}
+	for _, k := range b.lingerKeysOf(slot) {
+		at, _ := slices.BinarySearchFunc(b.compiled.lingering[k], slot, order)
+		b.compiled.lingering[k] = slices.Insert(b.compiled.lingering[k], at, slot)
+	}
 }
 
-// unindexLingering forgets a lease that ends, if it lingers.
+// unindexLingering forgets a lease that stops lingering.
 func (b *Book) unindexLingering(slot uint32) {
 	if !b.lingers(slot) {
 		return
 	}
-	k := b.lingerKeyOf(slot)
-	list := slices.DeleteFunc(slices.Clone(b.compiled.lingering[k]), func(x uint32) bool { return x == slot })
-	if len(list) == 0 {
-		delete(b.compiled.lingering, k)
-		return
+	for _, k := range b.lingerKeysOf(slot) {
+		list := slices.DeleteFunc(b.compiled.lingering[k], func(x uint32) bool { return x == slot })
+		if b.compiled.lingering[k] = list; len(list) == 0 {
+			delete(b.compiled.lingering, k)
+		}
 	}
-	b.compiled.lingering[k] = list
 }
 
 // reindexLingering rebuilds the index of lingering leases.
@@ -71,18 +59,6 @@ func (b *Book) reindexLingering() {
 		}
 		return true
 	})
-}
-
-// lingeringFor returns a lingering lease of the pool that the principal gets back by asking; 0:
-// none. Leases that draw on another pool are left out, because each pays its own price.
-func (b *Book) lingeringFor(pool uint32, who Principal) uint32 {
-	if len(b.compiled.lingering) == 0 || who == (Principal{}) || b.pools.At(pool).Draw.Of != "" {
-		return 0
-	}
-	if list := b.compiled.lingering[lingerKey{pool, who}]; len(list) > 0 {
-		return list[0]
-	}
-	return 0
 }
 
 // lingererIn is a member of a charge that lingers; 0: none. Nobody uses it, so in a full

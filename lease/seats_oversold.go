@@ -22,6 +22,9 @@ func (b *Book) groupSiblings() {
 	for i := range b.state {
 		st := &b.state[i]
 		st.siblings, st.over, st.heldBack = nil, 0, 0
+		if p := b.pools.At(uint32(i)); st.valid && p.Draw.Of != "" {
+			b.countPaidOverdraft(uint32(i), p)
+		}
 	}
 	b.pools.All(func(i uint32, p *PoolRecord) bool {
 		list := b.poolsByFeature[p.feature()]

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"fmt"
-	"maps"
 )
 
 // A pinned lease ends at a fixed time: no heartbeat moves it, and the end of its session
@@ -23,6 +22,9 @@ const (
 	// PinReplaced: its session fell silent, and another took its place on a shared seat. The old
 	// holder may still use the seat until the end.
 	PinReplaced
+	// PinKilled: an operator reclaimed it, and the license keeps its seats in use for a while. Nobody can
+	// reuse them, because the old holder may still be running.
+	PinKilled
 )
 
 // Pin is the fixed end of a lease.
@@ -63,6 +65,10 @@ func (b *Book) pin(slot uint32, p Pin) {
 			b.markForService(b.payerOf(b.leases.At(slot).Group)) // and its session has a place less on the suite
 		}
 	}
+	if p.Kind != PinOffered && !b.legacy() { // a waiter's deadline may now be impossible to meet
+		b.markAfterReturn(b.poolAt(slot))
+		b.markAfterReturn(b.payerOf(b.leases.At(slot).Group))
+	}
 	b.reindexDue(slot)
 	b.outdateClaims(b.leases.At(slot).Session)
 }
@@ -71,6 +77,7 @@ func (b *Book) pin(slot uint32, p Pin) {
 func (b *Book) unpin(slot uint32) {
 	b.forgetPin(slot)
 	b.reindexDue(slot)
+	b.countHoldings(b.leases.At(slot).Session)
 }
 
 func (b *Book) forgetPin(slot uint32) {
@@ -80,20 +87,17 @@ func (b *Book) forgetPin(slot uint32) {
 	}
 }
 
-// setPin puts a pin in the place of the one that a lease has, and counts the offers and the
-// seats that are borrowed.
+// setPin replaces the pin of a lease, and updates the counters of offers and pinned seats.
 func (b *Book) setPin(slot uint32, p *Pin) {
-	charge := b.leases.At(slot).Group
-	was, pool, lent := b.pinAt(slot), b.groups.At(charge).Pool, b.lentOf(charge)
+	charge, was := b.leases.At(slot).Group, b.pinAt(slot)
+	b.postPins(charge, -1)
 	*b.pins.Edit(b.gen, slot) = p
+	b.postPins(charge, 1)
 	if was != nil && was.Kind == PinOffered {
 		b.offers--
 	}
 	if p != nil && p.Kind == PinOffered {
 		b.offers++
-	}
-	if more := b.lentOf(charge) - lent; more != 0 {
-		b.lentSeats[pool] += more
 	}
 }
 
@@ -125,7 +129,7 @@ func (b *Book) holdsNone(s *sessionRow) bool {
 func (b *Book) stateOf(slot uint32) State {
 	if p := b.pinAt(slot); p != nil {
 		switch {
-		case p.Kind == PinLingering, p.Kind == PinReplaced:
+		case p.Kind == PinLingering, p.Kind == PinReplaced, p.Kind == PinKilled:
 			return Lingering
 		case p.Kind == PinOffered:
 			return Active
@@ -150,7 +154,7 @@ func (b *Book) dueReason(slot uint32) Release {
 		return ReleasedLingerOver
 	case p.Kind == PinOffered:
 		return ReleasedDequeued
-	case p.Revoked:
+	case p.Revoked, p.Kind == PinKilled:
 		return ReleasedByAdmin
 	}
 	return ReleasedTimeout
@@ -169,7 +173,7 @@ func (l *Loader) Pin(r PinRecord) {
 		l.fail("pin of lease slot %d, which is empty", r.Slot)
 	case l.b.pinAt(r.Slot) != nil:
 		l.fail("lease slot %d is pinned twice", r.Slot)
-	case r.Kind != PinBorrowed && r.Kind != PinLingering && r.Kind != PinReplaced && r.Kind != PinOffered, r.Revoked && r.Kind != PinBorrowed, r.End < 0:
+	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered, r.Revoked && r.Kind != PinBorrowed, r.End < 0:
 		l.fail("lease slot %d has an impossible pin", r.Slot)
 	default:
 		kept := r.Pin
@@ -191,17 +195,7 @@ func (b *Book) checkPins() (err error) {
 		}
 		return err == nil
 	})
-	if err == nil && !maps.Equal(b.countLent(), nonZero(b.lentSeats)) {
-		err = fmt.Errorf("%v seats are borrowed, %v counted", b.countLent(), b.lentSeats)
-	}
 	return err
-}
-
-// nonZero is a copy without the pools that have none.
-func nonZero(count map[uint32]int) map[uint32]int {
-	out := maps.Clone(count)
-	maps.DeleteFunc(out, func(_ uint32, n int) bool { return n == 0 })
-	return out
 }
 
 // keepPins takes the pins over from the later ledger for the leases that both have: a

@@ -216,7 +216,7 @@ func TestRestoreKeepsTheNumbersOfBorrowedSeats(t *testing.T) {
 	lent := later.Apply(4, Borrow{Session: one(2), Principal: Principal{User: "ann", Host: "ws"}, Item: Item{Feature: "cad", Count: 2}, For: time.Hour}).Leases[0]
 	backup.Resume(later, true)
 	check(t, backup)
-	list, _ := backup.Leases(Filter{State: Quarantined}, 0, 10)
+	list, _ := backup.Leases(Filter{State: Borrowed}, 0, 10)
 	if len(list) != 1 || !slices.Equal(list[0].Seats, lent.Seats) || slices.Equal(lent.Seats, []int{1, 2}) {
 		t.Errorf("seats %v were borrowed, %+v is kept", lent.Seats, list)
 	}
@@ -289,14 +289,15 @@ func TestARestoreTellsThatPlacesEnded(t *testing.T) {
 	check(t, backup)
 }
 
-// What was borrowed since the backup stays charged until its token is over, also where the
-// backup's cluster was another one; nobody can act through it.
+// Seats that were borrowed after the backup stay in use until their tokens expire. They are quarantined
+// if the backup is of another cluster, and always before log version 5.
 func TestRestoreKeepsSeatsThatWereBorrowedSince(t *testing.T) {
 	for _, share := range []ShareRule{{}, DefaultShareRule} {
-		for _, known := range []bool{true, false} {
+		for version, known := range map[uint32]bool{4: true, LatestLogVersion: false} {
 			terms := Terms{BorrowHours: 100}
 			ledger := func() *Book {
 				b := NewBook()
+				b.LogVersion = version
 				b.Apply(1, InstallLicence{Licence: Licence{ID: "L", Vendor: "v", Tenant: "default", Entitlements: []Entitlement{
 					{Feature: "cad", Version: "1", Count: 2, Serial: "1", Profile: DefaultProfile, Share: share, Terms: terms},
 					{Feature: "units", Version: "1", Count: 9, Serial: "2", Profile: DefaultProfile},

@@ -83,17 +83,23 @@ func (b *Book) rememberAnswer(slot uint32, seq uint64, d Done) {
 
 // openSession makes a new session. The caller has checked its fields.
 func (b *Book) openSession(req *request) uint32 {
-	slot := b.sessionSlots.Take()
-	b.putSession(slot, &SessionRecord{
+	return b.addSession(SessionRecord{
 		ID: req.Session.ID, Digest: req.Session.Digest, Tenant: req.Tenant, Principal: req.Principal, InstanceID: req.InstanceID,
-		Incarnation: max(1, req.Session.Incarnation), Renewed: b.Now(), Rev: unleasedRev,
-		Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace,
+		Incarnation: max(1, req.Session.Incarnation), Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace,
 		Ephemeral: req.Ephemeral,
 	})
+}
+
+// addSession stores a session that has no leases yet.
+func (b *Book) addSession(r SessionRecord) uint32 {
+	r.Renewed, r.Rev, r.First, r.Tail, r.Leases, r.Lost, r.Told = b.Now(), unleasedRev, 0, 0, 0, nil, 0
+	slot := b.sessionSlots.Take()
+	b.putSession(slot, &r)
 	b.sessionByID.Add(b.sessionHash(slot), slot, b.sessionHash)
 	b.dueSessions.Push(slot, b.sessionDue(slot))
-	b.liveSessions++
-	b.countSession(req.Tenant, 1, 1)
+	live := b.sessions.At(slot).liveCount()
+	b.liveSessions += live
+	b.countSession(r.Tenant, live, 1)
 	return slot
 }
 
@@ -192,7 +198,7 @@ func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	more := b.more(slot)
 	for i, x := range more.lost {
 		if i >= more.told || believed(x.Ref) {
-			keep = append(keep, x)
+			keep = append(keep, x.told())
 			known[x.ID] = true
 		}
 	}

@@ -152,7 +152,10 @@ func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 // replaced first.
 func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 	x.stays = Never
-	on := uint32(0) // the first seat of x
+	on := uint32(0)                          // the first seat of x
+	b.eachOtherJob(k, func(other shareKey) { // these count, but cannot make way
+		b.eachGroupOf(other, func(g seatGroup) { n += len(b.sharers(nil, g)) })
+	})
 	b.eachGroupOf(k, func(g seatGroup) {
 		list := b.sharers(nil, g)
 		n += len(list)
@@ -226,6 +229,8 @@ func (b *Book) replaced(slot uint32) bool {
 type shareKey struct {
 	pool                        uint32
 	user, host, display, vendor string
+	// job is the number of the booking that the seats come from, or 0.
+	job uint64
 }
 
 func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {

@@ -17,6 +17,9 @@ type crowds struct {
 	of map[shareKey]*table.Due[Time]
 	// seats holds by pool the positions that its heaps share.
 	seats map[uint32]*table.Positions
+	// jobs counts a principal's groups by booking, in pools that limit its total sessions. The keys have
+	// no job.
+	jobs map[shareKey]map[uint64]int
 }
 
 // firstOpen returns the group of a share key with the earliest opening; 0: there is none.
@@ -83,6 +86,52 @@ func (b *Book) dropOnly(k shareKey, g seatGroup) {
 
 // indexGroup makes a new group findable by its share key.
 func (b *Book) indexGroup(k shareKey, g seatGroup) {
+	b.countJobGroups(k, 1)
+	b.addGroup(k, g)
+}
+
+func (b *Book) countJobGroups(k shareKey, n int) {
+	job := k.job
+	if job == 0 || b.pools.At(k.pool).Share.Total == 0 {
+		return
+	}
+	k.job = 0
+	if b.crowds.jobs[k] == nil {
+		b.crowds.jobs[k] = map[uint64]int{}
+	}
+	jobs := b.crowds.jobs[k]
+	if jobs[job] += n; jobs[job] == 0 {
+		if delete(jobs, job); len(jobs) == 0 {
+			delete(b.crowds.jobs, k)
+		}
+	}
+}
+
+func (b *Book) countAllJobGroups() {
+	b.bookedLeases.All(func(slot uint32, x *BookedLease) bool {
+		if l := b.leases.At(slot); x.Number != 0 && l != nil && !l.free() && b.groups.At(l.Group).Shared && b.members(l.Group)[0] == slot {
+			b.countJobGroups(b.shareKeyAt(l.Group), 1)
+		}
+		return true
+	})
+}
+
+// eachOtherJob visits the keys under which the principal of k has seats of other bookings, or seats
+// outside of any booking.
+func (b *Book) eachOtherJob(k shareKey, visit func(other shareKey)) {
+	own := k.job
+	if k.job = 0; own != 0 {
+		visit(k)
+	}
+	for job := range b.crowds.jobs[k] {
+		if other := k; job != own {
+			other.job = job
+			visit(other)
+		}
+	}
+}
+
+func (b *Book) addGroup(k shareKey, g seatGroup) {
 	c := b.crowds.of[k]
 	if c == nil {
 		only := b.findOnly(k)
@@ -105,6 +154,7 @@ func (b *Book) indexGroup(k shareKey, g seatGroup) {
 
 // unindexGroup forgets a group that ends; seat was its first.
 func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
+	b.countJobGroups(k, -1)
 	c := b.crowds.of[k]
 	if c == nil {
 		b.dropOnly(k, g)
@@ -133,9 +183,8 @@ func (b *Book) reindexGroup(g seatGroup) {
 	if pool == 0 {
 		return
 	}
-	who := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
-	c := b.crowds.of[shareKeyOf(pool, b.pools.At(pool).Share.By, who)]
-	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // what is booked is not among them
+	c := b.crowds.of[b.shareKeyOfLease(pool, b.members(charge)[0])]
+	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared charge is not among them
 		from, _ := b.openFrom(pool, g)
 		c.Move(seat, from)
 	}
@@ -186,16 +235,21 @@ func (b *Book) findGroup(k shareKey) uint32 {
 
 // shareKeyAt is the key of a shared charge. Its members agree on it.
 func (b *Book) shareKeyAt(slot uint32) shareKey {
-	g := b.groups.At(slot)
-	who := b.principalOf(b.leases.At(b.members(slot)[0]).Session)
-	return shareKeyOf(g.Pool, b.pools.At(g.Pool).Share.By, who)
+	return b.shareKeyOfLease(b.groups.At(slot).Pool, b.members(slot)[0])
+}
+
+// shareKeyOfLease is the key of a lease in its own pool or in the suite that pays for it.
+func (b *Book) shareKeyOfLease(pool, lease uint32) shareKey {
+	k := shareKeyOf(pool, b.pools.At(pool).Share.By, b.principalOf(b.leases.At(lease).Session))
+	k.job = b.bookedLease(lease).Number
+	return k
 }
 
 func (b *Book) groupHash(slot uint32) uint64 { return b.shareHash(b.shareKeyAt(slot)) }
 
 func (b *Book) shareHash(k shareKey) uint64 {
 	var buf [128]byte // enough for usual names; it is cleared at each call
-	key := binary.LittleEndian.AppendUint32(buf[:0], k.pool)
+	key := binary.AppendUvarint(binary.LittleEndian.AppendUint32(buf[:0], k.pool), k.job)
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {
 		key = append(append(key, field...), ownerEnd...)
 	}

@@ -2,30 +2,6 @@ package lease
 
 import "slices"
 
-// planSharing decides which charge an item joins; with none it begins the next seat. It refuses if
-// the principal has too many sessions.
-func (b *Book) planSharing(p *plan, req *request, earlier []plan) *Refusal {
-	share := b.pools.At(p.pool).Share
-	switch {
-	case !b.corrects(nextSeat):
-		return b.planSharingV1(p, req.who.Principal)
-	case b.sharedByDraw(p.pool):
-		return b.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
-	case p.lingers != 0 && b.groups.At(b.leases.At(p.lingers).Group).Shared:
-		p.group = b.leases.At(p.lingers).Group // whose place it takes up again
-		return nil
-	}
-	x, refusal := b.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
-	if p.group, p.replaces = uint32(x.group), x.replaces; p.group != 0 && (p.replaces == 0 || share.Total == 0) {
-		try := *p
-		try.seats = p.item.Count - len(b.seats(p.group))
-		if try.seats > 0 && b.planDraw(&try, req, earlier) != nil {
-			p.group, p.replaces = 0, 0 // what pays for that charge has too few seats; another pool may pay for the next
-		}
-	}
-	return refusal
-}
-
 // planSuiteSharing is planSharing for a component of a suite, which joins a charge on the draw that
 // its session shares.
 func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {

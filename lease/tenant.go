@@ -235,3 +235,19 @@ func (r *sessionRow) unleasedCount() int {
 	}
 	return 0
 }
+
+// slotsByTenant is a set of table slots for each tenant.
+type slotsByTenant map[string]map[uint32]bool
+
+func (s slotsByTenant) add(tenant string, slot uint32) {
+	if s[tenant] == nil {
+		s[tenant] = map[uint32]bool{}
+	}
+	s[tenant][slot] = true
+}
+
+func (s slotsByTenant) remove(tenant string, slot uint32) {
+	if delete(s[tenant], slot); len(s[tenant]) == 0 {
+		delete(s, tenant)
+	}
+}

@@ -46,6 +46,10 @@ func (b *Book) Advance(t Time, wall Calendar) {
 	if b.nextDate != 0 && b.Header.Calendar >= b.nextDate {
 		b.recount()
 		b.rebook()
+		b.settleReservations()
+	}
+	if len(b.fences) > 0 && b.Now() >= b.lastFenceEnd {
+		b.setFences(nil)
 	}
 }
 

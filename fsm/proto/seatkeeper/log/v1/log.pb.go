@@ -214,6 +214,9 @@ type Command struct {
 	//	*Command_ApplyPolicyBy
 	//	*Command_RaiseVersion
 	//	*Command_SetNote
+	//	*Command_InstallLicenceV5
+	//	*Command_CancelWaiter
+	//	*Command_LiftFence
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -580,6 +583,33 @@ func (x *Command) GetSetNote() *Note {
 	return nil
 }
 
+func (x *Command) GetInstallLicenceV5() *InstallLicence {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_InstallLicenceV5); ok {
+			return x.InstallLicenceV5
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCancelWaiter() *CancelWaiter {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_CancelWaiter); ok {
+			return x.CancelWaiter
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetLiftFence() *LiftFence {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_LiftFence); ok {
+			return x.LiftFence
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -732,6 +762,19 @@ type Command_SetNote struct {
 	SetNote *Note `protobuf:"bytes,140,opt,name=set_note,json=setNote,proto3,oneof"`
 }
 
+type Command_InstallLicenceV5 struct {
+	// A license with terms that log version 5 added: see Terms.
+	InstallLicenceV5 *InstallLicence `protobuf:"bytes,150,opt,name=install_licence_v5,json=installLicenceV5,proto3,oneof"`
+}
+
+type Command_CancelWaiter struct {
+	CancelWaiter *CancelWaiter `protobuf:"bytes,151,opt,name=cancel_waiter,json=cancelWaiter,proto3,oneof"`
+}
+
+type Command_LiftFence struct {
+	LiftFence *LiftFence `protobuf:"bytes,152,opt,name=lift_fence,json=liftFence,proto3,oneof"`
+}
+
 func (*Command_Checkout) isCommand_Kind() {}
 
 func (*Command_Renew) isCommand_Kind() {}
@@ -803,6 +846,12 @@ func (*Command_ApplyPolicyBy) isCommand_Kind() {}
 func (*Command_RaiseVersion) isCommand_Kind() {}
 
 func (*Command_SetNote) isCommand_Kind() {}
+
+func (*Command_InstallLicenceV5) isCommand_Kind() {}
+
+func (*Command_CancelWaiter) isCommand_Kind() {}
+
+func (*Command_LiftFence) isCommand_Kind() {}
 
 type SessionRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2684,9 +2733,12 @@ type Terms struct {
 	Variant     string                 `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
 	Draw        *Draw                  `protobuf:"bytes,7,opt,name=draw,proto3" json:"draw,omitempty"`
 	// The seats of a suite.
-	Suite         bool `protobuf:"varint,8,opt,name=suite,proto3" json:"suite,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Suite bool `protobuf:"varint,8,opt,name=suite,proto3" json:"suite,omitempty"`
+	// From log version 5 on.
+	MaxLeaseTime    int64 `protobuf:"varint,9,opt,name=max_lease_time,json=maxLeaseTime,proto3" json:"max_lease_time,omitempty"`
+	NoBorrowReclaim bool  `protobuf:"varint,10,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Terms) Reset() {
@@ -2771,6 +2823,20 @@ func (x *Terms) GetDraw() *Draw {
 func (x *Terms) GetSuite() bool {
 	if x != nil {
 		return x.Suite
+	}
+	return false
+}
+
+func (x *Terms) GetMaxLeaseTime() int64 {
+	if x != nil {
+		return x.MaxLeaseTime
+	}
+	return 0
+}
+
+func (x *Terms) GetNoBorrowReclaim() bool {
+	if x != nil {
+		return x.NoBorrowReclaim
 	}
 	return false
 }
@@ -3940,6 +4006,128 @@ func (x *ToldVersion) GetBuild() string {
 	return ""
 }
 
+// CancelWaiter removes a request from the queue for an operator.
+type CancelWaiter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Handle        uint32                 `protobuf:"varint,2,opt,name=handle,proto3" json:"handle,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelWaiter) Reset() {
+	*x = CancelWaiter{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelWaiter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelWaiter) ProtoMessage() {}
+
+func (x *CancelWaiter) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelWaiter.ProtoReflect.Descriptor instead.
+func (*CancelWaiter) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *CancelWaiter) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *CancelWaiter) GetHandle() uint32 {
+	if x != nil {
+		return x.Handle
+	}
+	return 0
+}
+
+func (x *CancelWaiter) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+// LiftFence ends the fence after a restore early.
+type LiftFence struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Feature       string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	By            string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiftFence) Reset() {
+	*x = LiftFence{}
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiftFence) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiftFence) ProtoMessage() {}
+
+func (x *LiftFence) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_log_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiftFence.ProtoReflect.Descriptor instead.
+func (*LiftFence) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_log_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *LiftFence) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *LiftFence) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *LiftFence) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 var File_seatkeeper_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
@@ -3957,7 +4145,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"apiAddress\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\tR\aversion\"\xeb\x12\n" +
+	"\aversion\x18\x04 \x01(\tR\aversion\"\xc8\x14\n" +
 	"\aCommand\x129\n" +
 	"\bcheckout\x18\x01 \x01(\v2\x1b.seatkeeper.log.v1.CheckoutH\x00R\bcheckout\x120\n" +
 	"\x05renew\x18\x02 \x01(\v2\x18.seatkeeper.log.v1.RenewH\x00R\x05renew\x127\n" +
@@ -3996,7 +4184,11 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\x11remove_licence_by\x18g \x01(\v2 .seatkeeper.log.v1.RemoveLicenceH\x00R\x0fremoveLicenceBy\x12H\n" +
 	"\x0fapply_policy_by\x18h \x01(\v2\x1e.seatkeeper.log.v1.ApplyPolicyH\x00R\rapplyPolicyBy\x12G\n" +
 	"\rraise_version\x18\x82\x01 \x01(\v2\x1f.seatkeeper.log.v1.RaiseVersionH\x00R\fraiseVersion\x125\n" +
-	"\bset_note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\asetNoteB\x06\n" +
+	"\bset_note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\asetNote\x12R\n" +
+	"\x12install_licence_v5\x18\x96\x01 \x01(\v2!.seatkeeper.log.v1.InstallLicenceH\x00R\x10installLicenceV5\x12G\n" +
+	"\rcancel_waiter\x18\x97\x01 \x01(\v2\x1f.seatkeeper.log.v1.CancelWaiterH\x00R\fcancelWaiter\x12>\n" +
+	"\n" +
+	"lift_fence\x18\x98\x01 \x01(\v2\x1c.seatkeeper.log.v1.LiftFenceH\x00R\tliftFenceB\x06\n" +
 	"\x04kindJ\x06\b\x8b\x01\x10\x8c\x01\"h\n" +
 	"\n" +
 	"SessionRef\x12\x0e\n" +
@@ -4149,7 +4341,7 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"components\x12\x1e\n" +
 	"\n" +
 	"attributes\x180 \x03(\tR\n" +
-	"attributes\"\x86\x02\n" +
+	"attributes\"\xd8\x02\n" +
 	"\x05Terms\x12\x1c\n" +
 	"\tuncounted\x18\x01 \x01(\bR\tuncounted\x12!\n" +
 	"\fborrow_hours\x18\x02 \x01(\x03R\vborrowHours\x12\x1d\n" +
@@ -4160,7 +4352,10 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\fmin_checkout\x18\x05 \x01(\x03R\vminCheckout\x12\x18\n" +
 	"\avariant\x18\x06 \x01(\tR\avariant\x12+\n" +
 	"\x04draw\x18\a \x01(\v2\x17.seatkeeper.log.v1.DrawR\x04draw\x12\x14\n" +
-	"\x05suite\x18\b \x01(\bR\x05suite\"l\n" +
+	"\x05suite\x18\b \x01(\bR\x05suite\x12$\n" +
+	"\x0emax_lease_time\x18\t \x01(\x03R\fmaxLeaseTime\x12*\n" +
+	"\x11no_borrow_reclaim\x18\n" +
+	" \x01(\bR\x0fnoBorrowReclaim\"l\n" +
 	"\x04Draw\x12\x0e\n" +
 	"\x02of\x18\x01 \x01(\tR\x02of\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x03R\x04cost\x12\x10\n" +
@@ -4247,7 +4442,15 @@ const file_seatkeeper_log_v1_log_proto_rawDesc = "" +
 	"\vToldVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12\x14\n" +
-	"\x05build\x18\x03 \x01(\tR\x05buildBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
+	"\x05build\x18\x03 \x01(\tR\x05build\"N\n" +
+	"\fCancelWaiter\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06handle\x18\x02 \x01(\rR\x06handle\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02by\"M\n" +
+	"\tLiftFence\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
+	"\afeature\x18\x02 \x01(\tR\afeature\x12\x0e\n" +
+	"\x02by\x18\x03 \x01(\tR\x02byBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
 
 var (
 	file_seatkeeper_log_v1_log_proto_rawDescOnce sync.Once
@@ -4261,7 +4464,7 @@ func file_seatkeeper_log_v1_log_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_log_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_seatkeeper_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Entry)(nil),           // 0: seatkeeper.log.v1.Entry
 	(*Lead)(nil),            // 1: seatkeeper.log.v1.Lead
@@ -4311,6 +4514,8 @@ var file_seatkeeper_log_v1_log_proto_goTypes = []any{
 	(*Token)(nil),           // 45: seatkeeper.log.v1.Token
 	(*RaiseVersion)(nil),    // 46: seatkeeper.log.v1.RaiseVersion
 	(*ToldVersion)(nil),     // 47: seatkeeper.log.v1.ToldVersion
+	(*CancelWaiter)(nil),    // 48: seatkeeper.log.v1.CancelWaiter
+	(*LiftFence)(nil),       // 49: seatkeeper.log.v1.LiftFence
 }
 var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.Entry.lead:type_name -> seatkeeper.log.v1.Lead
@@ -4351,39 +4556,42 @@ var file_seatkeeper_log_v1_log_proto_depIdxs = []int32{
 	33, // 35: seatkeeper.log.v1.Command.apply_policy_by:type_name -> seatkeeper.log.v1.ApplyPolicy
 	46, // 36: seatkeeper.log.v1.Command.raise_version:type_name -> seatkeeper.log.v1.RaiseVersion
 	22, // 37: seatkeeper.log.v1.Command.set_note:type_name -> seatkeeper.log.v1.Note
-	3,  // 38: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 39: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 40: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
-	3,  // 41: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 42: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
-	3,  // 43: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
-	6,  // 44: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
-	6,  // 45: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 46: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
-	28, // 47: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
-	3,  // 48: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
-	4,  // 49: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
-	5,  // 50: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
-	6,  // 51: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
-	6,  // 52: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 53: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
-	30, // 54: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
-	32, // 55: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
-	31, // 56: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
-	34, // 57: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
-	35, // 58: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
-	36, // 59: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
-	3,  // 60: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
-	5,  // 61: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
-	4,  // 62: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
-	39, // 63: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
-	45, // 64: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
-	47, // 65: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
-	66, // [66:66] is the sub-list for method output_type
-	66, // [66:66] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	15, // 38: seatkeeper.log.v1.Command.install_licence_v5:type_name -> seatkeeper.log.v1.InstallLicence
+	48, // 39: seatkeeper.log.v1.Command.cancel_waiter:type_name -> seatkeeper.log.v1.CancelWaiter
+	49, // 40: seatkeeper.log.v1.Command.lift_fence:type_name -> seatkeeper.log.v1.LiftFence
+	3,  // 41: seatkeeper.log.v1.Checkout.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 42: seatkeeper.log.v1.Checkout.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 43: seatkeeper.log.v1.Checkout.items:type_name -> seatkeeper.log.v1.Item
+	3,  // 44: seatkeeper.log.v1.Renew.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 45: seatkeeper.log.v1.Renew.held:type_name -> seatkeeper.log.v1.Ref
+	3,  // 46: seatkeeper.log.v1.CheckIn.session:type_name -> seatkeeper.log.v1.SessionRef
+	6,  // 47: seatkeeper.log.v1.CheckIn.refs:type_name -> seatkeeper.log.v1.Ref
+	6,  // 48: seatkeeper.log.v1.Expire.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 49: seatkeeper.log.v1.Kill.refs:type_name -> seatkeeper.log.v1.Ref
+	28, // 50: seatkeeper.log.v1.InstallLicence.licence:type_name -> seatkeeper.log.v1.Licence
+	3,  // 51: seatkeeper.log.v1.Borrow.session:type_name -> seatkeeper.log.v1.SessionRef
+	4,  // 52: seatkeeper.log.v1.Borrow.principal:type_name -> seatkeeper.log.v1.Principal
+	5,  // 53: seatkeeper.log.v1.Borrow.item:type_name -> seatkeeper.log.v1.Item
+	6,  // 54: seatkeeper.log.v1.RenewBorrow.ref:type_name -> seatkeeper.log.v1.Ref
+	6,  // 55: seatkeeper.log.v1.ReturnEarly.ref:type_name -> seatkeeper.log.v1.Ref
+	29, // 56: seatkeeper.log.v1.Licence.entitlements:type_name -> seatkeeper.log.v1.Entitlement
+	30, // 57: seatkeeper.log.v1.Entitlement.terms:type_name -> seatkeeper.log.v1.Terms
+	32, // 58: seatkeeper.log.v1.Entitlement.components:type_name -> seatkeeper.log.v1.Component
+	31, // 59: seatkeeper.log.v1.Terms.draw:type_name -> seatkeeper.log.v1.Draw
+	34, // 60: seatkeeper.log.v1.ApplyPolicy.policy:type_name -> seatkeeper.log.v1.Policy
+	35, // 61: seatkeeper.log.v1.Policy.groups:type_name -> seatkeeper.log.v1.PolicyGroup
+	36, // 62: seatkeeper.log.v1.Policy.rules:type_name -> seatkeeper.log.v1.PolicyRule
+	3,  // 63: seatkeeper.log.v1.Leave.session:type_name -> seatkeeper.log.v1.SessionRef
+	5,  // 64: seatkeeper.log.v1.MakeBooking.items:type_name -> seatkeeper.log.v1.Item
+	4,  // 65: seatkeeper.log.v1.MakeBooking.only:type_name -> seatkeeper.log.v1.Principal
+	39, // 66: seatkeeper.log.v1.HoldBooking.booking:type_name -> seatkeeper.log.v1.MakeBooking
+	45, // 67: seatkeeper.log.v1.CreateToken.token:type_name -> seatkeeper.log.v1.Token
+	47, // 68: seatkeeper.log.v1.RaiseVersion.told:type_name -> seatkeeper.log.v1.ToldVersion
+	69, // [69:69] is the sub-list for method output_type
+	69, // [69:69] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_log_proto_init() }
@@ -4428,6 +4636,9 @@ func file_seatkeeper_log_v1_log_proto_init() {
 		(*Command_ApplyPolicyBy)(nil),
 		(*Command_RaiseVersion)(nil),
 		(*Command_SetNote)(nil),
+		(*Command_InstallLicenceV5)(nil),
+		(*Command_CancelWaiter)(nil),
+		(*Command_LiftFence)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4435,7 +4646,7 @@ func file_seatkeeper_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_log_proto_rawDesc), len(file_seatkeeper_log_v1_log_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -51,6 +51,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Overdrawn
 	//	*SnapshotRecord_Token
 	//	*SnapshotRecord_Note
+	//	*SnapshotRecord_Fence
 	Kind          isSnapshotRecord_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -282,6 +283,15 @@ func (x *SnapshotRecord) GetNote() *Note {
 	return nil
 }
 
+func (x *SnapshotRecord) GetFence() *FenceRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotRecord_Fence); ok {
+			return x.Fence
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Kind interface {
 	isSnapshotRecord_Kind()
 }
@@ -370,6 +380,10 @@ type SnapshotRecord_Note struct {
 	Note *Note `protobuf:"bytes,140,opt,name=note,proto3,oneof"`
 }
 
+type SnapshotRecord_Fence struct {
+	Fence *FenceRecord `protobuf:"bytes,150,opt,name=fence,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Licence) isSnapshotRecord_Kind() {}
@@ -412,6 +426,8 @@ func (*SnapshotRecord_Token) isSnapshotRecord_Kind() {}
 
 func (*SnapshotRecord_Note) isSnapshotRecord_Kind() {}
 
+func (*SnapshotRecord_Fence) isSnapshotRecord_Kind() {}
+
 type SnapshotHeader struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Version         uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -438,10 +454,14 @@ type SnapshotHeader struct {
 	Handles uint64 `protobuf:"varint,62,opt,name=handles,proto3" json:"handles,omitempty"`
 	// How often the cluster was recovered from the loss of its majority, and the name of the
 	// last time.
-	Recoveries    uint64 `protobuf:"varint,120,opt,name=recoveries,proto3" json:"recoveries,omitempty"`
-	Lineage       string `protobuf:"bytes,121,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Recoveries uint64 `protobuf:"varint,120,opt,name=recoveries,proto3" json:"recoveries,omitempty"`
+	Lineage    string `protobuf:"bytes,121,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	// From log version 5 on.
+	UnknownSince   int64  `protobuf:"varint,150,opt,name=unknown_since,json=unknownSince,proto3" json:"unknown_since,omitempty"`
+	ServedPriority int64  `protobuf:"zigzag64,151,opt,name=served_priority,json=servedPriority,proto3" json:"served_priority,omitempty"`
+	ServedTicket   uint64 `protobuf:"varint,152,opt,name=served_ticket,json=servedTicket,proto3" json:"served_ticket,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
@@ -633,6 +653,27 @@ func (x *SnapshotHeader) GetLineage() string {
 		return x.Lineage
 	}
 	return ""
+}
+
+func (x *SnapshotHeader) GetUnknownSince() int64 {
+	if x != nil {
+		return x.UnknownSince
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetServedPriority() int64 {
+	if x != nil {
+		return x.ServedPriority
+	}
+	return 0
+}
+
+func (x *SnapshotHeader) GetServedTicket() uint64 {
+	if x != nil {
+		return x.ServedTicket
+	}
+	return 0
 }
 
 type PoolRecord struct {
@@ -929,10 +970,13 @@ func (x *Refusal) GetRetryAfter() int64 {
 }
 
 type LostRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ref           *Ref                   `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
-	Feature       string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	Reason        uint32                 `protobuf:"varint,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Ref     *Ref                   `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	Reason  uint32                 `protobuf:"varint,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// From log version 5 on, for a lease that an operator reclaimed.
+	Count         int64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	Until         int64 `protobuf:"varint,5,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -984,6 +1028,20 @@ func (x *LostRecord) GetFeature() string {
 func (x *LostRecord) GetReason() uint32 {
 	if x != nil {
 		return x.Reason
+	}
+	return 0
+}
+
+func (x *LostRecord) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *LostRecord) GetUntil() int64 {
+	if x != nil {
+		return x.Until
 	}
 	return 0
 }
@@ -1949,23 +2007,26 @@ func (x *RefusedRecord) GetRefusal() *Refusal {
 
 // PlaceRecord is a place in the queue.
 type PlaceRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
-	Ticket        uint64                 `protobuf:"varint,2,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	Session       uint32                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`
-	Items         []*Item                `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
-	Booking       string                 `protobuf:"bytes,5,opt,name=booking,proto3" json:"booking,omitempty"`
-	Priority      int64                  `protobuf:"zigzag64,6,opt,name=priority,proto3" json:"priority,omitempty"`
-	Joined        int64                  `protobuf:"varint,7,opt,name=joined,proto3" json:"joined,omitempty"`
-	JoinedDate    int64                  `protobuf:"varint,8,opt,name=joined_date,json=joinedDate,proto3" json:"joined_date,omitempty"`
-	Until         int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
-	Lifespan      int64                  `protobuf:"varint,10,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
-	Grace         int64                  `protobuf:"varint,11,opt,name=grace,proto3" json:"grace,omitempty"`
-	Short         int64                  `protobuf:"varint,12,opt,name=short,proto3" json:"short,omitempty"`
-	Aside         bool                   `protobuf:"varint,13,opt,name=aside,proto3" json:"aside,omitempty"`
-	Handle        uint32                 `protobuf:"varint,14,opt,name=handle,proto3" json:"handle,omitempty"`
-	Books         string                 `protobuf:"bytes,15,opt,name=books,proto3" json:"books,omitempty"`
-	By            string                 `protobuf:"bytes,16,opt,name=by,proto3" json:"by,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Slot       uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
+	Ticket     uint64                 `protobuf:"varint,2,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	Session    uint32                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`
+	Items      []*Item                `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
+	Booking    string                 `protobuf:"bytes,5,opt,name=booking,proto3" json:"booking,omitempty"`
+	Priority   int64                  `protobuf:"zigzag64,6,opt,name=priority,proto3" json:"priority,omitempty"`
+	Joined     int64                  `protobuf:"varint,7,opt,name=joined,proto3" json:"joined,omitempty"`
+	JoinedDate int64                  `protobuf:"varint,8,opt,name=joined_date,json=joinedDate,proto3" json:"joined_date,omitempty"`
+	Until      int64                  `protobuf:"varint,9,opt,name=until,proto3" json:"until,omitempty"`
+	Lifespan   int64                  `protobuf:"varint,10,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
+	Grace      int64                  `protobuf:"varint,11,opt,name=grace,proto3" json:"grace,omitempty"`
+	Short      int64                  `protobuf:"varint,12,opt,name=short,proto3" json:"short,omitempty"`
+	Aside      bool                   `protobuf:"varint,13,opt,name=aside,proto3" json:"aside,omitempty"`
+	Handle     uint32                 `protobuf:"varint,14,opt,name=handle,proto3" json:"handle,omitempty"`
+	Books      string                 `protobuf:"bytes,15,opt,name=books,proto3" json:"books,omitempty"`
+	By         string                 `protobuf:"bytes,16,opt,name=by,proto3" json:"by,omitempty"`
+	// From log version 5 on.
+	Cap           uint32 `protobuf:"varint,17,opt,name=cap,proto3" json:"cap,omitempty"`
+	Cancelled     bool   `protobuf:"varint,18,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2110,6 +2171,20 @@ func (x *PlaceRecord) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *PlaceRecord) GetCap() uint32 {
+	if x != nil {
+		return x.Cap
+	}
+	return 0
+}
+
+func (x *PlaceRecord) GetCancelled() bool {
+	if x != nil {
+		return x.Cancelled
+	}
+	return false
 }
 
 // StirredRecord names the pools whose line is to be looked at with the next command.
@@ -2419,6 +2494,83 @@ func (x *BookedLeaseRecord) GetSeats() uint32 {
 	return 0
 }
 
+// FenceRecord is the fence of one feature after a restore.
+type FenceRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Feature       string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	Until         int64                  `protobuf:"varint,3,opt,name=until,proto3" json:"until,omitempty"`
+	Lifted        bool                   `protobuf:"varint,4,opt,name=lifted,proto3" json:"lifted,omitempty"`
+	By            string                 `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FenceRecord) Reset() {
+	*x = FenceRecord{}
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FenceRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FenceRecord) ProtoMessage() {}
+
+func (x *FenceRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FenceRecord.ProtoReflect.Descriptor instead.
+func (*FenceRecord) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *FenceRecord) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *FenceRecord) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *FenceRecord) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *FenceRecord) GetLifted() bool {
+	if x != nil {
+		return x.Lifted
+	}
+	return false
+}
+
+func (x *FenceRecord) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
 type SnapshotEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Records before this one.
@@ -2429,7 +2581,7 @@ type SnapshotEnd struct {
 
 func (x *SnapshotEnd) Reset() {
 	*x = SnapshotEnd{}
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2441,7 +2593,7 @@ func (x *SnapshotEnd) String() string {
 func (*SnapshotEnd) ProtoMessage() {}
 
 func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[21]
+	mi := &file_seatkeeper_log_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2454,7 +2606,7 @@ func (x *SnapshotEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotEnd.ProtoReflect.Descriptor instead.
 func (*SnapshotEnd) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SnapshotEnd) GetRecords() uint64 {
@@ -2468,7 +2620,8 @@ var File_seatkeeper_log_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\xde\t\n" +
+	" seatkeeper/log/v1/snapshot.proto\x12\x11seatkeeper.log.v1\x1a\x1bseatkeeper/log/v1/log.proto\"\x97\n" +
+	"\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.seatkeeper.log.v1.SnapshotHeaderH\x00R\x06header\x126\n" +
 	"\alicence\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.LicenceH\x00R\alicence\x123\n" +
@@ -2493,8 +2646,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"borrow_key\x18G \x01(\v2\".seatkeeper.log.v1.BorrowKeyRecordH\x00R\tborrowKey\x12B\n" +
 	"\toverdrawn\x18H \x01(\v2\".seatkeeper.log.v1.OverdrawnRecordH\x00R\toverdrawn\x120\n" +
 	"\x05token\x18d \x01(\v2\x18.seatkeeper.log.v1.TokenH\x00R\x05token\x12.\n" +
-	"\x04note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\x04noteB\x06\n" +
-	"\x04kind\"\xac\x05\n" +
+	"\x04note\x18\x8c\x01 \x01(\v2\x17.seatkeeper.log.v1.NoteH\x00R\x04note\x127\n" +
+	"\x05fence\x18\x96\x01 \x01(\v2\x1e.seatkeeper.log.v1.FenceRecordH\x00R\x05fenceB\x06\n" +
+	"\x04kind\"\xa2\x06\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2529,7 +2683,10 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"recoveries\x18x \x01(\x04R\n" +
 	"recoveries\x12\x18\n" +
-	"\alineage\x18y \x01(\tR\alineage\"\xbf\x03\n" +
+	"\alineage\x18y \x01(\tR\alineage\x12$\n" +
+	"\runknown_since\x18\x96\x01 \x01(\x03R\funknownSince\x12(\n" +
+	"\x0fserved_priority\x18\x97\x01 \x01(\x12R\x0eservedPriority\x12$\n" +
+	"\rserved_ticket\x18\x98\x01 \x01(\x04R\fservedTicket\"\xbf\x03\n" +
 	"\n" +
 	"PoolRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
@@ -2560,12 +2717,14 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05final\x18\x03 \x01(\bR\x05final\x12\x1f\n" +
 	"\vretry_after\x18\x04 \x01(\x03R\n" +
-	"retryAfter\"h\n" +
+	"retryAfter\"\x94\x01\n" +
 	"\n" +
 	"LostRecord\x12(\n" +
 	"\x03ref\x18\x01 \x01(\v2\x16.seatkeeper.log.v1.RefR\x03ref\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\rR\x06reason\"\x82\x01\n" +
+	"\x06reason\x18\x03 \x01(\rR\x06reason\x12\x14\n" +
+	"\x05count\x18\x04 \x01(\x03R\x05count\x12\x14\n" +
+	"\x05until\x18\x05 \x01(\x03R\x05until\"\x82\x01\n" +
 	"\x0eReleasedRecord\x12(\n" +
 	"\x03ref\x18\x01 \x01(\v2\x16.seatkeeper.log.v1.RefR\x03ref\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12\x14\n" +
@@ -2654,7 +2813,7 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\acharges\x18\x04 \x03(\rR\acharges\"r\n" +
 	"\rRefusedRecord\x12+\n" +
 	"\x04item\x18\x01 \x01(\v2\x17.seatkeeper.log.v1.ItemR\x04item\x124\n" +
-	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xa3\x03\n" +
+	"\arefusal\x18\x02 \x01(\v2\x1a.seatkeeper.log.v1.RefusalR\arefusal\"\xd3\x03\n" +
 	"\vPlaceRecord\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06ticket\x18\x02 \x01(\x04R\x06ticket\x12\x18\n" +
@@ -2673,7 +2832,9 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\x05aside\x18\r \x01(\bR\x05aside\x12\x16\n" +
 	"\x06handle\x18\x0e \x01(\rR\x06handle\x12\x14\n" +
 	"\x05books\x18\x0f \x01(\tR\x05books\x12\x0e\n" +
-	"\x02by\x18\x10 \x01(\tR\x02by\"%\n" +
+	"\x02by\x18\x10 \x01(\tR\x02by\x12\x10\n" +
+	"\x03cap\x18\x11 \x01(\rR\x03cap\x12\x1c\n" +
+	"\tcancelled\x18\x12 \x01(\bR\tcancelled\"%\n" +
 	"\rStirredRecord\x12\x14\n" +
 	"\x05pools\x18\x01 \x03(\rR\x05pools\"\xa7\x02\n" +
 	"\rBookingRecord\x12\x12\n" +
@@ -2698,7 +2859,13 @@ const file_seatkeeper_log_v1_snapshot_proto_rawDesc = "" +
 	"\abooking\x18\x02 \x01(\rR\abooking\x12\x16\n" +
 	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04line\x18\x04 \x01(\rR\x04line\x12\x14\n" +
-	"\x05seats\x18\x05 \x01(\rR\x05seats\"'\n" +
+	"\x05seats\x18\x05 \x01(\rR\x05seats\"}\n" +
+	"\vFenceRecord\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
+	"\afeature\x18\x02 \x01(\tR\afeature\x12\x14\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\x12\x16\n" +
+	"\x06lifted\x18\x04 \x01(\bR\x06lifted\x12\x0e\n" +
+	"\x02by\x18\x05 \x01(\tR\x02by\"'\n" +
 	"\vSnapshotEnd\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecordsBDZBgithub.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1;logv1b\x06proto3"
 
@@ -2714,7 +2881,7 @@ func file_seatkeeper_log_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_log_v1_snapshot_proto_rawDescData
 }
 
-var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_seatkeeper_log_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotRecord)(nil),    // 0: seatkeeper.log.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),    // 1: seatkeeper.log.v1.SnapshotHeader
@@ -2737,64 +2904,66 @@ var file_seatkeeper_log_v1_snapshot_proto_goTypes = []any{
 	(*BookingRecord)(nil),     // 18: seatkeeper.log.v1.BookingRecord
 	(*BookedLineRecord)(nil),  // 19: seatkeeper.log.v1.BookedLineRecord
 	(*BookedLeaseRecord)(nil), // 20: seatkeeper.log.v1.BookedLeaseRecord
-	(*SnapshotEnd)(nil),       // 21: seatkeeper.log.v1.SnapshotEnd
-	(*Licence)(nil),           // 22: seatkeeper.log.v1.Licence
-	(*RestorePart)(nil),       // 23: seatkeeper.log.v1.RestorePart
-	(*ClusterKey)(nil),        // 24: seatkeeper.log.v1.ClusterKey
-	(*Policy)(nil),            // 25: seatkeeper.log.v1.Policy
-	(*Token)(nil),             // 26: seatkeeper.log.v1.Token
-	(*Note)(nil),              // 27: seatkeeper.log.v1.Note
-	(*Terms)(nil),             // 28: seatkeeper.log.v1.Terms
-	(*Ref)(nil),               // 29: seatkeeper.log.v1.Ref
-	(*Principal)(nil),         // 30: seatkeeper.log.v1.Principal
-	(*Item)(nil),              // 31: seatkeeper.log.v1.Item
+	(*FenceRecord)(nil),       // 21: seatkeeper.log.v1.FenceRecord
+	(*SnapshotEnd)(nil),       // 22: seatkeeper.log.v1.SnapshotEnd
+	(*Licence)(nil),           // 23: seatkeeper.log.v1.Licence
+	(*RestorePart)(nil),       // 24: seatkeeper.log.v1.RestorePart
+	(*ClusterKey)(nil),        // 25: seatkeeper.log.v1.ClusterKey
+	(*Policy)(nil),            // 26: seatkeeper.log.v1.Policy
+	(*Token)(nil),             // 27: seatkeeper.log.v1.Token
+	(*Note)(nil),              // 28: seatkeeper.log.v1.Note
+	(*Terms)(nil),             // 29: seatkeeper.log.v1.Terms
+	(*Ref)(nil),               // 30: seatkeeper.log.v1.Ref
+	(*Principal)(nil),         // 31: seatkeeper.log.v1.Principal
+	(*Item)(nil),              // 32: seatkeeper.log.v1.Item
 }
 var file_seatkeeper_log_v1_snapshot_proto_depIdxs = []int32{
 	1,  // 0: seatkeeper.log.v1.SnapshotRecord.header:type_name -> seatkeeper.log.v1.SnapshotHeader
-	22, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
+	23, // 1: seatkeeper.log.v1.SnapshotRecord.licence:type_name -> seatkeeper.log.v1.Licence
 	2,  // 2: seatkeeper.log.v1.SnapshotRecord.pool:type_name -> seatkeeper.log.v1.PoolRecord
 	3,  // 3: seatkeeper.log.v1.SnapshotRecord.seats:type_name -> seatkeeper.log.v1.SeatRecords
 	8,  // 4: seatkeeper.log.v1.SnapshotRecord.session:type_name -> seatkeeper.log.v1.SessionRecord
 	9,  // 5: seatkeeper.log.v1.SnapshotRecord.group:type_name -> seatkeeper.log.v1.GroupRecord
 	10, // 6: seatkeeper.log.v1.SnapshotRecord.lease:type_name -> seatkeeper.log.v1.LeaseRecord
-	21, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
-	23, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
-	24, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
+	22, // 7: seatkeeper.log.v1.SnapshotRecord.end:type_name -> seatkeeper.log.v1.SnapshotEnd
+	24, // 8: seatkeeper.log.v1.SnapshotRecord.staged:type_name -> seatkeeper.log.v1.RestorePart
+	25, // 9: seatkeeper.log.v1.SnapshotRecord.cluster_key:type_name -> seatkeeper.log.v1.ClusterKey
 	14, // 10: seatkeeper.log.v1.SnapshotRecord.draw:type_name -> seatkeeper.log.v1.DrawRecord
 	11, // 11: seatkeeper.log.v1.SnapshotRecord.pin:type_name -> seatkeeper.log.v1.PinRecord
-	25, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
+	26, // 12: seatkeeper.log.v1.SnapshotRecord.policy:type_name -> seatkeeper.log.v1.Policy
 	16, // 13: seatkeeper.log.v1.SnapshotRecord.place:type_name -> seatkeeper.log.v1.PlaceRecord
 	17, // 14: seatkeeper.log.v1.SnapshotRecord.stirred:type_name -> seatkeeper.log.v1.StirredRecord
 	18, // 15: seatkeeper.log.v1.SnapshotRecord.booking:type_name -> seatkeeper.log.v1.BookingRecord
 	20, // 16: seatkeeper.log.v1.SnapshotRecord.booked_lease:type_name -> seatkeeper.log.v1.BookedLeaseRecord
 	12, // 17: seatkeeper.log.v1.SnapshotRecord.borrow_key:type_name -> seatkeeper.log.v1.BorrowKeyRecord
 	13, // 18: seatkeeper.log.v1.SnapshotRecord.overdrawn:type_name -> seatkeeper.log.v1.OverdrawnRecord
-	26, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
-	27, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
-	28, // 21: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
-	29, // 22: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	29, // 23: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	4,  // 24: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	29, // 25: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
-	6,  // 26: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
-	5,  // 27: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	15, // 28: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
-	30, // 29: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	7,  // 30: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
-	5,  // 31: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
-	29, // 32: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
-	30, // 33: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
-	31, // 34: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
-	4,  // 35: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
-	31, // 36: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
-	30, // 37: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
-	19, // 38: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
-	31, // 39: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	27, // 19: seatkeeper.log.v1.SnapshotRecord.token:type_name -> seatkeeper.log.v1.Token
+	28, // 20: seatkeeper.log.v1.SnapshotRecord.note:type_name -> seatkeeper.log.v1.Note
+	21, // 21: seatkeeper.log.v1.SnapshotRecord.fence:type_name -> seatkeeper.log.v1.FenceRecord
+	29, // 22: seatkeeper.log.v1.PoolRecord.terms:type_name -> seatkeeper.log.v1.Terms
+	30, // 23: seatkeeper.log.v1.LostRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	30, // 24: seatkeeper.log.v1.ReleasedRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	4,  // 25: seatkeeper.log.v1.DoneRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	30, // 26: seatkeeper.log.v1.DoneRecord.granted:type_name -> seatkeeper.log.v1.Ref
+	6,  // 27: seatkeeper.log.v1.DoneRecord.released:type_name -> seatkeeper.log.v1.ReleasedRecord
+	5,  // 28: seatkeeper.log.v1.DoneRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	15, // 29: seatkeeper.log.v1.DoneRecord.refused:type_name -> seatkeeper.log.v1.RefusedRecord
+	31, // 30: seatkeeper.log.v1.SessionRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	7,  // 31: seatkeeper.log.v1.SessionRecord.last:type_name -> seatkeeper.log.v1.DoneRecord
+	5,  // 32: seatkeeper.log.v1.SessionRecord.lost:type_name -> seatkeeper.log.v1.LostRecord
+	30, // 33: seatkeeper.log.v1.OverdrawnRecord.ref:type_name -> seatkeeper.log.v1.Ref
+	31, // 34: seatkeeper.log.v1.OverdrawnRecord.principal:type_name -> seatkeeper.log.v1.Principal
+	32, // 35: seatkeeper.log.v1.RefusedRecord.item:type_name -> seatkeeper.log.v1.Item
+	4,  // 36: seatkeeper.log.v1.RefusedRecord.refusal:type_name -> seatkeeper.log.v1.Refusal
+	32, // 37: seatkeeper.log.v1.PlaceRecord.items:type_name -> seatkeeper.log.v1.Item
+	31, // 38: seatkeeper.log.v1.BookingRecord.only:type_name -> seatkeeper.log.v1.Principal
+	19, // 39: seatkeeper.log.v1.BookingRecord.lines:type_name -> seatkeeper.log.v1.BookedLineRecord
+	32, // 40: seatkeeper.log.v1.BookedLineRecord.item:type_name -> seatkeeper.log.v1.Item
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_log_v1_snapshot_proto_init() }
@@ -2825,6 +2994,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Overdrawn)(nil),
 		(*SnapshotRecord_Token)(nil),
 		(*SnapshotRecord_Note)(nil),
+		(*SnapshotRecord_Fence)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2832,7 +3002,7 @@ func file_seatkeeper_log_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_log_v1_snapshot_proto_rawDesc), len(file_seatkeeper_log_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

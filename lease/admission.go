@@ -1,0 +1,198 @@
+package lease
+
+import (
+	"maps"
+	"slices"
+)
+
+// Every request for seats goes through admit: checkouts, bookings, borrowing and its renewal, the
+// queue, previews, and bookings that move to another pool. The planner (checkout_plan.go) works out
+// what a request would use of each pool, admit decides whether that fits, and post (post.go) counts it.
+
+// usage is what one item of a request takes from one pool. An item that costs tokens or a suite seat
+// has a second usage for the pool that pays.
+type usage struct {
+	pool uint32
+	// seats is how many seats are newly charged. booked of them come from the request's booking.
+	seats, booked int
+	// reused is how many seats are already charged, because they are shared, lingering or held.
+	reused int
+	// group is the charge or draw that the item joins or already has, if any.
+	group seatGroup
+	// pays marks the usage of the paying pool, and held that of a lease that the session already has.
+	pays, held bool
+}
+
+// denial is the result of admit. Its Refusal is nil if the usage fits.
+type denial struct {
+	*Refusal
+	// cap is one more than the index of the MAX rule that refuses for now, or 0.
+	cap uint16
+	// most is how many seats the request could have instead, if it is only short of seats.
+	most int
+}
+
+// notFree is the refusal of admit when a pool has too few seats. refuseItem gives it its message.
+var notFree = refuse(NoSeats, "not enough seats are free")
+
+// admit decides whether a request may have u in addition to what its earlier items use. It changes
+// nothing.
+func (b *Book) admit(req *request, u usage, earlier []plan) denial {
+	if !u.held && !req.moves {
+		if r := b.refuseFenced(b.pools.At(u.pool).feature()); r != nil {
+			return denial{Refusal: r}
+		}
+	}
+	if req.borrow > 0 {
+		if r := b.refuseBorrow(req, u); r != nil {
+			return denial{Refusal: r}
+		}
+	}
+	if x := b.rulesOf(u.pool); x != nil {
+		if d := b.admitByPolicy(req, x, u, earlier); d.Refusal != nil {
+			return d
+		}
+	}
+	if u.seats == 0 {
+		return denial{}
+	}
+	seats, booked := u.seats, u.booked
+	for i := range earlier {
+		for _, other := range earlier[i].uses {
+			if other.pool == u.pool {
+				seats, booked = seats+other.seats, booked+other.booked
+			}
+		}
+	}
+	available := b.availableWith(u.pool, req, booked)
+	if seats <= available {
+		return denial{}
+	}
+	d := denial{Refusal: b.refuseReserved(u.pool, req.who, seats, booked, available)}
+	if d.Refusal == nil {
+		d.Refusal = notFree
+	}
+	if left := available - (seats - u.seats); left > 0 && !u.pays {
+		d.most = left + u.reused
+	}
+	return d
+}
+
+// admitByPolicy applies EXCLUDE, INCLUDE and MAX rules. Neither INCLUDE nor MAX stops a seat that
+// fills one of the principal's own reservations.
+func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
+	who := req.who
+	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
+		return denial{Refusal: refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))}
+	}
+	// A booking knows only a part of its job's identity, so the job may still turn out to be included.
+	if x.notIncluded(who.is) && (req.books == nil || !x.mayExempt(who.Principal)) {
+		uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return y.notIncluded(who.is) })
+		if b.outsideReservations(req, x, uses) > 0 {
+			return denial{Refusal: b.refuseNotIncluded(x, who, uses)}
+		}
+	}
+	for _, rule := range x.rules[RuleMax] {
+		if u.seats > 0 && who.is.has(x.tenant.who[rule]) {
+			uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], rule) })
+			if d := b.admitByCap(req, x, rule, uses); d.Refusal != nil {
+				return d
+			}
+		}
+	}
+	return denial{}
+}
+
+// usesUnder returns u and the earlier usages of the same feature in pools to which a rule applies.
+func (b *Book) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
+	uses := []usage{u}
+	for i := range earlier {
+		for _, other := range earlier[i].uses {
+			if y := b.rulesOf(other.pool); y != nil && y.feature == x.feature && applies(y) {
+				uses = append(uses, other)
+			}
+		}
+	}
+	return uses
+}
+
+func (b *Book) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refusal {
+	n := 0
+	for _, u := range uses {
+		n += u.seats + u.reused
+	}
+	if x.couldFill(who.is, n) == n {
+		return refuse(ReservedForOthers, "feature %s: %d asked, of the seats reserved for %s %d are free; try again later, or wait",
+			x.feature, uses[0].seats, nameOf(who.Principal), b.ownReserved(x, who, uses[0].seats))
+	}
+	return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
+}
+
+// admitByCap applies one MAX rule. Held seats, booked seats and earlier requests that wait for the same
+// cap all count against it.
+func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
+	t, limit := x.tenant, x.tenant.policy.Rules[rule].Seats
+	counted := req.Booking != "" && t.capCountsBooking(rule, b.bookerOf(req))
+	for i := range uses {
+		u := &uses[i]
+		if u.reused = 0; counted {
+			u.seats, u.booked = u.seats-u.booked, 0
+		}
+	}
+	n := b.outsideReservations(req, x, uses)
+	if n > limit {
+		r := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, t.subjectText(int(rule), req.who.Principal), limit, n)
+		r.Final = true
+		return denial{Refusal: r}
+	}
+	if n == 0 || req.books != nil && !t.capCountsBooking(rule, req.who) {
+		return denial{}
+	}
+	share := t.capShareOf(rule, &req.who.Principal)
+	held := x.underCaps[share]
+	if held+n > limit {
+		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held or booked; wait until one comes back",
+			x.feature, t.subjectText(int(rule), req.who.Principal), limit, held)}
+	}
+	if claimed := b.capClaimsAhead(req, uses[0].pool, share); held+claimed+n > limit {
+		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held or booked, and earlier requests wait for %d; try again later, or wait",
+			x.feature, t.subjectText(int(rule), req.who.Principal), limit, held, claimed)}
+	}
+	return denial{}
+}
+
+// outsideReservations returns how many seats of some usages fill no reservation of the principal.
+// Booked and reused seats are counted already, so they are first taken out of the current filling.
+func (b *Book) outsideReservations(req *request, x *poolRules, uses []usage) int {
+	n, counted := 0, 0
+	for _, u := range uses {
+		n, counted = n+u.seats+u.reused, counted+u.booked+u.reused
+	}
+	if n == 0 || len(x.reserve) == 0 || counted == 0 && x.shortfall() == 0 {
+		return n
+	}
+	held, added := maps.Clone(x.held), map[class]int{}
+	for _, u := range uses {
+		y := b.rulesOf(u.pool)
+		own := y.classOf(req.who.is)
+		if y.reservations != x.reservations || own.empty() || held[own] < u.reused {
+			continue
+		}
+		if u.booked > 0 {
+			held[y.classOf(b.bookerOf(req).is)] -= u.booked
+		}
+		held[own] -= u.reused
+		added[own] += u.seats + u.reused
+	}
+	if len(added) == 0 {
+		return n
+	}
+	before := x.shortfall()
+	if counted > 0 {
+		before = x.shortOf(held)
+	}
+	for c, seats := range added {
+		held[c] += seats
+	}
+	return n - (before - x.shortOf(held))
+}

@@ -1,0 +1,85 @@
+package lease
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// rebook moves the bookings of all tenants after licenses have changed.
+func (b *Book) rebook() {
+	if b.legacy() {
+		b.rebookV4()
+		return
+	}
+	for _, tenant := range slices.Sorted(maps.Keys(b.booking.ofTenant)) {
+		b.rebookTenant(tenant)
+	}
+}
+
+// rebookTenant moves booked seats out of pools that no longer have them, because a new license may bring
+// the same feature in another pool. The job's leases stay where they are, and their seats return to the
+// booking's new pool.
+func (b *Book) rebookTenant(tenant string) {
+	for _, slot := range b.bookingsOf(tenant) {
+		for k, line := range b.bookingAt(slot).Lines {
+			if b.lostLicense(line) || b.overbooked(line.Pool) || b.overbooked(line.Payer) {
+				b.moveLine(slot, k)
+			}
+		}
+	}
+}
+
+func (b *Book) lostLicense(l BookedLine) bool {
+	return !b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid
+}
+
+func (b *Book) overbooked(pool uint32) bool { return pool != 0 && b.booked(pool) > b.freeSeats(pool) }
+
+func (b *Book) moveLine(slot uint32, k int) {
+	record := *b.bookingAt(slot)
+	record.Lines = slices.Clone(record.Lines) // frozen views share the old slice
+	line := &record.Lines[k]
+	b.postBookedLine(&record, line, -1)
+	b.markAfterReturn(line.Pool)
+	b.markAfterReturn(line.Payer)
+	line.Pool, line.Payer = b.poolForLine(&record, *line)
+	b.postBookedLine(&record, line, 1)
+	*b.bookings.Edit(b.gen, slot) = &record
+}
+
+// poolForLine chooses the pools for a line of a booking whose seats are currently not counted. If no
+// pool admits a line that has lost its license, the line overbooks one, and so gets the next seats that
+// are freed there.
+func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
+	pools, _ := b.bookable(r.Tenant, line.Item)
+	// The job's own leases hold back seats in a pool of the same vendor, which they free when they end.
+	rank := func(i uint32) int {
+		switch {
+		case line.Item.Count > b.largestCheckout(i):
+			return 3
+		case b.pools.At(i).Vendor != b.pools.At(line.Pool).Vendor:
+			return 2
+		case line.Used > 0 && b.state[i].heldBack == 0:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(pools, func(x, y uint32) int { return cmp.Compare(rank(x), rank(y)) })
+	req := b.newRequest(&Checkout{Tenant: r.Tenant, Principal: r.Only}, 0)
+	req.books, req.moves = &MakeBooking{}, true
+	unused := line.Item
+	unused.Count -= line.Used
+	for _, i := range pools {
+		if p := (plan{item: unused, pool: i}); b.planInPool(&p, &req, nil).Refusal == nil {
+			return i, p.draw.pool
+		}
+	}
+	if len(pools) == 0 || !b.lostLicense(line) {
+		return line.Pool, line.Payer
+	}
+	if p := b.pools.At(pools[0]); p.Draw.Of != "" {
+		payer = b.payers(p)[0]
+	}
+	return pools[0], payer
+}

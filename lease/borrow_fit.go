@@ -1,0 +1,153 @@
+package lease
+
+import (
+	"slices"
+	"time"
+)
+
+// refuseBorrow is the part of admit for a request that borrows u or extends a borrowed lease.
+func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
+	p := b.pools.At(u.pool)
+	hours, lowWater, refusal := b.borrowAllowed(u.pool, req.who, u.pays)
+	longest := time.Duration(p.BorrowHours) * time.Hour
+	if u.pays { // the license line of the borrowed feature decides
+		longest = MaxBorrowHours * time.Hour
+	}
+	if hours > 0 {
+		longest = min(longest, time.Duration(hours)*time.Hour)
+	}
+	switch {
+	case req.who.Host == "" && req.InstanceID == "":
+		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
+	case longest == 0:
+		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
+	case !b.state[u.pool].valid:
+		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
+	case refusal != nil:
+		return refusal
+	case req.borrow > longest:
+		return refuse(BorrowTooLong, "feature %s: may be borrowed for at most %d hours", p.Feature, longest/time.Hour)
+	}
+	if r := b.refuseBorrowWithin(req, u, []uint32{u.pool}, 0); r != nil {
+		return r
+	}
+	// Seats that were borrowed under an earlier license count against the pools that replace it.
+	if k := b.state[u.pool].siblings; k != nil {
+		if r := b.refuseBorrowWithin(req, u, k.pools, 0); r != nil {
+			return r
+		}
+	}
+	if lowWater == nil || b.uncounted(p) {
+		return nil
+	}
+	pools := slices.DeleteFunc(slices.Clone(b.poolsByFeature[p.feature()]), func(i uint32) bool {
+		return b.rulesOf(i).setting(RuleBorrowLow, req.who.is) != lowWater
+	})
+	return b.refuseBorrowWithin(req, u, pools, lowWater.Seats)
+}
+
+// refuseBorrowWithin checks that at every date of the requested term, the borrowed seats of some pools
+// fit the seats that are licensed then, less those that must stay available online.
+func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
+	now, want, feature := b.Calendar(), u.seats+u.reused, b.pools.At(u.pool).Feature
+	// The result can change only where a license line expires or where an earlier borrowing of the same
+	// seats does.
+	already := b.pinnedSteps(u.group, borrowedUntil)
+	dates := []Calendar{now}
+	for _, step := range already {
+		dates = append(dates, Calendar(step.end))
+	}
+	for _, i := range pools {
+		for _, line := range b.state[i].expiring {
+			dates = append(dates, line.end)
+		}
+	}
+	slices.Sort(dates)
+	for _, date := range slices.Compact(dates) {
+		more := want - seatsAfter(already, int64(date))
+		if date < now || date >= now+Calendar(req.borrow.Milliseconds()) || more <= 0 {
+			continue
+		}
+		licensed, borrowed := 0, 0
+		for _, i := range pools {
+			licensed, borrowed = licensed+b.state[i].licensedAt(date, online > 0), borrowed+b.borrowedAt(i, date)
+		}
+		switch limit := max(0, licensed-online); {
+		case borrowed+more <= limit:
+		case licensed == 0:
+			return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", feature, b.state[u.pool].lastEnd().Time().Format(time.DateTime))
+		case date == now || !b.someExpireBy(pools, date):
+			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, %d may be at a time)", feature, borrowed, limit)
+		default:
+			return refuse(BorrowTooLong, "feature %s: from %s on, only %s may be borrowed and %d already %s; borrow until that date at most",
+				feature, date.Time().Format(time.DateTime), seatsText(limit), borrowed, isOrAre(borrowed))
+		}
+	}
+	return nil
+}
+
+func (b *Book) someExpireBy(pools []uint32, date Calendar) bool {
+	return slices.ContainsFunc(pools, func(i uint32) bool {
+		lines := b.state[i].expiring
+		return len(lines) > 0 && lines[0].end <= date
+	})
+}
+
+// expiringSeats is a date at which lines of a pool expire or are superseded, with the seats of all
+// lines that have ended by then.
+type expiringSeats struct {
+	end   Calendar
+	seats int
+}
+
+// addTerm counts a line that is valid now. end is 0 if it never ends.
+func (st *poolState) addTerm(e *Entitlement, end Calendar) {
+	seats := e.Count
+	if e.Uncounted {
+		seats = MaxSeats
+	}
+	if st.signed += seats; end != 0 {
+		st.expiring = append(st.expiring, expiringSeats{end, seats})
+	}
+}
+
+// sortTerms orders the lines by their end and accumulates their seats.
+func (st *poolState) sortTerms() {
+	slices.SortFunc(st.expiring, func(x, y expiringSeats) int { return int(x.end - y.end) })
+	for i := 1; i < len(st.expiring); i++ {
+		st.expiring[i].seats += st.expiring[i-1].seats
+	}
+}
+
+// licensedAt returns how many of today's seats are still licensed at a date. Grace days and lines that
+// start later do not count, because a borrow token cannot prove them. With payable, the result is also
+// limited to what the paying pools can cover today.
+func (st *poolState) licensedAt(date Calendar, payable bool) int {
+	seats := st.signed
+	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Calendar) int { return int(x.end - d) }); ended > 0 {
+		seats -= st.expiring[ended-1].seats
+	}
+	if payable {
+		return min(seats, st.total)
+	}
+	return min(seats, MaxSeats)
+}
+
+// lastEnd is when the last expiring line of the pool ends.
+func (st *poolState) lastEnd() Calendar {
+	if len(st.expiring) == 0 {
+		return 0
+	}
+	return st.expiring[len(st.expiring)-1].end
+}
+
+// endOfLine returns when a line expires or is superseded, or 0 if neither happens.
+func endOfLine(x *Licence, e *Entitlement, superseding map[vendorFeature][]term) Calendar {
+	end := e.Expiry
+	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
+		if s.issued > x.issued(e) && (end == 0 || s.start < end) {
+			end = s.start
+		}
+	}
+	return end
+}

@@ -1,0 +1,85 @@
+package lease
+
+// drawPlan is what an item takes from the pool that pays for it.
+type drawPlan struct {
+	pool  uint32 // 0: nothing
+	slot  uint32 // the shared draw on a suite that it joins; 0: grant finds or starts the draw
+	want  int    // how large the draw must be
+	extra int    // seats to be charged
+	// takesOver is a draw on a suite whose lingering leases end before the item is granted. freed is the
+	// lease in the item's pool that ends with them, for this item or an earlier one.
+	takesOver, freed uint32
+}
+
+// planPayment chooses the pool of tokens or suite seats that pays for a plan, and admits the payment.
+// left is what remains of the line of the plan's booking.
+func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) denial {
+	x := b.pools.At(p.pool)
+	pay := func(payer, draw uint32, have int) denial {
+		cost := x.Draw.cost(p.item.Count)
+		u := usage{pool: payer, seats: max(0, cost-have), reused: min(cost, have), pays: true}
+		if draw != 0 {
+			u.group = groupOfDraw(draw)
+		}
+		switch line := b.bookedLine(p.booked); {
+		case line == nil:
+		case b.paysInTokens(line, p.pool):
+			if line.Pool != payer {
+				left = 0
+			}
+			u.booked = p.takeBooked(left, u)
+		case line.Payer == payer:
+			u.booked = min(u.seats, x.Draw.cost(p.taken))
+		}
+		p.draw.pool, p.draw.want, p.draw.extra, p.uses[1] = payer, cost, u.seats, u
+		return b.admit(req, u, earlier)
+	}
+	if draw := b.reusedDraw(p); draw != 0 {
+		d := b.draws.At(draw)
+		return pay(d.Pool, draw, len(d.Seats))
+	}
+	if payer := b.bookedPayerOf(p); payer != 0 {
+		return pay(payer, 0, 0)
+	}
+	payers := b.payers(x)
+	for i := 0; x.Draw.Suite && i < len(payers); i++ {
+		found, refusal := b.findDrawFor(payers[i], req.slot, req.who.Principal, earlier)
+		if refusal != nil {
+			return denial{Refusal: refusal}
+		}
+		if have := b.covered(found.group.draw(), payers[i], earlier); have > 0 {
+			if b.shares(x.Share.By, req.who.Principal) { // a session's own draw may end with the lease that it reuses
+				p.draw.slot, p.replaces = found.group.draw(), found.replaces
+			}
+			return pay(payers[i], found.group.draw(), have)
+		}
+	}
+	var best denial
+	for _, payer := range payers {
+		d := pay(payer, 0, 0)
+		if d.Refusal == nil {
+			return d
+		}
+		if preferTemporary(best.Refusal, d.Refusal) == d.Refusal {
+			best = d
+		}
+	}
+	if best.Refusal == nil {
+		best.Refusal = notFree
+	}
+	return best
+}
+
+// reusedDraw returns the draw that pays for the seats that a plan reuses, or 0. A suite's draw that
+// the session has or shares is found by findDrawFor instead.
+func (b *Book) reusedDraw(p *plan) uint32 {
+	switch {
+	case b.pools.At(p.pool).Draw.Suite:
+		return p.draw.takesOver
+	case p.group != 0:
+		return b.drawOf[p.group]
+	case p.lingers != 0:
+		return b.drawOf[b.leases.At(p.lingers).Group]
+	}
+	return 0
+}

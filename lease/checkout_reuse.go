@@ -1,0 +1,135 @@
+package lease
+
+import "slices"
+
+// planReuse finds seats that are already charged and that an item can use: seats that it shares, or
+// seats that linger for its principal. booked says that the request's booking has seats for the item.
+// It refuses if the principal has as many sessions as the license allows.
+func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
+	x, who := b.pools.At(p.pool), req.who.Principal
+	shares := b.shares(x.Share.By, who)
+	switch {
+	case x.Draw.Suite && shares:
+		return b.planSuiteSharing(p, req.slot, who, earlier)
+	case x.Draw.Suite:
+		b.planSuiteLingering(p, req, earlier)
+		return nil
+	}
+	lingers := b.lingeringFor(p.pool, req)
+	if lingers != 0 && (!booked || b.bookedPart(lingers).Number != 0) {
+		if p.lingers = lingers; b.groups.At(b.leases.At(lingers).Group).Shared {
+			p.group = b.leases.At(lingers).Group
+		}
+		return nil
+	}
+	if shares {
+		if refusal := b.planSharing(p, req, booked); refusal != nil {
+			return refusal
+		}
+	}
+	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // it ends, and the job gets a charge of its own
+		p.lingers = lingers
+	}
+	return nil
+}
+
+// planSharing finds the charge that an item joins, if any. The processes of a job share among themselves
+// first, and use the job's booked seats before any other seat. Nobody else can join booked seats.
+func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
+	who := req.who.Principal
+	key := shareKeyOf(p.pool, b.pools.At(p.pool).Share.By, who)
+	if slot, _ := b.bookingOf(req); slot != 0 {
+		key.job = b.bookingAt(slot).Number
+	}
+	found, refusal := b.findOpening(key, who)
+	if found.group == 0 && key.job != 0 && !booked {
+		key.job = 0
+		found, refusal = b.findOpening(key, who)
+	}
+	p.group, p.replaces = uint32(found.group), found.replaces
+	return refusal
+}
+
+// lingeringFor returns a lingering lease of a pool that a request reuses, or 0. Seats that return to a
+// booking can be reused only by its job, which prefers them.
+func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
+	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
+		return 0
+	}
+	own, _ := b.bookingOf(req)
+	for _, slot := range b.compiled.lingering[lingerKey{pool, req.who.Principal}] {
+		if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.state[payer].valid {
+			continue
+		}
+		switch booking := b.bookedPart(slot).Booking; {
+		case booking != 0 && booking == own:
+			return slot
+		case booking == 0 && found == 0:
+			found = slot
+		}
+	}
+	return found
+}
+
+// planSuiteLingering is planReuse for a component of a suite whose seats are not shared. A session
+// without a seat of the suite takes over one that only lingers for its principal.
+func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
+	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
+		return
+	}
+	payers := b.payers(b.pools.At(p.pool))
+	for _, payer := range payers {
+		draw := b.findDraw(b.holderKeyOf(payer, req.slot, req.who.Principal))
+		if draw != 0 {
+			p.lingers = b.lingeringOn(draw, p.pool)
+			return
+		}
+		if at := slices.IndexFunc(earlier, func(e plan) bool { return e.draw.pool == payer }); at >= 0 {
+			p.draw.freed = b.lingeringOn(earlier[at].draw.takesOver, p.pool)
+			return
+		}
+	}
+	for _, payer := range payers {
+		for _, slot := range b.compiled.lingering[lingerKey{payer, req.who.Principal}] {
+			if draw := b.drawOf[b.leases.At(slot).Group]; !slices.ContainsFunc(b.leasesOn(draw), b.inUse) {
+				p.draw.takesOver, p.draw.freed = draw, b.lingeringOn(draw, p.pool)
+				return
+			}
+		}
+	}
+}
+
+func (b *Book) inUse(slot uint32) bool { return !b.lingers(slot) }
+
+// leasesOn lists the leases that a draw pays for.
+func (b *Book) leasesOn(draw uint32) (slots []uint32) {
+	if draw != 0 {
+		for _, charge := range b.draws.At(draw).Charges {
+			slots = append(slots, b.members(charge)...)
+		}
+	}
+	return slots
+}
+
+// lingeringOn returns a lingering lease of a pool that a draw pays for, or 0.
+func (b *Book) lingeringOn(draw, pool uint32) uint32 {
+	for _, slot := range b.leasesOn(draw) {
+		if b.poolAt(slot) == pool && b.lingers(slot) {
+			return slot
+		}
+	}
+	return 0
+}
+
+// reusedSeats is how many charged seats of its pool a plan has found.
+func (b *Book) reusedSeats(p *plan) int {
+	switch {
+	case p.group != 0:
+		return len(b.seats(p.group))
+	case p.lingers != 0:
+		return b.lingerSeats(p.lingers)
+	case p.draw.freed != 0:
+		return b.lingerSeats(p.draw.freed)
+	}
+	return 0
+}

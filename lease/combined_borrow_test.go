@@ -1,0 +1,106 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func rented(e lease.Entitlement, in time.Duration) lease.Entitlement {
+	e.Expiry, e.Serial = launch+lease.Calendar(in.Milliseconds()), "rented-"+e.Feature
+	return e
+}
+
+func TestACheckInByIDAloneKeepsABorrowedSeat(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 1, 720))
+	lent := w.must(borrow(1, "cad", 72*time.Hour)).Leases[0]
+	w.refused(lease.Fenced, lease.CheckIn{Session: session(1), Refs: []lease.Ref{{ID: lent.ID}}})
+	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+}
+
+func TestBorrowedSeatsFitTheLicenseAtEveryDate(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 1, 720), rented(lendable("cad", 9, 720), 12*time.Hour))
+	w.must(borrow(1, "cad", 25*day))
+	w.refused(lease.BorrowTooLong, borrow(2, "cad", 25*day))
+	short := w.must(borrow(2, "cad", 12*time.Hour)).Leases[0]
+	w.refused(lease.BorrowTooLong, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
+	w.replaceLicense(lendable("cad", 1, 720))
+	w.refused(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: short.Ref, For: 25 * day})
+}
+
+func TestBorrowingEndsWithALineThatWillBeSuperseded(t *testing.T) {
+	next := lendable("cad", 1, 720)
+	next.Version, next.Start, next.Issued, next.Supersedes = "2027.0", launch+lease.Calendar(day.Milliseconds()), launch, []string{"cad"}
+	w := lendingWorld(t, lendable("cad", 5, 720), next)
+	w.refused(lease.BorrowTooLong, borrow(1, "cad", 2*day))
+	w.must(borrow(1, "cad", day))
+}
+
+func TestSeatsBorrowedUnderAnOldVersionCountAgainstTheNewOne(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 1, 720))
+	w.must(borrow(1, "cad", 20*day))
+	newer := lendable("cad", 1, 720)
+	newer.Version = "2027.0"
+	w.replaceLicense(newer, rented(newer, 10*day))
+	w.refused(lease.BorrowTooLong, borrow(2, "cad", 20*day))
+	w.must(borrow(2, "cad", 10*day))
+}
+
+func TestBorrowingFitsTheTokensThatPayForIt(t *testing.T) {
+	w := lendingWorld(t, rented(feature("units", 10), day), tokenPriced("render", 5))
+	w.refused(lease.BorrowTooLong, borrow(1, "render", 2*day))
+	lent := w.must(borrow(1, "render", time.Hour)).Leases[0]
+	w.refused(lease.BorrowTooLong, lease.RenewBorrow{Ref: lent.Ref, For: 2 * day})
+	w.replaceLicense(tokenPriced("render", 5))
+	w.refused(lease.BorrowOff, lease.RenewBorrow{Ref: lent.Ref, For: 2 * time.Hour})
+}
+
+func TestTheLowWaterMarkAppliesToSuitesAndTokens(t *testing.T) {
+	w := lendingWorld(t, studio(3), feature("units", 10), tokenPriced("render", 5))
+	w.policy(rule(lease.RuleBorrowLow, "studio", lease.Subject{}, 2), rule(lease.RuleBorrowLow, "units", lease.Subject{}, 5))
+	w.must(borrow(1, "paint", day))
+	w.refused(lease.BorrowNoneLeft, borrow(2, "post", day))
+	w.must(borrow(3, "render", day))
+	w.refused(lease.BorrowNoneLeft, borrow(4, "render", day))
+}
+
+func TestKillHonorsTheSignedLingerAndMinimumCheckout(t *testing.T) {
+	for _, terms := range []lease.Terms{{LingerMin: time.Hour}, {MinCheckout: time.Hour}} {
+		cad := feature("cad", 1)
+		cad.Terms = terms
+		w := newWorld(t, cad)
+		l := w.must(by(1, "ann", "cad", 1)).Leases[0]
+		for range 2 {
+			w.must(lease.Kill{Refs: []lease.Ref{l.Ref}})
+			w.refused(lease.NoSeats, by(2, "ann", "cad", 1))
+		}
+		w.equal("leases that the holder has lost", len(w.must(lease.Renew{Session: session(1)}).Lost), 1)
+		w.wait(time.Hour)
+		w.must(by(2, "ann", "cad", 1))
+	}
+}
+
+func TestAnEarlyReturnHonorsTheSignedLinger(t *testing.T) {
+	cad := lendable("cad", 1, 720)
+	cad.LingerMin = time.Hour
+	w := lendingWorld(t, cad)
+	w.must(lease.ReturnEarly{Ref: w.must(borrow(1, "cad", day)).Leases[0].Ref})
+	w.refused(lease.NoSeats, checkout(2, "cad", 1))
+}
+
+func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
+	for name, holderStops := range map[string]func(w *world){
+		"it is told":        func(w *world) { w.must(lease.Renew{Session: session(1)}) },
+		"its lease expires": func(w *world) { w.wait(4 * time.Minute) },
+	} {
+		w := newWorld(t, feature("cad", 1))
+		w.policy(span(lease.RuleLinger, "cad", lease.Subject{}, time.Hour)) // a policy's linger does not apply to kill
+		w.must(lease.Kill{Refs: []lease.Ref{w.must(checkout(1, "cad", 1)).Leases[0].Ref}})
+		w.equal("alarm while the seat is free", w.hasAlarm("reclaimed"), false)
+		w.must(checkout(2, "cad", 1))
+		w.equal("alarm", w.hasAlarm("reclaimed"), true)
+		holderStops(w)
+		w.equal("alarm after "+name, w.hasAlarm("reclaimed"), false)
+	}
+}

@@ -1,0 +1,141 @@
+package lease_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func waitingBooking(name, id string, count int) lease.HoldBooking {
+	return lease.HoldBooking{MakeBooking: bookingFor(name, id, "cad", count), Wait: lease.MaxBookingWait}
+}
+
+func TestAHolderPassesAWaiterThatNeedsItsSeats(t *testing.T) {
+	w := newWorld(t, feature("cad", 1), feature("solver", 1))
+	w.must(checkout(1, "cad", 1))
+	w.queued(1, waiting(and(checkout(2, "cad", 1), "solver", 1)))
+	w.queued(2, waiting(checkout(3, "solver", 1)))
+	w.must(checkout(1, "solver", 1))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("solver", 2)
+}
+
+// The waiter needs the seat of either holder, so the second one that would wait passes it.
+func TestTwoHoldersDoNotDeadlockWithAWaiter(t *testing.T) {
+	w := newWorld(t, feature("cad", 2), feature("solver", 1))
+	w.must(checkout(1, "cad", 1))
+	w.must(checkout(2, "cad", 1))
+	w.queued(1, waiting(and(checkout(3, "cad", 1), "solver", 1)))
+	w.queued(2, waiting(checkout(1, "solver", 1)))
+	w.must(waiting(checkout(2, "solver", 1)))
+}
+
+func TestAWaiterThatCannotBeServedInTimeBlocksNobody(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 10, 168))
+	w.must(borrow(1, "cad", 168*time.Hour))
+	w.queued(1, waiting(checkout(2, "cad", 10)))
+	w.must(checkout(3, "cad", 1))
+
+	// The same if the seat is borrowed while the request waits, also for its other features.
+	w = lendingWorld(t, lendable("cad", 1, 168), feature("solver", 1))
+	w.must(checkout(1, "cad", 1))
+	w.queued(1, waiting(and(checkout(2, "cad", 1), "solver", 1)))
+	w.queued(2, waiting(checkout(3, "solver", 1)))
+	w.must(borrow(1, "cad", 168*time.Hour))
+	w.hold("solver", 3)
+
+	// A seat that comes back in time is worth waiting for.
+	w = lendingWorld(t, lendable("cad", 10, 168))
+	w.must(borrow(1, "cad", 30*time.Second))
+	w.queued(1, waiting(checkout(2, "cad", 10)))
+	w.refused(lease.NoSeats, checkout(3, "cad", 1))
+}
+
+func TestAWaiterBehindManyCappedOnesIsServed(t *testing.T) {
+	w := newWorld(t, feature("cad", 3))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
+	w.must(checkout(1, "cad", 2))
+	for i := range 80 {
+		w.do(waitingBooking("ann", fmt.Sprint("job", i), 1))
+	}
+	w.queued(80, waiting(by(2, "bob", "cad", 2)))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2)
+}
+
+func TestRequestsUnderOneCapAreServedInOrder(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 4))
+	w.must(waitingBooking("ann", "first", 1))
+	w.refused(lease.InQueue, waitingBooking("ann", "large", 4))
+	w.refused(lease.InQueue, waitingBooking("ann", "small", 1))
+	w.refused(lease.MaxReached, by(1, "ann", "cad", 1))
+	w.must(by(2, "bob", "cad", 6))
+	w.must(lease.CancelBooking{ID: "first"})
+	w.equal("booking", w.ListBookings("", 10)[0].ID, "large")
+	w.must(lease.CancelBooking{ID: "large"})
+	w.equal("booking", w.ListBookings("", 10)[0].ID, "small")
+}
+
+func TestARequestThatCannotFitItsCapInTimeBlocksNobody(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 10, 168))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 4))
+	away := borrow(1, "cad", 168*time.Hour)
+	away.Principal.User = "ann"
+	w.must(away)
+	w.refused(lease.InQueue, waitingBooking("ann", "large", 4))
+	w.must(by(2, "ann", "cad", 1))
+}
+
+func TestACheckoutWaitsForItsCap(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.policy(rule(lease.RuleMax, "cad", user("ann"), 1))
+	w.must(by(1, "ann", "cad", 1))
+	w.queued(1, waiting(by(2, "ann", "cad", 1)))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2)
+}
+
+func TestAHoldWithoutItemsKeepsAWaitingBooking(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.must(checkout(1, "cad", 1))
+	w.refused(lease.InQueue, waitingBooking("ann", "job", 1))
+	w.refused(lease.InQueue, lease.HoldBooking{MakeBooking: lease.MakeBooking{ID: "job", For: time.Hour}})
+	w.equal("waiting", w.QueueCounts(), 1)
+}
+
+func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
+	const features = lease.MaxPlaces / lease.MaxQueue
+	w := newWorld(t, feature("cad", 2))
+	ents := []lease.Entitlement{feature("large", lease.MaxBookings+1)}
+	for i := range features + 1 {
+		ents = append(ents, feature(fmt.Sprint("f", i), 1))
+	}
+	lab := licence("L-2", ents...)
+	lab.Tenant = "lab"
+	w.must(lease.InstallLicence{Licence: lab})
+	ask := func(n, feature int) *lease.Refusal {
+		c := waiting(manyCheckout(1000 + n))
+		c.Tenant, c.Items = "lab", []lease.Item{{Feature: fmt.Sprint("f", feature), Count: 1}}
+		return w.Apply(1, c).Refusal
+	}
+	book := func(n int) *lease.Refusal {
+		c := bookingFor("", fmt.Sprint(n), "large", 1)
+		c.Tenant = "lab"
+		return w.Apply(1, c).Refusal
+	}
+	for n := range lease.MaxPlaces + features {
+		ask(n, n%features)
+	}
+	for n := range lease.MaxBookings {
+		book(n)
+	}
+	ask(-1, features)
+	w.equal("one more waiter of the tenant", ask(-2, features).Reason, lease.Overloaded)
+	w.equal("one more booking of the tenant", book(-1).Reason, lease.Overloaded)
+
+	w.must(bookingFor("ann", "job", "cad", 2))
+	w.queued(1, waiting(checkout(1, "cad", 1)))
+}

@@ -1,0 +1,94 @@
+package lease_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+func (w *world) backup() *lease.Book {
+	w.t.Helper()
+	b, err := reloaded(w.Book)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return b
+}
+
+// restore replaces the ledger with a backup of the same cluster, or of another one.
+func (w *world) restore(backup *lease.Book, sameCluster bool) {
+	backup.Resume(w.Book, sameCluster)
+	w.Book = backup
+	w.must(lease.Tick{})
+}
+
+func (w *world) fencedFor(want time.Duration, feature string) {
+	w.t.Helper()
+	r := w.do(checkout(99, feature, 1)).Refusal
+	if r == nil || r.Reason != lease.Overloaded || r.RetryAfter != want {
+		w.t.Fatalf("checkout of %s: got %+v, want a fence of %v", feature, r, want)
+	}
+}
+
+func withLeaseTime(e lease.Entitlement, total time.Duration) lease.Entitlement {
+	e.Profile = lease.Profile{Lifespan: total / 2, Grace: total / 2}
+	return e
+}
+
+func TestAnotherTenantsRuleDoesNotLengthenAFence(t *testing.T) {
+	for _, sameCluster := range []bool{true, false} {
+		w := newWorld(t, feature("cad", 1))
+		backup := w.backup()
+		w.must(lease.ApplyPolicy{Policy: lease.Policy{Tenant: "lab", Rules: []lease.Rule{{Kind: lease.RuleProfile, Time: day, Grace: day}}}})
+		w.restore(backup, sameCluster)
+		w.fencedFor(4*time.Minute, "cad")
+		w.wait(4 * time.Minute)
+		w.must(checkout(1, "cad", 1))
+	}
+}
+
+func TestEachFeatureIsFencedForItsOwnLeaseTime(t *testing.T) {
+	w := newWorld(t, withLeaseTime(feature("cad", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour), feature("ruled", 1),
+		feature("units", 10), withLeaseTime(tokenPriced("render", 5), 20*time.Minute), tokenPriced("mesh", 5))
+	backup := w.backup()
+	w.policy(lease.Rule{Kind: lease.RuleProfile, Feature: "ruled", Who: user("ann"), Time: 2 * time.Hour})
+	w.restore(backup, true)
+	w.fencedFor(30*time.Second, "cad")
+	w.wait(5 * time.Minute)
+	w.must(checkout(1, "cad", 1))
+	w.fencedFor(55*time.Minute, "slow")
+	w.fencedFor(115*time.Minute, "ruled")
+	w.fencedFor(15*time.Minute, "mesh") // lost leases of render may have its tokens
+}
+
+func TestALicenseInstalledAfterARestoreOfUnknownAgeIsFenced(t *testing.T) {
+	w := newWorld(t, feature("cad", 1))
+	w.wait(time.Hour)
+	w.restore(w.backup(), false)
+	w.wait(time.Minute)
+	w.must(lease.InstallLicence{Licence: licence("L-2", withLeaseTime(feature("quick", 1), 30*time.Second), withLeaseTime(feature("slow", 1), time.Hour))})
+	w.fencedFor(3*time.Minute, "quick")
+	w.fencedFor(59*time.Minute, "slow")
+	w.wait(3 * time.Minute)
+	w.must(checkout(1, "cad", 1))
+}
+
+func TestARestoreKeepsCurrentBookingsAndBorrowTokens(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 6, 168))
+	w.must(bookingFor("ann", "finished", "cad", 2))
+	backup := w.backup()
+	w.must(lease.CancelBooking{ID: "finished"})
+	w.must(bookingFor("ann", "running", "cad", 2))
+	lent := w.must(borrow(1, "cad", day)).Leases[0]
+	w.restore(backup, true)
+
+	if list := w.ListBookings("", 10); len(list) != 1 || list[0].ID != "running" {
+		t.Fatalf("bookings after the restore: %+v", list)
+	}
+	w.equal("renewed lease", w.must(lease.RenewBorrow{Ref: lent.Ref, For: 2 * day}).Leases[0].Ref, lent.Ref)
+	w.must(lease.ReturnEarly{Ref: lent.Ref})
+	w.wait(4 * time.Minute)
+	w.must(checkout(2, "cad", 4))
+	w.must(withBooking(by(3, "ann", "cad", 2), "running"))
+}

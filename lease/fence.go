@@ -1,0 +1,292 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A restored ledger does not know the leases that were granted after the backup. Each feature is
+// therefore fenced: it grants nothing until the longest lease that it could have granted has expired.
+
+// unknownFence is the shortest fence when nothing is known about the time after the backup, which may
+// have brought other licenses.
+var unknownFence = DefaultProfile.Lifespan + DefaultProfile.Grace
+
+// FenceRecord is the fence of one feature.
+type FenceRecord struct {
+	// Tenant and Feature are empty in the record of a lifted Header.FenceUntil.
+	Tenant, Feature string
+	Until           Time
+	// Lifted: an administrator ended the fence early. The record remains for the alarm.
+	Lifted bool
+	By     string
+}
+
+func (f FenceRecord) key() featureKey { return featureKey{f.Tenant, f.Feature} }
+
+// LiftFence ends the fences of a feature, of a tenant if Feature is empty, or of the cluster if both are
+// empty. A seat may then be used twice until the fence would have ended.
+type LiftFence struct {
+	Tenant, Feature string
+	By              string // who asked, for the audit trail
+}
+
+func (LiftFence) isCommand() {}
+
+func (b *Book) findFence(k featureKey) (int, bool) {
+	return slices.BinarySearchFunc(b.fences, k, func(f FenceRecord, k featureKey) int { return compareFeatures(f.key(), k) })
+}
+
+// fenceOf returns when the fence of a feature ends.
+func (b *Book) fenceOf(k featureKey) Time {
+	switch at, found := b.findFence(k); {
+	case !found:
+		return b.FenceUntil
+	case b.fences[at].Lifted:
+		return 0
+	default:
+		return max(b.FenceUntil, b.fences[at].Until)
+	}
+}
+
+// refuseFenced refuses a feature until its fence has ended.
+func (b *Book) refuseFenced(k featureKey) *Refusal {
+	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
+		return nil
+	}
+	left := b.fenceOf(k).Sub(b.Now())
+	if left <= 0 {
+		return nil
+	}
+	r := refuse(Overloaded, "feature %s: the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", k.feature, left.Round(time.Second))
+	r.RetryAfter = left
+	return r
+}
+
+// FenceLeft is how long the longest fence of a tenant ("" = all) still lasts. It is 0 if there is none.
+func (b *Book) FenceLeft(tenant string) time.Duration {
+	end := b.FenceUntil
+	if tenant != "" && b.liftedAll(tenant) {
+		end = 0
+	}
+	for _, f := range b.fencesOf(tenant) {
+		if !f.Lifted {
+			end = max(end, f.Until)
+		}
+	}
+	return max(0, end.Sub(b.Now()))
+}
+
+// liftedAll reports whether the tenant has features, and none of them is fenced any longer.
+func (b *Book) liftedAll(tenant string) bool {
+	if len(b.fencesOf(tenant)) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(b.featuresOf(tenant), func(k featureKey) bool { return b.fenceOf(k) > b.Now() })
+}
+
+// featuresOf lists the features of a tenant ("" = all) in no particular order.
+func (b *Book) featuresOf(tenant string) (list []featureKey) {
+	for k := range b.poolsByFeature {
+		if tenant == "" || k.tenant == tenant {
+			list = append(list, k)
+		}
+	}
+	return list
+}
+
+func (b *Book) fencesOf(tenant string) []FenceRecord {
+	if tenant == "" {
+		return b.fences
+	}
+	from, _ := b.findFence(featureKey{tenant: tenant})
+	to, _ := b.findFence(featureKey{tenant: tenant + "\x00"})
+	return b.fences[from:to]
+}
+
+// mayHaveLostLeases reports whether a session may believe in leases that a restore has lost.
+func (b *Book) mayHaveLostLeases(session uint32) bool {
+	return b.Now() < b.FenceUntil || len(b.fences) > 0 && b.Now() < max(b.fenceEnds[""], b.fenceEnds[b.owner(session).tenant()])
+}
+
+// setFences adds or replaces some fences, and drops those that have ended.
+func (b *Book) setFences(changed []FenceRecord) {
+	all := map[featureKey]FenceRecord{}
+	for _, f := range slices.Concat(b.fences, changed) {
+		if f.Until > b.Now() {
+			all[f.key()] = f
+		}
+	}
+	b.fences = slices.SortedFunc(maps.Values(all), func(x, y FenceRecord) int { return compareFeatures(x.key(), y.key()) })
+	b.indexFences()
+}
+
+func (b *Book) indexFences() {
+	b.fenceEnds, b.lastFenceEnd = map[string]Time{}, 0
+	for _, f := range b.fences {
+		b.fenceEnds[f.Tenant], b.lastFenceEnd = max(b.fenceEnds[f.Tenant], f.Until), max(b.lastFenceEnd, f.Until)
+	}
+}
+
+// leaseTimes says how long the lost leases of each feature can still be in use.
+type leaseTimes map[featureKey]time.Duration
+
+// cover extends the time of a pool's feature, and of the feature that pays for it.
+func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
+	for _, k := range [...]featureKey{p.feature(), {p.Tenant, p.Draw.Of}} {
+		if k.feature != "" {
+			t[k] = max(t[k], profile.Lifespan+profile.Grace)
+		}
+	}
+}
+
+// coverLedger covers every lease that the licenses and policies of a ledger allow, the leases that it
+// has under earlier policies, and what is left of its own fences.
+func (t leaseTimes) coverLedger(b *Book) {
+	(&Frozen{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
+		t.cover(p, p.Profile)
+		if x := b.rulesOf(i); x != nil {
+			for _, rule := range x.rules[RuleProfile] {
+				t.cover(p, p.boundProfile(&x.tenant.policy.Rules[rule]))
+			}
+		}
+		return true
+	})
+	b.profiles.All(func(slot uint32, profile *Profile) bool {
+		if profile.Lifespan > 0 {
+			t.cover(b.pools.At(b.poolAt(slot)), *profile)
+		}
+		return true
+	})
+	for _, f := range b.fences {
+		if !f.Lifted {
+			t[f.key()] = max(t[f.key()], f.Until.Sub(b.Now()))
+		}
+	}
+}
+
+// startFences replaces all fences. Every feature is fenced for at least minimum.
+func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
+	var fences []FenceRecord
+	for k, longest := range times {
+		if longest > minimum {
+			fences = append(fences, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: b.Now().Add(longest)})
+		}
+	}
+	b.FenceUntil, b.fences = b.Now().Add(minimum), nil
+	b.setFences(fences)
+}
+
+// fenceNewPools fences the pools that a license adds after a restore of unknown age. The lost cluster may
+// have granted leases under the same license.
+func (b *Book) fenceNewPools(pools []uint32) {
+	if b.UnknownSince == 0 {
+		return
+	}
+	times := leaseTimes{}
+	for _, i := range pools {
+		times.cover(b.pools.At(i), b.pools.At(i).Profile)
+	}
+	var fences []FenceRecord
+	for k, longest := range times {
+		at, found := b.findFence(k)
+		if until := b.UnknownSince.Add(longest); until > max(b.Now(), b.fenceOf(k)) && (!found || until > b.fences[at].Until) {
+			fences = append(fences, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: until})
+		}
+	}
+	if len(fences) > 0 {
+		b.setFences(fences)
+	}
+}
+
+func (b *Book) liftFence(c LiftFence) Reply {
+	if c.Feature != "" {
+		c.Tenant = cmp.Or(c.Tenant, DefaultTenant)
+	}
+	if r := cmp.Or(checkName("tenant", c.Tenant, true), checkName("feature name", c.Feature, true)); r != nil {
+		return Reply{Refusal: r}
+	}
+	var lifted []FenceRecord
+	for _, k := range b.fencedFeatures(c) {
+		if until := b.fenceOf(k); until > b.Now() {
+			lifted = append(lifted, FenceRecord{Tenant: k.tenant, Feature: k.feature, Until: until, Lifted: true, By: c.By})
+		}
+	}
+	if len(lifted) == 0 {
+		return Reply{Refusal: refuse(Invalid, "no fence was lifted, because none applies to %s", cmp.Or(c.Feature, c.Tenant, "this cluster"))}
+	}
+	if c.Tenant == "" {
+		b.FenceUntil, b.UnknownSince = b.Now(), 0
+	}
+	b.setFences(lifted)
+	return Reply{}
+}
+
+// fencedFeatures lists the features that a LiftFence means. A feature comes with those that pay for it.
+func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
+	if c.Feature != "" {
+		times := leaseTimes{}
+		for _, i := range b.poolsByFeature[featureKey{c.Tenant, c.Feature}] {
+			times.cover(b.pools.At(i), Profile{})
+		}
+		return slices.Collect(maps.Keys(times))
+	}
+	list = b.featuresOf(c.Tenant)
+	for _, f := range b.fencesOf(c.Tenant) {
+		list = append(list, f.key())
+	}
+	if c.Tenant == "" {
+		list = append(list, featureKey{})
+	}
+	return list
+}
+
+// fenceAlarms reports the fences of a tenant ("" = all), and those that were lifted early.
+func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
+	var fenced []string
+	lifted := map[string]FenceRecord{} // the longest of each tenant
+	for _, f := range b.fences {
+		switch {
+		case f.Until <= b.Now(), tenant != "" && f.Tenant != "" && f.Tenant != tenant:
+		case !f.Lifted:
+			fenced = append(fenced, f.Feature)
+		case f.Until > lifted[f.Tenant].Until:
+			lifted[f.Tenant] = f
+		}
+	}
+	if left := b.FenceLeft(tenant).Round(time.Second); b.FenceLeft(tenant) > 0 {
+		const shown = 3
+		what := "checkouts"
+		if slices.Sort(fenced); b.FenceUntil <= b.Now() {
+			fenced = slices.Compact(fenced)
+			if what += " of " + strings.Join(fenced[:min(shown, len(fenced))], ", "); len(fenced) > shown {
+				what += fmt.Sprintf(" and %d more features", len(fenced)-shown)
+			}
+		}
+		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("restored from a backup, or recovered without a quorum: %s wait for up to %v", what, left)})
+	}
+	for _, name := range slices.Sorted(maps.Keys(lifted)) {
+		f, subject, whose := lifted[name], "", "the cluster"
+		if name != "" {
+			subject, whose = name+"/", "tenant "+name
+		}
+		list = append(list, Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence after a restore: seats of %s may be in use twice for another %v",
+			cmp.Or(f.By, "an administrator"), whose, f.Until.Sub(b.Now()).Round(time.Second))})
+	}
+	return list
+}
+
+// Fences returns the fences of single features, by tenant and feature.
+func (f *Frozen) Fences() []FenceRecord { return f.t.fences }
+
+// Fence adds the fence of a feature. Fences must come in order.
+func (l *Loader) Fence(f FenceRecord) {
+	if n := len(l.b.fences); n > 0 && compareFeatures(l.b.fences[n-1].key(), f.key()) >= 0 {
+		l.fail("the fence of feature %q is out of order", f.Feature)
+	}
+	l.b.fences = append(l.b.fences, f)
+}

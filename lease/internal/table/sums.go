@@ -1,0 +1,92 @@
+package table
+
+// Sums adds up amounts by key, such as seats by the time at which they are freed. Add and After take
+// O(log n) time. The zero value is empty.
+//
+// It is a treap whose priorities are hashes of the keys, so it needs no source of randomness.
+type Sums[K ~int64] struct{ root *sumNode[K] }
+
+type sumNode[K ~int64] struct {
+	key         K
+	amount, sum int // sum includes both subtrees
+	left, right *sumNode[K]
+}
+
+// Add changes the amount at a key by n, which may be negative.
+func (s *Sums[K]) Add(key K, n int) {
+	lower, equal, higher := s.root.split(key)
+	if equal == nil {
+		equal = &sumNode[K]{key: key}
+	}
+	if equal.amount += n; equal.amount != 0 {
+		lower = lower.merge(equal.with(nil, nil))
+	}
+	s.root = lower.merge(higher)
+}
+
+// After returns the sum of the amounts whose keys are greater than key.
+func (s *Sums[K]) After(key K) (sum int) {
+	for n := s.root; n != nil; {
+		if n.key > key {
+			sum, n = sum+n.amount+n.right.total(), n.left
+		} else {
+			n = n.right
+		}
+	}
+	return sum
+}
+
+// Equal reports whether both have the same amount at every key.
+func (s *Sums[K]) Equal(other *Sums[K]) bool { return s.root.equal(other.root) }
+
+func (n *sumNode[K]) equal(o *sumNode[K]) bool {
+	if n == nil || o == nil {
+		return n == o
+	}
+	return n.key == o.key && n.amount == o.amount && n.left.equal(o.left) && n.right.equal(o.right)
+}
+
+func (n *sumNode[K]) total() int {
+	if n == nil {
+		return 0
+	}
+	return n.sum
+}
+
+func (n *sumNode[K]) with(left, right *sumNode[K]) *sumNode[K] {
+	n.left, n.right, n.sum = left, right, n.amount+left.total()+right.total()
+	return n
+}
+
+// priority is a bijection of the key, so equal contents give equal trees.
+func (n *sumNode[K]) priority() uint64 {
+	x := uint64(n.key) * 0x9e3779b97f4a7c15
+	return (x ^ x>>32) * 0xbf58476d1ce4e5b9
+}
+
+func (n *sumNode[K]) split(key K) (lower, equal, higher *sumNode[K]) {
+	switch {
+	case n == nil:
+		return nil, nil, nil
+	case key < n.key:
+		lower, equal, higher = n.left.split(key)
+		return lower, equal, n.with(higher, n.right)
+	case key > n.key:
+		lower, equal, higher = n.right.split(key)
+		return n.with(n.left, lower), equal, higher
+	}
+	return n.left, n, n.right
+}
+
+// merge joins two trees. All keys of n must be lower than those of higher.
+func (n *sumNode[K]) merge(higher *sumNode[K]) *sumNode[K] {
+	switch {
+	case n == nil:
+		return higher
+	case higher == nil:
+		return n
+	case n.priority() > higher.priority():
+		return n.with(n.left, n.right.merge(higher))
+	}
+	return higher.with(n.merge(higher.left), higher.right)
+}

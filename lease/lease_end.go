@@ -1,0 +1,145 @@
+package lease
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// cause is why a lease ends before it is due.
+type cause uint8
+
+const (
+	checkedIn        cause = iota
+	returned               // the holder of its borrow token returned it
+	idled                  // the policy's idle timeout passed
+	killed                 // by an operator
+	reclaimedOffline       // an operator reclaimed a borrowed lease before its term ended
+)
+
+// end stops the use of a lease. Every command that ends a lease before it is due calls it, so that the
+// same terms apply to all: a borrowed seat stays in use for its offline holder, and the license's linger
+// and minimum checkout times keep the seats in use for a while. Otherwise the seats are freed at once.
+func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
+	l, pin := b.leases.At(slot), b.pinAt(slot)
+	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
+	if pin != nil && pin.Kind == PinBorrowed && c != returned && c != reclaimedOffline {
+		b.quarantine(slot)
+		return out
+	}
+	if b.legacy() {
+		return b.endV4(slot, c, why, who)
+	}
+	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
+	switch {
+	case pin != nil && pin.Kind == PinOffered: // nobody has used it
+		kept.End = 0
+	case pin != nil && pin.Kind != PinBorrowed: // it has ended before
+		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
+	case c == killed, c == reclaimedOffline:
+		kept.Kind = PinKilled
+	}
+	if kept.End <= b.Now() {
+		return b.releaseMatched(slot, why, who)
+	}
+	if c != checkedIn && c != returned && b.stillHeld(slot) && !b.sessions.At(l.Session).closed() {
+		b.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: out.Feature, Reason: why})
+	}
+	b.pin(slot, kept)
+	return out
+}
+
+// chargedUntil returns how long the seats of a lease stay in use if it ends now. The license's terms
+// always apply. Those of the policy apply only to a check-in.
+func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
+	pool := b.poolAt(slot)
+	linger, least := b.pools.At(pool).LingerMin, b.pools.At(pool).MinCheckout
+	if x := b.rulesOf(pool); x != nil && c == checkedIn {
+		if r := x.setting(RuleLinger, who.is); r != nil {
+			linger = max(linger, r.Time)
+		}
+		if r := x.setting(RuleMinCheckout, who.is); r != nil {
+			least = max(least, r.Time)
+		}
+	}
+	return max(b.Now().Add(linger), b.leases.At(slot).Granted.Add(least))
+}
+
+// reclaim ends a lease for an operator. The reply lists it as released, or as a lease if its seats stay
+// in use.
+func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
+	l := *b.leases.At(slot)
+	running := b.pinAt(slot) == nil && !b.legacy()
+	alone, due := len(b.members(l.Group)) == 1, b.leaseDue(slot)
+	out := b.end(slot, c, ReleasedByAdmin, b.matchHolder(slot))
+	freed := b.findLease(out.ID) == 0
+	if freed {
+		r.Released = append(r.Released, out)
+	} else {
+		r.Leases = append(r.Leases, b.showLease(slot))
+	}
+	if running && (alone || !freed) {
+		more := b.more(l.Session)
+		lost := slices.Clone(more.lost)
+		lost[len(lost)-1].Count, lost[len(lost)-1].Until = out.Count, due
+		b.setLost(l.Session, lost, more.told)
+		b.reclaimed[l.Session] = true
+	}
+}
+
+func (b *Book) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
+
+// told is a lost lease once its holder has heard of it and has stopped.
+func (x Lost) told() Lost { return Lost{Ref: x.Ref, Feature: x.Feature, Reason: x.Reason} }
+
+// unaware lists the reclaimed leases that a session has not been told about.
+func (more sessionMore) unaware() []Lost {
+	return slices.DeleteFunc(slices.Clone(more.lost[more.told:]), func(x Lost) bool { return x.Count == 0 })
+}
+
+func (b *Book) indexReclaimed() {
+	b.reclaimed = map[uint32]bool{}
+	b.mores.All(func(session uint32, more **sessionMore) bool {
+		if *more != nil && len((*more).unaware()) > 0 {
+			b.reclaimed[session] = true
+		}
+		return true
+	})
+}
+
+// reclaimAlarms warns when reclaimed seats were granted again while their old holders may still be
+// running. A holder stops when its next heartbeat tells it, or when its lease would have expired.
+func (b *Book) reclaimAlarms(tenant string) (list []Alarm) {
+	running := map[featureKey]int{}
+	for session := range b.reclaimed {
+		owner := b.owner(session).tenant()
+		for _, x := range b.more(session).unaware() {
+			if (tenant == "" || tenant == owner) && x.Until > b.Now() && b.findLease(x.ID) == 0 {
+				running[featureKey{owner, x.Feature}] += x.Count
+			}
+		}
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(running), compareFeatures) {
+		if excess := running[k] - b.uncharged(k); excess > 0 {
+			list = append(list, Alarm{AlarmReclaimed, k.tenant + "/" + k.feature, fmt.Sprintf(
+				"feature %s: programs may be using %s more than the license allows, because reclaimed seats were granted again before their old holders noticed", k.feature, seatsText(excess))})
+		}
+	}
+	return list
+}
+
+// uncharged is how many more seats of a feature its licenses could cover now.
+func (b *Book) uncharged(k featureKey) (seats int) {
+	for _, i := range b.serving(k) {
+		free := b.freeSeats(i)
+		if p := b.pools.At(i); p.Draw.Of != "" {
+			paid := 0
+			for _, payer := range b.payers(p) {
+				paid += b.freeSeats(payer) * p.Draw.Per / p.Draw.Cost
+			}
+			free = min(free, paid)
+		}
+		seats += free
+	}
+	return seats
+}

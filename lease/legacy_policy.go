@@ -1,0 +1,201 @@
+package lease
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// How log versions 1 to 4 apply the policy and the borrowing limits to a request.
+
+// forbidsV4 returns why the policy does not let a principal charge n more seats of a pool, or nil.
+// charged is how many lingering or shared seats it would use with them. EXCLUDE comes first. Neither
+// MAX nor INCLUDE stops a seat that is reserved for the principal.
+func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
+	x := b.rulesOf(pool)
+	if x == nil {
+		return nil
+	}
+	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
+		return refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))
+	}
+	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) {
+		if own := x.couldFill(who.is, n+charged); own > 0 && own == n+charged {
+			return refuse(ReservedForOthers, "feature %s: %d asked, of the seats reserved for %s %d are free; try again later, or wait", x.feature, n, nameOf(who.Principal), b.ownReserved(x, who, n))
+		}
+		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
+	}
+	own := 0
+	if len(x.rules[RuleReserve]) > 0 {
+		own = b.ownReserved(x, who, n)
+	}
+	if own < n {
+		return x.capped(x.rules[RuleMax], n-own, who)
+	}
+	return nil
+}
+
+// fillsOwn says whether each of n seats more, and of those that are charged and used again,
+// fills a reservation for the principal.
+func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
+	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 {
+		return false
+	}
+	c := x.classOf(is)
+	if c.empty() || x.held[c] < charged {
+		return false
+	}
+	return x.shortWith(c, -charged)-x.shortWith(c, n) == n+charged
+}
+
+// capped says which of these caps n seats more would break.
+func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
+	for _, i := range caps {
+		if !who.is.has(x.tenant.who[i]) {
+			continue
+		}
+		r := &x.tenant.policy.Rules[i]
+		if held := x.underCaps[x.tenant.capShareOf(i, &who.Principal)]; held+n > r.Seats {
+			refusal := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held; wait until one comes back", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, held)
+			if n > r.Seats {
+				refusal = refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, n)
+				refusal.Final = true
+			}
+			return refusal
+		}
+	}
+	return nil
+}
+
+// forbidTogetherV4 refuses a plan that the policy forbidsV4 together with what earlier items take of the
+// same feature, as seats or as payment.
+func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
+	if p.refusal != nil || p.held != 0 || p.seats == 0 {
+		return
+	}
+	var others []newSeats
+	for i := range before {
+		if before[i].held == 0 && before[i].refusal == nil && before[i].item.Feature == p.item.Feature {
+			others = append(others, newSeats{before[i].pool, before[i].seats})
+		}
+		if d := before[i].draw.pool; d != 0 && b.pools.At(d).Feature == p.item.Feature {
+			others = append(others, newSeats{d, before[i].draw.extra})
+		}
+	}
+	p.refusal = b.forbidsWithV4(newSeats{p.pool, p.seats}, who, others)
+}
+
+// forbidsWithV4 returns why the policy forbidsV4 seats together with others of the same feature, or nil.
+// Each rule counts the pools that it applies to.
+func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
+	x := b.rulesOf(t.pool)
+	if x == nil || len(others) == 0 {
+		return nil
+	}
+	// beyond is how many of the seats that a rule counts fill no reservation of the principal.
+	beyond := func(counts func(*poolRules) bool) (n int) {
+		held := maps.Clone(x.held)
+		for _, o := range append(others, t) {
+			if y := b.rulesOf(o.pool); y != nil && counts(y) {
+				held[y.classOf(who.is)] += o.n
+				n += o.n
+			}
+		}
+		return n - (x.shortfall() - x.shortOf(held))
+	}
+	if x.notIncluded(who.is) && beyond(func(y *poolRules) bool { return y.notIncluded(who.is) }) > 0 {
+		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
+	}
+	for k, i := range x.rules[RuleMax] {
+		if !who.is.has(x.tenant.who[i]) {
+			continue
+		}
+		if n := beyond(func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], i) }); n > 0 {
+			if r := x.capped(x.rules[RuleMax][k:k+1], n, who); r != nil {
+				return r
+			}
+		}
+	}
+	return nil
+}
+
+// checkNamesV3 refuses a colon in the name of a feature, as was the rule before rulesSelectLines.
+func (b *Book) checkNamesV3(p *Policy) *Refusal {
+	for i := range p.Rules {
+		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !b.corrects(rulesSelectLines) {
+			return refuse(Invalid, "feature %q is neither a name nor NAME:KEY=VALUE", p.Rules[i].Feature)
+		}
+	}
+	return nil
+}
+
+// borrowRefusalV4 says why a request may not borrow n more seats of the pool; nil if it may,
+// or does not want to borrow.
+func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
+	p, st := b.pools.At(pool), &b.state[pool]
+	hours, home, refusal := b.borrowAllowed(pool, req.who, false)
+	most := time.Duration(p.Terms.BorrowHours) * time.Hour
+	if hours > 0 {
+		most = min(most, time.Duration(hours)*time.Hour)
+	}
+	switch {
+	case req.who.Host == "" && req.InstanceID == "":
+		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
+	case most == 0:
+		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
+	case !st.valid: // of what was borrowed or is held from before
+		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
+	case refusal != nil:
+		return refusal
+	case req.borrow > most:
+		return refuse(BorrowTooLong, "feature %s: may be borrowed for at most %d hours", p.Feature, most/time.Hour)
+	case st.expiry != 0 && b.Calendar()+Calendar(req.borrow.Milliseconds()) > st.expiry:
+		return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", p.Feature, st.expiry.Time().Format(time.DateTime))
+	case n > 0 && !p.Terms.Uncounted:
+		seats, lent := b.lendableV4(pool, req.who, home)
+		if lent+n <= seats && b.lentSeats(pool)+n <= st.total {
+			return nil
+		}
+		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, %d may be at a time)", p.Feature, lent, max(0, seats))
+	}
+	return nil
+}
+
+// lendableV4 returns how many seats may be borrowed at a time and how many are, over all pools that
+// the low-water rule applies to.
+func (b *Book) lendableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
+	if lowWater == nil {
+		return b.state[pool].total, b.lentSeats(pool)
+	}
+	p := b.pools.At(pool)
+	for _, i := range b.poolsByFeature[p.feature()] {
+		if x := b.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
+			most, lent = most+b.state[i].total, lent+b.lentSeats(i)
+		}
+	}
+	return most - lowWater.Seats, lent
+}
+
+// newSeats is seats of a pool that are to be charged anew.
+type newSeats struct {
+	pool uint32
+	n    int
+}
+
+// lentSeats is how many seats of a pool are borrowed, without those that pay for borrowed seats.
+func (b *Book) lentSeats(pool uint32) int {
+	if p := b.pinned[pool]; p != nil {
+		return p.borrowedCharges
+	}
+	return 0
+}
+
+// lentOf is how many seats of a charge are borrowed. A shared seat counts once.
+func (b *Book) lentOf(charge uint32) (n int) {
+	for _, slot := range b.members(charge) {
+		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
+			n = max(n, int(b.leases.At(slot).Count))
+		}
+	}
+	return n
+}

@@ -1,0 +1,95 @@
+package lease
+
+// post counts n seats of a pool, or -n if n is negative, toward the caps and reservations of their
+// holder. It is the only function that writes these counters. Leases, the tokens and suite seats that
+// pay for them, and booked seats all go through it.
+func (b *Book) post(pool uint32, n int, who matched, booking bool) {
+	x := b.rulesOf(pool)
+	for _, rule := range x.rules[RuleMax] {
+		if who.is.has(x.tenant.who[rule]) && (!booking || x.tenant.capCountsBooking(rule, who)) {
+			k := x.tenant.capShareOf(rule, &who.Principal)
+			if x.underCaps[k] += n; x.underCaps[k] == 0 {
+				delete(x.underCaps, k)
+			}
+		}
+	}
+	if !x.counting {
+		b.markOtherVersions(pool)
+	}
+	c := x.classOf(who.is)
+	if c.empty() {
+		return
+	}
+	if x.held[c] += n; x.held[c] == 0 {
+		delete(x.held, c)
+	}
+	if !x.counting && !x.stale && (x.short > 0 || n < 0) { // more seats cannot empty a full reservation
+		x.stale = true
+		b.compiled.stale = append(b.compiled.stale, x.reservations)
+	}
+}
+
+// settleReservations recomputes the reservations that post has changed. It must run before a command
+// returns, because concurrent readers may not write.
+func (b *Book) settleReservations() {
+	for _, x := range b.compiled.stale {
+		x.settled()
+	}
+	b.compiled.stale = b.compiled.stale[:0]
+}
+
+// countsHolders reports whether the policy needs to know who holds the seats of a pool.
+func (x *poolRules) countsHolders() bool {
+	return x != nil && len(x.rules[RuleMax])+len(x.rules[RuleReserve]) > 0
+}
+
+// postCharge adds a charge to the counters (sign 1) or subtracts it (sign -1). Code that changes a
+// charge subtracts it first and adds it afterward.
+func (b *Book) postCharge(slot uint32, sign int, who matched) {
+	pool := b.groups.At(slot).Pool
+	if x := b.rulesOf(pool); x.countsHolders() && len(b.members(slot)) > 0 {
+		b.post(pool, sign*len(b.seats(slot)), b.holderOfCharge(x, slot, who), false)
+	}
+}
+
+// postDraw is postCharge for a draw.
+func (b *Book) postDraw(slot uint32, sign int, who matched) {
+	if slot == 0 {
+		return
+	}
+	d := b.draws.At(slot)
+	if x := b.rulesOf(d.Pool); x.countsHolders() && len(d.Charges) > 0 {
+		b.post(d.Pool, sign*len(d.Seats), b.holderOfCharge(x, d.Charges[0], who), false)
+	}
+}
+
+// postBookedLine is postCharge for the unused seats of one line of a booking.
+func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
+	for _, pool := range [...]uint32{l.Pool, l.Payer} {
+		if pool == 0 {
+			continue
+		}
+		if b.booking.kept[pool] += sign * b.seatsKeptBy(l, pool); b.booking.kept[pool] == 0 {
+			delete(b.booking.kept, pool)
+		}
+	}
+	b.booking.digest += uint64(sign) * l.digest(r.Number)
+	b.postBooker(r, l, sign)
+}
+
+// postBooker counts the unused seats of a booking's line toward the caps and reservations of the user,
+// host and project that the booking names.
+func (b *Book) postBooker(r *BookingRecord, l *BookedLine, sign int) {
+	for _, pool := range [...]uint32{l.Pool, l.Payer} {
+		if !b.legacy() && b.rulesOf(pool).countsHolders() && l.Used < l.Item.Count {
+			b.post(pool, sign*b.seatsKeptBy(l, pool), b.match(r.Tenant, r.Only), true)
+		}
+	}
+}
+
+// capCountsBooking reports whether a MAX rule counts the seats that are booked for a principal. A cap
+// per user or host cannot count a booking that names no user or host.
+func (t *tenantRules) capCountsBooking(rule uint16, booker matched) bool {
+	per := t.policy.Rules[rule].Per
+	return booker.is.has(t.who[rule]) && (per != SubjectUser || booker.User != "") && (per != SubjectHost || booker.Host != "")
+}

@@ -1,0 +1,156 @@
+package lease
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/seatkeeper/seatkeeper/lease/internal/table"
+)
+
+// pinnedSeats counts the seats of a pool that cannot be freed before a known time. It includes the
+// seats that pay for pinned leases of other pools.
+type pinnedSeats struct {
+	// borrowedUntil is by the date in the borrow token. The others are by cluster time.
+	borrowedUntil table.Sums[int64]
+	borrowed, all table.Sums[int64]
+	groups        map[seatGroup]bool
+	// borrowedCharges leaves out the seats that pay for others. Only the legacy rules read it.
+	borrowedCharges int
+}
+
+// pinEnd selects pins and returns the end by which they are counted.
+type pinEnd func(p *Pin) (end int64, counted bool)
+
+func borrowedUntil(p *Pin) (int64, bool) { return int64(p.Until), p.Kind == PinBorrowed }
+func borrowedEnd(p *Pin) (int64, bool)   { return int64(p.End), p.Kind == PinBorrowed }
+func fixedEnd(p *Pin) (int64, bool)      { return int64(p.End), p.Kind != PinOffered }
+
+// pinnedStep says that some seats are pinned until end.
+type pinnedStep struct {
+	end   int64
+	seats int
+}
+
+// pinnedSteps returns until when the seats of a charge or draw are pinned, the latest first. Leases
+// that share seats pin them once.
+func (b *Book) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
+	if g == 0 {
+		return nil
+	}
+	charges := []uint32{uint32(g)}
+	if g.draw() != 0 {
+		charges = b.draws.At(g.draw()).Charges
+	}
+	for _, charge := range charges {
+		for _, slot := range b.members(charge) {
+			p := b.pinAt(slot)
+			if p == nil {
+				continue
+			}
+			if end, counted := endOf(p); counted {
+				seats := int(b.leases.At(slot).Count)
+				if g.draw() != 0 {
+					seats = b.costOf(slot)
+				}
+				steps = append(steps, pinnedStep{end, seats})
+			}
+		}
+	}
+	slices.SortFunc(steps, func(x, y pinnedStep) int { return cmp.Compare(y.end, x.end) })
+	covered := 0
+	for i := range steps {
+		steps[i].seats = max(0, steps[i].seats-covered)
+		covered += steps[i].seats
+	}
+	return steps
+}
+
+func seatsAfter(steps []pinnedStep, t int64) (seats int) {
+	for _, step := range steps {
+		if step.end > t {
+			seats += step.seats
+		}
+	}
+	return seats
+}
+
+// postPins adds the pinned seats of a charge and of its draw to the counters (sign 1) or subtracts them
+// (sign -1). Only setPin needs to call it: a lease joins and leaves its charge without a pin.
+func (b *Book) postPins(charge uint32, sign int) {
+	b.postPinsOf(b.groups.At(charge).Pool, seatGroup(charge), sign)
+	if draw := b.drawOf[charge]; draw != 0 {
+		b.postPinsOf(b.draws.At(draw).Pool, groupOfDraw(draw), sign)
+	}
+}
+
+func (b *Book) postPinsOf(pool uint32, g seatGroup, sign int) {
+	all := b.pinnedSteps(g, fixedEnd)
+	if len(all) == 0 {
+		return
+	}
+	p := b.pinned[pool]
+	if p == nil {
+		p = &pinnedSeats{groups: map[seatGroup]bool{}}
+		b.pinned[pool] = p
+	}
+	for _, step := range all {
+		p.all.Add(step.end, sign*step.seats)
+	}
+	for _, step := range b.pinnedSteps(g, borrowedUntil) {
+		p.borrowedUntil.Add(step.end, sign*step.seats)
+	}
+	for _, step := range b.pinnedSteps(g, borrowedEnd) {
+		if p.borrowed.Add(step.end, sign*step.seats); g.draw() == 0 {
+			p.borrowedCharges += sign * step.seats
+		}
+	}
+	if sign > 0 {
+		p.groups[g] = true
+	} else if delete(p.groups, g); len(p.groups) == 0 {
+		delete(b.pinned, pool)
+	}
+}
+
+// borrowedAt is how many seats of a pool are borrowed at a date.
+func (b *Book) borrowedAt(pool uint32, date Calendar) int {
+	if p := b.pinned[pool]; p != nil {
+		return p.borrowedUntil.After(int64(date))
+	}
+	return 0
+}
+
+// indexPins rebuilds the counters of pinned seats.
+func (b *Book) indexPins() {
+	b.pinned = map[uint32]*pinnedSeats{}
+	b.pins.All(func(slot uint32, pin **Pin) bool {
+		if *pin == nil {
+			return true
+		}
+		post := func(pool uint32, g seatGroup) {
+			if p := b.pinned[pool]; p == nil || !p.groups[g] {
+				b.postPinsOf(pool, g, 1)
+			}
+		}
+		charge := b.leases.At(slot).Group
+		post(b.poolAt(slot), seatGroup(charge))
+		if draw := b.drawOf[charge]; draw != 0 {
+			post(b.draws.At(draw).Pool, groupOfDraw(draw))
+		}
+		return true
+	})
+}
+
+// checkPinned recounts the pinned seats.
+func (b *Book) checkPinned() error {
+	fresh := *b
+	fresh.indexPins()
+	if !maps.EqualFunc(b.pinned, fresh.pinned, func(x, y *pinnedSeats) bool {
+		return x.all.Equal(&y.all) && x.borrowed.Equal(&y.borrowed) && x.borrowedUntil.Equal(&y.borrowedUntil) &&
+			x.borrowedCharges == y.borrowedCharges && maps.Equal(x.groups, y.groups)
+	}) {
+		return errors.New("the counters of borrowed and lingering seats do not match the leases")
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package lease
+
+import "slices"
+
+// Requests that wait for the same cap are served first in, first out. Each has a claim on that cap, and
+// later requests may use only what the claims leave.
+
+// capKey names the seats of a feature that one MAX rule counts together.
+type capKey struct {
+	featureKey
+	capShare
+}
+
+// capped reports whether a MAX rule applies to a pool.
+func (b *Book) capped(pool uint32, rule uint16) bool {
+	x := b.rulesOf(pool)
+	return x != nil && slices.Contains(x.rules[RuleMax], rule)
+}
+
+// claimCap gives a place its claim on the cap for which it waits, if that cap applies to the pool.
+func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
+	if p.Cap == 0 || !b.capped(pool, p.Cap-1) {
+		return
+	}
+	who := b.principalOf(p.Session)
+	key := capKey{b.pools.At(pool).feature(), b.rulesOf(pool).tenant.capShareOf(p.Cap-1, &who)}
+	if claimed, found := b.queue.capOf[x.place]; found {
+		x.capped = claimed == key
+		return
+	}
+	x.capped, b.queue.capOf[x.place] = true, key
+	at, _ := slices.BinarySearchFunc(b.queue.capWaiters[key], *x, compareClaims)
+	b.queue.capWaiters[key] = slices.Insert(b.queue.capWaiters[key], at, *x)
+}
+
+// unclaimCap removes the claim of a place on its cap. With mark, the other waiters are checked.
+func (b *Book) unclaimCap(place uint32, mark bool) {
+	key, found := b.queue.capOf[place]
+	if !found {
+		return
+	}
+	delete(b.queue.capOf, place)
+	rest := slices.DeleteFunc(b.queue.capWaiters[key], func(x claim) bool { return x.place == place })
+	if b.queue.capWaiters[key] = rest; len(rest) == 0 {
+		delete(b.queue.capWaiters, key)
+	} else if mark {
+		b.markWaitlistsOf(rest[0].place)
+	}
+}
+
+// capClaimsAhead is how much of a cap the earlier waiters claim. As with seats, a session passes a
+// waiter that needs what it holds.
+func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
+	b.updateClaims()
+	feature := b.pools.At(pool).feature()
+	waiters := b.queue.capWaiters[capKey{feature, share}]
+	if len(waiters) == 0 || req.moves {
+		return 0
+	}
+	own, room := b.turnOf(req), b.rulesOf(pool).tenant.policy.Rules[share.rule].Seats
+	holds := false
+	for i, held := range b.holdingsOf(req.slot) {
+		if b.pools.At(i).feature() == feature && b.capped(i, share.rule) {
+			holds, room = true, room-b.stuckSeats(i, req.slot, held)
+		}
+	}
+	for _, x := range waiters {
+		if compareClaims(x, own) >= 0 || holds && x.need > room {
+			break
+		}
+		seats += x.need
+	}
+	return seats
+}
+
+// capMayAdmit reports whether it is worth trying a place that waits for a cap.
+func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
+	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
+	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && b.pinned[pool] == nil {
+		return false
+	}
+	return b.queue.capWaiters[key][0].place == x.place || b.queue.holdings[b.placeAt(x.place).Session] != nil
+}
+
+// capInReach reports whether an item would fit under a cap once every seat is freed that can be by a
+// deadline.
+func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool {
+	for pool, need := range b.claimsOf(req.Tenant, it, req.books != nil) {
+		if !b.capped(pool, rule) {
+			continue
+		}
+		t := b.rulesOf(pool).tenant
+		share, room := t.capShareOf(rule, &req.who.Principal), t.policy.Rules[rule].Seats
+		for _, i := range b.poolsByFeature[b.pools.At(pool).feature()] {
+			if b.capped(i, rule) {
+				room -= b.pinnedUnderCap(i, share, by)
+			}
+		}
+		return need <= room || room == t.policy.Rules[rule].Seats
+	}
+	return false
+}
+
+// pinnedUnderCap counts the seats of a pool that a cap counts and that are pinned beyond a deadline.
+func (b *Book) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
+	if b.seatsBy(pool, by) == b.seatsOf(pool) {
+		return 0
+	}
+	x, endOf := b.rulesOf(pool), fixedEnd
+	if by.rolling {
+		endOf = borrowedEnd
+	}
+	for g := range b.pinned[pool].groups {
+		charge := uint32(g)
+		if g.draw() != 0 {
+			charge = b.draws.At(g.draw()).Charges[0]
+		}
+		if who := b.holderOfCharge(x, charge, matched{}); who.is.has(x.tenant.who[share.rule]) && x.tenant.capShareOf(share.rule, &who.Principal) == share {
+			seats += seatsAfter(b.pinnedSteps(g, endOf), int64(by.at))
+		}
+	}
+	return seats
+}

@@ -1,0 +1,242 @@
+package lease
+
+import "slices"
+
+// Which claims a request must respect. Free seats stay idle only for an earlier waiter that can still be
+// served, so a claim does not count in three cases:
+//
+//   - The waiter cannot be served before its deadline, because too many seats are borrowed or lingering.
+//   - The waiter is held up by a cap. It then claims that cap instead of seats.
+//   - The waiter needs seats that the asking session holds. Each would otherwise wait for the other.
+
+// deadline is when a waiting request gives up. The zero value ignores pinned seats.
+type deadline struct {
+	at Time
+	// rolling marks a booking. Its scheduler keeps extending a short wait, so only borrowed seats are out
+	// of its reach.
+	rolling bool
+}
+
+func (b *Book) deadlineOfPlace(p *PlaceRecord) deadline {
+	if b.legacy() {
+		return deadline{}
+	}
+	return deadline{p.Until, p.Books != ""}
+}
+
+// seatsBy is how many seats of a pool can be free by a deadline.
+func (b *Book) seatsBy(pool uint32, by deadline) int {
+	seats, pinned := b.seatsOf(pool), b.pinned[pool]
+	switch {
+	case pinned == nil || by.at == 0:
+		return seats
+	case by.rolling:
+		return max(0, seats-pinned.borrowed.After(int64(by.at)))
+	}
+	return max(0, seats-pinned.all.After(int64(by.at)))
+}
+
+// claimCounts reports whether a claim keeps seats of a pool from later requests.
+func (b *Book) claimCounts(pool uint32, x *claim) bool { return !x.aside && b.inReach(pool, x) }
+
+func (b *Book) inReach(pool uint32, x *claim) bool {
+	return b.pinned[pool] == nil || x.by.at == 0 || x.need <= b.seatsBy(pool, x.by)
+}
+
+// decideClaims records in a place why it waits and what it claims meanwhile.
+func (b *Book) decideClaims(p *PlaceRecord, req *request, why hindrance) {
+	by := b.deadlineOfPlace(p)
+	servable := b.everServable(req, by) && !b.waitsInsideBooking(req)
+	p.Short, p.Aside, p.Cap = why.item, !servable || !queueHelps(why.Refusal), 0
+	if servable && why.cap != 0 && b.capInReach(req, req.Items[why.item], why.cap-1, by) {
+		p.Cap = why.cap
+	}
+}
+
+// claimsLess reports whether a change of a place may let others proceed.
+func (b *Book) claimsLess(old, p *PlaceRecord) bool {
+	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || !b.legacy() && p.Until < old.Until && len(b.pinned) > 0
+}
+
+// waitsInsideBooking reports whether a request's booking has all the seats that it asks for. It then
+// waits for other leases of its own job, such as those of a step that was killed.
+func (b *Book) waitsInsideBooking(req *request) bool {
+	slot, _ := b.bookingOf(req)
+	if slot == 0 || b.legacy() {
+		return false
+	}
+	return !slices.ContainsFunc(req.Items, func(it Item) bool {
+		return b.heldBy(req.row, it) == 0 && !slices.ContainsFunc(b.bookingAt(slot).Lines, func(l BookedLine) bool {
+			p := b.pools.At(l.Pool)
+			return p.Feature == it.Feature && CompareVersions(p.Version, it.Version) >= 0 && l.Item.Count >= it.Count
+		})
+	})
+}
+
+// everServable reports whether a request could have all its items if every seat that is not pinned
+// beyond its deadline were freed. One that could not must not block free seats.
+func (b *Book) everServable(req *request, by deadline) bool {
+	least := map[string]int{} // what the items take of each feature, whichever pools serve them
+	for _, it := range req.Items {
+		if b.heldBy(req.row, it) != 0 {
+			continue
+		}
+		pools, _ := b.poolsThatServe(req.Tenant, it, req.books != nil)
+		of, tokens, ways := "", 0, 0
+		for _, i := range pools {
+			cost, ok := b.price(i, req.who, it.Count, by)
+			if !ok {
+				continue
+			}
+			if paidIn := b.pools.At(i).Draw.Of; ways == 0 {
+				of, tokens = paidIn, cost
+			} else if tokens = min(tokens, cost); of != paidIn {
+				tokens = 0
+			}
+			ways++
+		}
+		if ways == 0 {
+			return false
+		}
+		least[it.Feature] += it.Count
+		least[of] += tokens
+	}
+	for name, n := range least {
+		if name != "" && n > b.mostFor(req.who, by, b.serving(featureKey{req.Tenant, name})...) {
+			return false
+		}
+	}
+	return true
+}
+
+// price is the least number of tokens that n seats of a pool cost; a suite counts as none, because
+// it is paid once for all components. ok is false if the principal could not have n even with every
+// seat returned.
+func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, ok bool) {
+	p := b.pools.At(pool)
+	if n > min(b.largestCheckout(pool), b.mostFor(who, by, pool)) {
+		return 0, false
+	}
+	if p.Draw.Of == "" {
+		return 0, true
+	}
+	cost := p.Draw.cost(n)
+	ok = slices.ContainsFunc(b.payers(p), func(i uint32) bool { return cost <= b.mostFor(who, by, i) })
+	if p.Draw.Suite {
+		cost = 0
+	}
+	return cost, ok
+}
+
+// claimsAhead is how many seats of a pool are claimed by the waiters that a request must not delay, and
+// how many waiters those are.
+func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
+	if b.legacy() {
+		return b.claimsAheadV4(pool, req)
+	}
+	b.updateClaims()
+	l := b.queue.waitlists[pool]
+	if l == nil || req.moves {
+		return 0, 0
+	}
+	own, stalls := b.turnOf(req), b.stalledBy(req.slot)
+	for i := range l.claims {
+		x := &l.claims[i]
+		if compareClaims(*x, own) >= 0 {
+			break
+		}
+		if !b.claimCounts(pool, x) {
+			continue
+		}
+		if b.stalled(x, stalls) { // all later waiters are behind this one, so the request passes them too
+			break
+		}
+		seats, places = seats+x.need, places+1
+	}
+	return seats, places
+}
+
+// turnOf is where a request stands in the order of service: at its place, or where it would get one.
+func (b *Book) turnOf(req *request) claim {
+	if place := b.placeFor(req.slot, req); place != 0 && !b.placeAt(place).Cancelled {
+		return claim{priority: b.placeAt(place).Priority, ticket: b.placeAt(place).Ticket}
+	}
+	return claim{priority: b.priority(req.Tenant, req.who), ticket: b.Places + 1}
+}
+
+// stalledBy returns, for each pool of which a session holds seats, the first claim that cannot be met
+// until this session or another waiting one releases seats.
+func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
+	for pool, held := range b.holdingsOf(session) {
+		l := b.queue.waitlists[pool]
+		if l == nil {
+			continue
+		}
+		unavailable := b.stuckSeats(pool, session, held) + b.keptByReservations(pool)
+		for i := range l.claims {
+			if x := &l.claims[i]; b.claimCounts(pool, x) && x.need > b.seatsBy(pool, x.by)-unavailable {
+				if stalls == nil {
+					stalls = map[uint32]claim{}
+				}
+				stalls[pool] = *x
+				break
+			}
+		}
+	}
+	return stalls
+}
+
+// stuckSeats is how many seats of a pool waiting sessions hold, if this session waits too.
+func (b *Book) stuckSeats(pool, session uint32, held int) int {
+	return b.queue.heldByWaiters[pool] - b.queue.holdings[session][pool] + held
+}
+
+// stalled reports whether a waiter is at or behind one of the claims that stalledBy found.
+func (b *Book) stalled(x *claim, stalls map[uint32]claim) bool {
+	return len(stalls) > 0 && slices.ContainsFunc(b.queue.poolsOf[x.place], func(pool uint32) bool {
+		first, found := stalls[pool]
+		return found && compareClaims(*x, first) >= 0
+	})
+}
+
+// holdingsOf counts by pool the seats that a session would free by checking in.
+func (b *Book) holdingsOf(session uint32) (held map[uint32]int) {
+	if session == 0 || b.sessions.At(session).Leases == 0 {
+		return nil
+	}
+	held = map[uint32]int{}
+	b.eachLeaseOf(b.sessions.At(session), func(slot uint32, l *leaseRow) {
+		if p := b.pinAt(slot); p != nil && p.Kind != PinOffered {
+			return
+		}
+		held[b.poolAt(slot)] += int(l.Count)
+		switch payer := b.payerOf(l.Group); {
+		case payer == 0:
+		case b.pools.At(payer).Suite:
+			held[payer] = max(held[payer], b.costOf(slot))
+		default:
+			held[payer] += b.costOf(slot)
+		}
+	})
+	return held
+}
+
+// countHoldings updates heldByWaiters after the leases or places of a session have changed.
+func (b *Book) countHoldings(session uint32) {
+	q := &b.queue
+	for pool, n := range q.holdings[session] {
+		if q.heldByWaiters[pool] -= n; q.heldByWaiters[pool] == 0 {
+			delete(q.heldByWaiters, pool)
+		}
+	}
+	delete(q.holdings, session)
+	if b.legacy() || !slices.ContainsFunc(q.of[session], func(place uint32) bool { return !b.placeAt(place).Cancelled }) {
+		return
+	}
+	if held := b.holdingsOf(session); len(held) > 0 {
+		q.holdings[session] = held
+		for pool, n := range held {
+			q.heldByWaiters[pool] += n
+		}
+	}
+}

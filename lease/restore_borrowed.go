@@ -1,0 +1,125 @@
+package lease
+
+import "encoding/binary"
+
+// restoreBorrowed keeps seats charged that were borrowed in the old ledger after the backup: their
+// tokens are valid for days, and no fence can wait that long. They come back whatever licenses,
+// policies and bookings the backup has. With sameIDs, old is the continuation of the backup, and each
+// lease keeps its identity, so its token still returns and renews it. Otherwise it is quarantined under
+// a new id. moved is how far the clock of old is behind.
+func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
+	var lent []uint32
+	old.pins.All(func(i uint32, p **Pin) bool {
+		if *p != nil && (*p).Kind == PinBorrowed && (*p).End > old.Now() {
+			l := old.leases.At(i)
+			if !b.hasLease(Ref{l.id(i), l.Token}, old.sessions.At(l.Session).ID) {
+				lent = append(lent, i)
+			} else if q := b.pinAt(i); q == nil || q.End < (*p).End+moved { // borrowed, or for longer, since
+				longer := **p
+				longer.End += moved
+				b.pin(i, longer)
+			}
+		}
+		return true
+	})
+	var pools []uint32
+	for _, slot := range lent {
+		pools = append(pools, old.poolAt(slot), old.payerOf(old.leases.At(slot).Group))
+	}
+	b.restorePools(old, pools)
+	if sameIDs {
+		b.copyBorrowed(old, lent)
+		return
+	}
+	for _, slot := range lent {
+		l := old.leases.At(slot)
+		own := old.owner(l.Session)
+		session := SessionRecord{Tenant: own.tenant(), Principal: own.principal(), InstanceID: own.instance(), Incarnation: 1,
+			Lifespan: DefaultProfile.Lifespan, Grace: DefaultProfile.Grace, Closed: true}
+		binary.BigEndian.PutUint64(session.ID[:], uint64(l.id(slot)))
+		binary.BigEndian.PutUint64(session.ID[8:], uint64(l.Token))
+		if b.findSession(session.ID) == 0 {
+			p := *old.pinAt(slot)
+			p.End, p.Revoked = p.End+moved, true
+			b.pin(b.keepLent(old, slot, b.addSession(session)), p)
+		}
+	}
+}
+
+// copyBorrowed recreates borrowed leases of old, in ascending order of their slots. These slots are free,
+// because the backup's leases that old does not have were dropped.
+func (b *Book) copyBorrowed(old *Book, slots []uint32) {
+	var skipped []uint32
+	for _, slot := range slots {
+		was := old.leases.At(slot)
+		record := old.sessionRecord(was.Session, old.sessions.At(was.Session))
+		session := b.findSession(record.ID)
+		if session == 0 {
+			session = b.addSession(record)
+		}
+		skipped = append(skipped, b.leaseSlots.SetAside([]uint32{slot})...)
+		events := len(b.events)
+		b.keepLent(old, slot, session)
+		b.events = b.events[:events] // its checkout is in the records already
+
+		l := b.leases.Edit(b.gen, slot)
+		next := l.next()
+		l.grantAndNext, l.Token, l.Granted, l.Since = was.grantAndNext, was.Token, was.Granted, was.Since
+		l.setNext(next)
+		if h := old.handleOf(slot); b.leaseNamed(h) == 0 {
+			b.freeHandle(slot)
+			b.setHandle(slot, h)
+		}
+		b.setRequestedVersion(slot, old.requestedVersion(slot))
+		b.pin(slot, *old.pinAt(slot))
+	}
+	for _, slot := range skipped {
+		b.leaseSlots.Put(slot)
+	}
+}
+
+// keepLent grants the seats of a lease of old to a session. It does not ask admit, because the holder
+// is using them in any case.
+func (b *Book) keepLent(old *Book, slot, session uint32) (kept uint32) {
+	l := old.leases.At(slot)
+	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
+	who := old.principalOf(l.Session)
+	p := plan{item: Item{Feature: b.pools.At(pool).Feature, Count: int(l.Count)}, pool: pool, seats: int(l.Count)}
+	if rule := b.pools.At(pool).Share; b.corrects(nextSeat) && b.shares(rule.By, who) {
+		p.group = b.shareOn(pool, old.seats(l.Group)[0], who)
+	} else if b.shares(rule.By, who) {
+		if p.group = b.findGroup(shareKeyOf(pool, rule.By, who)); p.group != 0 && len(b.members(p.group)) >= rule.MaxSessions {
+			p.group, p.alone = 0, true // those who share the seat may all give it back before
+		}
+	}
+	if p.group != 0 {
+		p.seats = max(0, p.seats-len(b.seats(p.group)))
+	}
+	if payer := old.payerOf(l.Group); payer != 0 {
+		p.draw.pool = b.findPool(old.pools.At(payer).PoolKey)
+		if b.sharedByDraw(pool) && b.shares(b.pools.At(pool).Share.By, who) {
+			if x, full := b.findDrawFor(p.draw.pool, session, who, nil); full == nil && x.replaces == 0 {
+				p.draw.slot = x.group.draw()
+			}
+		}
+	}
+	seats := &b.state[pool].seats
+	others := seats.SetAside(old.seats(l.Group)) // its holder believes in these very seats
+	kept = b.grant(0, session, b.matchSession(session), &p)
+	for _, n := range others {
+		seats.Put(n)
+	}
+	return kept
+}
+
+// shareOn returns the charge on a seat if one more session of the principal can share it, else 0.
+func (b *Book) shareOn(pool, seat uint32, who Principal) uint32 {
+	g := b.groupOn(pool, seat)
+	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {
+		return 0
+	}
+	if len(b.sharers(nil, g)) >= b.pools.At(pool).Share.MaxSessions {
+		return 0
+	}
+	return uint32(g)
+}
