@@ -323,6 +323,11 @@ func (j *judge) believe(cmd lease.Command, r lease.Reply, was view) {
 	}
 	switch cmd.(type) {
 	case lease.CheckIn, lease.Leave, lease.ReturnEarly, lease.Kill, lease.RevokeBorrow:
+		for _, l := range r.Leases {
+			if l.State == lease.Lingering { // reclaimed, and kept in use by its license
+				delete(j.beliefs, l.Ref)
+			}
+		}
 		for _, x := range r.Released {
 			delete(j.beliefs, x.Ref)
 			for ref, y := range j.beliefs { // a restore may have kept it under another name
@@ -354,7 +359,7 @@ func (j *judge) booked(c lease.MakeBooking, b *lease.Book) {
 
 // served wants nobody to wait for what could be had.
 func (j *judge) served(b *lease.Book) {
-	if b.FenceUntil > b.Now() || len(b.Freeze().Stirred()) > 0 || j.err != nil { // the next command serves them
+	if b.FenceLeft("") > 0 || len(b.Freeze().Stirred()) > 0 || j.err != nil { // the next command serves them
 		return
 	}
 	due := map[uint64]bool{}

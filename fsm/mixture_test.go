@@ -335,6 +335,9 @@ func (m *mixture) command() lease.Command {
 	case x < 67:
 		if list := m.judge.book.Queue("", "", 100); m.chance(2) && len(list) > 0 {
 			p := list[m.rnd.IntN(len(list))]
+			if m.version >= 5 && m.chance(2) {
+				return lease.CancelWaiter{Handle: p.Handle, By: "root"}
+			}
 			for n := range mixtureSessions {
 				if s := session(n, 0); s.ID == p.Session {
 					return lease.Leave{Session: s, Ticket: p.Ticket}

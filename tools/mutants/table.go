@@ -96,7 +96,7 @@ var single = []mutant{
 	},
 	{
 		name: "linger", what: "a lingering seat is freed immediately",
-		edits: []edit{{"lease/seats_linger.go", "end <= b.Now() || b.pinAt(slot) != nil", "true"}},
+		edits: []edit{{"lease/lease_end.go", "if kept.End <= b.Now() {", "if true {"}},
 		tests: []test{{pkg: "lease", run: "^TestASeatLingersForItsPrincipal$"}, ruledSimulator("L4")},
 	},
 
@@ -121,42 +121,35 @@ var single = []mutant{
 	{
 		name: "held", what: "returned seats still count against caps and reservations",
 		edits: []edit{{
-			"lease/policy_reserve.go",
-			"x := b.rulesOf(pool)\n\tfor _, i := range x.rules[RuleMax] {",
-			"if n < 0 { return }\nx := b.rulesOf(pool)\nfor _, i := range x.rules[RuleMax] {",
+			"lease/post.go",
+			"x := b.rulesOf(pool)\n\tfor _, rule := range x.rules[RuleMax] {",
+			"if n < 0 { return }\nx := b.rulesOf(pool)\nfor _, rule := range x.rules[RuleMax] {",
 		}},
 		tests: []test{policies},
 	},
 	{
 		name: "reserve", what: "reserved seats are granted to other users",
-		edits: []edit{{"lease/policy_reserve.go", "if x == nil || x.short == 0 {\n\t\treturn n", "if true { return n"}},
+		edits: []edit{{"lease/policy_reserve.go", "if x == nil || x.shortfall() == 0 {\n\t\treturn n", "if true { return n"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "reserve-first", what: "MAX and INCLUDE rules deny users their own reserved seats",
-		edits: []edit{
-			{"lease/policy_decide.go", "if len(x.rules[RuleReserve]) > 0 {", "if false {"},
-			{"lease/policy_decide.go", "len(x.rules[RuleReserve]) == 0 || n+charged == 0", "true"},
-			{"lease/policy_decide.go", "return n - (x.short - x.shortOf(held))", "return n"},
-		},
+		edits: []edit{{"lease/admission.go", "if n == 0 || len(x.reserve) == 0 ||", "if true ||"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "exclude", what: "EXCLUDE rules are ignored",
-		edits: []edit{{"lease/policy_decide.go", "x.firstRule(RuleExclude, who.is); at >= 0", "x.firstRule(RuleExclude, who.is); false"}},
+		edits: []edit{{"lease/admission.go", "x.firstRule(RuleExclude, who.is); at >= 0", "x.firstRule(RuleExclude, who.is); false"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "max", what: "MAX rules are ignored",
-		edits: []edit{{"lease/policy_decide.go", "; held+n > r.Seats {", "; false {"}},
+		edits: []edit{{"lease/admission.go", "if u.seats > 0 && who.is.has(x.tenant.who[rule]) {", "if false {"}},
 		tests: []test{policies, queue},
 	},
 	{
 		name: "include", what: "INCLUDE rules are ignored",
-		edits: []edit{
-			{"lease/policy_decide.go", "x.notIncluded(who.is) && !x.fillsOwn(", "false && !x.fillsOwn("},
-			{"lease/policy_decide.go", "x.notIncluded(who.is) && beyond(", "false && beyond("},
-		},
+		edits: []edit{{"lease/admission.go", "if x.notIncluded(who.is) && (", "if false && ("}},
 		tests: []test{policies, queue},
 	},
 
@@ -177,12 +170,12 @@ var single = []mutant{
 	},
 	{
 		name: "overtake", what: "a new request overtakes the queue",
-		edits: []edit{{"lease/queue_waitlist.go", "if l == nil {\n\t\treturn 0, 0", "if true { return 0, 0"}},
+		edits: []edit{{"lease/queue_claims.go", "if l == nil || req.moves {", "if true {"}},
 		tests: []test{queue},
 	},
 	{
 		name: "serve", what: "free seats are not offered to the queue",
-		edits: []edit{{"lease/queue_serve.go", "for left := serveWork;", "b.toServe = nil\nfor left := serveWork;"}},
+		edits: []edit{{"lease/queue_serve.go", "for work := serveWork;", "b.toServe = nil\nfor work := serveWork;"}},
 		tests: []test{queue},
 	},
 	{
