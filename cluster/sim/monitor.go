@@ -133,6 +133,7 @@ func (m *monitor) step(l *raft.Log, s *step) {
 	m.reclaimed(l)
 	m.placesEnd(l, &s.view)
 	m.fenceHolds(l, s)
+	m.bookingsServed(l, s)
 }
 
 // epoch checks C5: an entry counts only if it is of the current epoch and term.

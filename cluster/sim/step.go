@@ -56,13 +56,14 @@ func (d done) String() string {
 
 // view is what an operator sees of seats and queue after a command.
 type view struct {
-	pools  []lease.PoolStatus
-	places []lease.Place
-	leases []lease.Lease
+	pools    []lease.PoolStatus
+	places   []lease.Place
+	bookings []lease.Booking
+	leases   []lease.Lease
 }
 
 func viewOf(b *lease.Book) view {
-	v := view{pools: b.Pools(""), places: b.Queue("", "", 1000)}
+	v := view{pools: b.Pools(""), bookings: b.ListBookings("", lease.MaxBookings), places: b.Queue("", "", 1000)}
 	v.leases, _ = b.Leases(lease.Filter{}, 0, 10_000)
 	return v
 }

@@ -19,13 +19,21 @@ type promises struct {
 	seats  map[string]int // licensed
 	over   map[string]int // licensed overdraft
 	terms  map[lease.ID]term
-	fence  lease.Time // no grant before, after a restore
+	fences map[string]lease.Time // by feature: no grant before it, after a restore
+	// waiting are the bookings that wait in the queue, by ticket.
+	waiting map[uint64]waitingBooking
 	// lived is the seat time of each feature as the entries show it, used what the usage
 	// records say.
 	lived, used map[string]time.Duration
 	// idle are places whose deadline has passed, since when.
 	idle map[uint64]lease.Time
 	now  happened
+}
+
+// waitingBooking is what a booking in the queue has asked for.
+type waitingBooking struct {
+	id   string
+	item lease.Item
 }
 
 // term is how a lease ends: by its session's silence, or at a fixed time.
@@ -60,6 +68,7 @@ func newPromises() promises {
 	return promises{
 		seats: map[string]int{}, over: map[string]int{}, terms: map[lease.ID]term{},
 		lived: map[string]time.Duration{}, used: map[string]time.Duration{}, idle: map[uint64]lease.Time{},
+		fences: map[string]lease.Time{}, waiting: map[uint64]waitingBooking{},
 	}
 }
 
@@ -115,6 +124,10 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	case *logv1.Command_MakeBooking:
 		if done && !r.Replayed {
 			m.w.report.Booked++
+		}
+	case *logv1.Command_HoldBooking:
+		if c := k.HoldBooking.Booking; r.Place != nil && len(c.Items) > 0 {
+			m.promised.waiting[r.Place.Ticket] = waitingBooking{c.Id, lease.Item{Feature: c.Items[0].Feature, Count: int(c.Items[0].Count)}}
 		}
 	case *logv1.Command_ApplyPolicy:
 		if done && !r.PolicySame {
@@ -333,13 +346,17 @@ func (m *monitor) afterRestore(s *step) {
 	for _, p := range s.view.pools {
 		m.promised.seats[p.Feature], m.promised.over[p.Feature] = p.Total, p.LicensedOverdraft
 	}
-	longest := time.Duration(0)
-	for _, p := range m.profiles {
-		longest = max(longest, p.Lifespan+p.Grace)
+	fence := func(feature string, p lease.Profile) {
+		m.promised.fences[feature] = max(m.promised.fences[feature], m.now.Add(p.Lifespan+p.Grace))
 	}
-	for id := range m.live {
-		longest = max(longest, m.promised.terms[id].profile.Lifespan+m.promised.terms[id].profile.Grace)
+	for feature, p := range m.profiles {
+		fence(feature, p)
 	}
+	for id, x := range m.live {
+		fence(x.Feature, m.promised.terms[id].profile)
+	}
+	m.promised.fences["draft"] = max(m.promised.fences["draft"], m.promised.fences["units"])
+	m.promised.fences["units"] = m.promised.fences["draft"]
 	for _, x := range s.view.leases {
 		t := m.promised.terms[x.ID]
 		if _, known := m.live[x.ID]; !known {
@@ -358,7 +375,6 @@ func (m *monitor) afterRestore(s *step) {
 		}
 		m.session(x.Session).rev = x.Rev
 	}
-	m.promised.fence = m.now.Add(longest)
 	clear(m.promised.idle)
 }
 
@@ -380,8 +396,27 @@ const soon = 7*cluster.DefaultTick + cluster.MaxStep
 // restore itself keeps for borrowers.
 func (m *monitor) fenceHolds(l *raft.Log, s *step) {
 	for _, e := range s.events {
-		if e.Kind == lease.Granted && m.now < m.promised.fence && !m.promised.terms[e.Lease.ID].revoked {
-			m.w.fail("D1", "entry %d: lease %d was granted %v before the fence lifts", l.Index, e.Lease.ID, m.promised.fence.Sub(m.now))
+		if end := m.promised.fences[e.Feature]; e.Kind == lease.Granted && m.now < end && !m.promised.terms[e.Lease.ID].revoked {
+			m.w.fail("D1", "entry %d: lease %d was granted %v before the fence lifts", l.Index, e.Lease.ID, end.Sub(m.now))
+		}
+	}
+}
+
+// bookingsServed checks Q1: a booking that leaves the queue without a refusal has the seats that it asked for.
+func (m *monitor) bookingsServed(l *raft.Log, s *step) {
+	for _, e := range s.events {
+		asked, waited := m.promised.waiting[e.Ticket]
+		if e.Kind != lease.Dequeued || !waited {
+			continue
+		}
+		if delete(m.promised.waiting, e.Ticket); e.Reason != "" {
+			continue
+		}
+		m.w.report.BookedAfterWait++
+		if !slices.ContainsFunc(s.view.bookings, func(x lease.Booking) bool {
+			return x.ID == asked.id && x.Lines[0].Feature == asked.item.Feature && x.Lines[0].Count == asked.item.Count
+		}) {
+			m.w.fail("Q1", "entry %d: booking %s was served from the queue and does not have %+v", l.Index, asked.id, asked.item)
 		}
 	}
 }

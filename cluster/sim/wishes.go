@@ -134,13 +134,31 @@ func (c *client) job(ctx context.Context, s *session) {
 	if c.chance(70) {
 		book.Only = lease.Principal{User: c.user}
 	}
-	a, err := c.call(ctx, func() lease.Command { return book })
-	if err != nil || a.Reply.Refusal != nil || !c.pause(ctx, c.upTo(8*time.Second)) {
+	if !c.book(ctx, book) || !c.pause(ctx, c.upTo(8*time.Second)) {
 		return
 	}
 	cmd := c.numberedCheckout(s, it)
 	cmd.Booking = book.ID
 	c.asked(ctx, s, cmd)
+}
+
+// book makes a booking and reports whether it exists. Half of the bookings wait in the queue, and
+// repeat their request until they are served or give up.
+func (c *client) book(ctx context.Context, book lease.MakeBooking) bool {
+	var cmd lease.Command = book
+	if c.chance(50) {
+		cmd = lease.HoldBooking{MakeBooking: book, Wait: longestWait / 4}
+	}
+	for until := time.Now().Add(longestWait); time.Now().Before(until); {
+		a, err := c.call(ctx, func() lease.Command { return cmd })
+		if err != nil || a.Reply.Place == nil {
+			return err == nil && a.Reply.Refusal == nil
+		}
+		if !c.pause(ctx, time.Second+c.upTo(2*time.Second)) {
+			break
+		}
+	}
+	return false
 }
 
 // borrow takes a seat of field for a while that no heartbeat is needed for.

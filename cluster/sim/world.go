@@ -77,6 +77,8 @@ type Report struct {
 	// Of ruled worlds: places taken in the queue, grants from it, bookings, borrowings, other
 	// policies, backups restored.
 	Queued, Offered, Booked, Borrowed, Policies, Restored int
+	// BookedAfterWait counts the bookings that were served from the queue.
+	BookedAfterWait int
 	// Replaced are leases of sessions that were not heard whose place another one took.
 	Replaced int
 

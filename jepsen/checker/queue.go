@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"math"
 	"slices"
 
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
@@ -50,9 +51,14 @@ func CheckQueue(r *Run) Verdict {
 			j.guilty("entry %d: %s gets %s; those before it wait for %d seats, %d are free", acc.At.Index, what, feature, n, max(free, 0))
 		}
 	}
-	newcomer := func(user string) func(x *model.Place) bool {
-		own := model.Priority(acc.Policy, user)
-		return func(x *model.Place) bool { return x.Priority >= own }
+	// ahead selects the places before own, or before a newcomer if the user has not waited.
+	ahead := func(user string, own *model.Place) func(x *model.Place) bool {
+		if own == nil {
+			own = &model.Place{Priority: model.Priority(acc.Policy, user), Ticket: math.MaxUint64}
+		}
+		return func(x *model.Place) bool {
+			return x.Priority > own.Priority || x.Priority == own.Priority && x.Ticket < own.Ticket
+		}
 	}
 	acc = r.newAccount(model.Hooks{
 		Queued: func(x *model.Place) {
@@ -64,15 +70,13 @@ func CheckQueue(r *Run) Verdict {
 			if p.Booked > 0 || acc.Named("reserve", p.Feature, p.User) {
 				return // it has what was kept for it
 			}
-			ahead := newcomer(p.User)
-			if own := p.Place; own != nil {
-				ahead = func(x *model.Place) bool {
-					return x.Priority > own.Priority || x.Priority == own.Priority && x.Ticket < own.Ticket
-				}
-			}
-			judge(p.User, p.Feature, ahead)
+			judge(p.User, p.Feature, ahead(p.User, p.Place))
 		},
-		Booked: func(x *model.Booking, feature string, _ int) { judge("booking "+x.ID, feature, newcomer(x.User)) },
+		Booked: func(x *model.Booking, feature string, _ int) {
+			if !acc.Named("reserve", feature, x.User) {
+				judge("booking "+x.ID, feature, ahead(x.User, x.Place))
+			}
+		},
 		After: func(*history.Command) {
 			line := acc.Queue()
 			if len(line) == 0 {

@@ -210,12 +210,18 @@ func CheckPolicy(r *Run) Verdict {
 			j.guilty("entry %d: %s is granted %s (lease %d), which is for others only", acc.At.Index, p.User, p.Feature, p.ID)
 		}
 		for _, x := range model.Rules(acc.Policy, "max", p.Feature) {
-			if !model.Means(acc.Policy, x, p.User) {
+			if !model.Means(acc.Policy, x, p.User) || p.Booked == p.Count { // booked seats were checked when they were booked
 				continue
 			}
 			capped++
 			if n := acc.Held(x, p.Feature); n > x.Seats {
 				j.guilty("entry %d: with lease %d of %s, %s %s holds %d seats of %s, at most %d may be", acc.At.Index, p.ID, p.User, x.WhoType, x.Who, n, p.Feature, x.Seats)
+			}
+		}
+	}, Booked: func(b *model.Booking, feature string, _ int) {
+		for _, x := range model.Rules(acc.Policy, "max", feature) {
+			if n := acc.Held(x, feature); n > x.Seats && model.Means(acc.Policy, x, b.User) && !acc.Named("reserve", feature, b.User) {
+				j.guilty("entry %d: with booking %s, %s %s has %d seats of %s, but the cap is %d", acc.At.Index, b.ID, x.WhoType, x.Who, n, feature, x.Seats)
 			}
 		}
 	}})

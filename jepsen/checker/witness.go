@@ -103,6 +103,9 @@ func meant(p history.Pair, c *history.Command) bool {
 		return ok && (v.Remove && c.Kind == history.KindRemove && c.LicenceID == v.ID ||
 			!v.Remove && c.Kind == history.KindInstall && c.Licence != nil && c.Licence.ID == v.ID)
 	}
+	if v, ok := p.Invoke.Value.(*history.Book); ok && v.QueueMS > 0 {
+		return c.Kind == history.KindHold && c.Booking == v.ID
+	}
 	op := p.Done
 	return c.Kind == kinds[op.F] && (op.Session == "" || op.F == history.FKill || op.Session == c.Session) &&
 		(op.Seq == 0 || op.Seq == c.Seq) && (op.Incarnation == 0 || c.Incarnation == 0 || op.Incarnation == c.Incarnation)

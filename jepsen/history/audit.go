@@ -78,6 +78,7 @@ const (
 	KindLeave         = "leave"
 	KindDequeue       = "dequeue"
 	KindBook          = "make_booking"
+	KindHold          = "hold_booking"
 	KindCancel        = "cancel_booking"
 	KindExpireBooking = "expire_booking"
 	KindBorrow        = "borrow"

@@ -13,6 +13,8 @@ type Book struct {
 	Items []Item `edn:"items,omitempty"`
 	ForMS int64  `edn:"for-ms,omitempty"`
 	User  string `edn:"user,omitempty"` // who alone may use it
+	// QueueMS is how long the booking waits in the queue. With 0 it is refused if there are no seats.
+	QueueMS int64 `edn:"queue-ms,omitempty"`
 
 	Result   Result `edn:"result,omitempty"`
 	Replayed bool   `edn:"replayed,omitempty"`

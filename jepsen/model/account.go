@@ -75,6 +75,7 @@ type Booking struct {
 	Until    int64
 	Count    map[string]int
 	Used     map[string]int
+	Place    *Place // where it waited, if it did
 }
 
 // Place is one in the queue.
@@ -83,6 +84,7 @@ type Place struct {
 	session, User string
 	Items         []history.Item
 	Booking       string
+	Books         string // the id of the booking that waits here
 	Priority      int
 	Until         int64
 }
@@ -143,7 +145,7 @@ func (acc *Account) carry(c *history.Command) {
 	// What makes room comes before those who are served by it; a booking finds its seats
 	// behind what was reclaimed for it.
 	acc.makesRoom(c)
-	made := c.Kind != history.KindBook || !done || c.Result.Replayed
+	made := c.Kind != history.KindBook && c.Kind != history.KindHold || !done || c.Result.Replayed
 	for i := range events {
 		if !made && events[i].Kind != history.EventEnded {
 			made = true
@@ -161,6 +163,11 @@ func (acc *Account) carry(c *history.Command) {
 		}
 		acc.stands(c)
 		acc.shown(c)
+	case history.KindHold:
+		acc.stands(c)
+		if x := acc.Bookings[c.Booking]; x != nil && done {
+			x.Until = acc.Now + c.ForNS
+		}
 	case history.KindRenew:
 		if done {
 			acc.heard[c.Session] = acc.Now
@@ -232,6 +239,9 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 		}
 	case history.EventQueued:
 		p := &Place{Ticket: x.Ticket, session: x.Session, User: x.User, Items: c.Items, Booking: c.Booking, Until: acc.Now + c.WaitNS}
+		if c.Kind == history.KindHold {
+			p.Booking, p.Books = "", c.Booking
+		}
 		if c.Result.Place != nil {
 			p.Priority = c.Result.Place.Priority
 		}
@@ -240,6 +250,10 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 			acc.on.Queued(p)
 		}
 	case history.EventDequeued:
+		// A booking that is served from the queue lasts as long as its place would have.
+		if p := acc.places[x.Ticket]; p != nil && p.Books != "" && x.Reason == "" && (acc.Bookings[p.Books] == nil || acc.Bookings[p.Books].Place != p) {
+			acc.addBooking(&Booking{ID: p.Books, User: p.User, Until: p.Until, Place: p}, p.Items)
+		}
 		delete(acc.places, x.Ticket)
 	}
 }
@@ -311,16 +325,26 @@ func (acc *Account) shown(c *history.Command) {
 }
 
 func (acc *Account) book(c *history.Command) {
+	x := &Booking{ID: c.Booking, User: c.User, Until: acc.Now + c.ForNS}
+	for _, p := range acc.places {
+		if p.Books == x.ID {
+			x.Place = p
+		}
+	}
+	acc.addBooking(x, c.Items)
+}
+
+func (acc *Account) addBooking(x *Booking, items []history.Item) {
 	acc.made++
-	x := &Booking{ID: c.Booking, User: c.User, number: acc.made, Until: acc.Now + c.ForNS, Count: map[string]int{}, Used: map[string]int{}}
+	x.number, x.Count, x.Used = acc.made, map[string]int{}, map[string]int{}
 	before := map[string]int{}
-	for _, it := range c.Items {
+	for _, it := range items {
 		x.Count[it.Feature] = it.Count
 		before[it.Feature] = acc.Promised(it.Feature)
 	}
 	acc.Bookings[x.ID] = x
 	if acc.on.Booked != nil {
-		for _, it := range c.Items {
+		for _, it := range items {
 			acc.on.Booked(x, it.Feature, before[it.Feature])
 		}
 	}
@@ -380,6 +404,9 @@ func (acc *Account) Holds(session, feature string) bool {
 
 // Over says whether a place has outlived its deadline or its client.
 func (acc *Account) Over(x *Place) bool {
+	if x.Books != "" { // its scheduler sends no heartbeats
+		return acc.Now >= x.Until
+	}
 	var term int64
 	for _, it := range x.Items {
 		if p := acc.Pools[it.Feature]; p != nil {

@@ -66,17 +66,33 @@ func (acc *Account) Priorities(user string) (low, high int) {
 	return low, high
 }
 
-// Held is how many seats of a feature those hold whom a rule means.
-func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
+// seatsByUser counts the seats of a feature that each user holds or has booked.
+func (acc *Account) seatsByUser(feature string) map[string]int {
+	seats := map[string]int{}
 	for _, p := range acc.Leases {
-		if p.Feature == feature && Means(acc.Policy, r, p.User) {
-			n += p.Count
+		if p.Feature == feature {
+			seats[p.User] += p.Count
+		}
+	}
+	for _, x := range acc.Bookings {
+		if x.Until > acc.Now {
+			seats[x.User] += x.Count[feature] - x.Used[feature]
+		}
+	}
+	return seats
+}
+
+// Held is how many seats of a feature are held or booked by the users to whom a rule applies.
+func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
+	for user, seats := range acc.seatsByUser(feature) {
+		if Means(acc.Policy, r, user) {
+			n += seats
 		}
 	}
 	return n
 }
 
-// Unfilled is how many reserved seats nobody holds for whom they are. Each seat fills one
+// Unfilled is how many reserved seats their owners have neither taken nor booked. Each seat fills one
 // reservation; they are dealt out so that as many are filled as can be.
 func (acc *Account) Unfilled(feature string) int {
 	list := Rules(acc.Policy, "reserve", feature)
@@ -96,9 +112,9 @@ func (acc *Account) Unfilled(feature string) int {
 	}
 	filled := make([]string, len(wanted)) // by whose seat
 	n := len(wanted)
-	for _, p := range acc.Leases {
-		for range p.Count {
-			if p.Feature == feature && acc.fills(p.User, wanted, filled, make([]bool, len(wanted))) {
+	for user, seats := range acc.seatsByUser(feature) {
+		for range seats {
+			if acc.fills(user, wanted, filled, make([]bool, len(wanted))) {
 				n--
 			}
 		}

@@ -137,7 +137,7 @@ func names(list []history.AuditEnded, id uint64) bool {
 
 // wishes finds the seats for all items, or the first reason why not.
 func (h *House) wishes(c *history.Command, tenant string, who *session) ([]wish, string) {
-	if h.Now < h.closedUntil {
+	if h.Now < h.closedUntil || slices.ContainsFunc(c.Items, func(it history.Item) bool { return h.Now < h.fences[featureOf{tenant, it.Feature}] }) {
 		return nil, "overloaded"
 	}
 	var list []wish

@@ -89,7 +89,7 @@ func (h *House) renewMany(c *history.Command) {
 		for _, t := range s.held() {
 			remaining = min(remaining, t.deadline()-h.Now)
 		}
-		news := h.Now < h.closedUntil || slices.ContainsFunc(s.news, func(n news) bool { return !n.told })
+		news := h.Now < h.fencedUntil(s.tenant) || slices.ContainsFunc(s.news, func(n news) bool { return !n.told })
 		if x.Leases != len(s.held()) || x.RemainingNS != remaining || x.News != news {
 			h.wrong("session %s is told of %d leases for %d and news %v, must be %d, %d, %v",
 				x.Session, x.Leases, x.RemainingNS, x.News, len(s.held()), remaining, news)

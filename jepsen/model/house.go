@@ -52,8 +52,9 @@ type House struct {
 	tickets  map[uint64]*ticket
 	seenIDs  map[uint64]bool
 
-	closedUntil int64  // no checkouts before it (after a restore)
-	minToken    uint64 // every new token is above it
+	closedUntil int64               // no checkouts before it (after a restore)
+	fences      map[featureOf]int64 // the same for single features
+	minToken    uint64              // every new token is above it
 	topToken    uint64
 	lifted      bool // tokens may be higher than the index says
 	dated       bool // some entitlement begins or ends

@@ -183,14 +183,36 @@ func (h *House) retirePools() {
 	}
 }
 
-// longestTerm is the longest TTL plus grace period of any pool that is not retired.
-func (h *House) longestTerm() (longest int64) {
-	for _, p := range h.pools {
-		if !p.retired {
-			longest = max(longest, p.terms.LifespanNS+p.terms.GraceNS)
+// featureOf names a feature of a tenant.
+type featureOf struct{ tenant, feature string }
+
+// fenceFor refuses all checkouts for a minimum time, and those of each feature for the longest TTL plus
+// grace period that it has in one of the states. Retired pools do not count.
+func (h *House) fenceFor(minimum int64, states ...*House) {
+	fences := map[featureOf]int64{}
+	for _, state := range states {
+		minimum = max(minimum, state.closedUntil-state.Now)
+		for k, end := range state.fences {
+			fences[k] = max(fences[k], h.Now+end-state.Now)
+		}
+		for _, p := range state.pools {
+			if k := (featureOf{p.tenant, p.terms.Feature}); !p.retired {
+				fences[k] = max(fences[k], h.Now+p.terms.LifespanNS+p.terms.GraceNS)
+			}
 		}
 	}
-	return longest
+	h.closedUntil, h.fences = h.Now+minimum, fences
+}
+
+// fencedUntil is when the last fence of a tenant ends.
+func (h *House) fencedUntil(tenant string) int64 {
+	end := h.closedUntil
+	for k, until := range h.fences {
+		if k.tenant == tenant {
+			end = max(end, until)
+		}
+	}
+	return end
 }
 
 // countedTwice says whether a serial of the licence is counted elsewhere already.
@@ -234,8 +256,7 @@ func (h *House) remove(c *history.Command) {
 // fence is the start of the time after a restore.
 func (h *House) fence(c *history.Command) {
 	h.agree(c, "")
-	longest := max(standardLife+standardGrace, h.longestTerm())
-	h.closedUntil = max(h.closedUntil, h.Now+longest)
+	h.fenceFor(standardLife+standardGrace, h)
 	h.minToken = max(h.minToken, h.topToken+restoreLift)
 	h.lifted = true
 }

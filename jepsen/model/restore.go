@@ -10,6 +10,9 @@ import (
 // restored is what the house says of a lease that a restore took away.
 const restored = "removed_by_admin"
 
+// recoveryFence is the minimum fence that the harness chooses when it recovers a cluster: one second.
+const recoveryFence = 1e9
+
 // restore goes back to the state of a backup, which is the house as it was at one of the
 // entries before. Time, numbers and all that was answered since do not go back, and what
 // ended since does not come back.
@@ -30,7 +33,7 @@ func (h *House) restore(c *history.Command) {
 	if was.lastHash != c.Restore.Hash && c.Restore.Hash != "" {
 		h.wrong("the backup of entry %d has the hash %.16s, the log has %.16s", c.Restore.Index, c.Restore.Hash, was.lastHash)
 	}
-	fence := max(h.longestTerm(), was.longestTerm(), h.closedUntil-h.Now, was.closedUntil-was.Now)
+	h.fenceFor(0, h, was)
 	was.keepOnly(h)
 	for id := range h.tickets {
 		if was.tickets[id] == nil {
@@ -38,7 +41,6 @@ func (h *House) restore(c *history.Command) {
 		}
 	}
 	h.licences, h.pools, h.sessions, h.tickets = was.licences, was.pools, was.sessions, was.tickets
-	h.closedUntil = h.Now + fence
 	h.minToken = max(h.minToken, h.topToken, was.minToken, was.topToken) + restoreLift
 	h.lifted = true
 	h.recount()
@@ -53,7 +55,7 @@ func (h *House) restore(c *history.Command) {
 // that they may have granted has ended.
 func (h *House) recovered(e *history.Entry) {
 	h.clock(e, h.Now)
-	h.closedUntil = max(h.closedUntil, h.Now+h.longestTerm())
+	h.fenceFor(recoveryFence, h)
 	h.minToken, h.lifted = max(h.minToken, h.topToken)+restoreLift, true
 	for _, s := range h.sessions {
 		h.heartbeat(s)

@@ -168,8 +168,8 @@ func TestFenceIgnoresPoolsThatTheServerDeleted(t *testing.T) {
 					apply(history.Entry{Commands: []history.Command{{Kind: history.KindFence}}})
 					want = max(want, standardLife+standardGrace)
 				}
-				if h.closedUntil != want {
-					t.Errorf("the fence lasts %d s, want %d s", h.closedUntil/second, want/second)
+				if h.fencedUntil("default") != want {
+					t.Errorf("the fence lasts %d s, want %d s", h.fencedUntil("default")/second, want/second)
 				}
 			})
 		}

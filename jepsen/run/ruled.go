@@ -34,7 +34,7 @@ func describeRuled(t *checker.Test, load workload.Config) {
 		load.Waiters, load.HTTPWaiters, load.SDKWaiters, load.Jobs, load.Borrowers, load.Operators, load.Readers, load.Rate)
 	t.Require = checker.Require{
 		PerPool: map[string]int{"checkout/granted": 10, "checkin/done": 5},
-		Overall: map[string]int{"checkout/queued": 20, "book/done": 5, "cancel/done": 1, "borrow/granted": 5, "return/done": 1, "revoke/done": 1,
+		Overall: map[string]int{"checkout/queued": 20, "book/done": 5, "book/queued": 1, "cancel/done": 1, "borrow/granted": 5, "return/done": 1, "revoke/done": 1,
 			"policy/done": 4, "status/done": 20},
 		PerFault: 5, Healthy: 20,
 	}

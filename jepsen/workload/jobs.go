@@ -56,7 +56,7 @@ func (x *job) step(ctx context.Context) {
 		_ = x.h.checkin(call, false)
 	case len(x.h.held) > 0:
 		x.nap(ctx, 100*time.Millisecond)
-	case x.ask != nil && !x.sure:
+	case x.ask != nil && !x.sure && (load || x.ask.QueueMS == 0):
 		x.book(call)
 	case x.ask != nil && x.uses > 0 && load:
 		x.nap(ctx, time.Duration(x.rng.Int64N(int64(time.Second))))
@@ -70,16 +70,22 @@ func (x *job) step(ctx context.Context) {
 		x.jobs++
 		x.ask = &history.Book{ID: fmt.Sprintf("%s-%d", x.name, x.jobs), User: x.name, ForMS: 2500 + x.rng.Int64N(4000),
 			Items: []history.Item{{Feature: x.cfg.Booked, Count: 1 + x.rng.IntN(2)}}}
+		if x.rng.IntN(2) == 0 {
+			x.ask.QueueMS = queueFor.Milliseconds()
+		}
 		x.uses = 1 + x.rng.IntN(2)
 		x.book(call)
 	}
 }
 
-// book asks for the booking at hand: the same one again is the same one.
+// book asks for the current booking, or keeps its place in the queue. Repeating it has no further effect.
 func (x *job) book(ctx context.Context) {
 	it := x.ask.Items[0]
 	r := &pb.BookingCreateRequest{Id: x.ask.ID, Items: []*pb.Item{{Feature: it.Feature, Count: int32(it.Count)}}, ForMs: uint64(x.ask.ForMS), User: x.ask.User}
 	o := x.voice.do(history.Op{F: history.FBook, Value: x.ask, Request: x.ask.ID}, func() outcome {
+		if x.ask.QueueMS > 0 {
+			return x.hold(ctx, r)
+		}
 		answer, err := x.c.Queue().BookingCreate(ctx, r)
 		if err != nil {
 			return outcome{err: err}
@@ -92,9 +98,23 @@ func (x *job) book(ctx context.Context) {
 		x.sure = true
 		return
 	}
-	if typ, _, _ := judge(o.err); typ == history.OK {
+	switch typ, result, _ := judge(o.err); {
+	case typ == history.OK && result == history.Queued:
+		x.nap(ctx, askEvery)
+	case typ == history.OK:
 		x.ask, x.sure = nil, false // a definite no
 	}
+}
+
+// hold makes a booking that may wait in the queue.
+func (x *job) hold(ctx context.Context, r *pb.BookingCreateRequest) outcome {
+	answer, err := x.c.Queue().BookingHold(ctx, &pb.BookingHoldRequest{Id: r.Id, Items: r.Items, ForMs: r.ForMs, User: r.User, QueueMs: uint32(x.ask.QueueMS)})
+	if err != nil {
+		return outcome{err: err}
+	}
+	got := *x.ask
+	got.Result = history.Done
+	return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 }
 
 // use takes all or some of what is booked.
