@@ -5,10 +5,13 @@ import (
 	"io"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/seatkeeper/seatkeeper/fsm"
+	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
+	"github.com/seatkeeper/seatkeeper/lease"
 )
 
 // Whatever a node has lived through, it says of an entry what the others say.
@@ -62,6 +65,44 @@ func TestDigestsAreKeptForAWhile(t *testing.T) {
 		want := max(oldest, min(i/2*2, entries))
 		if d := f.Digest(i); d.Index != want || d.Hash != hashes[want] {
 			t.Fatalf("%d: %+v, want that of %d", i, d, want)
+		}
+	}
+}
+
+// A grant from the queue and the pool of a booking appear in no response. Replicas that disagree about
+// them must still get different state hashes.
+func TestTheStateHashCoversQueueGrantsAndBookings(t *testing.T) {
+	cad := []lease.Item{{Feature: "cad", Count: 1}}
+	for name, diverge := range map[string]func(r *logv1.SnapshotRecord){
+		"queue order": func(r *logv1.SnapshotRecord) {
+			if p := r.GetPlace(); p != nil && p.Ticket == 2 {
+				p.Priority = 1
+			}
+		},
+		"pool of a booking": func(r *logv1.SnapshotRecord) {
+			if b := r.GetBooking(); b != nil {
+				b.Lines[0].Pool++
+			}
+		},
+	} {
+		r := newReplica(t, "c")
+		newer := entitled("3", "mesh", 1)
+		newer.Version = "2"
+		r.must(installs("A", entitled("1", "cad", 1), entitled("2", "mesh", 1), newer),
+			lease.MakeBooking{ID: "job", Items: []lease.Item{{Feature: "mesh", Count: 1}}, For: time.Hour},
+			lease.Checkout{Session: session(1, 0), Items: cad})
+		r.Apply(r.next(lease.Checkout{Session: session(2, 0), Items: cad, Wait: time.Hour}, lease.Checkout{Session: session(3, 0), Items: cad, Wait: time.Hour}))
+
+		records, err := fsm.OpenSnapshot(bytesOf(t, r.FSM))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, record := range records {
+			diverge(record)
+		}
+		other, checkIn := restore(t, fsm.CloseSnapshot(records)), r.next(lease.CheckIn{Session: session(1, 0)})
+		if r.Apply(checkIn).(fsm.Outcome).StateHash == other.Apply(checkIn).(fsm.Outcome).StateHash {
+			t.Errorf("%s: the replicas differ and have the same state hash", name)
 		}
 	}
 }

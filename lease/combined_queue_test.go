@@ -139,3 +139,28 @@ func TestOneTenantCannotUseUpAnothersQueueOrBookings(t *testing.T) {
 	w.must(bookingFor("ann", "job", "cad", 2))
 	w.queued(1, waiting(checkout(1, "cad", 1)))
 }
+
+// The waiters at the head are tried in vain and use up the work of one command.
+func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
+	const blocked = 80
+	var ents []lease.Entitlement
+	for _, it := range manyItems(lease.MaxItems, 0) {
+		ents = append(ents, feature(it.Feature, 1))
+	}
+	first := ents[0].Feature
+	w := newWorld(t, ents...)
+	w.must(checkout(1, first, 1))
+	w.policy(rule(lease.RuleReserve, ents[1].Feature, user("nobody"), 1))
+	for n := range blocked {
+		c := waiting(manyCheckout(100 + n))
+		c.Items = manyItems(lease.MaxItems, 0)
+		w.Apply(1, c)
+	}
+	w.queued(blocked+1, waiting(checkout(2, first, 1)))
+	w.must(lease.CheckIn{Session: session(1)})
+	for range 3 {
+		w.Book = w.backup()
+		w.must(lease.Tick{})
+	}
+	w.hold(first, 2)
+}

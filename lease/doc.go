@@ -10,7 +10,8 @@
 //
 // Files are named by subject: book (the tables, loading and checking them), checkout, session,
 // release, seats (which are free, oversold, lingering, pinned, reclaimed), share, draw, queue,
-// booking, borrow, licence, policy, query, restore. checkout.go is the place to start.
+// booking, borrow, licence, policy, query, restore, fence. Start with checkout.go and admission.go.
+// The legacy files hold the rules of log versions 1 to 4.
 //
 // Its one rule: the package is a pure function of its input. It imports only the standard library
 // and its own folders, starts no goroutine, reads no clock, writes no log and never lets a map's
