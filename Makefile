@@ -112,6 +112,11 @@ bench: build peers-build ## benchmark against etcd and Redis and write docs/benc
 	@bin/peers compare $(if $(RESUME),-resume) -seatkeeper bin/seatkeeper \
 	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
 
+.PHONY: bench-limits
+bench-limits: ## measure how long operations hold the state machine's lock at the limits, under a 1 GiB memory cap (Linux)
+	go test -c -o bin/lease.test ./lease
+	ulimit -d 1048576 && bin/lease.test -test.run '^$$' -test.bench '^BenchmarkLimits$$' -test.benchtime 5x
+
 .PHONY: third-party
 third-party: ## collect the license texts of all linked libraries in bin/third-party.txt
 	@mkdir -p bin && CGO_ENABLED=0 GOOS=linux deploy/third-party.sh ./cmd/seatkeeper > bin/third-party.txt

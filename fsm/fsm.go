@@ -259,6 +259,17 @@ func (f *FSM) Read(fn func(b *lease.Book)) Status {
 	return f.statusLocked()
 }
 
+// freezing serializes calls of Book.Freeze by readers, which share the FSM's lock.
+var freezing sync.Mutex
+
+// Freeze returns a frozen view of the ledger that Read passed to its callback. The callback takes constant
+// time, and the caller computes its report from the view afterward, without delaying log entries.
+func Freeze(b *lease.Book) *lease.Frozen {
+	freezing.Lock()
+	defer freezing.Unlock()
+	return b.Freeze()
+}
+
 // Status says where the FSM stands.
 func (f *FSM) Status() Status {
 	f.mu.RLock()

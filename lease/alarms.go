@@ -46,18 +46,15 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 	out = append(out, b.reclaimAlarms(tenant)...)
 	out = append(out, b.softAlarms(tenant)...)
 	reported := map[*siblings]int{}
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature == "" || tenant != "" && p.Tenant != tenant { // "": a slot of the page that was never used
-			return true
-		}
+	for _, i := range b.slotsOfPools(tenant) {
+		p := b.pools.At(i)
 		for _, text := range b.oversoldAlarms(i, p, reported) {
 			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
 		}
 		if st := &b.state[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= b.Header.Calendar { // else it is renewed
 			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
 		}
-		return true
-	})
+	}
 	for _, o := range b.Overdrawn(tenant) {
 		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
 			fmt.Sprintf("feature %s: %s of lease %d taken from their borrower at once; until %s two may use the same", o.Feature, seatsText(o.Count), o.ID, o.Until.Time().Format(time.DateTime))})

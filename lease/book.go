@@ -11,7 +11,7 @@ import (
 
 // Book is the ledger: all tenants, pools, sessions and leases of one cluster. It is
 // not safe for concurrent use; fsm guards it. Every command costs O(log n) at worst in
-// live leases, apart from licence changes (which visit the pools) and reclaiming what
+// live leases, apart from license and policy changes (which visit one tenant) and reclaiming what
 // is due (each lease once).
 type Book struct {
 	tables
@@ -43,11 +43,12 @@ type Book struct {
 	reclaimed                                       map[uint32]bool         // sessions that have not heard of a forced reclaim
 	fenceEnds                                       map[string]Time         // by tenant, including lifted fences
 	lastFenceEnd                                    Time
-	packages                                        map[featureKey]string // what each consists of
+	catalogs                                        map[string]*catalog // by tenant, for those that have pools
+	serials                                         map[vendorSerial]*Licence
 	queue                                           queueState
 	booking                                         bookingState
 	offers                                          int // leases from the queue that were not accepted
-	// nextDate is the next calendar date at which some entitlement starts or ends.
+	// nextDate is no later than the nextDate of any catalog. 0 means that none has one.
 	nextDate Calendar
 
 	events   []Event
@@ -72,6 +73,7 @@ type poolState struct {
 	packages  []string       // that bring seats now
 	lines     []*Entitlement // that count now, as signed: of a component, its package
 	ends      []End
+	licence   string // the first license that has a line for the pool, valid or not
 	// signed is the sum of the lines that count now, whatever can pay for them. expiring says when they end.
 	signed   int
 	expiring []expiringSeats
@@ -183,8 +185,8 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 	return Reply{Refusal: refuse(Invalid, "unknown command %v", reflect.TypeOf(cmd))} // %T would move each command to the heap
 }
 
-// Freeze returns a view that stays as it is. It costs a few words; pages written
-// afterwards are copied once.
+// Freeze returns a view that does not change. It costs a few words; pages that are written afterward
+// are copied once. It changes nothing that other readers use, but two calls must not run concurrently.
 func (b *Book) Freeze() *Frozen {
 	f := &Frozen{b.tables}
 	b.gen++
@@ -226,7 +228,7 @@ const (
 // reindex rebuilds everything that is derived from the tables. A duplicate key is an error.
 func (b *Book) reindex() error {
 	b.poolsByFeature, b.drawers = map[featureKey][]uint32{}, map[featureKey][]uint32{}
-	b.state, b.compiled = nil, compiledPolicies{}
+	b.state, b.compiled, b.catalogs = nil, compiledPolicies{}, map[string]*catalog{}
 	b.dueLeases, b.dueSessions = table.DueByPool[Time]{}, table.Due[Time]{}
 	b.crowds = crowds{of: map[shareKey]*table.Due[Time]{}, seats: map[uint32]*table.Positions{}, jobs: map[shareKey]map[uint64]int{}}
 	b.liveSessions, b.liveLeases = 0, 0
@@ -265,6 +267,8 @@ func (b *Book) reindex() error {
 		return true
 	})
 	err := b.indexKeys()
+	b.indexSerials()
+	b.indexProfiles()
 	b.indexDraws()
 	b.indexPins()
 	b.indexFences()
@@ -303,24 +307,31 @@ func (b *Book) indexKeys() error {
 	return b.indexHandles()
 }
 
-// indexPool makes a pool findable by feature, lowest version first.
+// indexPool makes a pool findable by tenant and by feature, lowest version first.
 func (b *Book) indexPool(i uint32, p *PoolRecord) {
 	for int(i) >= len(b.state) {
 		b.state = append(b.state, poolState{})
 	}
 	b.state[i] = poolState{}
 	b.countPool(p.Tenant, 1)
-	k := p.feature()
-	list := append(b.poolsByFeature[k], i)
-	compare := (*PoolKey).compare
-	if !b.corrects(suiteSeatsHaveAPlace) {
-		compare = (*PoolKey).compareWithoutSuite
+	if b.catalogs[p.Tenant] == nil {
+		b.catalogs[p.Tenant] = &catalog{}
 	}
-	slices.SortFunc(list, func(x, y uint32) int { return compare(&b.pools.At(x).PoolKey, &b.pools.At(y).PoolKey) })
+	c := b.catalogs[p.Tenant]
+	c.pools = append(c.pools, i)
+	k := p.feature()
+	list := b.poolsByFeature[k]
+	if b.corrects(suiteSeatsHaveAPlace) {
+		at, _ := b.searchPools(list, &p.PoolKey)
+		list = slices.Insert(list, at, i)
+	} else {
+		list = append(list, i)
+		slices.SortFunc(list, func(x, y uint32) int { return b.pools.At(x).compareWithoutSuite(&b.pools.At(y).PoolKey) })
+	}
 	b.poolsByFeature[k] = list
 	if p.Draw.Of != "" {
 		k := featureKey{p.Tenant, p.Draw.Of}
-		b.drawers[k] = append(b.drawers[k], i)
-		slices.Sort(b.drawers[k])
+		at, _ := slices.BinarySearch(b.drawers[k], i)
+		b.drawers[k] = slices.Insert(b.drawers[k], at, i)
 	}
 }

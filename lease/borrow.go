@@ -125,25 +125,9 @@ func (b *Book) lent(slot uint32) *Lent {
 	return &Lent{Kid: key.Kid, Vendor: b.pools.At(g.Pool).Vendor, Licence: b.licenceOf(g.Pool), Issued: b.Calendar()}
 }
 
-// licenceOf names the licence that gives the pool its seats, by a package too; of several, the
-// first by id.
-func (b *Book) licenceOf(pool uint32) (id string) {
-	p := b.pools.At(pool)
-	for _, x := range b.licences {
-		if x.Tenant != p.Tenant || x.Vendor != p.Vendor {
-			continue
-		}
-		x.eachLine(func(e *Entitlement, _ string) {
-			if id == "" && e.Feature == p.Feature && b.findPool(x.poolKey(e)) == pool {
-				id = x.ID
-			}
-		})
-		if id != "" {
-			break
-		}
-	}
-	return id
-}
+// licenceOf names the license that gives the pool its seats, also through a package. Of several, it
+// names the first by id.
+func (b *Book) licenceOf(pool uint32) string { return b.state[pool].licence }
 
 // milderBorrowRefusal returns the refusal that is easier to overcome: by waiting, else by asking for
 // less time.

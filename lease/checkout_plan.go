@@ -285,7 +285,7 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 // refuseKnownName explains why a name that the licences do have cannot be checked out: it is a
 // package, or nothing pays for it. Otherwise it returns nil.
 func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal {
-	if parts := b.packages[featureKey{tenant, feature}]; parts != "" {
+	if parts := b.componentsOf(tenant, feature); parts != "" {
 		return refuse(NoFeature, "%s is a package; check out what it consists of: %s", feature, parts)
 	}
 	for _, i := range pools {

@@ -266,16 +266,6 @@ func (b *Book) uncounted(p *PoolRecord) bool {
 	return false
 }
 
-// drawnByPool counts the seats that pay for others.
-func (b *Book) drawnByPool() map[uint32]int {
-	count := map[uint32]int{}
-	b.eachDraw(func(_ uint32, d *DrawRecord) bool {
-		count[d.Pool] += len(d.Seats)
-		return true
-	})
-	return count
-}
-
 // payerOf is the pool whose seats pay for a charge; 0: none.
 func (b *Book) payerOf(charge uint32) uint32 {
 	if slot := b.drawOf[charge]; slot != 0 {

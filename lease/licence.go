@@ -7,7 +7,7 @@ import (
 	"unicode"
 )
 
-// MaxLicences bounds the installed licence files, which every recount visits.
+// MaxLicences bounds the installed license files, whose list every change copies.
 const MaxLicences = 10_000
 
 // Check refuses an entitlement that the ledger cannot count.
@@ -56,13 +56,20 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 	if r := b.checkSerials(&x); r != nil {
 		return Reply{Refusal: r}
 	}
+	if !b.legacy() {
+		if r := b.checkLicenceSize(&x); r != nil {
+			return Reply{Refusal: r}
+		}
+	}
 	list := slices.Clone(b.licences)
 	if found {
+		b.removeSerials(list[at])
 		list[at] = &x
 	} else {
 		list = slices.Insert(list, at, &x)
 	}
 	b.licences = list
+	b.addSerials(&x)
 	var added []uint32
 	x.eachLine(func(e *Entitlement, _ string) {
 		if k := x.poolKey(e); b.ensurePool(k) {
@@ -70,9 +77,7 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 		}
 	})
 	b.fenceNewPools(added)
-	b.recount()
-	b.rebook()
-	b.dropUnusedPools()
+	b.licencesChanged(x.Tenant)
 	return Reply{}
 }
 
@@ -93,32 +98,53 @@ func (b *Book) checkLicence(x *Licence) *Refusal {
 	return nil
 }
 
+// vendorSerial identifies an entitlement. A serial is counted once in the cluster, whatever the tenant.
+type vendorSerial struct{ vendor, serial string }
+
+func (b *Book) indexSerials() {
+	b.serials = map[vendorSerial]*Licence{}
+	for _, x := range b.licences {
+		b.addSerials(x)
+	}
+}
+
+func (b *Book) addSerials(x *Licence) {
+	for i := range x.Entitlements {
+		b.serials[vendorSerial{x.Vendor, x.Entitlements[i].Serial}] = x
+	}
+}
+
+func (b *Book) removeSerials(x *Licence) {
+	for i := range x.Entitlements {
+		delete(b.serials, vendorSerial{x.Vendor, x.Entitlements[i].Serial})
+	}
+}
+
 // checkSerials refuses a serial that counts already: in the file itself, or in another
 // licence of the vendor.
 func (b *Book) checkSerials(x *Licence) *Refusal {
-	seen := map[string]string{}
-	for _, o := range b.licences {
-		if o.Vendor != x.Vendor || o.Tenant == x.Tenant && o.ID == x.ID {
-			continue
+	seen := map[string]bool{}
+	for i := range x.Entitlements {
+		e, where := &x.Entitlements[i], ""
+		if other := b.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicences(other, x) != 0 {
+			where = "licence " + other.ID
+		} else if seen[e.Serial] {
+			where = "the same file"
 		}
-		for _, e := range o.Entitlements {
-			seen[e.Serial] = "licence " + o.ID
-		}
-	}
-	for _, e := range x.Entitlements {
-		if where, dup := seen[e.Serial]; dup {
+		if where != "" {
 			return refuse(Invalid, "serial %s of feature %s is already counted in %s; nothing changed", e.Serial, e.Feature, where)
 		}
-		seen[e.Serial] = "the same file"
+		seen[e.Serial] = true
 	}
 	return nil
 }
 
 func (b *Book) removeLicence(c RemoveLicence) Reply {
-	at, n := 0, 0
-	for i, x := range b.licences {
-		if x.Tenant == c.Tenant && x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
-			at, n = i, n+1
+	var match *Licence
+	n := 0
+	for _, x := range b.licencesOf(c.Tenant) {
+		if x.ID == c.ID && (c.Vendor == "" || x.Vendor == c.Vendor) {
+			match, n = x, n+1
 		}
 	}
 	switch {
@@ -129,16 +155,16 @@ func (b *Book) removeLicence(c RemoveLicence) Reply {
 	case n > 1:
 		return Reply{Refusal: refuse(Invalid, "%d vendors have a licence %s; nothing changed: say whose it is (--vendor; vendor in the API)", n, c.ID)}
 	}
+	at, _ := b.findLicence(match)
+	b.removeSerials(match)
 	b.licences = slices.Delete(slices.Clone(b.licences), at, at+1)
-	b.recount()
-	b.rebook()
-	b.dropUnusedPools()
+	b.licencesChanged(c.Tenant)
 	return Reply{}
 }
 
 // findLicence finds the installed licence that a file would replace: that of the same vendor and id.
-func (b *Book) findLicence(x *Licence) (int, bool) {
-	return slices.BinarySearchFunc(b.licences, x, compareLicences)
+func (t *tables) findLicence(x *Licence) (int, bool) {
+	return slices.BinarySearchFunc(t.licences, x, compareLicences)
 }
 
 func compareLicences(x, y *Licence) int {

@@ -54,9 +54,15 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 	return t.start > old.start || t.issued > old.issued || !old.serves(t)
 }
 
-// countEnds derives the Ends of all pools. It is the one rule for every warning of licence dates.
-func (b *Book) countEnds(before map[vendorFeature]Calendar) {
-	for _, terms := range b.termsByFeature(before) { // each has its own pools, so the order does not matter
+// countEnds derives the Ends of a tenant's pools. It is the one rule for every warning of license dates.
+func (b *Book) countEnds(all *termList) {
+	for _, terms := range all.byFeature { // each has its own pools, so the order does not matter
+		if len(terms) == 1 { // nothing can renew it
+			if old := terms[0]; old.end != 0 && old.standing != Superseded {
+				b.state[old.pool].addEnd(old, old.seats)
+			}
+			continue
+		}
 		slices.SortStableFunc(terms, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
 		})
@@ -127,39 +133,40 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 	}
 }
 
-func (b *Book) termsByFeature(before map[vendorFeature]Calendar) map[vendorFeature][]*termSeats {
-	superseding := b.supersedingTerms()
-	byFeature, known := map[vendorFeature][]*termSeats{}, map[term]*termSeats{}
-	for _, x := range b.licences {
-		x.eachLine(func(e *Entitlement, pkg string) {
-			named := *e
-			named.Feature = cmp.Or(pkg, e.Feature)
-			t := term{pool: b.findPool(x.poolKey(e)), start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(),
-				zone: e.Zone, standing: standing(x, &named, before, b.Header.Calendar)}
-			for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, named.Feature}] {
-				if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
-					t.end, t.graceEnd, t.zone = s.begins(), s.begins(), s.zone
-				}
-			}
-			sum := known[t]
-			if sum == nil {
-				sum = &termSeats{term: t, key: &b.pools.At(t.pool).PoolKey}
-				k := vendorFeature{x.Tenant, x.Vendor, e.Feature}
-				known[t], byFeature[k] = sum, append(byFeature[k], sum)
-			}
-			if sum.seats = min(sum.seats+e.Count, MaxSeats); e.Uncounted {
-				sum.seats = MaxSeats
-			}
-			sum.spare = sum.seats
-		})
+// termOf returns the dates of an entitlement, which all its lines share. The pool is left 0.
+func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
+	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
+	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
+		if s.issued > t.issued && (t.end == 0 || s.begins() <= t.end) {
+			t.end, t.graceEnd, t.zone = s.begins(), s.begins(), s.zone
+		}
 	}
-	return byFeature
+	return t
+}
+
+// termList adds up the seats of a tenant's lines by term.
+type termList struct {
+	byFeature map[[2]string][]*termSeats // by vendor and feature
+	known     map[term]*termSeats
+}
+
+func (l *termList) add(t term, key *PoolKey, line *Entitlement) {
+	sum := l.known[t]
+	if sum == nil {
+		sum = &termSeats{term: t, key: key}
+		k := [2]string{key.Vendor, key.Feature}
+		l.known[t], l.byFeature[k] = sum, append(l.byFeature[k], sum)
+	}
+	if sum.seats = min(sum.seats+line.Count, MaxSeats); line.Uncounted {
+		sum.seats = MaxSeats
+	}
+	sum.spare = sum.seats
 }
 
 // supersedingTerms lists for each feature the dates of the lines that supersede it, now or later.
-func (b *Book) supersedingTerms() map[vendorFeature][]term {
+func supersedingTerms(licences []*Licence) map[vendorFeature][]term {
 	terms := map[vendorFeature][]term{}
-	for _, x := range b.licences {
+	for _, x := range licences {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
 			for _, name := range e.Supersedes {

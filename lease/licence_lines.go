@@ -2,7 +2,6 @@ package lease
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 )
 
@@ -28,8 +27,9 @@ func (e *Entitlement) eachLine(visit func(line *Entitlement, pkg string)) {
 		seats.Suite = true
 		visit(&seats, "")
 	}
+	var part Entitlement // visit makes it escape, so all components use one
 	for _, c := range e.Package.Components {
-		part := e.part(c)
+		part = e.part(c)
 		visit(&part, e.Feature)
 	}
 }
@@ -102,12 +102,12 @@ type vendorFeature struct{ tenant, vendor, feature string }
 
 // superseded returns for each feature the date of issue before which its lines do not count. A line
 // supersedes others from its start until its licence is removed, also after its own end.
-func (b *Book) superseded() map[vendorFeature]Calendar {
+func superseded(licences []*Licence, now Calendar) map[vendorFeature]Calendar {
 	before := map[vendorFeature]Calendar{}
-	for _, x := range b.licences {
+	for _, x := range licences {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
-			if e.Start > b.Header.Calendar {
+			if e.Start > now {
 				continue
 			}
 			for _, name := range e.Supersedes {
@@ -133,11 +133,13 @@ func (b *Book) Standings(l *Licence) []Standing {
 	if !found {
 		return nil
 	}
-	x := b.licences[at]
-	before := b.superseded()
+	return b.licences[at].standings(b.catalogs[l.Tenant].superseded, b.Header.Calendar)
+}
+
+func (x *Licence) standings(before map[vendorFeature]Calendar, now Calendar) []Standing {
 	out := make([]Standing, len(x.Entitlements))
 	for i := range x.Entitlements {
-		out[i] = standing(x, &x.Entitlements[i], before, b.Header.Calendar)
+		out[i] = standing(x, &x.Entitlements[i], before, now)
 	}
 	return out
 }
@@ -208,12 +210,12 @@ func (e *Entitlement) checkPackage() *Refusal {
 	if len(parts) == 0 && e.Package.Suite || len(parts) > MaxComponents {
 		return refuse(Invalid, "package %s has %d components; 1 to %d are possible", e.Feature, len(parts), MaxComponents)
 	}
-	seen := map[string]bool{}
+	seen := make(map[[2]string]bool, len(parts))
 	for _, c := range parts {
 		if r := checkName("component name", c.Feature, false); r != nil {
 			return r
 		}
-		key := fmt.Sprint(c.Feature, " ", c.Version)
+		key := [2]string{c.Feature, c.Version}
 		switch {
 		case CheckVersion(c.Version) != nil:
 			return refuse(Invalid, "package %s: version %q of %s is not a decimal number such as 2026.0", e.Feature, c.Version, c.Feature)

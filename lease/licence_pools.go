@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 )
 
@@ -38,12 +39,23 @@ func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
 
 // findPool finds the pool with the key; 0 if there is none.
 func (b *Book) findPool(k PoolKey) uint32 {
-	for _, i := range b.poolsByFeature[k.feature()] {
+	const short = 8 // a list up to this length is faster to scan than to bisect
+	list := b.poolsByFeature[k.feature()]
+	if len(list) > short && b.corrects(suiteSeatsHaveAPlace) {
+		at, _ := b.searchPools(list, &k)
+		list = list[at:min(at+1, len(list))]
+	}
+	for _, i := range list {
 		if b.pools.At(i).PoolKey == k {
 			return i
 		}
 	}
 	return 0
+}
+
+// searchPools finds the position of a key among the sorted pools of its feature.
+func (b *Book) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
+	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return b.pools.At(i).compare(k) })
 }
 
 // ensurePool makes the pool with the key where there is none; it says whether it did.

@@ -1,39 +1,119 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
 
-// recount derives the totals of all pools from the entitlements valid now, and when
-// that next changes. A pool may charge more than its new total: those seats stay until
-// they are returned, and none is granted meanwhile.
+// recount derives the totals of all tenants. Only loading and restoring need it.
 func (b *Book) recount() {
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature != "" {
-			b.state[i] = poolState{seats: b.state[i].seats, origin: &Origin{Variant: p.Variant}}
-		}
-		return true
-	})
 	b.nextDate = 0
-	now := b.Header.Calendar
-	next := func(d Calendar) {
-		if d > now && (b.nextDate == 0 || d < b.nextDate) {
-			b.nextDate = d
+	for _, tenant := range b.tenantsMatching("") {
+		b.recountTenant(tenant)
+	}
+	b.rebuildWaitlists()
+}
+
+// licencesChanged brings a tenant up to date after one of its licenses was installed or removed.
+func (b *Book) licencesChanged(tenant string) {
+	b.recountTenant(tenant)
+	b.adjustToTotals(tenant)
+	if b.legacy() {
+		tenant = "" // the legacy rules drop the unused pools of all tenants
+	}
+	for _, name := range b.tenantsMatching(tenant) {
+		b.dropUnusedPools(name)
+	}
+}
+
+// recountDueTenants recounts the tenants of which an entitlement has started or ended.
+func (b *Book) recountDueTenants() {
+	var due []string
+	b.nextDate = 0
+	for tenant, c := range b.catalogs {
+		if c.nextDate != 0 && c.nextDate <= b.Header.Calendar {
+			due = append(due, tenant)
+		} else {
+			b.nextDate = earlierDate(b.nextDate, c.nextDate)
 		}
 	}
-	before, superseding := b.superseded(), b.supersedingTerms()
-	for _, x := range b.licences {
+	if len(due) == 0 {
+		return
+	}
+	slices.Sort(due)
+	for _, tenant := range due {
+		b.recountTenant(tenant)
+	}
+	b.adjustToTotals(due...)
+	b.settleReservations()
+}
+
+// adjustToTotals updates the waitlists and bookings of tenants that were recounted.
+func (b *Book) adjustToTotals(tenants ...string) {
+	if b.legacy() {
+		b.rebuildWaitlists()
+		b.rebook()
+		return
+	}
+	for _, tenant := range tenants {
+		b.rebuildWaitlistsOf(tenant)
+		b.rebookTenant(tenant)
+	}
+}
+
+// earlierDate returns the earlier of two dates, of which 0 means never.
+func earlierDate(x, y Calendar) Calendar {
+	if x == 0 || y != 0 && y < x {
+		return y
+	}
+	return x
+}
+
+// recountTenant derives a tenant's totals and everything in its compiled policy that depends on them.
+func (b *Book) recountTenant(tenant string) {
+	b.countTotals(tenant)
+	if t := b.compiled.tenants[tenant]; t != nil && b.rulesDependOnLines(t) {
+		b.compilePolicy(t.policy)
+	} else {
+		b.compilePools(tenant)
+	}
+	b.groupSiblings(tenant)
+}
+
+// countTotals derives the totals of a tenant's pools from the entitlements that are valid now, and when
+// they next change. A pool may have more seats in use than its new total. Those stay in use until they
+// are returned, and none is granted meanwhile.
+func (b *Book) countTotals(tenant string) {
+	c, licences, now := b.catalogs[tenant], b.licencesOf(tenant), b.Header.Calendar
+	origins := make([]Origin, len(c.pools))
+	for n, i := range c.pools {
+		origins[n].Variant = b.pools.At(i).Variant
+		b.state[i] = poolState{seats: b.state[i].seats, origin: &origins[n]}
+	}
+	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, superseded(licences, now)
+	superseding := supersedingTerms(licences)
+	terms := termList{make(map[[2]string][]*termSeats, len(c.pools)), make(map[term]*termSeats, len(c.pools))}
+	for _, x := range licences {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
-			next(e.Start)
-			next(e.Expiry)
-			next(e.GraceEnd())
-			stands := standing(x, e, before, now) // a package's components stand and fall with it
-			end := endOfLine(x, e, superseding)
+			for _, date := range [...]Calendar{e.Start, e.Expiry, e.GraceEnd()} {
+				if date > now {
+					c.nextDate = earlierDate(c.nextDate, date)
+				}
+			}
+			if len(e.Package.Components) > 0 {
+				c.packages[e.Feature] = e
+			}
+			stands := standing(x, e, c.superseded, now) // a package's components have its standing
+			end, t := endOfLine(x, e, superseding), termOf(x, e, stands, superseding)
 			e.eachLine(func(line *Entitlement, pkg string) {
-				st := &b.state[b.findPool(x.poolKey(line))]
+				t.pool = b.findPool(x.poolKey(line))
+				terms.add(t, &b.pools.At(t.pool).PoolKey, line)
+				st := &b.state[t.pool]
+				st.licence = cmp.Or(st.licence, x.ID)
 				st.add(line, pkg, stands)
 				st.addSource(x, line, stands)
 				if stands == Valid || stands == InGrace {
@@ -43,19 +123,12 @@ func (b *Book) recount() {
 			})
 		}
 	}
-	for i := range b.state {
+	for _, i := range c.pools {
 		b.state[i].sortTerms()
+		b.boundByPayers(i)
 	}
-	b.recountDraws()
-	b.countEnds(before)
-	b.countPackages()
-	if b.rulesDependOnLines() {
-		b.compilePolicies()
-	} else {
-		b.compilePools()
-	}
-	b.groupSiblings()
-	b.rebuildWaitlists()
+	b.countEnds(&terms)
+	b.nextDate = earlierDate(b.nextDate, c.nextDate)
 }
 
 // add counts one line.
@@ -93,21 +166,18 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 	}
 }
 
-// recountDraws bounds the pools that draw on others by what these have.
-func (b *Book) recountDraws() {
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature == "" || p.Draw.Of == "" || !b.state[i].valid {
-			return true
-		}
-		st := &b.state[i]
-		sum, most := 0, 0
-		for _, t := range b.payers(p) {
-			seats := b.state[t].total * p.Draw.Per / p.Draw.Cost
-			sum, most = min(sum+seats, MaxSeats), max(most, seats)
-		}
-		st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
-		return true
-	})
+// boundByPayers limits the total of a pool with a draw to what its payers can pay for.
+func (b *Book) boundByPayers(pool uint32) {
+	p, st := b.pools.At(pool), &b.state[pool]
+	if p.Draw.Of == "" || !st.valid {
+		return
+	}
+	sum, most := 0, 0
+	for _, t := range b.payers(p) {
+		seats := b.state[t].total * p.Draw.Per / p.Draw.Cost
+		sum, most = min(sum+seats, MaxSeats), max(most, seats)
+	}
+	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
 // countPaidOverdraft derives how far the overdraft of its payers lets a pool with a draw exceed its total.
@@ -122,69 +192,65 @@ func (b *Book) countPaidOverdraft(pool uint32, p *PoolRecord) {
 	st.mostOverdrawn = min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
-// countPackages records what each package consists of.
-func (b *Book) countPackages() {
-	b.packages = map[featureKey]string{}
-	for _, x := range b.licences {
-		for i := range x.Entitlements {
-			e := &x.Entitlements[i]
-			var parts []string
-			for _, c := range e.Package.Components {
-				parts = append(parts, c.Feature)
-			}
-			if parts != nil {
-				b.packages[featureKey{x.Tenant, e.Feature}] = strings.Join(parts, ", ")
-			}
-		}
+// componentsOf lists the components of a package for a message. It returns "" for any other name.
+func (b *Book) componentsOf(tenant, name string) string {
+	c := b.catalogs[tenant]
+	if c == nil || c.packages[name] == nil {
+		return ""
 	}
+	var parts []string
+	for _, part := range c.packages[name].Package.Components {
+		parts = append(parts, part.Feature)
+	}
+	return strings.Join(parts, ", ")
 }
 
-// dropUnusedPools forgets pools without entitlement and without a charged seat that no booking
-// names. Their seats' tokens are covered by the floor from then on.
-func (b *Book) dropUnusedPools() {
-	used := map[uint32]bool{}
-	for _, x := range b.licences {
-		x.eachLine(func(e *Entitlement, _ string) { used[b.findPool(x.poolKey(e))] = true })
+// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking.
+// From then on, the floor covers the fencing tokens of their seats.
+func (b *Book) dropUnusedPools(tenant string) {
+	drop := map[uint32]bool{}
+	for _, i := range b.poolsOf(tenant) {
+		if b.state[i].licence == "" && b.pools.At(i).Charged == 0 {
+			drop[i] = true
+		}
 	}
-	b.bookings.All(func(_ uint32, r **BookingRecord) bool {
-		if *r != nil {
-			for _, l := range (*r).Lines {
-				used[l.Pool], used[l.Payer] = true, true
-			}
+	for slot := range b.booking.ofTenant[tenant] {
+		for _, l := range b.bookingAt(slot).Lines {
+			delete(drop, l.Pool)
+			delete(drop, l.Payer)
 		}
-		return true
-	})
-	var drop []uint32
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature != "" && p.Charged == 0 && !used[i] {
-			drop = append(drop, i)
-		}
-		return true
-	})
-	for _, i := range drop {
+	}
+	if len(drop) == 0 {
+		return
+	}
+	features, payers := map[featureKey]bool{}, map[featureKey]bool{}
+	for _, i := range slices.Sorted(maps.Keys(drop)) {
 		p := b.pools.Edit(b.gen, i)
-		k := p.feature()
-		b.poolsByFeature[k] = slices.DeleteFunc(b.poolsByFeature[k], func(x uint32) bool { return x == i })
-		if len(b.poolsByFeature[k]) == 0 {
-			delete(b.poolsByFeature, k)
+		features[p.feature()], payers[featureKey{tenant, p.Draw.Of}] = true, true
+		b.countPool(tenant, -1)
+		*p, b.state[i] = PoolRecord{}, poolState{}
+		if b.rulesOf(i) != nil {
+			b.compiled.pools[i] = nil
 		}
-		if p.Draw.Of != "" {
-			k := featureKey{p.Tenant, p.Draw.Of}
-			b.drawers[k] = slices.DeleteFunc(b.drawers[k], func(x uint32) bool { return x == i })
-			if len(b.drawers[k]) == 0 {
-				delete(b.drawers, k)
-			}
-		}
-		b.countPool(p.Tenant, -1)
-		*p = PoolRecord{}
-		b.state[i] = poolState{}
 		b.poolSlots.Put(i)
 	}
-	if len(drop) > 0 {
-		b.Floor = max(b.Floor, b.High)
-		b.compilePools()
-		b.groupSiblings()
+	dropped := func(i uint32) bool { return drop[i] }
+	prune := func(index map[featureKey][]uint32, keys map[featureKey]bool) {
+		for k := range keys {
+			if index[k] = slices.DeleteFunc(index[k], dropped); len(index[k]) == 0 {
+				delete(index, k)
+			}
+		}
 	}
+	prune(b.poolsByFeature, features)
+	prune(b.drawers, payers)
+	c := b.catalogs[tenant]
+	if c.pools = slices.DeleteFunc(c.pools, dropped); len(c.pools) == 0 {
+		delete(b.catalogs, tenant)
+	}
+	b.Floor = max(b.Floor, b.High)
+	b.compilePools(tenant)
+	b.groupSiblings(tenant)
 }
 
 // graceAlarm warns of seats that are there by grace alone.

@@ -86,8 +86,12 @@ func (b *Book) setNote(c SetNote) Reply {
 
 // Notes lists the notes of a tenant by key.
 func (b *Book) Notes(tenant string) (list []NoteRecord) {
-	for _, n := range b.notes {
-		if n.Tenant == tenant && n.Until > b.Now() {
+	from, _ := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant}, compareNotes)
+	for _, n := range b.notes[from:] {
+		if n.Tenant != tenant {
+			break
+		}
+		if n.Until > b.Now() {
 			list = append(list, *n)
 		}
 	}

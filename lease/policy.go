@@ -177,9 +177,12 @@ const (
 	// MaxPolicyPatterns bounds the members with wildcards and the networks: a request may have
 	// to be compared with each pattern.
 	MaxPolicyPatterns = 2048
-	// MaxReservations bounds the reservations of one feature that count: how far they are filled is
-	// found by going through them.
+	// MaxReservations bounds the reservations of one feature, including those of its packages, because a
+	// checkout may have to go through all of them.
 	MaxReservations = 256
+	// MaxMirrorReservations bounds those that mirrors have in addition. They are counted separately, so
+	// that a site's policy cannot keep a mirror from closing a pool.
+	MaxMirrorReservations = 64
 	// MaxLinger bounds linger and the least checkout time: a month, beyond which a seat is simply lost.
 	MaxLinger = 30 * 24 * time.Hour
 	// MinIdleTimeout is the floor of an idle timeout where the vendor sets none, as in FlexNet.
@@ -229,7 +232,7 @@ func (p *Policy) Faults() (list []PolicyFault) {
 		}
 	}
 	patterns := 0
-	seen := map[string]bool{}
+	seen, groups := map[string]bool{}, map[Subject]bool{}
 	for i, g := range p.Groups {
 		key := p.fold(g.Name)
 		switch r := cmp.Or(checkName("group name", g.Name, false), checkName("vendor", g.Vendor, true)); {
@@ -240,7 +243,7 @@ func (p *Policy) Faults() (list []PolicyFault) {
 		case g.Priority < -MaxPriority || g.Priority > MaxPriority:
 			add(-1, i, "group %s: priority %d is not between -%d and %d", g.Name, g.Priority, MaxPriority, MaxPriority)
 		}
-		seen[key] = true
+		seen[key], groups[Subject{g.subjectType(), key}] = true, true
 		if checkName("", g.Name, false) != nil {
 			continue
 		}
@@ -255,7 +258,7 @@ func (p *Policy) Faults() (list []PolicyFault) {
 	}
 	for i := range p.Rules {
 		r := &p.Rules[i]
-		if problem := p.checkRule(r); problem != "" {
+		if problem := p.checkRule(r, groups); problem != "" {
 			add(i, -1, "%s", problem)
 		}
 		if r.Who.Type < SubjectGroup && isPattern(r.Who.Name) {
@@ -292,18 +295,15 @@ func (p *Policy) fold(name string) string {
 	return name
 }
 
-// group finds a group of the kind by name.
-func (p *Policy) group(t SubjectType, name string) *PolicyGroup {
-	for i := range p.Groups {
-		if g := &p.Groups[i]; g.Hosts == (t == SubjectHostGroup) && p.fold(g.Name) == p.fold(name) {
-			return g
-		}
+func (g *PolicyGroup) subjectType() SubjectType {
+	if g.Hosts {
+		return SubjectHostGroup
 	}
-	return nil
+	return SubjectGroup
 }
 
 // checkRule says what is wrong with a rule; "" means nothing.
-func (p *Policy) checkRule(r *Rule) string {
+func (p *Policy) checkRule(r *Rule, groups map[Subject]bool) string {
 	if r.Kind < 1 || r.Kind > lastRuleKind {
 		return fmt.Sprintf("rule of unknown kind %d", r.Kind)
 	}
@@ -328,13 +328,13 @@ func (p *Policy) checkRule(r *Rule) string {
 	} else if form.feature {
 		return fmt.Sprintf("%s: the feature is missing", r.Kind)
 	}
-	if problem := p.checkWho(r, form); problem != "" {
+	if problem := p.checkWho(r, form, groups); problem != "" {
 		return problem
 	}
 	return checkAmounts(r, form)
 }
 
-func (p *Policy) checkWho(r *Rule, form *ruleForm) string {
+func (p *Policy) checkWho(r *Rule, form *ruleForm, groups map[Subject]bool) string {
 	switch {
 	case r.Who.Type > lastSubject:
 		return fmt.Sprintf("%s: unknown type of subject %d", r.Kind, r.Who.Type)
@@ -348,13 +348,13 @@ func (p *Policy) checkWho(r *Rule, form *ruleForm) string {
 	if refusal := checkName(r.Who.Type.String()+" name", r.Who.Name, false); refusal != nil {
 		return refusal.Message
 	}
-	if r.Who.Type >= SubjectGroup && p.group(r.Who.Type, r.Who.Name) == nil {
+	if r.Who.Type >= SubjectGroup && !groups[Subject{r.Who.Type, p.fold(r.Who.Name)}] {
 		what := strings.ReplaceAll(r.Who.Type.String(), "_", " ")
 		other := SubjectGroup
 		if r.Who.Type == SubjectGroup {
 			other = SubjectHostGroup
 		}
-		if p.group(other, r.Who.Name) != nil {
+		if groups[Subject{other, p.fold(r.Who.Name)}] {
 			return fmt.Sprintf("%s: %s is no %s but a %s", r.Kind, r.Who.Name, what, strings.ReplaceAll(other.String(), "_", " "))
 		}
 		return fmt.Sprintf("%s: unknown %s %q; define it under groups", r.Kind, what, r.Who.Name)

@@ -46,6 +46,12 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 	if !found && len(b.policies) >= MaxPolicies {
 		return Reply{Refusal: refuse(Overloaded, "the cluster holds %d policies already, the most it takes", MaxPolicies)}
 	}
+	if !b.legacy() {
+		if r := b.checkPolicySize(&p); r != nil {
+			r.Message += "; nothing changed"
+			return Reply{Refusal: r}
+		}
+	}
 	p.Version++
 	list := slices.Clone(b.policies)
 	if found {
@@ -54,16 +60,22 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 		list = slices.Insert(list, at, &p)
 	}
 	b.policies = list
-	b.compilePolicies()
-	b.rebuildWaitlists() // what it allows above the totals decides where one can wait
+	b.compilePolicy(&p)
+	b.groupSiblings(p.Tenant)
+	// The overdraft that the policy allows decides where a request can wait.
+	if b.legacy() {
+		b.rebuildWaitlists()
+	} else {
+		b.rebuildWaitlistsOf(p.Tenant)
+	}
 	return Reply{PolicyVersion: p.Version}
 }
 
 // MaxPolicies bounds the tenants with a policy, each of which is compiled in memory.
 const MaxPolicies = 1000
 
-func (b *Book) findPolicy(tenant string) (int, bool) {
-	return slices.BinarySearchFunc(b.policies, tenant, func(p *Policy, tenant string) int { return cmp.Compare(p.Tenant, tenant) })
+func (t *tables) findPolicy(tenant string) (int, bool) {
+	return slices.BinarySearchFunc(t.policies, tenant, func(p *Policy, tenant string) int { return cmp.Compare(p.Tenant, tenant) })
 }
 
 // Policy gives the policy in place for a tenant ("" = the default one). Without one,

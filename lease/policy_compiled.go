@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,8 +23,9 @@ type tenantRules struct {
 	match     *matcher
 	who       []uint16                    // by rule: the number of its subject
 	selectors []selector                  // by rule
-	features  [][]string                  // by rule: those that it may reach
-	named     map[string][]uint16         // rules by the features that they may reach
+	named     map[string][]uint16         // rules by the feature or package that they name
+	packages  map[string]*packageFeatures // those that rules name
+	reserves  map[string][]uint16         // RESERVE rules by the features that they may apply to
 	every     []uint16                    // rules about every feature
 	underCaps map[string]map[capShare]int // held seats, by feature
 	reserved  map[reservedName]*reservations
@@ -57,12 +57,12 @@ type groupPriority struct {
 
 // poolRules is what the tenant's policy says about one pool.
 type poolRules struct {
-	tenant                   *tenantRules
-	vendor, feature, version string
-	rules                    [lastRuleKind + 1][]uint16 // by kind, the more special first
-	overdraft                int                        // seats that may be used above the total
-	keeps                    class                      // the reservations that its seats can fill
-	underCaps                map[capShare]int           // shared by the pools of the feature
+	tenant    *tenantRules
+	feature   string
+	rules     *ruleLists       // shared by pools to which the same rules apply
+	overdraft int              // seats that may be used above the total
+	keeps     class            // the reservations that its seats can fill
+	underCaps map[capShare]int // shared by the pools of the feature
 	*reservations
 }
 
@@ -85,126 +85,72 @@ func (b *Book) compileTenant(p *Policy) *tenantRules {
 	return t
 }
 
-// compilePool gives the rules about a pool; nil if there are none.
-func (b *Book) compilePool(t *tenantRules, pool uint32) *poolRules {
-	p := b.pools.At(pool)
-	x := &poolRules{tenant: t, vendor: p.Vendor, feature: p.Feature, version: p.Version}
-	some := false
-	addRules := func(list []uint16) {
-		for _, i := range list {
-			r := &t.policy.Rules[i]
-			if reached, _ := b.reaches(t, i, pool); reached {
-				x.rules[r.Kind] = append(x.rules[r.Kind], i)
-				some = true
-			}
-		}
-	}
-	addRules(t.named[p.Feature])
-	addRules(t.every)
-	if !some {
-		return nil
-	}
-	// A setting for the feature comes before one for its package, its vendor or all features, one for
-	// somebody before one for everybody; else the first in the policy counts.
-	special := func(i uint16) int {
-		r, n := &t.policy.Rules[i], 0
-		switch {
-		case r.Feature == "" && r.Vendor == "":
-			n = 6
-		case r.Feature == "":
-			n = 4
-		case t.selectors[i].name != p.Feature:
-			n = 2
-		}
-		if r.Who.Type == Everybody {
-			n++
-		}
-		return n
-	}
-	if t.underCaps[p.Feature] == nil {
-		t.underCaps[p.Feature] = map[capShare]int{}
-	}
-	x.underCaps = t.underCaps[p.Feature]
-	x.reservations = t.reservationsOf(reservedName{p.Feature, b.corrects(suitesAreNoFeature) && p.Suite})
-	for n, i := range x.reserve {
-		if reached, _ := b.reaches(t, i, pool); reached {
-			x.keeps.add(n)
-		}
-	}
-	for k := range x.rules {
-		slices.SortStableFunc(x.rules[k], func(i, j uint16) int { return cmp.Compare(special(i), special(j)) })
-	}
-	return x
-}
-
-// compilePolicies compiles all policies anew and counts who holds what under them. It visits all
-// pools, and all charges of those that have caps or reservations.
+// compilePolicies compiles the policies of all tenants. Only loading and checking need it.
 func (b *Book) compilePolicies() {
 	b.compiled = compiledPolicies{}
 	b.reindexLingering()
-	if len(b.policies) == 0 {
-		return
-	}
-	b.compiled.tenants = map[string]*tenantRules{}
 	for _, p := range b.policies {
-		b.compiled.tenants[p.Tenant] = b.compileTenant(p)
+		b.compilePolicy(p)
+		b.groupSiblings(p.Tenant)
 	}
-	b.compilePools()
-	b.compiled.setRecounting(true)
-	b.eachGroup(func(slot uint32, g *groupRow) bool {
-		b.postCharge(slot, 1, matched{})
-		return true
-	})
-	b.eachDraw(func(slot uint32, _ *DrawRecord) bool {
-		b.postDraw(slot, 1, matched{})
-		return true
-	})
-	b.bookings.All(func(_ uint32, r **BookingRecord) bool {
-		for k := 0; *r != nil && k < len((*r).Lines); k++ {
-			b.postBooker(*r, &(*r).Lines[k], 1)
-		}
-		return true
-	})
-	b.compiled.setRecounting(false)
-	b.groupSiblings() // what is allowed above the totals may be another
 }
 
-// setRecounting begins or ends a recount of all charges. Unfilled reservations are derived once at
-// its end, and not after each charge.
-func (p *compiledPolicies) setRecounting(on bool) {
-	for _, t := range p.tenants {
-		for _, x := range t.reserved {
-			if x.counting = on; !on {
-				x.recountUnfilled()
+// compilePolicy compiles the policy of one tenant and counts who holds what under it. It visits the
+// tenant's pools and bookings, and the charges of pools that have caps or reservations. The caller must
+// call groupSiblings, because the overdraft may have changed.
+func (b *Book) compilePolicy(p *Policy) {
+	if b.compiled.tenants == nil {
+		b.compiled.tenants = map[string]*tenantRules{}
+	}
+	t := b.compileTenant(p)
+	b.compiled.tenants[p.Tenant] = t
+	b.compilePools(p.Tenant)
+	t.setRecounting(true)
+	counted := false
+	for _, pool := range b.poolsOf(p.Tenant) {
+		if b.rulesOf(pool).countsHolders() {
+			counted = true
+			b.eachChargeIn(pool, func(charge uint32) { b.postCharge(charge, 1, matched{}) })
+		}
+	}
+	if counted {
+		b.eachDrawOf(p.Tenant, func(draw uint32) { b.postDraw(draw, 1, matched{}) })
+		for slot := range b.booking.ofTenant[p.Tenant] { // sums do not depend on the order
+			r := b.bookingAt(slot)
+			for k := range r.Lines {
+				b.postBooker(r, &r.Lines[k], 1)
 			}
 		}
 	}
+	t.setRecounting(false)
 }
 
-// compilePools updates the rules of all pools after pools or totals have changed.
-func (b *Book) compilePools() {
-	if len(b.compiled.tenants) == 0 {
+// setRecounting begins or ends a recount of the tenant's charges. Unfilled reservations are derived once
+// at its end, and not after each charge.
+func (t *tenantRules) setRecounting(on bool) {
+	for _, x := range t.reserved {
+		if x.counting = on; !on && len(x.held) > 0 {
+			x.recountUnfilled()
+		}
+	}
+}
+
+// compilePools updates the rules of a tenant's pools after its pools, totals or policy have changed.
+func (b *Book) compilePools(tenant string) {
+	t := b.compiled.tenants[tenant]
+	if t == nil {
 		return
 	}
-	old := b.compiled.pools
-	b.compiled.pools = make([]*poolRules, len(b.state))
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		t := b.compiled.tenants[p.Tenant]
-		if p.Feature == "" || t == nil {
-			return true
+	if missing := len(b.state) - len(b.compiled.pools); missing > 0 {
+		b.compiled.pools = append(b.compiled.pools, make([]*poolRules, missing)...)
+	}
+	c := b.newPoolCompiler(t)
+	for _, i := range b.poolsOf(tenant) {
+		if x := b.compiled.pools[i]; x == nil || x.tenant != t {
+			b.compiled.pools[i] = c.compile(i)
 		}
-		if int(i) < len(old) && old[i] != nil {
-			if x := old[i]; x.tenant == t && x.vendor == p.Vendor && x.feature == p.Feature && x.version == p.Version {
-				b.compiled.pools[i] = x
-				return true
-			}
-		}
-		if x := b.compilePool(t, i); x != nil {
-			b.compiled.pools[i] = x
-		}
-		return true
-	})
-	b.shareOut()
+	}
+	b.shareOut(t)
 }
 
 // rulesOf gives what a policy says about a pool; nil: nothing.
@@ -365,7 +311,7 @@ func comparePoolRules(have, want *poolRules) error {
 	case have == nil || want == nil:
 		return fmt.Errorf("rules are compiled: %t, there are some: %t", have != nil, want != nil)
 	case !slices.EqualFunc(have.rules[:], want.rules[:], slices.Equal):
-		return fmt.Errorf("feature %s: reached by the rules %v, compiled are %v", want.feature, want.rules, have.rules)
+		return fmt.Errorf("feature %s: reached by the rules %v, compiled are %v", want.feature, *want.rules, *have.rules)
 	case !maps.Equal(have.underCaps, want.underCaps):
 		return fmt.Errorf("feature %s: seats held under caps %v, counted %v", want.feature, want.underCaps, have.underCaps)
 	case !slices.Equal(have.want, want.want):

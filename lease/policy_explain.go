@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -105,7 +106,7 @@ type Finding struct {
 
 // ExplainPolicy says what each group and rule of a policy means, and what it would come to
 // now, with the licences installed and the leases held. Errors are what ApplyPolicy
-// refuses. It looks at every lease once if there are caps or reservations.
+// refuses. It looks at every lease once, so a server calls Frozen.ExplainPolicy instead.
 func (b *Book) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
@@ -117,6 +118,9 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 	wrong := slices.ContainsFunc(list, func(f Finding) bool { return f.Severity == FindingError })
 	e := explainer{b: b, p: &p, used: map[string]bool{}}
 	if !wrong {
+		if r := b.checkPolicySize(&p); r != nil {
+			return []Finding{{Rule: -1, Group: -1, Severity: FindingError, Means: "the whole policy", Now: r.Message}}
+		}
 		e.count()
 	}
 	for i := range p.Rules {
@@ -138,13 +142,14 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 
 // explainer compares a policy with the ledger.
 type explainer struct {
-	b      *Book
-	p      *Policy
-	t      *tenantRules
-	used   map[string]bool     // groups that a rule names
-	wanted map[string]int      // seats reserved so far, by feature as the rule names it
-	above  map[string]int      // reservations so far, by feature
-	held   map[ruleFeature]int // by those that a rule names; with Rule.Per by the one with most
+	b       *Book
+	p       *Policy
+	t       *tenantRules
+	used    map[string]bool             // groups that a rule names
+	wanted  map[[3]string]int           // seats reserved so far, by feature as the rule names it
+	above   map[string]reservationCount // reservations so far, by feature
+	reached map[reachKey]reachList
+	held    map[ruleFeature]int // by those that a rule names; with Rule.Per by the one with most
 }
 
 // ruleFeature is a rule and one feature that it reaches; "" for a rule about every feature.
@@ -170,8 +175,8 @@ func (e *explainer) judgeGroup(g *PolicyGroup) (Severity, string) {
 // count finds out what those that the rules are about hold now.
 func (e *explainer) count() {
 	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
-	e.wanted, e.above = map[string]int{}, map[string]int{}
-	pools := map[uint32]*poolRules{}
+	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]reservationCount{}, map[reachKey]reachList{}
+	pools, compiler := map[uint32]*poolRules{}, e.b.newPoolCompiler(e.t)
 	e.b.eachGroup(func(slot uint32, g *groupRow) bool {
 		p := e.b.pools.At(g.Pool)
 		if p.Tenant != e.p.Tenant {
@@ -179,15 +184,15 @@ func (e *explainer) count() {
 		}
 		x, known := pools[g.Pool]
 		if !known {
-			x = e.b.compilePool(e.t, g.Pool)
+			x = compiler.compile(g.Pool)
 			pools[g.Pool] = x
 		}
 		if x == nil || len(e.b.members(slot)) == 0 {
 			return true
 		}
 		who, seats := e.b.holderOfCharge(x, slot, matched{}), len(e.b.seats(slot))
-		for _, list := range x.rules {
-			for _, i := range list {
+		for _, kind := range [...]RuleKind{RuleReserve, RuleMax, RuleExclude, RuleExcludeBorrow} {
+			for _, i := range x.rules[kind] {
 				switch {
 				case !who.is.has(e.t.who[i]):
 				case e.p.Rules[i].Feature == "":
@@ -209,11 +214,28 @@ type reach struct {
 	pools, total, overdraft, charged int
 	otherLines                       int           // in these pools, which the rule does not name
 	idleFloor                        time.Duration // the highest
+	draw                             Draw          // of one of these pools that another pool pays for
+}
+
+// reachKey is the part of a rule that decides to which pools it applies.
+type reachKey struct {
+	feature, vendor string
+	judgedOnSuite   bool
+}
+
+type reachList struct {
+	features []reach
+	licensed bool
 }
 
 // reachOf lists what a rule reaches, by feature; licensed says that a licence has the name at all.
 func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
-	for _, name := range e.t.features[rule] {
+	r := &e.p.Rules[rule]
+	key := reachKey{r.Feature, r.Vendor, r.Kind.judgedOnSuite()}
+	if known, found := e.reached[key]; found {
+		return known.features, known.licensed
+	}
+	for _, name := range e.t.featuresOf(rule) {
 		x := reach{feature: name}
 		for _, i := range e.b.poolsByFeature[featureKey{e.p.Tenant, name}] {
 			p, st := e.b.pools.At(i), &e.b.state[i]
@@ -221,21 +243,15 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 			if reached, others := e.b.reaches(e.t, uint16(rule), i); reached && st.licensed() {
 				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
 				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
+				x.draw = cmp.Or(x.draw, p.Draw)
 			}
 		}
 		if x.pools > 0 {
 			list = append(list, x)
 		}
 	}
+	e.reached[key] = reachList{list, licensed}
 	return list, licensed
-}
-
-// reserves says whether the policy reserves seats of a feature.
-func (e *explainer) reserves(feature string) bool {
-	return slices.ContainsFunc(e.p.Rules, func(r Rule) bool {
-		name, _, _, _ := SplitSelector(r.Feature)
-		return r.Kind == RuleReserve && name == feature
-	})
 }
 
 func (e *explainer) judgeRule(i int) (Severity, string) {
@@ -271,6 +287,9 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 		if n == 0 || worst == FindingOK && severity != FindingOK {
 			worst, text = severity, now
 		}
+		if worst != FindingOK && r.Kind != RuleReserve { // a reservation must be counted for every feature
+			break
+		}
 	}
 	return worst, text
 }
@@ -280,10 +299,12 @@ func (e *explainer) judgeFeature(i int, x reach) (Severity, string) {
 	total, overdraft, charged := x.total, x.overdraft, x.charged
 	switch r.Kind {
 	case RuleReserve:
-		if e.above[name]++; e.above[name] > MaxReservations {
+		above := e.above[name]
+		counts := above.add(r, e.b.legacy())
+		if e.above[name] = above; !counts {
 			return FindingWarning, fmt.Sprintf("%s has %d reservations above, and no more of them count: reserve for groups", name, MaxReservations)
 		}
-		seatsOf := name + " " + r.Feature + r.ofVendor()
+		seatsOf := [3]string{name, r.Feature, r.Vendor}
 		before := e.wanted[seatsOf]
 		e.wanted[seatsOf] += r.Seats
 		switch {
@@ -293,6 +314,10 @@ func (e *explainer) judgeFeature(i int, x reach) (Severity, string) {
 			return FindingWarning, fmt.Sprintf("with the reservations above %d are reserved, the licence counts %d: the later get what is left", before+r.Seats, total)
 		case charged-min(held, r.Seats) > total-r.Seats:
 			return FindingWarning, fmt.Sprintf("others hold %s now: %d of %d can be kept until some come back", seatsText(charged-held), max(0, total-charged), r.Seats)
+		case x.draw.Suite:
+			return FindingWarning, fmt.Sprintf("this does not keep seats of the suite %s, which others can use up with any component; reserve %s instead", x.draw.Of, x.draw.Of)
+		case x.draw.Of != "":
+			return FindingWarning, fmt.Sprintf("this does not keep the license tokens that %s costs, which others can spend on any feature; also reserve %d of %s", name, x.draw.cost(r.Seats), x.draw.Of)
 		}
 		return FindingOK, fmt.Sprintf("they hold %d now: %d would be kept free for them", held, max(0, r.Seats-held))
 	case RuleMax:
@@ -303,7 +328,7 @@ func (e *explainer) judgeFeature(i int, x reach) (Severity, string) {
 			return FindingWarning, fmt.Sprintf("the licence counts %d: this limits nobody", total)
 		}
 		now := fmt.Sprintf("they hold %d now: %d more are possible", held, r.Seats-held)
-		if e.reserves(name) {
+		if len(e.t.reserves[name]) > 0 {
 			now += "; the cap does not stop them from filling seats that are reserved for them"
 		}
 		return FindingOK, now

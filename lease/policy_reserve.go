@@ -15,7 +15,7 @@ import (
 // restored ledger gives the same. What is not filled is kept for those it is for.
 
 // class is a set of reservations of one feature.
-type class [MaxReservations / 64]uint64
+type class [(MaxReservations + MaxMirrorReservations) / 64]uint64
 
 func (c *class) add(n int)      { c[n/64] |= 1 << (n % 64) }
 func (c *class) has(n int) bool { return c[n/64]>>(n%64)&1 != 0 }
@@ -70,12 +70,7 @@ type reservations struct {
 func (t *tenantRules) reservationsOf(of reservedName) *reservations {
 	x := t.reserved[of]
 	if x == nil {
-		x = &reservations{held: map[class]int{}}
-		for _, i := range t.named[of.name] {
-			if t.policy.Rules[i].Kind == RuleReserve && len(x.reserve) < MaxReservations {
-				x.reserve = append(x.reserve, i)
-			}
-		}
+		x = &reservations{held: map[class]int{}, reserve: t.reserves[of.name]}
 		x.want, x.unfilled = make([]int, len(x.reserve)), make([]int, len(x.reserve))
 		t.reserved[of] = x
 	}
@@ -231,26 +226,28 @@ func (f *filling) place(s, n int, seen *class) int {
 	return 0
 }
 
-// shareOut decides how many seats each reservation gets, and each pool above its total.
-func (b *Book) shareOut() {
-	done, used := map[featureKey]bool{}, map[*reservations]bool{}
-	for i, x := range b.compiled.pools {
+// shareOut decides how many seats each reservation of a tenant gets, and each pool above its total.
+func (b *Book) shareOut(t *tenantRules) {
+	all := b.poolsOf(t.policy.Tenant)
+	done, used := make(map[string]bool, len(t.reserved)), make(map[*reservations]bool, len(t.reserved))
+	for _, i := range all {
+		x := b.rulesOf(i)
 		if x == nil {
 			continue
 		}
-		used[x.reservations] = true
-		if k := b.pools.At(uint32(i)).feature(); !done[k] {
-			done[k] = true
-			pools := b.mostUseful(k)
-			features, suites := pools, pools[len(pools):]
-			if at := slices.IndexFunc(pools, func(i uint32) bool { return b.pools.At(i).Suite }); at >= 0 && b.corrects(suitesAreNoFeature) {
-				features, suites = pools[:at], pools[at:]
-			}
-			b.shareOutSeats(suites, b.shareOutSeats(features, class{}))
-			b.dealOverdraft(pools)
+		if used[x.reservations] = true; done[x.feature] {
+			continue
 		}
+		done[x.feature] = true
+		pools := b.mostUseful(b.pools.At(i).feature())
+		features, suites := pools, pools[len(pools):]
+		if at := slices.IndexFunc(pools, func(i uint32) bool { return b.pools.At(i).Suite }); at >= 0 && b.corrects(suitesAreNoFeature) {
+			features, suites = pools[:at], pools[at:]
+		}
+		b.shareOutSeats(suites, b.shareOutSeats(features, class{}))
+		b.dealOverdraft(pools)
 	}
-	for _, t := range b.compiled.tenants { // what has lost its last pool
+	if len(used) < len(t.reserved) { // a feature has lost its last pool
 		maps.DeleteFunc(t.reserved, func(_ reservedName, x *reservations) bool { return !used[x] })
 	}
 }
@@ -278,7 +275,10 @@ func (b *Book) shareOutSeats(pools []uint32, met class) class {
 		return met
 	}
 	x := b.rulesOf(pools[0]).reservations
-	x.pools = pools
+	if x.pools = pools; len(x.reserve) == 0 {
+		x.alike = true
+		return met
+	}
 	seats, meets := map[class]int{}, met
 	for _, i := range x.pools {
 		keeps := b.rulesOf(i).keeps
@@ -289,8 +289,9 @@ func (b *Book) shareOutSeats(pools []uint32, met class) class {
 		}
 	}
 	x.alike = len(seats) == 1
+	rules := b.rulesOf(pools[0]).tenant.policy.Rules
 	for n, i := range x.reserve {
-		if x.want[n] = b.rulesOf(pools[0]).tenant.policy.Rules[i].Seats; met.has(n) {
+		if x.want[n] = rules[i].Seats; met.has(n) {
 			x.want[n] = 0
 		}
 	}

@@ -108,71 +108,117 @@ func (k RuleKind) judgedOnSuite() bool {
 	return k == RuleInclude || k == RuleMax || k == RuleReserve || k == RuleMaxOverdraft || k == RuleSoftLimit
 }
 
-// indexRules finds the features that each rule may reach: the one it names, and the components of
-// packages of that name.
+// packageFeatures lists the features to which a rule for a package may apply, sorted and including the
+// package's own name. All rules for the package share these lists.
+type packageFeatures struct {
+	all           []string
+	outsideSuites []string // for the kinds of rules that are judged on a suite's own seats
+}
+
+// featuresOf returns the features to which a rule may apply. The caller must not change the slice.
+func (t *tenantRules) featuresOf(rule int) []string {
+	name := t.selectors[rule].name
+	switch pkg := t.packages[name]; {
+	case pkg == nil:
+		return []string{name}
+	case t.policy.Rules[rule].Kind.judgedOnSuite():
+		return pkg.outsideSuites
+	default:
+		return pkg.all
+	}
+}
+
+// indexRules indexes the rules by the name that they select. Its cost is the sum of the rules and the
+// components of packages, not their product.
 func (b *Book) indexRules(t *tenantRules) {
 	split := selectorOf
 	if !b.corrects(rulesSelectLines) {
 		split = splitAtFirstColon
 	}
-	packages := b.packagesOf(t.policy.Tenant)
+	t.selectors = make([]selector, len(t.policy.Rules))
 	for i := range t.policy.Rules {
-		r := &t.policy.Rules[i]
-		s := split(r.Feature)
-		features := []string{s.name}
-		for _, line := range packages[s.name] {
-			for _, c := range line.Package.Components {
-				if !line.Package.Suite || !r.Kind.judgedOnSuite() {
-					features = append(features, c.Feature)
+		feature := t.policy.Rules[i].Feature
+		s := split(feature)
+		if t.selectors[i] = s; feature == "" {
+			t.every = append(t.every, uint16(i))
+		} else {
+			t.named[s.name] = append(t.named[s.name], uint16(i))
+		}
+	}
+	if b.corrects(rulesSelectLines) {
+		t.packages = packagesIn(b.licencesOf(t.policy.Tenant), func(name string) bool { return t.named[name] != nil })
+	}
+	b.indexReservations(t)
+}
+
+// packagesIn returns the features of the wanted packages by the package's name.
+func packagesIn(licences []*Licence, wanted func(name string) bool) map[string]*packageFeatures {
+	packages := map[string]*packageFeatures{}
+	for _, x := range licences {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			if len(e.Package.Components) == 0 || !wanted(e.Feature) {
+				continue
+			}
+			pkg := packages[e.Feature]
+			if pkg == nil {
+				pkg = &packageFeatures{[]string{e.Feature}, []string{e.Feature}}
+				packages[e.Feature] = pkg
+			}
+			for _, c := range e.Package.Components {
+				if pkg.all = append(pkg.all, c.Feature); !e.Package.Suite {
+					pkg.outsideSuites = append(pkg.outsideSuites, c.Feature)
 				}
 			}
 		}
-		slices.Sort(features)
-		features = slices.Compact(features)
-		t.selectors, t.features = append(t.selectors, s), append(t.features, features)
-		if r.Feature == "" {
-			t.every = append(t.every, uint16(i))
-			continue
-		}
-		for _, name := range features {
-			t.named[name] = append(t.named[name], uint16(i))
-		}
 	}
-}
-
-// packagesOf returns a tenant's package lines by name.
-func (b *Book) packagesOf(tenant string) map[string][]*Entitlement {
-	if !b.corrects(rulesSelectLines) {
-		return nil
-	}
-	packages := map[string][]*Entitlement{}
-	from, _ := b.findLicence(&Licence{Tenant: tenant})
-	for _, x := range b.licences[from:] {
-		if x.Tenant != tenant {
-			break
-		}
-		for i := range x.Entitlements {
-			if e := &x.Entitlements[i]; len(e.Package.Components) > 0 {
-				packages[e.Feature] = append(packages[e.Feature], e)
-			}
-		}
+	for _, pkg := range packages {
+		slices.Sort(pkg.all)
+		slices.Sort(pkg.outsideSuites)
+		pkg.all, pkg.outsideSuites = slices.Compact(pkg.all), slices.Compact(pkg.outsideSuites)
 	}
 	return packages
 }
 
-// rulesDependOnLines reports whether a change of licences or dates can change which pools a rule reaches.
-func (b *Book) rulesDependOnLines() bool {
-	if !b.corrects(rulesSelectLines) {
-		return false
-	}
-	for tenant, t := range b.compiled.tenants {
-		for i, s := range t.selectors {
-			if s.needsLines() || len(t.features[i]) > 1 || b.packages[featureKey{tenant, s.name}] != "" {
-				return true
+// indexReservations finds the reservations that count for each feature. The components of a package
+// share its list unless they have other reservations too.
+func (b *Book) indexReservations(t *tenantRules) {
+	t.reserves = map[string][]uint16{}
+	for _, rules := range t.named { // each list ends up sorted, so the order does not matter
+		var own []uint16
+		for _, i := range rules {
+			if t.policy.Rules[i].Kind == RuleReserve {
+				own = append(own, i)
 			}
 		}
+		if own = b.countedReservations(t, own); len(own) == 0 {
+			continue
+		}
+		for _, feature := range t.featuresOf(int(own[0])) {
+			list := own
+			if others := t.reserves[feature]; others != nil {
+				list = slices.Concat(others, own)
+				slices.Sort(list)
+				list = b.countedReservations(t, list)
+			}
+			t.reserves[feature] = list
+		}
 	}
-	return false
+}
+
+// countedReservations cuts a feature's sorted reservations to those that count. Only a policy that was
+// applied before log version 5 can have more.
+func (b *Book) countedReservations(t *tenantRules, rules []uint16) []uint16 {
+	var n reservationCount
+	return slices.DeleteFunc(rules, func(i uint16) bool { return !n.add(&t.policy.Rules[i], b.legacy()) })
+}
+
+// rulesDependOnLines reports whether a change of licenses or dates can change the pools to which a
+// tenant's rules apply.
+func (b *Book) rulesDependOnLines(t *tenantRules) bool {
+	packages := b.catalogs[t.policy.Tenant].packages
+	return b.corrects(rulesSelectLines) && (len(t.packages) > 0 ||
+		slices.ContainsFunc(t.selectors, func(s selector) bool { return s.needsLines() || packages[s.name] != nil }))
 }
 
 // reaches reports whether a rule applies to a pool, and to how many lines of it that it does not name.

@@ -12,7 +12,23 @@ import (
 func (b *Book) setProfile(slot, pool uint32, who matched) {
 	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
 		*b.profiles.Edit(b.gen, slot) = b.pools.At(pool).boundProfile(r)
+		b.noteGrace(pool, r.Grace)
 	}
+}
+
+// noteGrace records that a lease of a pool has a grace period from a policy.
+func (b *Book) noteGrace(pool uint32, grace time.Duration) {
+	c := b.catalogs[b.pools.At(pool).Tenant]
+	c.policyGrace = max(c.policyGrace, grace)
+}
+
+func (b *Book) indexProfiles() {
+	b.profiles.All(func(slot uint32, p *Profile) bool {
+		if p.Lifespan > 0 {
+			b.noteGrace(b.poolAt(slot), p.Grace)
+		}
+		return true
+	})
 }
 
 // boundProfile returns the profile of a rule, shortened to the license's bound. The grace period is
@@ -121,33 +137,53 @@ func (b *Book) dealOverdraft(pools []uint32) {
 	}
 }
 
-// softAlarms lists the soft limits that are passed.
+// softAlarms lists the soft limits that are exceeded.
 func (b *Book) softAlarms(tenant string) (list []Alarm) {
-	for _, p := range b.policies {
-		if tenant != "" && p.Tenant != tenant {
+	for _, name := range b.tenantsMatching(tenant) {
+		t := b.compiled.tenants[name]
+		if t == nil {
 			continue
 		}
-		for i := range p.Rules {
-			r := &p.Rules[i]
+		inUse := map[[2]string][]featureUse{} // by the feature and vendor of a rule
+		for i := range t.policy.Rules {
+			r := &t.policy.Rules[i]
 			if r.Kind != RuleSoftLimit {
 				continue
 			}
-			t := b.compiled.tenants[p.Tenant]
-			for _, name := range t.features[i] {
-				used := 0
-				for _, at := range b.poolsByFeature[featureKey{p.Tenant, name}] {
-					if reached, _ := b.reaches(t, uint16(i), at); reached {
-						used += int(b.pools.At(at).Charged)
-					}
-				}
-				if name == t.selectors[i].name {
-					name = r.Feature
-				}
-				if used > r.Seats {
-					list = append(list, Alarm{AlarmSoftLimit, p.Tenant + "/" + name,
-						fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", name, p.Tenant, seatsText(used), r.Seats)})
+			k := [2]string{r.Feature, r.Vendor}
+			if _, known := inUse[k]; !known {
+				inUse[k] = b.usedUnder(t, i)
+			}
+			for _, x := range inUse[k] {
+				if x.seats > r.Seats {
+					list = append(list, Alarm{AlarmSoftLimit, name + "/" + x.feature,
+						fmt.Sprintf("feature %s of tenant %s: %s in use, above the soft limit of %d", x.feature, name, seatsText(x.seats), r.Seats)})
 				}
 			}
+		}
+	}
+	return list
+}
+
+type featureUse struct {
+	feature string
+	seats   int
+}
+
+// usedUnder lists the features that have seats in use in the pools to which a rule applies.
+func (b *Book) usedUnder(t *tenantRules, rule int) (list []featureUse) {
+	for _, name := range t.featuresOf(rule) {
+		used := 0
+		for _, at := range b.poolsByFeature[featureKey{t.policy.Tenant, name}] {
+			if reached, _ := b.reaches(t, uint16(rule), at); reached {
+				used += int(b.pools.At(at).Charged)
+			}
+		}
+		if name == t.selectors[rule].name {
+			name = t.policy.Rules[rule].Feature
+		}
+		if used > 0 {
+			list = append(list, featureUse{name, used})
 		}
 	}
 	return list

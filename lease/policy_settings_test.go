@@ -200,8 +200,10 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 	for i := range lease.MaxReservations + 1 {
 		many = append(many, rule(lease.RuleReserve, "cad", user(fmt.Sprint("u", i)), 1))
 	}
+	w.equal("one reservation too many", w.ExplainPolicy(lease.Policy{Rules: many})[0].Severity, lease.FindingError)
+	w.equal("older rules", w.SetLogVersion(4), error(nil))
 	list = w.ExplainPolicy(lease.Policy{Rules: many})
-	w.equal("one reservation too many", list[len(list)-1].Now, "cad has 256 reservations above, and no more of them count: reserve for groups")
+	w.equal("one too many at log version 4", list[len(list)-1].Now, "cad has 256 reservations above, and no more of them count: reserve for groups")
 	w.equal("the last that counts", strings.Contains(list[len(list)-2].Now, "no more"), false)
 	list = w.ExplainPolicy(lease.Policy{Groups: groups})
 	w.equal("idle group", list[1].Now, "no rule names it")

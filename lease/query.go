@@ -72,24 +72,55 @@ type PreviewItem struct {
 
 // Pools lists the pools of a tenant ("" = all), by tenant, feature, version.
 func (b *Book) Pools(tenant string) []PoolStatus {
-	expiring, drawn := b.expiringByPool(), b.drawnByPool()
 	var out []PoolStatus
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
-		if p.Feature != "" && (tenant == "" || tenant == p.Tenant) && !b.obsolete(i) {
-			st := &b.state[i]
+	tenants, n := b.tenantsMatching(tenant), 0
+	for _, name := range tenants {
+		n += len(b.poolsOf(name))
+	}
+	out = slices.Grow(out, n)
+	for _, name := range tenants {
+		drawn := map[uint32]int{}
+		b.eachDrawOf(name, func(draw uint32) {
+			d := b.draws.At(draw)
+			drawn[d.Pool] += len(d.Seats)
+		})
+		for _, i := range b.listedPools(name) {
+			p, st := b.pools.At(i), &b.state[i]
 			out = append(out, PoolStatus{
 				Terms: p.Terms, Share: p.Share, Uncounted: b.uncounted(p), OverUse: b.overUse(i), HeldBack: st.heldBack, Drawn: drawn[i],
 				InGrace: st.inGrace, GraceEnd: st.graceEnd, LicensedOverdraft: st.overdraft, Packages: st.packages, Ends: st.ends,
 				Tenant: p.Tenant, Vendor: p.Vendor, Feature: p.Feature, Version: p.Version,
-				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i), ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: expiring[i], Expiry: st.expiry, Zone: st.zone,
+				Total: st.total, Free: b.freeForAnybody(i), InUse: int(p.Charged), Reserved: b.keptByReservations(i) + b.booked(i), Queued: b.waiting(i),
+				ReservedFor: b.reserved(i), OverdraftAllowed: b.overdraft(i), Expiring: b.expiringIn(i), Expiry: st.expiry, Zone: st.zone,
 			})
 		}
-		return true
-	})
-	slices.SortStableFunc(out, func(x, y PoolStatus) int {
-		return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Feature, y.Feature), CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor))
-	})
+	}
+	if len(out) == 0 {
+		return nil
+	}
 	return out
+}
+
+// listedPools returns the pools of a tenant that a listing shows, in its order.
+func (b *Book) listedPools(tenant string) []uint32 {
+	list := slices.DeleteFunc(slices.Clone(b.poolsOf(tenant)), b.obsolete)
+	slices.SortFunc(list, func(i, j uint32) int {
+		x, y := b.pools.At(i), b.pools.At(j)
+		if x.Feature != y.Feature {
+			return strings.Compare(x.Feature, y.Feature)
+		}
+		return cmp.Or(CompareVersions(x.Version, y.Version), cmp.Compare(x.Vendor, y.Vendor), cmp.Compare(i, j))
+	})
+	return list
+}
+
+// slotsOfPools returns the pools of a tenant ("" = all) in slot order.
+func (b *Book) slotsOfPools(tenant string) (slots []uint32) {
+	for _, name := range b.tenantsMatching(tenant) {
+		slots = append(slots, b.poolsOf(name)...)
+	}
+	slices.Sort(slots)
+	return slots
 }
 
 // obsolete reports whether a pool has no licence line left and no seat that is charged or booked.
@@ -97,28 +128,20 @@ func (b *Book) obsolete(i uint32) bool {
 	return !b.state[i].licensed() && b.pools.At(i).Charged == 0 && b.booking.kept[i] == 0
 }
 
-// expiringByPool counts the leases past their deadline. It looks at those that the due
-// index cannot rule out, not at all.
-func (b *Book) expiringByPool() map[uint32]int {
-	var longest Time
-	b.pools.All(func(_ uint32, p *PoolRecord) bool {
-		longest = max(longest, Time(p.Profile.Grace))
-		return true
-	})
-	count := map[uint32]int{}
-	b.spans.All(func(_ uint32, span *Profile) bool { // what a policy set is in its session's
-		longest = max(longest, Time(span.Grace))
-		return true
-	})
-	b.dueLeases.Walk(b.Now()+longest, func(slot uint32) bool {
-		l := b.leases.At(slot)
-		pool := b.groups.At(l.Group).Pool
+// expiringIn counts the leases of a pool that are past their deadline. It visits only those that the due
+// index cannot rule out.
+func (b *Book) expiringIn(pool uint32) (n int) {
+	p := b.pools.At(pool)
+	if p.Charged == 0 {
+		return 0
+	}
+	b.dueLeases.WalkPool(pool, b.Now().Add(max(p.Profile.Grace, b.catalogs[p.Tenant].policyGrace)), func(slot uint32) bool {
 		if b.stateOf(slot) == Expiring {
-			count[pool]++
+			n++
 		}
 		return true
 	})
-	return count
+	return n
 }
 
 // Leases lists live leases that match f in slot order, starting after the slot named by
@@ -245,10 +268,12 @@ func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 // Licences lists the installed licences of a tenant ("" = all), by tenant and id.
 func (b *Book) Licences(tenant string) []Licence {
 	var out []Licence
-	for _, x := range b.licences {
-		if tenant == "" || tenant == x.Tenant {
-			out = append(out, *x)
-		}
+	list := b.licences
+	if tenant != "" {
+		list = b.licencesOf(tenant)
+	}
+	for _, x := range list {
+		out = append(out, *x)
 	}
 	return out
 }

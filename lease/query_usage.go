@@ -38,8 +38,8 @@ func (e Event) Usage() UsageRecord {
 func (b *Book) LiveUsage(tenant string) []UsageRecord {
 	var out []UsageRecord
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
-		if e := b.leaseEvent(Ended, slot); tenant == "" || tenant == e.Tenant {
-			out = append(out, e.Usage())
+		if tenant == "" || tenant == b.pools.At(b.poolAt(slot)).Tenant {
+			out = append(out, b.leaseEvent(Ended, slot).Usage())
 		}
 		return true
 	})

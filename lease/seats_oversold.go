@@ -16,20 +16,21 @@ type siblings struct {
 	over  int // seats in use beyond what their own pools have
 }
 
-// groupSiblings groups the pools of each feature and derives what they hold back for each other. It
-// is called when pools, totals or overdrafts have changed.
-func (b *Book) groupSiblings() {
-	for i := range b.state {
+// groupSiblings groups the pools of each feature of a tenant and derives what they hold back for each
+// other. It is called when pools, totals or overdrafts have changed.
+func (b *Book) groupSiblings(tenant string) {
+	for _, i := range b.poolsOf(tenant) {
 		st := &b.state[i]
 		st.siblings, st.over, st.heldBack = nil, 0, 0
-		if p := b.pools.At(uint32(i)); st.valid && p.Draw.Of != "" {
-			b.countPaidOverdraft(uint32(i), p)
+		if p := b.pools.At(i); st.valid && p.Draw.Of != "" {
+			b.countPaidOverdraft(i, p)
 		}
 	}
-	b.pools.All(func(i uint32, p *PoolRecord) bool {
+	for _, i := range b.poolsOf(tenant) {
+		p := b.pools.At(i)
 		list := b.poolsByFeature[p.feature()]
-		if p.Feature == "" || b.state[i].siblings != nil || len(list) < 2 {
-			return true
+		if b.state[i].siblings != nil || len(list) < 2 {
+			continue
 		}
 		k := &siblings{}
 		for _, other := range list {
@@ -38,7 +39,7 @@ func (b *Book) groupSiblings() {
 			}
 		}
 		if len(k.pools) < 2 {
-			return true
+			continue
 		}
 		for _, other := range k.pools {
 			st := &b.state[other]
@@ -46,8 +47,7 @@ func (b *Book) groupSiblings() {
 			k.over += st.over
 		}
 		b.holdBack(k)
-		return true
-	})
+	}
 }
 
 // overUse is how many seats of a pool are in use beyond seatsOf.

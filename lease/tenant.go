@@ -3,7 +3,9 @@ package lease
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 )
@@ -79,12 +81,10 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	if u := b.tenants[tenant]; u != nil {
 		sessions = u.sessions
 	}
-	b.pools.All(func(_ uint32, p *PoolRecord) bool {
-		if p.Feature != "" && p.Tenant == tenant {
-			leases += int(p.Grants - p.Releases)
-		}
-		return true
-	})
+	for _, i := range b.poolsOf(tenant) {
+		p := b.pools.At(i)
+		leases += int(p.Grants - p.Releases)
+	}
 	return sessions, leases
 }
 
@@ -214,6 +214,11 @@ func (b *Book) checkTenants() error {
 		return fmt.Errorf("sessions without a lease: %d and %d of unlicensed counted, %d and %d there; %d tenants, %d there",
 			b.unleased, b.unlicensed, again.unleased, again.unlicensed, len(b.tenants), len(again.tenants))
 	}
+	for name, c := range b.catalogs {
+		if u := again.tenants[name]; u == nil || u.pools == 0 || u.pools != len(c.pools) {
+			return fmt.Errorf("tenant %s: its %d indexed pools do not match the table", name, len(c.pools))
+		}
+	}
 	for name, u := range again.tenants {
 		if have := b.tenants[name]; have == nil || *have != *u {
 			return fmt.Errorf("tenant %s: %+v counted, %+v there", name, have, *u)
@@ -250,4 +255,72 @@ func (s slotsByTenant) remove(tenant string, slot uint32) {
 	if delete(s[tenant], slot); len(s[tenant]) == 0 {
 		delete(s, tenant)
 	}
+}
+
+// catalog is what is derived from the licenses of one tenant. It lets a license change, a policy change
+// or a report visit that tenant alone.
+type catalog struct {
+	pools      []uint32                // in no particular order
+	packages   map[string]*Entitlement // the last line of each package
+	superseded map[vendorFeature]Calendar
+	// nextDate is the next date at which an entitlement starts or ends. 0 means never.
+	nextDate Calendar
+	// policyGrace is at least the longest grace period that a policy gave to a live lease.
+	policyGrace time.Duration
+}
+
+// poolsOf returns the pools of a tenant in no particular order. The caller must not change the slice.
+func (b *Book) poolsOf(tenant string) []uint32 {
+	if c := b.catalogs[tenant]; c != nil {
+		return c.pools
+	}
+	return nil
+}
+
+// tenantsMatching returns the tenant itself or, for "", the sorted names of all tenants that have pools.
+func (b *Book) tenantsMatching(tenant string) []string {
+	if tenant != "" {
+		return []string{tenant}
+	}
+	return slices.Sorted(maps.Keys(b.catalogs))
+}
+
+// licencesOf returns the licenses of a tenant, sorted by id. The caller must not change the slice.
+func (t *tables) licencesOf(tenant string) []*Licence {
+	from := sort.Search(len(t.licences), func(i int) bool { return t.licences[i].Tenant >= tenant })
+	to := sort.Search(len(t.licences), func(i int) bool { return t.licences[i].Tenant > tenant })
+	return t.licences[from:to:to]
+}
+
+// eachChargeIn visits the charges of a pool in no particular order.
+func (b *Book) eachChargeIn(pool uint32, visit func(charge uint32)) {
+	for slot := range b.dueLeases.SlotsOf(pool) {
+		if charge := b.leases.At(slot).Group; b.members(charge)[0] == slot {
+			visit(charge)
+		}
+	}
+}
+
+// eachDrawOf visits the draws of a tenant in no particular order.
+func (b *Book) eachDrawOf(tenant string, visit func(draw uint32)) {
+	for _, pool := range b.poolsOf(tenant) {
+		if b.pools.At(pool).Draw.Of == "" {
+			continue
+		}
+		b.eachChargeIn(pool, func(charge uint32) {
+			if draw := b.drawOf[charge]; draw != 0 && b.draws.At(draw).Charges[0] == charge {
+				visit(draw)
+			}
+		})
+	}
+}
+
+// TenantNames returns the sorted names of the tenants that have a license, seats in use or a policy.
+func (b *Book) TenantNames() []string {
+	names := slices.Collect(maps.Keys(b.catalogs))
+	for _, p := range b.policies {
+		names = append(names, p.Tenant)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

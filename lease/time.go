@@ -44,9 +44,7 @@ func (b *Book) Advance(t Time, wall Calendar) {
 	b.correctCrowdKeys()
 	b.advanceCalendar(passed, wall)
 	if b.nextDate != 0 && b.Header.Calendar >= b.nextDate {
-		b.recount()
-		b.rebook()
-		b.settleReservations()
+		b.recountDueTenants()
 	}
 	if len(b.fences) > 0 && b.Now() >= b.lastFenceEnd {
 		b.setFences(nil)

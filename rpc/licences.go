@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/license"
 	"github.com/seatkeeper/seatkeeper/lease/proof"
@@ -29,12 +30,16 @@ func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.
 	}
 	var current []lease.Standing
 	var key string
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key = b.Standings(&l), proof.KeyOf(b) })
+	var view *lease.Frozen
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { current, key, view = b.Standings(&l), proof.KeyOf(b), fsm.Freeze(b) })
 	if err != nil {
 		return l, 0, err
 	}
 	if err := license.CheckInstall(l, license.ClusterName(l.Cluster, st.ClusterID, key), st.Calendar, current); err != nil {
 		return l, 0, licenceRefusal(err)
+	}
+	if refusal := view.CheckLicenceSize(&l); refusal != nil {
+		return l, 0, refusal
 	}
 	return l, st.Calendar, nil
 }
@@ -44,21 +49,21 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.LicenseCheckResponse{}
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { // installable has just read consistently
-		after, standings, refusal := b.TryLicence(l)
-		if refusal != nil {
-			answer, err = nil, refusal
-			return
+	var before []lease.PoolStatus
+	var view *lease.Frozen
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) }) // installable has just read consistently
+	after, standings, refusal := view.TryLicence(l)
+	if refusal != nil {
+		return nil, refusal
+	}
+	answer := &pb.LicenseCheckResponse{License: LicenseMessage(l, standings, now), Before: poolsPB(before), After: poolsPB(after)}
+	installed, current := view.LicencesOf(l.Tenant)
+	for i, old := range installed {
+		if old.Vendor == l.Vendor && old.ID == l.ID {
+			answer.Replaces = LicenseMessage(old, current[i], now)
 		}
-		answer.License, answer.Before, answer.After = LicenseMessage(l, standings, now), poolsPB(b.Pools(l.Tenant)), poolsPB(after)
-		for _, old := range b.Licences(l.Tenant) {
-			if old.Vendor == l.Vendor && old.ID == l.ID {
-				answer.Replaces = LicenseMessage(old, b.Standings(&old), now)
-			}
-		}
-	})
-	return answer, err
+	}
+	return answer, nil
 }
 
 func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyRequest) (*pb.LicenseApplyResponse, error) {
@@ -89,17 +94,12 @@ func licenceRefusal(err error) error {
 
 // LicenseList shows the signed file itself only when one licence is asked for.
 func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
-	var found []lease.Licence
-	var standings [][]lease.Standing
-	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) {
-		found, standings = b.Licences(r.GetTenant()), nil
-		for i := range found {
-			standings = append(standings, b.Standings(&found[i]))
-		}
-	})
+	var view *lease.Frozen
+	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) { view = fsm.Freeze(b) })
 	if err != nil {
 		return nil, err
 	}
+	found, standings := view.LicencesOf(r.GetTenant())
 	answer := &pb.LicenseListResponse{}
 	for i, l := range found {
 		if r.GetId() != "" && r.GetId() != l.ID || r.GetVendor() != "" && r.GetVendor() != l.Vendor {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/policyfile"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -26,10 +27,11 @@ func (h *policyService) PolicyGet(ctx context.Context, r *pb.PolicyGetRequest) (
 		return nil, err
 	}
 	var p lease.Policy
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { p = mirrors.SitePolicy(b.Policy(tenant)) })
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { p = b.Policy(tenant) })
 	if err != nil {
 		return nil, err
 	}
+	p = mirrors.SitePolicy(p)
 	answer := &pb.PolicyGetResponse{Policy: policyPB(p), RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetWithText() {
 		text, err := policyfile.Write(p)
@@ -58,13 +60,13 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 		Version: mirrors.SitePolicy(stored).Version, Unchanged: applied.Reply.PolicySame,
 		RaftIndex: applied.Index, Term: applied.Term,
 	}
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { // this node has just applied it
-		for _, f := range b.ExplainPolicy(p) {
-			if f.Severity == lease.FindingWarning {
-				answer.Warnings = append(answer.Warnings, findingPB(f))
-			}
+	var view *lease.Frozen
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) }) // this node has just applied it
+	for _, f := range view.ExplainPolicy(p) {
+		if f.Severity == lease.FindingWarning {
+			answer.Warnings = append(answer.Warnings, findingPB(f))
 		}
-	})
+	}
 	return answer, nil
 }
 
@@ -76,17 +78,16 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	if err != nil {
 		return nil, err
 	}
-	answer := &pb.PolicyCheckResponse{}
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
-		answer.Version = mirrors.SitePolicy(b.Policy(p.Tenant)).Version
-		for _, f := range b.ExplainPolicy(p) {
-			answer.Findings = append(answer.Findings, findingPB(f))
-		}
-	})
+	var stored lease.Policy
+	var view *lease.Frozen
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { stored, view = b.Policy(p.Tenant), fsm.Freeze(b) })
 	if err != nil {
 		return nil, err
 	}
-	answer.RaftIndex, answer.Term = st.AppliedIndex, st.AppliedTerm
+	answer := &pb.PolicyCheckResponse{Version: mirrors.SitePolicy(stored).Version, RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
+	for _, f := range view.ExplainPolicy(p) {
+		answer.Findings = append(answer.Findings, findingPB(f))
+	}
 	return answer, nil
 }
 

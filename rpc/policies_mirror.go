@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
@@ -40,12 +41,16 @@ func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRe
 // between. It returns the policy that is stored afterwards.
 func (h *policyService) change(ctx context.Context, tenant string, edit func(lease.Policy) (lease.ApplyPolicy, error)) (applied cluster.Applied, stored lease.Policy, err error) {
 	for {
-		if _, err = h.s.cfg.Node.Read(ctx, func(b *lease.Book) { stored = b.Policy(tenant) }); err != nil {
+		var view *lease.Frozen
+		if _, err = h.s.cfg.Node.Read(ctx, func(b *lease.Book) { stored, view = b.Policy(tenant), fsm.Freeze(b) }); err != nil {
 			return applied, stored, err
 		}
 		var cmd lease.ApplyPolicy
 		if cmd, err = edit(stored); err != nil {
 			return applied, stored, err
+		}
+		if refusal := view.CheckPolicySize(&cmd.Policy); refusal != nil {
+			return applied, stored, refusal
 		}
 		if applied, err = h.s.replicate(ctx, cmd); err == nil {
 			cmd.Policy.Version = applied.Reply.PolicyVersion

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	projectPrefix = "mirror:"
+	projectPrefix = lease.MirrorProjectPrefix
 	// versionGroup begins the name of an empty group that follows those of the site, and ends with the
 	// version of the site's policy. Stored there, it changes in one entry with the rules.
 	versionGroup = "mirror:site-version-"

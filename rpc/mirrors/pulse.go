@@ -73,15 +73,16 @@ type Mirror struct {
 
 // List returns the mirrors of a tenant ("" = all).
 func List(b *lease.Book, tenant string) (list []Mirror) {
-	tenants := []lease.TenantStatus{{Name: tenant}}
+	tenants := []string{tenant}
 	if tenant == "" {
-		tenants, _ = b.Tenants([]string{lease.DefaultTenant})
+		tenants = append(b.TenantNames(), lease.DefaultTenant)
+		slices.Sort(tenants)
 	}
-	for _, t := range tenants {
-		for _, n := range b.Notes(t.Name) {
+	for _, t := range slices.Compact(tenants) {
+		for _, n := range b.Notes(t) {
 			if name, ok := strings.CutPrefix(n.Key, keyPrefix); ok {
 				if p, ok := ParsePulse(n.Text, n.Until.Sub(b.Now())); ok {
-					list = append(list, Mirror{t.Name, name, p})
+					list = append(list, Mirror{t, name, p})
 				}
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	_ "time/tzdata" // the image has no zone files
 
 	"github.com/seatkeeper/seatkeeper/cluster/records"
+	"github.com/seatkeeper/seatkeeper/fsm"
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -61,8 +62,9 @@ func (s *Service) records(q records.Query) (records []lease.UsageRecord, now lea
 		return nil, 0, false, err
 	}
 	// What goes on is read first: a lease that ends in between is in both, and taken once.
-	var live []lease.UsageRecord
-	st := s.node.ReadStale(func(b *lease.Book) { live = b.LiveUsage(q.Tenant) })
+	var view *lease.Frozen
+	st := s.node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) })
+	live := view.LiveUsage(q.Tenant)
 	q.Limit = maxRecords
 	page := s.node.Usage(q)
 	if page.Next != (usage.DenialID{}) {
@@ -150,7 +152,9 @@ var groupingFields = map[string]usage.By{"": usage.ByFeature, "feature": usage.B
 
 func (s *Service) grouping(by string) (g grouping, err error) {
 	if by == "group" || by == "host_group" {
-		s.node.ReadStale(func(b *lease.Book) { g.groups = b.UsageGroups(by == "host_group") })
+		var view *lease.Frozen
+		s.node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) })
+		g.groups = view.UsageGroups(by == "host_group")
 		return g, nil
 	}
 	field, known := groupingFields[by]

@@ -1,5 +1,7 @@
 package table
 
+import "iter"
+
 // DueByPool is the due index of all leases: a heap for each pool, and above them one of the
 // pools by the earliest key of each. So a denial that asks what is due in its own pools
 // does not look at what is due in others, however much that is.
@@ -148,4 +150,20 @@ func (d *DueByPool[T]) KeyOf(pool, slot uint32) (T, bool) {
 		return 0, false // the pool would be found too late, and the lease with it
 	}
 	return h.KeyOf(slot)
+}
+
+// SlotsOf yields the slots of one pool in no particular order. The heap must not change meanwhile.
+func (d *DueByPool[T]) SlotsOf(pool uint32) iter.Seq[uint32] {
+	return func(yield func(slot uint32) bool) {
+		h := d.heap(pool)
+		for i := 0; h != nil && i < h.Len() && yield(h.SlotAt(i)); i++ {
+		}
+	}
+}
+
+// WalkPool is Walk for the slots of one pool.
+func (d *DueByPool[T]) WalkPool(pool uint32, t T, visit func(slot uint32) bool) {
+	if h := d.heap(pool); h != nil {
+		h.Walk(t, visit)
+	}
 }

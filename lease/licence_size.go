@@ -1,0 +1,175 @@
+package lease
+
+import (
+	"slices"
+	"strings"
+)
+
+// Limits of the expanded size of licenses and policies. The other limits bound the lines of a file, the
+// components of a package and the rules of a policy, but not their products. A node checks these limits
+// before it proposes a change, and from log version 5 the ledger checks them too.
+const (
+	// MaxLicenceLines bounds the lines of one license, counting each component of a package as a line.
+	// Installing the license may create a pool for each.
+	MaxLicenceLines = 10_000
+	// MaxTenantLines bounds the lines of all licenses of a tenant, counted in the same way. Every change
+	// of one of these licenses visits them all.
+	MaxTenantLines = 30_000
+	// MaxPolicyReach bounds the sum, over the rules of a policy, of the lines that have the rule's feature
+	// or belong to its package. Rules for all features are compiled once, so they do not count.
+	MaxPolicyReach = 1_000_000
+)
+
+// MirrorProjectPrefix begins the name of the project for which a mirror reserves seats.
+const MirrorProjectPrefix = "mirror:"
+
+func (r *Rule) ofMirror() bool {
+	return r.Kind == RuleReserve && r.Who.Type == SubjectProject && strings.HasPrefix(r.Who.Name, MirrorProjectPrefix)
+}
+
+// reservationCount counts the reservations of one feature.
+type reservationCount struct{ site, mirrors int }
+
+// add counts a reservation and reports whether it is within its limit. The legacy rules have no separate
+// limit for mirrors.
+func (n *reservationCount) add(r *Rule, legacy bool) bool {
+	if r.ofMirror() && !legacy {
+		n.mirrors++
+		return n.mirrors <= MaxMirrorReservations
+	}
+	n.site++
+	return n.site <= MaxReservations
+}
+
+// expandedLines is how many times eachLine calls its visitor.
+func (e *Entitlement) expandedLines() int {
+	if e.Package.Suite {
+		return len(e.Package.Components) + 1
+	}
+	return max(1, len(e.Package.Components))
+}
+
+func countLines(licences ...*Licence) (n int) {
+	for _, x := range licences {
+		for i := range x.Entitlements {
+			n += x.Entitlements[i].expandedLines()
+		}
+	}
+	return n
+}
+
+// policySize is the expanded size of a policy with some licenses.
+type policySize struct {
+	reach int
+	// most has the highest counts of any feature, and the first feature by name that has each.
+	most                       reservationCount
+	siteFeature, mirrorFeature string
+}
+
+func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
+	rules, reserved := map[string]int{}, map[string]reservationCount{}
+	for i := range p.Rules {
+		r := &p.Rules[i]
+		name := selectorOf(r.Feature).name
+		if !r.ofMirror() {
+			rules[name]++
+		}
+		if r.Kind == RuleReserve {
+			n := reserved[name]
+			n.add(r, false)
+			reserved[name] = n
+		}
+	}
+	for _, x := range licences {
+		for i := range x.Entitlements {
+			e := &x.Entitlements[i]
+			size.reach += rules[e.Feature] * e.expandedLines()
+			for _, c := range e.Package.Components {
+				size.reach += rules[c.Feature]
+			}
+		}
+	}
+	packages := packagesIn(licences, func(name string) bool { return reserved[name] != reservationCount{} })
+	total := map[string]reservationCount{}
+	for name, n := range reserved {
+		features := []string{name}
+		if pkg := packages[name]; pkg != nil {
+			features = pkg.outsideSuites
+		}
+		for _, feature := range features {
+			sum := total[feature]
+			total[feature] = reservationCount{sum.site + n.site, sum.mirrors + n.mirrors}
+		}
+	}
+	for feature, n := range total {
+		if n.site > size.most.site || n.site == size.most.site && feature < size.siteFeature {
+			size.most.site, size.siteFeature = n.site, feature
+		}
+		if n.mirrors > size.most.mirrors || n.mirrors == size.most.mirrors && feature < size.mirrorFeature {
+			size.most.mirrors, size.mirrorFeature = n.mirrors, feature
+		}
+	}
+	return size
+}
+
+// refuse returns a refusal if the size exceeds both a limit and the tolerated size. With the legacy rules,
+// surplus reservations are ignored instead.
+func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
+	switch {
+	case s.reach > max(MaxPolicyReach, tolerated.reach):
+		return refuse(Invalid, "the rules of the policy would apply to %d license lines in total, counting each component of a package; the limit is %d. Combine rules by using groups", s.reach, MaxPolicyReach)
+	case legacy:
+	case s.most.site > max(MaxReservations, tolerated.most.site):
+		return refuse(Invalid, "feature %s would have %d reservations, including those of its packages; the limit is %d. Reserve seats for groups instead", s.siteFeature, s.most.site, MaxReservations)
+	case s.most.mirrors > max(MaxMirrorReservations, tolerated.most.mirrors):
+		return refuse(Invalid, "feature %s would have reservations of %d mirrors; the limit is %d. Remove a mirror", s.mirrorFeature, s.most.mirrors, MaxMirrorReservations)
+	}
+	return nil
+}
+
+// checkPolicySize refuses a policy that is too large for its tenant's licenses. A policy from an earlier
+// release may exceed the limits, and mirrors must still be able to change their reservations in it.
+func (t *tables) checkPolicySize(p *Policy) *Refusal {
+	legacy := t.LogVersion < oneAdmissionPath
+	size := sizeOfPolicy(p, t.licencesOf(p.Tenant))
+	refusal := size.refuse(policySize{}, legacy)
+	if at, found := t.findPolicy(p.Tenant); refusal != nil && found && slices.Equal(siteRules(p), siteRules(t.policies[at])) {
+		return size.refuse(sizeOfPolicy(t.policies[at], t.licencesOf(p.Tenant)), legacy)
+	}
+	return refusal
+}
+
+func siteRules(p *Policy) []Rule {
+	return slices.DeleteFunc(slices.Clone(p.Rules), func(r Rule) bool { return r.ofMirror() })
+}
+
+// checkLicenceSize refuses a license that is too large, alone or with the other licenses and the policy of
+// its tenant. State from an earlier release may exceed the limits, so a replacement that does not add to
+// the excess is accepted.
+func (t *tables) checkLicenceSize(x *Licence) *Refusal {
+	before := t.licencesOf(x.Tenant)
+	after, replaced := append(slices.Clone(before), x), 0
+	if at, found := slices.BinarySearchFunc(before, x, compareLicences); found {
+		after, replaced = slices.Delete(after, at, at+1), countLines(before[at])
+	}
+	lines := countLines(x)
+	if lines > max(MaxLicenceLines, replaced) {
+		return refuse(Invalid, "license %s has %d lines, counting each component of a package; the limit is %d. Ask the vendor to split it", x.ID, lines, MaxLicenceLines)
+	}
+	if total := countLines(after...); total > MaxTenantLines && lines > replaced {
+		return refuse(Invalid, "with license %s, tenant %s would have %d license lines, counting each component of a package; the limit is %d. Remove expired licenses first", x.ID, x.Tenant, total, MaxTenantLines)
+	}
+	at, found := t.findPolicy(x.Tenant)
+	if !found {
+		return nil
+	}
+	size, legacy := sizeOfPolicy(t.policies[at], after), t.LogVersion < oneAdmissionPath
+	if size.refuse(policySize{}, legacy) == nil {
+		return nil
+	}
+	refusal := size.refuse(sizeOfPolicy(t.policies[at], before), legacy)
+	if refusal != nil {
+		refusal.Message = "license " + x.ID + " does not fit the tenant's policy: " + refusal.Message
+	}
+	return refusal
+}

@@ -1,0 +1,253 @@
+package lease_test
+
+import (
+	"fmt"
+	"runtime"
+	"syscall"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// threadCPU returns the CPU time of the calling thread, which leaves out the time that other processes run.
+func threadCPU() time.Duration {
+	const clockThreadCPUTime = 3
+	var ts syscall.Timespec
+	_, _, _ = syscall.Syscall(syscall.SYS_CLOCK_GETTIME, clockThreadCPUTime, uintptr(unsafe.Pointer(&ts)), 0)
+	return time.Duration(ts.Nano())
+}
+
+// lockTimer measures the steps that a node runs under the state machine's lock.
+type lockTimer struct {
+	*testing.B
+	book         *lease.Book
+	total, worst time.Duration
+	steps        int
+}
+
+func (m *lockTimer) locked(step func()) {
+	start := threadCPU()
+	step()
+	took := threadCPU() - start
+	m.total, m.worst, m.steps = m.total+took, max(m.worst, took), m.steps+1
+	m.book.TakeEvents()
+}
+
+func (m *lockTimer) setUp(c lease.Command) { apply(m.B, m.book, c) }
+func (m *lockTimer) apply(c lease.Command) { m.locked(func() { m.setUp(c) }) }
+
+// reapply applies a policy with a group that changes each time, because an unchanged policy costs nothing.
+func (m *lockTimer) reapply(c lease.ApplyPolicy, round int) {
+	c.Policy.Groups = append(c.Policy.Groups, lease.PolicyGroup{Name: fmt.Sprint("round", round)})
+	m.apply(c)
+}
+
+// visit checks out a seat of cad and checks it in.
+func (m *lockTimer) visit(round int, user string) {
+	m.apply(request("default", 900_000+round, user, seatOf("cad")))
+	m.apply(lease.CheckIn{Session: manySession(900_000 + round), Close: true})
+}
+
+func (m *lockTimer) largePackage() lease.ApplyPolicy {
+	m.setUp(install("default", "L", packageLines(1, lease.MaxPolicyReach/4000)...))
+	p := policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 4000)...)
+	m.setUp(p)
+	return p
+}
+
+func (m *lockTimer) cappedBookings() {
+	m.setUp(install("default", "L", feature("cad", 10_000)))
+	p := policyFor("default", rule(lease.RuleMax, "cad", group("farm"), 5000))
+	p.Policy.Groups = []lease.PolicyGroup{{Name: "farm", Members: []string{"u*"}}}
+	m.setUp(p)
+	for i := range 5000 + lease.MaxQueue - 1 {
+		c := lease.MakeBooking{Tenant: "default", ID: fmt.Sprint("job", i), Items: []lease.Item{seatOf("cad")}, For: day, Only: lease.Principal{User: fmt.Sprint("u", i)}}
+		if i < 5000 {
+			m.setUp(c)
+		} else {
+			mustQueue(m.B, m.book, lease.HoldBooking{MakeBooking: c, Wait: time.Minute})
+		}
+	}
+}
+
+// overlappingReservations makes 250 reserved groups and 5,000 leases, of users that are in three groups each.
+func (m *lockTimer) overlappingReservations() (refs []lease.Ref) {
+	const groups, users = 250, 1000
+	m.setUp(install("default", "L", feature("cad", 10_000)))
+	p := policyFor("default")
+	for g := range groups {
+		p.Policy.Groups = append(p.Policy.Groups, lease.PolicyGroup{Name: fmt.Sprint("g", g)})
+		p.Policy.Rules = append(p.Policy.Rules, rule(lease.RuleReserve, "cad", group(fmt.Sprint("g", g)), 21))
+	}
+	for u := range users {
+		for _, g := range []int{u % groups, u / 4, u * 7 / 3 % groups} {
+			p.Policy.Groups[g].Members = append(p.Policy.Groups[g].Members, fmt.Sprint("u", u))
+		}
+	}
+	for i := range 5000 {
+		refs = append(refs, m.book.Apply(1, request("default", i, fmt.Sprint("u", i%users), seatOf("cad"))).Leases[0].Ref)
+	}
+	m.setUp(p)
+	return refs
+}
+
+// waiters lets one session hold all seats of some features, and fills their waitlists.
+func (m *lockTimer) waiters(items int, rules ...lease.Rule) (release lease.Command) {
+	lines := features("f", items)
+	var all, each []lease.Item
+	for i := range lines {
+		lines[i].Count = lease.MaxQueue
+		all, each = append(all, lease.Item{Feature: lines[i].Feature, Count: lease.MaxQueue}), append(each, seatOf(lines[i].Feature))
+	}
+	m.setUp(install("default", "L", lines...))
+	m.setUp(request("default", 0, "holder", all...))
+	m.setUp(policyFor("default", rules...))
+	for i := range lease.MaxQueue {
+		c := request("default", 1+i, fmt.Sprint("u", i%500), each...)
+		c.Wait = time.Hour
+		mustQueue(m.B, m.book, c)
+	}
+	return lease.CheckIn{Session: manySession(0), Close: true}
+}
+
+// serve releases seats once, and lets later entries continue the service of the queue.
+func (m *lockTimer) serve(release lease.Command) func(round int) {
+	return func(round int) {
+		if round == 0 {
+			m.apply(release)
+		}
+		for range 20 {
+			m.apply(lease.Tick{})
+		}
+	}
+}
+
+// limitCases each prepare a ledger and return one round of the operation to measure.
+var limitCases = []struct {
+	name    string
+	prepare func(m *lockTimer) func(round int)
+}{
+	{"list-licenses", func(m *lockTimer) func(int) {
+		for i := range 1000 {
+			lines := features("f", 20)
+			for k := range lines {
+				lines[k].Supersedes = []string{lines[k].Feature}
+			}
+			m.setUp(install(fmt.Sprint("t", i), "L", lines...))
+		}
+		return func(int) {
+			var view *lease.Frozen
+			m.locked(func() { view = m.book.Freeze() })
+			view.LicencesOf("")
+		}
+	}},
+	{"policy-check", func(m *lockTimer) func(int) {
+		p := m.largePackage().Policy
+		return func(int) {
+			var view *lease.Frozen
+			m.locked(func() { view = m.book.Freeze() })
+			view.ExplainPolicy(p)
+		}
+	}},
+	{"package-policy", func(m *lockTimer) func(int) {
+		p := m.largePackage()
+		return func(round int) { m.reapply(p, round) }
+	}},
+	{"package-reservations", func(m *lockTimer) func(int) {
+		m.setUp(install("default", "L", packageLines(3, 1024)...))
+		p := policyFor("default", rulesPerUser(lease.RuleReserve, "pkg", lease.MaxReservations)...)
+		return func(round int) { m.reapply(p, round) }
+	}},
+	{"small-tenant-change", func(m *lockTimer) func(int) {
+		m.largePackage()
+		return func(round int) {
+			m.apply(install("small", "L", feature("cad", 1+round)))
+			m.reapply(policyFor("small", rulesPerUser(lease.RuleMax, "cad", 1)...), round)
+		}
+	}},
+	{"large-site-change", func(m *lockTimer) func(int) {
+		p := addLargeSite(m.B, m.book)
+		return func(round int) {
+			m.reapply(p, round)
+			m.apply(install("default", "M", feature("cad", 1+round)))
+		}
+	}},
+	{"large-site-status", func(m *lockTimer) func(int) {
+		m.setUp(addLargeSite(m.B, m.book))
+		return func(int) { m.locked(func() { m.book.Pools("default"); m.book.Raised("default") }) }
+	}},
+	{"largest-license", func(m *lockTimer) func(int) {
+		c := install("default", "L", packageLines(lease.MaxLicenceLines/1000, 1000)...)
+		return func(int) {
+			m.apply(c)
+			m.apply(lease.RemoveLicence{Tenant: "default", ID: "L"})
+		}
+	}},
+	{"largest-tenant", func(m *lockTimer) func(int) {
+		var last lease.Command
+		for i := range lease.MaxTenantLines / 1000 {
+			last = install("default", fmt.Sprint("L", i), features(fmt.Sprint("f", i, "-"), 1000)...)
+			m.setUp(last)
+		}
+		return func(int) { m.apply(last) }
+	}},
+	{"oversized-at-version-4", func(m *lockTimer) func(int) {
+		if err := m.book.SetLogVersion(4); err != nil {
+			m.Fatal(err)
+		}
+		m.setUp(policyFor("default", rulesPerUser(lease.RuleMax, "pkg", 4000)...))
+		c := install("default", "L", packageLines(15, 1000)...)
+		return func(int) { m.apply(c) }
+	}},
+	{"capped-bookings-cancel", func(m *lockTimer) func(int) {
+		m.cappedBookings()
+		return func(round int) { m.apply(lease.CancelBooking{Tenant: "default", ID: fmt.Sprint("job", round)}) }
+	}},
+	{"capped-bookings-outsider", func(m *lockTimer) func(int) {
+		m.cappedBookings()
+		return func(round int) { m.visit(round, "ann") }
+	}},
+	{"reservations-checkout", func(m *lockTimer) func(int) {
+		m.overlappingReservations()
+		return func(round int) { m.visit(round, fmt.Sprint("u", round)) }
+	}},
+	{"reservations-kill", func(m *lockTimer) func(int) {
+		refs := m.overlappingReservations()
+		return func(round int) { m.apply(lease.Kill{Refs: refs[round%5*1000:][:1000]}) }
+	}},
+	{"serve-capped-waiters", func(m *lockTimer) func(int) {
+		return m.serve(m.waiters(1, rulesPerUser(lease.RuleMax, "f0", 4000)...))
+	}},
+	{"serve-reserved-waiters", func(m *lockTimer) func(int) {
+		return m.serve(m.waiters(1, rulesPerUser(lease.RuleReserve, "f0", lease.MaxReservations)...))
+	}},
+	{"serve-4-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(4)) }},
+	{"serve-64-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(lease.MaxItems)) }},
+}
+
+// BenchmarkLimits reports the mean and the longest CPU time for which an operation holds the lock when
+// several limits are reached at once. ns/op also includes the work outside the lock. Run it with
+// make bench-limits.
+func BenchmarkLimits(b *testing.B) {
+	for _, c := range limitCases {
+		for _, place := range []string{"alone", "beside"} {
+			b.Run(c.name+"/"+place, func(b *testing.B) {
+				m := &lockTimer{B: b, book: bookAtLaunch()}
+				for i := 1; i <= 5 && place == "beside"; i++ {
+					addBusyTenant(b, m.book, fmt.Sprint("busy", i), i*1_000_000, 20_000)
+				}
+				run := c.prepare(m)
+				runtime.GC()
+				runtime.LockOSThread()
+				defer runtime.UnlockOSThread()
+				for round := 0; b.Loop(); round++ {
+					run(round)
+				}
+				b.ReportMetric(m.total.Seconds()*1000/float64(m.steps), "mean-lock-ms")
+				b.ReportMetric(m.worst.Seconds()*1000, "max-lock-ms")
+			})
+		}
+	}
+}
