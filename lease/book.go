@@ -74,6 +74,7 @@ type poolState struct {
 	lines     []*Entitlement // that count now, as signed: of a component, its package
 	ends      []End
 	licence   string // the first license that has a line for the pool, valid or not
+	allLines  int    // how many lines it has, valid or not
 	// signed is the sum of the lines that count now, whatever can pay for them. expiring says when they end.
 	signed   int
 	expiring []expiringSeats

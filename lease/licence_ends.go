@@ -55,14 +55,24 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 }
 
 // countEnds derives the Ends of a tenant's pools. It is the one rule for every warning of license dates.
-func (b *Book) countEnds(all *termList) {
-	for _, terms := range all.byFeature { // each has its own pools, so the order does not matter
-		if len(terms) == 1 { // nothing can renew it
-			if old := terms[0]; old.end != 0 && old.standing != Superseded {
-				b.state[old.pool].addEnd(old, old.seats)
+// lines has the term and seats of each line, in the order of the licenses.
+func (b *Book) countEnds(lines []termSeats) {
+	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
+	for i := range lines {
+		line := &lines[i]
+		if st := &b.state[line.pool]; st.allLines == 1 && len(b.poolsByFeature[line.key.feature()]) == 1 { // nothing can renew it
+			if line.end != 0 && line.standing != Superseded {
+				st.addEnd(line, line.seats)
 			}
-			continue
+		} else if sum := known[line.term]; sum != nil {
+			sum.seats = min(sum.seats+line.seats, MaxSeats)
+			sum.spare = sum.seats
+		} else {
+			k := [2]string{line.key.Vendor, line.key.Feature}
+			known[line.term], byFeature[k] = line, append(byFeature[k], line)
 		}
+	}
+	for _, terms := range byFeature { // each has its own pools, so the order does not matter
 		slices.SortStableFunc(terms, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
 		})
@@ -142,25 +152,6 @@ func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeatur
 		}
 	}
 	return t
-}
-
-// termList adds up the seats of a tenant's lines by term.
-type termList struct {
-	byFeature map[[2]string][]*termSeats // by vendor and feature
-	known     map[term]*termSeats
-}
-
-func (l *termList) add(t term, key *PoolKey, line *Entitlement) {
-	sum := l.known[t]
-	if sum == nil {
-		sum = &termSeats{term: t, key: key}
-		k := [2]string{key.Vendor, key.Feature}
-		l.known[t], l.byFeature[k] = sum, append(l.byFeature[k], sum)
-	}
-	if sum.seats = min(sum.seats+line.Count, MaxSeats); line.Uncounted {
-		sum.seats = MaxSeats
-	}
-	sum.spare = sum.seats
 }
 
 // supersedingTerms lists for each feature the dates of the lines that supersede it, now or later.

@@ -95,7 +95,7 @@ func (b *Book) countTotals(tenant string) {
 	}
 	c.nextDate, c.packages, c.superseded = 0, map[string]*Entitlement{}, superseded(licences, now)
 	superseding := supersedingTerms(licences)
-	terms := termList{make(map[[2]string][]*termSeats, len(c.pools)), make(map[term]*termSeats, len(c.pools))}
+	terms := make([]termSeats, 0, countLines(licences...))
 	for _, x := range licences {
 		for i := range x.Entitlements {
 			e := &x.Entitlements[i]
@@ -111,9 +111,13 @@ func (b *Book) countTotals(tenant string) {
 			end, t := endOfLine(x, e, superseding), termOf(x, e, stands, superseding)
 			e.eachLine(func(line *Entitlement, pkg string) {
 				t.pool = b.findPool(x.poolKey(line))
-				terms.add(t, &b.pools.At(t.pool).PoolKey, line)
+				seats := min(line.Count, MaxSeats)
+				if line.Uncounted {
+					seats = MaxSeats
+				}
+				terms = append(terms, termSeats{t, &b.pools.At(t.pool).PoolKey, seats, seats})
 				st := &b.state[t.pool]
-				st.licence = cmp.Or(st.licence, x.ID)
+				st.licence, st.allLines = cmp.Or(st.licence, x.ID), st.allLines+1
 				st.add(line, pkg, stands)
 				st.addSource(x, line, stands)
 				if stands == Valid || stands == InGrace {
@@ -127,7 +131,7 @@ func (b *Book) countTotals(tenant string) {
 		b.state[i].sortTerms()
 		b.boundByPayers(i)
 	}
-	b.countEnds(&terms)
+	b.countEnds(terms)
 	b.nextDate = earlierDate(b.nextDate, c.nextDate)
 }
 

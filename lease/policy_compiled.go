@@ -62,15 +62,20 @@ type poolRules struct {
 	rules     *ruleLists       // shared by pools to which the same rules apply
 	overdraft int              // seats that may be used above the total
 	keeps     class            // the reservations that its seats can fill
-	underCaps map[capShare]int // shared by the pools of the feature
+	underCaps map[capShare]int // shared by the pools of the feature that have caps
 	*reservations
 }
 
 func (b *Book) compileTenant(p *Policy) *tenantRules {
-	t := &tenantRules{policy: p, match: newMatcher(p), named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{}, reserved: map[reservedName]*reservations{}}
-	for i := range p.Rules {
-		r := &p.Rules[i]
-		t.who = append(t.who, t.match.subjectOf(p, r))
+	t := &tenantRules{policy: p, named: map[string][]uint16{}, underCaps: map[string]map[capShare]int{},
+		reserved: make(map[reservedName]*reservations, len(b.poolsOf(p.Tenant)))}
+	if old := b.compiled.tenants[p.Tenant]; old != nil && old.policy == p { // only licenses have changed
+		t.match, t.who = old.match, old.who
+	} else {
+		t.match = newMatcher(p)
+		for i := range p.Rules {
+			t.who = append(t.who, t.match.subjectOf(p, &p.Rules[i]))
+		}
 	}
 	b.indexRules(t)
 	for _, g := range p.Groups {

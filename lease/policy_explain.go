@@ -176,7 +176,7 @@ func (e *explainer) judgeGroup(g *PolicyGroup) (Severity, string) {
 func (e *explainer) count() {
 	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
 	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]reservationCount{}, map[reachKey]reachList{}
-	pools, compiler := map[uint32]*poolRules{}, e.b.newPoolCompiler(e.t)
+	pools, shares, compiler := map[uint32]*poolRules{}, map[capKey]int{}, e.b.newPoolCompiler(e.t)
 	e.b.eachGroup(func(slot uint32, g *groupRow) bool {
 		p := e.b.pools.At(g.Pool)
 		if p.Tenant != e.p.Tenant {
@@ -198,9 +198,9 @@ func (e *explainer) count() {
 				case e.p.Rules[i].Feature == "":
 					e.held[ruleFeature{i, ""}] += seats
 				default:
-					share, k := e.t.capShareOf(i, &who.Principal), ruleFeature{i, p.Feature}
-					x.underCaps[share] += seats
-					e.held[k] = max(e.held[k], x.underCaps[share])
+					share, k := capKey{p.feature(), e.t.capShareOf(i, &who.Principal)}, ruleFeature{i, p.Feature}
+					shares[share] += seats
+					e.held[k] = max(e.held[k], shares[share])
 				}
 			}
 		}
@@ -277,7 +277,7 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 	}
 	worst, text := FindingOK, ""
 	for n, x := range list {
-		severity, now := e.judgeFeature(i, x)
+		severity, now := e.judgeFeature(i, x, n == 0)
 		if x.otherLines > 0 && severity == FindingOK {
 			severity, now = FindingWarning, fmt.Sprintf("it also reaches %d other licence line(s) in the same pool: give them another variant, as license import --options does", x.otherLines)
 		}
@@ -294,7 +294,9 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 	return worst, text
 }
 
-func (e *explainer) judgeFeature(i int, x reach) (Severity, string) {
+// judgeFeature evaluates a rule for one feature. Without describe, it may leave out the text of a finding
+// that is OK.
+func (e *explainer) judgeFeature(i int, x reach, describe bool) (Severity, string) {
 	r, name, held := &e.p.Rules[i], x.feature, e.held[ruleFeature{uint16(i), x.feature}]
 	total, overdraft, charged := x.total, x.overdraft, x.charged
 	switch r.Kind {
@@ -326,6 +328,8 @@ func (e *explainer) judgeFeature(i int, x reach) (Severity, string) {
 			return FindingWarning, fmt.Sprintf("they hold %d now, more than %d: these stay until they are returned, and nobody of them gets another until then", held, r.Seats)
 		case r.Seats >= total:
 			return FindingWarning, fmt.Sprintf("the licence counts %d: this limits nobody", total)
+		case !describe:
+			return FindingOK, ""
 		}
 		now := fmt.Sprintf("they hold %d now: %d more are possible", held, r.Seats-held)
 		if len(e.t.reserves[name]) > 0 {

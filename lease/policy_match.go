@@ -70,7 +70,8 @@ func (p *Policy) keyOf(s Subject, vendor string) subjectKey {
 }
 
 func newMatcher(p *Policy) *matcher {
-	m := &matcher{number: map[subjectKey]uint16{{}: everybody}}
+	m := &matcher{number: make(map[subjectKey]uint16, len(p.Groups)+len(p.Rules))}
+	m.number[subjectKey{}] = everybody
 	for _, g := range p.Groups {
 		t, member := SubjectGroup, SubjectUser
 		if g.Hosts {

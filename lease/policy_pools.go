@@ -54,7 +54,7 @@ func (c *poolCompiler) compile(pool uint32) *poolRules {
 	}
 	inherited := *c.rulesOfVendor(p.Vendor)
 	for _, line := range b.state[pool].lines {
-		if line.Feature != p.Feature && t.packages[line.Feature] != nil {
+		if len(t.packages) > 0 && line.Feature != p.Feature && t.packages[line.Feature] != nil {
 			inherited.addAll(c.rulesOfPackage(p.Vendor, line))
 		}
 	}
@@ -62,10 +62,13 @@ func (c *poolCompiler) compile(pool uint32) *poolRules {
 	if rules == nil {
 		return nil
 	}
-	if t.underCaps[p.Feature] == nil {
-		t.underCaps[p.Feature] = map[capShare]int{}
+	x := &poolRules{tenant: t, feature: p.Feature, rules: rules}
+	if len(rules[RuleMax]) > 0 {
+		if t.underCaps[p.Feature] == nil {
+			t.underCaps[p.Feature] = map[capShare]int{}
+		}
+		x.underCaps = t.underCaps[p.Feature]
 	}
-	x := &poolRules{tenant: t, feature: p.Feature, rules: rules, underCaps: t.underCaps[p.Feature]}
 	x.reservations = t.reservationsOf(reservedName{p.Feature, b.corrects(suitesAreNoFeature) && p.Suite})
 	for n, i := range x.reserve {
 		if own.has(i) || inherited.has(i) {

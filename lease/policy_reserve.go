@@ -132,8 +132,14 @@ func fill(want []int, held map[class]int) []int {
 			f.list = append(f.list, share{class: c, choice: c.size(), left: n})
 		}
 	}
+	if len(f.list) == 0 {
+		return f.left
+	}
 	slices.SortFunc(f.list, func(x, y share) int { // those with the least choice first
-		return cmp.Or(cmp.Compare(x.choice, y.choice), slices.Compare(x.class[:], y.class[:]))
+		if x.choice != y.choice {
+			return cmp.Compare(x.choice, y.choice)
+		}
+		return slices.Compare(x.class[:], y.class[:])
 	})
 	var open class
 	for r, n := range want {
@@ -142,18 +148,34 @@ func fill(want []int, held map[class]int) []int {
 		}
 	}
 	// First directly: each class fills what is open to it.
+	var direct []credit
+	spare := false
 	for s := range f.list {
-		for r := range f.list[s].and(open).each {
-			if f.list[s].left > 0 {
-				f.list[s].left -= f.give(s, r, f.list[s].left)
+		x := &f.list[s]
+		for r := range x.and(open).each {
+			n := min(x.left, f.left[r])
+			x.left, f.left[r] = x.left-n, f.left[r]-n
+			if len(f.list) > 1 {
+				direct = append(direct, credit{s, r, n})
 			}
 			if f.left[r] == 0 {
 				open.drop(r)
 			}
+			if x.left == 0 {
+				break
+			}
 		}
+		spare = spare || x.left > 0
+	}
+	if !spare || open.empty() || len(f.list) == 1 {
+		return f.left
 	}
 	// Then along augmenting paths. A failed search has visited a closed set, which no later search
 	// can leave either; so all failed searches together visit each reservation once.
+	f.credits = make([][]credit, len(want))
+	for _, c := range direct {
+		f.credit(c.share, c.reservation, c.seats)
+	}
 	var closed class
 	for s := range f.list {
 		for f.list[s].left > 0 {
@@ -171,35 +193,34 @@ func fill(want []int, held map[class]int) []int {
 
 // filling is what fill works on.
 type filling struct {
-	left   []int // by reservation
-	list   []share
-	givers []int // of list, those that fill something
+	left    []int      // by reservation
+	credits [][]credit // by reservation, in the order of share.rank
+	list    []share
+	ranked  int
 }
 
 // share is the seats of one class of holders.
 type share struct {
 	class
 	choice, left int
-	to           []int // by reservation; nil: none fills any
+	// rank orders the shares by when they first filled a reservation, from 1. It decides which
+	// reservations stay unfilled, so changing it changes the results of log entries.
+	rank int
 }
 
-// give lets up to n seats of a class fill a reservation.
-func (f *filling) give(s, r, n int) int {
-	n = min(n, f.left[r])
-	if n > 0 {
-		f.left[r] -= n
-		f.credit(s, r, n)
-	}
-	return n
-}
+// credit says how many seats of a share fill a reservation.
+type credit struct{ share, reservation, seats int }
 
 func (f *filling) credit(s, r, n int) {
-	x := &f.list[s]
-	if x.to == nil {
-		x.to = make([]int, len(f.left))
-		f.givers = append(f.givers, s)
+	if f.list[s].rank == 0 {
+		f.ranked++
+		f.list[s].rank = f.ranked
 	}
-	x.to[r] += n
+	at, found := slices.BinarySearchFunc(f.credits[r], f.list[s].rank, func(c credit, rank int) int { return cmp.Compare(f.list[c.share].rank, rank) })
+	if !found {
+		f.credits[r] = slices.Insert(f.credits[r], at, credit{s, r, 0})
+	}
+	f.credits[r][at].seats += n
 }
 
 // place finds a place for some of n seats of a class: it may take that of another class which
@@ -210,13 +231,15 @@ func (f *filling) place(s, n int, seen *class) int {
 			continue
 		}
 		seen.add(r)
-		if got := f.give(s, r, n); got > 0 {
+		if got := min(n, f.left[r]); got > 0 {
+			f.left[r] -= got
+			f.credit(s, r, got)
 			return got
 		}
-		for _, o := range f.givers {
-			if y := &f.list[o]; o != s && y.to[r] > 0 {
-				if got := f.place(o, min(n, y.to[r]), seen); got > 0 {
-					y.to[r] -= got
+		for i, other := range f.credits[r] {
+			if other.share != s && other.seats > 0 {
+				if got := f.place(other.share, min(n, other.seats), seen); got > 0 {
+					f.credits[r][i].seats -= got
 					f.credit(s, r, got)
 					return got
 				}
@@ -283,8 +306,8 @@ func (b *Book) shareOutSeats(pools []uint32, met class) class {
 	for _, i := range x.pools {
 		keeps := b.rulesOf(i).keeps
 		if seats[keeps] += b.state[i].total; b.state[i].total > 0 {
-			for n := range keeps.each {
-				meets.add(n)
+			for w := range meets {
+				meets[w] |= keeps[w]
 			}
 		}
 	}

@@ -29,7 +29,7 @@ const (
 	MaxWait = 24 * time.Hour
 	// serveWork bounds how many items of waiting places one command plans, which takes some
 	// milliseconds. The next command continues where it stopped.
-	serveWork = 4096
+	serveWork = 2048
 )
 
 // InQueue is the reason of a checkout that got a place in the queue (Reply.Place).
