@@ -17,7 +17,7 @@ var notCompared = []string{"tables", "gen", "spanUse", "lastRefused", "events"}
 
 // ownOrder are types that keep the same in an order of their own: by a seed, or by what was last
 // asked. Their owners check them.
-var ownOrder = []string{"Index", "Due", "DueByPool", "crowds", "matcher"}
+var ownOrder = []string{"graceBound", "Index", "Due", "DueByPool", "crowds", "matcher"}
 
 // differentlyDerived gives the first field in which two ledgers differ, and both.
 func differentlyDerived(a, b *lease.Book) (field, x, y string) {

@@ -48,7 +48,7 @@ type Book struct {
 	queue                                           queueState
 	booking                                         bookingState
 	offers                                          int // leases from the queue that were not accepted
-	// nextDate is no later than the nextDate of any catalog. 0 means that none has one.
+	// nextDate is the earliest nextDate of any catalog. 0 means that none has one.
 	nextDate Calendar
 
 	events   []Event
@@ -319,7 +319,8 @@ func (b *Book) indexPool(i uint32, p *PoolRecord) {
 		b.catalogs[p.Tenant] = &catalog{}
 	}
 	c := b.catalogs[p.Tenant]
-	c.pools = append(c.pools, i)
+	at, _ := slices.BinarySearch(c.pools, i)
+	c.pools = slices.Insert(c.pools, at, i)
 	k := p.feature()
 	list := b.poolsByFeature[k]
 	if b.corrects(suiteSeatsHaveAPlace) {

@@ -10,16 +10,22 @@ import (
 
 // recount derives the totals of all tenants. Only loading and restoring need it.
 func (b *Book) recount() {
-	b.nextDate = 0
 	for _, tenant := range b.tenantsMatching("") {
 		b.recountTenant(tenant)
 	}
+	b.findNextDate()
 	b.rebuildWaitlists()
 }
 
 // licencesChanged brings a tenant up to date after one of its licenses was installed or removed.
 func (b *Book) licencesChanged(tenant string) {
+	c := b.catalogs[tenant]
+	before := c.nextDate
 	b.recountTenant(tenant)
+	if before != 0 && before == b.nextDate && before != c.nextDate { // another tenant may have the next date now
+		b.findNextDate()
+	}
+	b.nextDate = earlierDate(b.nextDate, c.nextDate)
 	b.adjustToTotals(tenant)
 	if b.legacy() {
 		tenant = "" // the legacy rules drop the unused pools of all tenants
@@ -32,23 +38,25 @@ func (b *Book) licencesChanged(tenant string) {
 // recountDueTenants recounts the tenants of which an entitlement has started or ended.
 func (b *Book) recountDueTenants() {
 	var due []string
-	b.nextDate = 0
 	for tenant, c := range b.catalogs {
 		if c.nextDate != 0 && c.nextDate <= b.Header.Calendar {
 			due = append(due, tenant)
-		} else {
-			b.nextDate = earlierDate(b.nextDate, c.nextDate)
 		}
-	}
-	if len(due) == 0 {
-		return
 	}
 	slices.Sort(due)
 	for _, tenant := range due {
 		b.recountTenant(tenant)
 	}
+	b.findNextDate()
 	b.adjustToTotals(due...)
 	b.settleReservations()
+}
+
+func (b *Book) findNextDate() {
+	b.nextDate = 0
+	for _, c := range b.catalogs {
+		b.nextDate = earlierDate(b.nextDate, c.nextDate)
+	}
 }
 
 // adjustToTotals updates the waitlists and bookings of tenants that were recounted.
@@ -132,7 +140,6 @@ func (b *Book) countTotals(tenant string) {
 		b.boundByPayers(i)
 	}
 	b.countEnds(terms)
-	b.nextDate = earlierDate(b.nextDate, c.nextDate)
 }
 
 // add counts one line.

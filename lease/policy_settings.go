@@ -19,7 +19,7 @@ func (b *Book) setProfile(slot, pool uint32, who matched) {
 // noteGrace records that a lease of a pool has a grace period from a policy.
 func (b *Book) noteGrace(pool uint32, grace time.Duration) {
 	c := b.catalogs[b.pools.At(pool).Tenant]
-	c.policyGrace = max(c.policyGrace, grace)
+	c.policyGrace = max(c.policyGrace, graceBound(grace))
 }
 
 func (b *Book) indexProfiles() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -135,7 +136,7 @@ func (b *Book) expiringIn(pool uint32) (n int) {
 	if p.Charged == 0 {
 		return 0
 	}
-	b.dueLeases.WalkPool(pool, b.Now().Add(max(p.Profile.Grace, b.catalogs[p.Tenant].policyGrace)), func(slot uint32) bool {
+	b.dueLeases.WalkPool(pool, b.Now().Add(max(p.Profile.Grace, time.Duration(b.catalogs[p.Tenant].policyGrace))), func(slot uint32) bool {
 		if b.stateOf(slot) == Expiring {
 			n++
 		}

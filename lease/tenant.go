@@ -260,16 +260,19 @@ func (s slotsByTenant) remove(tenant string, slot uint32) {
 // catalog is what is derived from the licenses of one tenant. It lets a license change, a policy change
 // or a report visit that tenant alone.
 type catalog struct {
-	pools      []uint32                // in no particular order
+	pools      []uint32                // in slot order
 	packages   map[string]*Entitlement // the last line of each package
 	superseded map[vendorFeature]Calendar
 	// nextDate is the next date at which an entitlement starts or ends. 0 means never.
 	nextDate Calendar
 	// policyGrace is at least the longest grace period that a policy gave to a live lease.
-	policyGrace time.Duration
+	policyGrace graceBound
 }
 
-// poolsOf returns the pools of a tenant in no particular order. The caller must not change the slice.
+// graceBound only limits a search, so it may differ between replicas.
+type graceBound time.Duration
+
+// poolsOf returns the pools of a tenant in slot order. The caller must not change the slice.
 func (b *Book) poolsOf(tenant string) []uint32 {
 	if c := b.catalogs[tenant]; c != nil {
 		return c.pools
