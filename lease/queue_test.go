@@ -401,7 +401,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 // However many can be served at once, one command plans a bounded number anew, and the next goes
 // on, on a restored ledger too.
 func TestOneCommandServesABoundedNumber(t *testing.T) {
-	const places = 80
+	const places = 48
 	seats := func(n int) (ents []lease.Entitlement) {
 		for _, it := range manyItems(lease.MaxItems, 0) {
 			ents = append(ents, feature(it.Feature, n))
