@@ -64,7 +64,7 @@ func (b *Book) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 		steps[i].seats = max(0, steps[i].seats-covered)
 		covered += steps[i].seats
 	}
-	return steps
+	return slices.DeleteFunc(steps, func(step pinnedStep) bool { return step.seats == 0 })
 }
 
 func seatsAfter(steps []pinnedStep, t int64) (seats int) {

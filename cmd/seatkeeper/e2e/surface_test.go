@@ -190,7 +190,7 @@ func (s sourceImporter) Import(path string) (*types.Package, error) {
 			if err != nil {
 				s.t.Fatal(err)
 			}
-			if !strings.HasPrefix(text, "//go:build mutants") {
+			if !strings.HasPrefix(text, "//go:build mutants") { // released commits have such files
 				files = append(files, file)
 			}
 		}

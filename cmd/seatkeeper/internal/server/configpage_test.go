@@ -109,9 +109,6 @@ func TestEveryVariableIsDocumented(t *testing.T) {
 				return err
 			}
 			text, err := os.ReadFile(name)
-			if strings.Contains(string(text), "//go:build mutants") { // never in a build for users
-				return err
-			}
 			for _, m := range regexp.MustCompile(`"(SEATKEEPER_[A-Z_]*)`).FindAllStringSubmatch(string(text), -1) {
 				known[m[1]] = !ofKeys[m[1]]
 			}
