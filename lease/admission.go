@@ -139,13 +139,22 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 			u.seats, u.booked = u.seats-u.booked, 0
 		}
 	}
-	n := b.outsideReservations(req, x, uses)
+	if b.outsideReservations(req, x, uses) == 0 {
+		return denial{}
+	}
+	// The cap counts reserved seats once they are held, so it must count those of this request too.
+	n := 0
+	for _, u := range uses {
+		n += u.seats
+	}
 	if n > limit {
 		r := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, t.subjectText(int(rule), req.who.Principal), limit, n)
-		r.Final = true
-		return denial{Refusal: r}
+		if r.Final = len(x.reserve) == 0 || x.couldFill(req.who.is, n) < n; r.Final {
+			return denial{Refusal: r}
+		}
+		return denial{cap: rule + 1, Refusal: r} // it fits the principal's reservations once they are free
 	}
-	if n == 0 || req.books != nil && !t.capCountsBooking(rule, req.who) {
+	if req.books != nil && !t.capCountsBooking(rule, req.who) {
 		return denial{}
 	}
 	share := t.capShareOf(rule, &req.who.Principal)

@@ -146,7 +146,7 @@ func (s *standing) verdict(who lease.Principal, n int) lease.Reason {
 	}
 	if own := before - after; own < n {
 		for _, x := range s.rulesFor(lease.RuleMax, who) {
-			if s.heldBy(x.Who)+n-own > x.Seats {
+			if s.heldBy(x.Who)+n > x.Seats {
 				return lease.MaxReached
 			}
 		}

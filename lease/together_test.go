@@ -66,7 +66,8 @@ func TestARuleCountsItsVersionsOfOneRequest(t *testing.T) {
 	}{
 		{"a cap on one", []lease.Rule{rule(lease.RuleMax, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
 		{"a cap on both", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1)}, lease.MaxReached},
-		{"a cap on both, one is reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1)}, ""},
+		{"a cap on both, one is reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.MaxReached},
+		{"a cap on both, both are reserved", []lease.Rule{rule(lease.RuleMax, "cad", user("ann"), 1), rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
 		{"for others, both are reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 2)}, ""},
 		{"for others, each is reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad:VERSION=2026.0", user("ann"), 1), rule(lease.RuleReserve, "cad:VERSION=2027.0", user("ann"), 1)}, ""},
 		{"for others, one is reserved", []lease.Rule{only, rule(lease.RuleReserve, "cad", user("ann"), 1)}, lease.NotIncluded},

@@ -1,0 +1,27 @@
+package lease_test
+
+import (
+	"testing"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Regression tests for combinations of rules that the property tests in fsm/invariants found to be wrong.
+
+func (w *world) setRules(rules ...lease.Rule) {
+	w.t.Helper()
+	w.must(lease.ApplyPolicy{Expected: lease.AnyVersion, Policy: lease.Policy{Rules: rules}})
+}
+
+func ruleForAnn(kind lease.RuleKind, feature string, seats int) lease.Rule {
+	return lease.Rule{Kind: kind, Feature: feature, Who: lease.Subject{Type: lease.SubjectUser, Name: "ann"}, Seats: seats}
+}
+
+func TestOneRequestCannotAddItsReservationToItsCap(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.setRules(ruleForAnn(lease.RuleReserve, "cad", 2), ruleForAnn(lease.RuleMax, "cad", 3))
+	w.refused(lease.MaxReached, as(checkout(1, "cad", 5), "ann", "ws"))
+	w.must(as(checkout(2, "cad", 1), "ann", "ws"))
+	w.refused(lease.MaxReached, as(checkout(3, "cad", 3), "ann", "ws"))
+	w.must(as(checkout(4, "cad", 2), "ann", "ws"))
+}
