@@ -25,3 +25,18 @@ func TestOneRequestCannotAddItsReservationToItsCap(t *testing.T) {
 	w.refused(lease.MaxReached, as(checkout(3, "cad", 3), "ann", "ws"))
 	w.must(as(checkout(4, "cad", 2), "ann", "ws"))
 }
+
+// tokenFeature has no seat count of its own.
+func tokenFeature(name string, cost int) lease.Entitlement {
+	e := priced(name, 0, cost)
+	e.Uncounted = true
+	return e
+}
+
+func TestACapOnTokensDecidesBeforeALackOfSeats(t *testing.T) {
+	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
+	w.setRules(ruleForAnn(lease.RuleMax, "units", 1))
+	w.must(as(checkout(1, "sim", 1), "ann", "ws"))
+	w.must(checkout(2, "sim", 1))
+	w.refused(lease.MaxReached, as(checkout(3, "sim", 1), "ann", "ws"))
+}

@@ -178,14 +178,17 @@ func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan
 	if !tokens {
 		own.booked = p.takeBooked(left, own)
 	}
-	if d := b.admit(req, own, earlier); d.Refusal != nil {
+	d := b.admit(req, own, earlier)
+	p.uses[0] = own
+	if b.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Reason != NoSeats {
 		return d
 	}
-	p.uses[0] = own
-	if b.pools.At(p.pool).Draw.Of == "" {
-		return denial{}
+	// A rule of the paying pool decides before a lack of seats, as the pool's own rules do. Otherwise a
+	// request that waits for a cap on tokens would claim seats.
+	if paid := b.planPayment(p, req, left, earlier); d.Refusal == nil || paid.Refusal != nil && paid.Reason != NoSeats {
+		return paid
 	}
-	return b.planPayment(p, req, left, earlier)
+	return d
 }
 
 // obstacles are the reasons why the pools that were tried cannot serve an item.
