@@ -40,3 +40,23 @@ func TestACapOnTokensDecidesBeforeALackOfSeats(t *testing.T) {
 	w.must(checkout(2, "sim", 1))
 	w.refused(lease.MaxReached, as(checkout(3, "sim", 1), "ann", "ws"))
 }
+
+func queued(c lease.Checkout) lease.Checkout {
+	c.Wait = lease.MaxWait
+	return c
+}
+
+func TestWaitersDoNotKeepAJobFromItsBookedTokens(t *testing.T) {
+	w := newWorld(t, feature("units", 2), tokenFeature("sim", 1))
+	w.must(booking("job", lease.Item{Feature: "units", Count: 2}))
+	w.refused(lease.InQueue, queued(checkout(1, "sim", 2)))
+	w.must(withBooking(checkout(2, "sim", 1), "job"))
+}
+
+func TestAStepThatWaitsForItsBookedTokensClaimsNothing(t *testing.T) {
+	w := newWorld(t, feature("units", 3), tokenFeature("sim", 1))
+	w.must(booking("job", lease.Item{Feature: "units", Count: 2}))
+	w.must(withBooking(checkout(1, "sim", 2), "job"))
+	w.refused(lease.InQueue, queued(withBooking(checkout(2, "sim", 2), "job")))
+	w.must(checkout(3, "sim", 1))
+}

@@ -67,8 +67,12 @@ func (b *Book) waitsInsideBooking(req *request) bool {
 	}
 	return !slices.ContainsFunc(req.Items, func(it Item) bool {
 		return b.heldBy(req.row, it) == 0 && !slices.ContainsFunc(b.bookingAt(slot).Lines, func(l BookedLine) bool {
-			p := b.pools.At(l.Pool)
-			return p.Feature == it.Feature && CompareVersions(p.Version, it.Version) >= 0 && l.Item.Count >= it.Count
+			for pool, need := range b.claimsOf(req.Tenant, it, false) { // the feature, or the tokens that pay for it
+				if pool == l.Pool && need <= l.Item.Count {
+					return true
+				}
+			}
+			return false
 		})
 	})
 }

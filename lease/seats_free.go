@@ -17,12 +17,21 @@ func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	}
 	unbooked := b.unbooked(pool)
 	open := min(free, booked+b.unreservedFor(pool, req.who, unbooked))
+	if b.limitedByPayer(pool) { // waiters claim the payer, which knows what is booked or reserved there
+		return open
+	}
 	claimed, _ := b.claimsAhead(pool, req)
 	if claimed == 0 {
 		return open
 	}
 	own := open - min(open, max(0, unbooked-b.keptByReservations(pool)))
 	return max(own, open-claimed)
+}
+
+// limitedByPayer reports whether a pool has no limit other than the tokens or suite seats that pay for it.
+func (b *Book) limitedByPayer(pool uint32) bool {
+	p := b.pools.At(pool)
+	return !b.legacy() && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
 }
 
 // freeForAnybody is PoolStatus.Free.
