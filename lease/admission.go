@@ -92,15 +92,20 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 			return denial{Refusal: b.refuseNotIncluded(x, who, uses)}
 		}
 	}
+	var first denial
 	for _, rule := range x.rules[RuleMax] {
 		if u.seats > 0 && who.is.has(x.tenant.who[rule]) {
 			uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return slices.Contains(y.rules[RuleMax], rule) })
-			if d := b.admitByCap(req, x, rule, uses); d.Refusal != nil {
+			d := b.admitByCap(req, x, rule, uses)
+			if d.Refusal != nil && d.Final { // waiting for another cap would not help
 				return d
+			}
+			if first.Refusal == nil {
+				first = d
 			}
 		}
 	}
-	return denial{}
+	return first
 }
 
 // usesUnder returns u and the earlier usages of the same feature in pools to which a rule applies.

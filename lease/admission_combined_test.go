@@ -60,3 +60,13 @@ func TestAStepThatWaitsForItsBookedTokensClaimsNothing(t *testing.T) {
 	w.refused(lease.InQueue, queued(withBooking(checkout(2, "sim", 2), "job")))
 	w.must(checkout(3, "sim", 1))
 }
+
+func TestARequestThatExceedsOneCapDoesNotWaitForAnother(t *testing.T) {
+	for _, first := range []string{"sim", "units"} {
+		w := newWorld(t, feature("units", 9), tokenFeature("sim", 1))
+		w.setRules(lease.Rule{Kind: lease.RuleMax, Feature: first, Per: lease.SubjectHost, Seats: 2}, ruleForAnn(lease.RuleMax, "units", 1))
+		w.must(checkout(1, "sim", 1))
+		w.refused(lease.MaxReached, queued(as(checkout(2, "sim", 2), "ann", "ws")))
+		w.must(checkout(3, "sim", 1))
+	}
+}

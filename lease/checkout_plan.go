@@ -180,12 +180,13 @@ func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan
 	}
 	d := b.admit(req, own, earlier)
 	p.uses[0] = own
-	if b.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Reason != NoSeats {
+	if b.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Final {
 		return d
 	}
 	// A rule of the paying pool decides before a lack of seats, as the pool's own rules do. Otherwise a
 	// request that waits for a cap on tokens would claim seats.
-	if paid := b.planPayment(p, req, left, earlier); d.Refusal == nil || paid.Refusal != nil && paid.Reason != NoSeats {
+	paid := b.planPayment(p, req, left, earlier)
+	if d.Refusal == nil || paid.Refusal != nil && (paid.Final || d.Reason == NoSeats && paid.Reason != NoSeats) {
 		return paid
 	}
 	return d
