@@ -70,3 +70,18 @@ func TestARequestThatExceedsOneCapDoesNotWaitForAnother(t *testing.T) {
 		w.must(checkout(3, "sim", 1))
 	}
 }
+
+func TestOwnersOfAReservationAreServedInOrderAcrossVersions(t *testing.T) {
+	w := newWorld(t, feature("cad", 2), inVersion(feature("cad", 2), "2027.0"))
+	w.setRules(ruleForAnn(lease.RuleReserve, "cad", 1), ruleForAnn(lease.RuleMax, "cad", 1))
+	job := booking("job", lease.Item{Feature: "cad", Count: 1})
+	job.Only.User = "ann"
+	w.must(job)
+	first, second := queued(as(checkout(1, "cad", 1), "ann", "ws")), queued(as(checkout(2, "cad", 1), "ann", "ws"))
+	first.Items[0].Version = "2027.0"
+	w.refused(lease.InQueue, first)
+	w.refused(lease.InQueue, second)
+	w.must(lease.CancelBooking{ID: "job"})
+	w.must(first)
+	w.refused(lease.InQueue, second)
+}

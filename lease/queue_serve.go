@@ -86,7 +86,7 @@ func (b *Book) serveQueue(index uint64) {
 		}
 		pool := mark &^ (reviewMark | resumeMark)
 		for {
-			next, found := b.nextToTry(pool, after, mark&reviewMark != 0)
+			next, found := b.nextAmongRivals(pool, after, mark&reviewMark != 0)
 			if !found {
 				break
 			}
@@ -107,6 +107,30 @@ func (b *Book) workToTry(pool, place uint32) int {
 		perItem += len(x.held) / 4
 	}
 	return perItem * len(b.placeAt(place).Items)
+}
+
+// nextAmongRivals is nextToTry for a pool and the pools that compete with it for a reservation. Claims do
+// not protect reserved seats, so only the order of service decides which of their owners gets them.
+func (b *Book) nextAmongRivals(pool uint32, after claim, review bool) (claim, bool) {
+	next, found := b.nextToTry(pool, after, review)
+	if !found {
+		return next, false
+	}
+	for _, i := range append([]uint32{pool}, b.payers(b.pools.At(pool))...) {
+		x := b.rulesOf(i)
+		if x == nil || len(x.reserve) == 0 || x.shortfall() == 0 {
+			continue
+		}
+		for _, rival := range x.pools {
+			if rival == pool {
+				continue
+			}
+			if other, ok := b.nextToTry(rival, after, false); ok && compareClaims(other, next) < 0 {
+				next = other
+			}
+		}
+	}
+	return next, true
 }
 
 // nextToTry returns the next claim on a pool whose place may be served now, or may have to give up its
