@@ -2,6 +2,7 @@ package lease_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 )
@@ -82,6 +83,21 @@ func TestOwnersOfAReservationAreServedInOrderAcrossVersions(t *testing.T) {
 	w.refused(lease.InQueue, first)
 	w.refused(lease.InQueue, second)
 	w.must(lease.CancelBooking{ID: "job"})
+	w.must(first)
+	w.refused(lease.InQueue, second)
+}
+
+func TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter(t *testing.T) {
+	cad := feature("cad", 2)
+	cad.LingerMin = time.Hour
+	w := newWorld(t, cad)
+	w.must(as(checkout(1, "cad", 2), "ann", "ws"))
+	first, second := checkout(2, "cad", 1), queued(checkout(4, "cad", 1))
+	first.Wait = time.Minute
+	w.refused(lease.InQueue, first)
+	w.refused(lease.InQueue, queued(as(checkout(3, "cad", 1), "ann", "ws")))
+	w.refused(lease.InQueue, second)
+	w.must(lease.CheckIn{Session: session(1)})
 	w.must(first)
 	w.refused(lease.InQueue, second)
 }

@@ -95,7 +95,11 @@ func (b *Book) serveQueue(index uint64) {
 				break
 			}
 			work, after = work-b.workToTry(pool, next.place), next
-			b.servePlace(index, next.place)
+			free := b.freeSeats(pool)
+			if b.servePlace(index, next.place); b.freeSeats(pool) > free {
+				// It reused a larger lingering lease. The seats that this freed go to the earliest waiters.
+				after = claim{priority: math.MaxInt}
+			}
 		}
 	}
 }
