@@ -1,0 +1,263 @@
+package invariants
+
+import (
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// An account is the tests' own record of who holds what. It is built from commands, responses
+// and events only.
+type account struct {
+	configuration
+	run *run
+	now lease.Time
+	// terms has the last line that was installed for each product. The generators change counts,
+	// dates and versions, but not the price, share rule or vendor terms of a product.
+	terms map[product]lease.Entitlement
+	held  []*holding // oldest first
+	// forgotten are leases that a restore dropped. Their holders do not know yet.
+	forgotten []*holding
+	grants    int
+}
+
+// A holding is a lease between its Granted and Ended events.
+type holding struct {
+	lease.Ref
+	product
+	number  int // counts the grants
+	version string
+	count   int
+	client  int
+	who     lease.Principal
+	// charge is equal for leases that share seats. Forgotten leases have negative ones.
+	charge  int
+	granted lease.Time
+	// usableUntil is when the lease runs out according to the last response to its holder.
+	usableUntil lease.Time
+	// borrowedUntil is when its borrow token expires, or 0 if nobody has a valid token.
+	borrowedUntil lease.Time
+	revoked       bool
+	// released is true once the holder or an operator has ended the use. The seats may linger.
+	released, killed bool
+	// chargedUntil is the earliest time at which the vendor's terms let the seats become free.
+	chargedUntil lease.Time
+}
+
+func newAccount(r *run) *account {
+	return &account{
+		configuration: configuration{map[[2]string]lease.Licence{}, map[string][]lease.Rule{}},
+		run:           r, now: lease.Time(time.Second), terms: map[product]lease.Entitlement{},
+	}
+}
+
+func (a *account) find(id lease.ID) *holding {
+	for _, h := range a.held {
+		if h.ID == id {
+			return h
+		}
+	}
+	return nil
+}
+
+func (a *account) where(match func(*holding) bool) (list []*holding) {
+	for _, h := range a.held {
+		if match(h) {
+			list = append(list, h)
+		}
+	}
+	return list
+}
+
+// of returns the leases that a client has not released.
+func (a *account) of(c client) []*holding {
+	return a.where(func(h *holding) bool { return h.client == c.number && !h.released })
+}
+
+func (a *account) borrowed() []*holding {
+	return a.where(func(h *holding) bool { return h.borrowedUntil > a.now })
+}
+
+// payers returns the product and, if there is one, the tokens or suite that pay for it.
+func (a *account) payers(p product) []product {
+	if of := a.terms[p].Draw.Of; of != "" {
+		return []product{p, {p.tenant, p.vendor, of}}
+	}
+	return []product{p}
+}
+
+// usage returns how many seats of a product some leases take, directly or as payment. Leases that
+// share seats count once, and so do all components of a suite that one holder uses.
+func (a *account) usage(p product, leases []*holding) (total int) {
+	type payer struct {
+		charge, client int
+		who            lease.Principal
+	}
+	largest := map[payer]int{}
+	for _, h := range leases {
+		if h.tenant != p.tenant || h.vendor != p.vendor {
+			continue
+		}
+		key, cost := payer{charge: h.charge}, h.count
+		switch terms := a.terms[h.product]; {
+		case h.feature == p.feature:
+		case terms.Draw.Of != p.feature:
+			continue
+		case !terms.Draw.Suite:
+			cost *= terms.Draw.Cost
+		case terms.Share.By != 0:
+			key = payer{who: h.who}
+		default:
+			key = payer{client: h.client}
+		}
+		largest[key] = max(largest[key], cost)
+	}
+	for _, n := range largest {
+		total += n
+	}
+	return total
+}
+
+// record updates the account with one step and checks the invariants of safety_test.go.
+func (a *account) record(s step) {
+	a.forgotten = slices.DeleteFunc(a.forgotten, func(h *holding) bool { return h.usableUntil <= a.now })
+	before := slices.Clone(a.held)
+	if s.ok() && !s.Replayed {
+		a.recordCommand(s)
+	}
+	var granted, ended []*holding
+	for _, e := range s.events {
+		switch e.Kind {
+		case lease.Granted:
+			a.grants++
+			h := &holding{
+				Ref: e.Lease, product: product{e.Tenant, e.Vendor, e.Feature}, number: a.grants, version: e.Version,
+				count: e.Count, client: clientNumber(e.Session), who: e.Principal, charge: int(e.Charge), granted: a.now,
+			}
+			a.checkSharing(h)
+			a.held, granted = append(a.held, h), append(granted, h)
+		case lease.Ended:
+			h := a.find(e.Lease.ID)
+			require(h != nil, "lease %v ended but was not held", e.Lease.ID)
+			a.held, ended = slices.DeleteFunc(a.held, func(x *holding) bool { return x == h }), append(ended, h)
+		}
+	}
+	for _, l := range s.Leases {
+		if h := a.find(l.ID); h != nil {
+			a.recordLease(s, h, l)
+		}
+	}
+	for _, h := range ended {
+		a.checkEnd(h, granted)
+	}
+	for _, h := range granted {
+		a.checkCapacity(h, before)
+	}
+}
+
+func (a *account) recordCommand(s step) {
+	switch c := s.cmd.(type) {
+	case lease.InstallLicence:
+		x := c.Licence
+		a.licenses[[2]string{x.Tenant, x.ID}] = x
+		for _, e := range x.Entitlements {
+			for _, line := range expand(e) {
+				a.terms[product{x.Tenant, x.Vendor, line.Feature}] = line
+			}
+		}
+	case lease.RemoveLicence:
+		delete(a.licenses, [2]string{c.Tenant, c.ID})
+	case lease.ApplyPolicy:
+		a.rules[c.Policy.Tenant] = c.Policy.Rules
+	case lease.CheckIn:
+		for _, h := range a.held {
+			named := len(c.Refs) == 0 || c.Close || slices.ContainsFunc(c.Refs, func(r lease.Ref) bool { return r.ID == h.ID })
+			if named && h.client == clientNumber(c.Session.ID) && h.borrowedUntil == 0 {
+				a.release(h)
+			}
+		}
+	case lease.Kill:
+		for _, ref := range c.Refs {
+			if h := a.find(ref.ID); h != nil && h.borrowedUntil != 0 {
+				h.revoked = true
+			} else if h != nil && !h.released {
+				h.killed = true
+				a.release(h)
+			}
+		}
+	case lease.Renew:
+		for _, lost := range s.Lost {
+			if h := a.find(lost.ID); h != nil && lost.Reason == lease.ReleasedTimeout {
+				a.release(h)
+			}
+		}
+	case lease.ReturnEarly:
+		if h := a.find(c.ID); h != nil && h.borrowedUntil > a.now {
+			h.borrowedUntil = 0
+			a.release(h)
+		}
+	case lease.RevokeBorrow:
+		if h := a.find(c.ID); h != nil && h.borrowedUntil > a.now {
+			h.revoked = true
+			if c.AtOnce {
+				require(!a.terms[h.product].NoBorrowReclaim, "borrowed lease %v was reclaimed although the license forbids it", h.ID)
+				h.borrowedUntil, h.released = 0, true
+			}
+		}
+	}
+}
+
+func (a *account) release(h *holding) {
+	if h.released {
+		return
+	}
+	h.released = true
+	// A lease that has run out, or that was never shown to its holder, owes the vendor nothing.
+	if terms := a.terms[h.product]; h.usableUntil > a.now {
+		h.chargedUntil = max(a.now.Add(terms.LingerMin), h.granted.Add(terms.MinCheckout))
+	}
+}
+
+// recordLease notes what a response told the holder of a lease.
+func (a *account) recordLease(s step, h *holding, l lease.Lease) {
+	if l.State == lease.Active {
+		h.usableUntil = a.now.Add(l.Remaining + l.Grace)
+		bound := a.terms[h.product].MaxLeaseTime
+		require(bound == 0 || l.Remaining+l.Grace <= bound, "lease %v lasts %v, but the license allows %v", l.ID, l.Remaining+l.Grace, bound)
+	}
+	if end := a.now.Add(l.Remaining); s.Lent != nil && end > h.borrowedUntil {
+		from := max(a.now, h.borrowedUntil)
+		h.borrowedUntil, h.usableUntil = end, end
+		a.checkBorrow(h, from)
+	}
+}
+
+// restored compares the account with the leases that are listed after a restore in the same cluster.
+func (a *account) restored(listed []lease.Lease) {
+	charges := map[lease.Ref]int{}
+	for _, l := range listed {
+		require(a.find(l.ID) != nil, "a restore revived lease %v or changed its id", l.ID)
+		charges[l.Ref] = int(l.Charge)
+	}
+	for _, h := range a.borrowed() {
+		require(charges[h.Ref] != 0, "a restore invalidated the borrow token of lease %v", h.ID)
+		a.run.note("restore with borrowed seats", true)
+	}
+	kept := map[int]int{} // new charges by old ones
+	for _, h := range a.held {
+		if charge := charges[h.Ref]; charge != 0 {
+			kept[h.charge] = charge
+		}
+	}
+	var held []*holding
+	for _, h := range a.held {
+		if charge := charges[h.Ref]; charge != 0 {
+			h.charge, held = charge, append(held, h)
+		} else if !h.released && kept[h.charge] == 0 {
+			h.charge, a.forgotten = -h.charge, append(a.forgotten, h)
+			a.run.note("restore forgets a lease", true)
+		}
+	}
+	a.held = held
+}

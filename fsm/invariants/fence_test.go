@@ -1,0 +1,155 @@
+package invariants
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/fsm"
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var fenceCases = []string{"same cluster", "other cluster", "recovery", "fence lifted", "fences differ", "license installed later"}
+
+// unknownFence is the minimum fence when nobody knows what was granted after the backup.
+const unknownFence = 4 * time.Minute
+
+// fencedFeatures lists features in groups that compete for the same seats.
+var fencedFeatures = [][]string{{"cad"}, {"mesh"}, {"units", "render", "draft"}, {"paint", "post"}}
+
+// fences predicts when checkouts of each feature resume after a restore. They must be refused until
+// every lease that the restore may have forgotten has run out, and no longer.
+func fences(r *run) {
+	c := r.newCluster()
+	want := map[product]time.Duration{}
+	configure := func() {
+		for _, tenant := range []string{tenant, "lab"} {
+			for feature, d := range configureLeaseTimes(c, tenant) {
+				p := product{tenant, "acme", feature}
+				want[p] = max(want[p], d)
+			}
+		}
+	}
+	configure()
+	saved, minimum := c.backup(), time.Duration(0)
+	switch kind := pick(r, "same cluster", "other cluster", "recovery"); kind {
+	case "same cluster":
+		if r.oneIn(2) {
+			configure()
+		}
+		c.restore(saved)
+		r.note(kind, true)
+	case "other cluster":
+		c = r.newCluster()
+		c.load(c.backup(), "other")
+		c.advance(time.Hour)
+		c.terms = r.clusters[0].terms
+		c.load(saved, "c")
+		minimum = unknownFence
+		r.note(kind, true)
+	case "recovery":
+		c.index++
+		c.fsm.Recover(fsm.Recovery{Index: c.index, Term: c.term, Lineage: "l"})
+		c.elect()
+		minimum = unknownFence
+		r.note(kind, true)
+	}
+	if r.oneIn(2) {
+		late := seats("late", 100)
+		late.Profile.Lifespan = time.Second
+		c.must(install("new", "acme", "late", late))
+		want[product{"new", "acme", "late"}] = 0
+		r.note("license installed later", minimum > 0)
+	}
+	lift := lease.LiftFence{Tenant: pick(r, "", "lab"), By: "root"}
+	lifted := r.version >= 5 && r.oneIn(4)
+	if lifted {
+		c.must(lift)
+		require(c.alarmRaised(lease.AlarmFenceLifted), "lifting a fence raised no alarm")
+		r.note("fence lifted", true)
+	}
+	var products []product
+	times := []time.Duration{0}
+	for _, tenant := range []string{tenant, "lab", "new"} {
+		for _, feature := range append(slices.Concat(fencedFeatures...), "late") {
+			p := product{tenant, "acme", feature}
+			if _, ok := want[p]; !ok {
+				continue
+			}
+			if want[p] = max(want[p], minimum); lifted && (lift.Tenant == "" || lift.Tenant == tenant) {
+				want[p] = 0
+			}
+			products, times = append(products, p), append(times, want[p], max(0, want[p]-time.Millisecond))
+		}
+	}
+	r.note("fences differ", slices.Min(slices.Collect(maps.Values(want))) < slices.Max(times))
+	slices.Sort(times)
+	start, n := c.now, 0
+	for _, elapsed := range slices.Compact(times) {
+		c.advance(start.Add(elapsed).Sub(c.now))
+		if r.oneIn(8) {
+			c.restart()
+		}
+		for _, p := range products {
+			if elapsed != 0 && elapsed != want[p] && elapsed != want[p]-time.Millisecond {
+				continue
+			}
+			n++
+			probe, item := client{n, p.tenant, r.person()}, lease.Item{Feature: p.feature, Count: 1}
+			s := c.do(pick[lease.Command](r, probe.checkout(item), probe.borrow(item, time.Minute)))
+			require(s.ok() == (elapsed >= want[p]), "%v must be fenced for %v, but a request after %v gave %s", p, want[p], elapsed, s.reason())
+		}
+	}
+}
+
+// configureLeaseTimes installs a license and a policy with random lease times. For each feature it
+// returns the longest time for which a lease can keep seats that the feature needs.
+func configureLeaseTimes(c *cluster, tenant string) map[string]time.Duration {
+	r := c.run
+	var lines []lease.Entitlement
+	for _, feature := range []string{"cad", "mesh", "units", "render", "draft", "studio"} {
+		line := seats(feature, 100)
+		line.Profile = lease.Profile{Lifespan: r.seconds(10, 200), Grace: r.seconds(0, 100)}
+		switch feature {
+		case "render", "draft":
+			line = pricedInTokens(line, 2)
+		case "studio":
+			line.Package = lease.Package{Suite: true, Components: []lease.Component{{Feature: "paint", Count: 1}, {Feature: "post", Count: 1}}}
+		case "mesh":
+			if r.version >= 5 {
+				line.MaxLeaseTime = 6 * time.Minute
+			}
+		}
+		lines = append(lines, line)
+	}
+	var rules []lease.Rule
+	for range r.IntN(3) {
+		// Each rule names a user, so the license's own lease time still applies to the others.
+		feature := pick(r, "", "unlicensed", "cad", "mesh", "render", "units", "paint")
+		rules = append(rules, lease.Rule{Kind: lease.RuleProfile, Feature: feature, Who: user(users[len(rules)]), Time: r.seconds(10, 900), Grace: r.seconds(0, 100)})
+	}
+	c.must(install(tenant, "acme", "a", lines...))
+	c.must(policy(tenant, rules...))
+
+	longest := map[string]time.Duration{}
+	for _, group := range fencedFeatures {
+		var d time.Duration
+		for _, feature := range group {
+			line := c.terms[product{tenant, "acme", feature}]
+			d = max(d, line.Profile.Lifespan+line.Profile.Grace)
+			for _, rule := range rules {
+				if term := rule.Time + rule.Grace; rule.Feature != "" && rule.Feature != feature {
+					continue
+				} else if line.MaxLeaseTime > 0 {
+					d = max(d, min(term, line.MaxLeaseTime))
+				} else {
+					d = max(d, term)
+				}
+			}
+		}
+		for _, feature := range group {
+			longest[feature] = d
+		}
+	}
+	return longest
+}

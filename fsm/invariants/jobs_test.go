@@ -1,0 +1,189 @@
+package invariants
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+var jobCases = []string{
+	"step starts", "step starts after an upgrade", "step starts after a restore", "upgrade of a partly used booking",
+	"step shares a seat", "step is paid with booked tokens", "outsider refused",
+}
+
+// A job has a booking and runs steps. Each step is a session that takes one seat.
+type job struct {
+	client
+	seats              int
+	inTokens           bool // it booked the tokens and not the feature
+	steps              []client
+	upgraded, restored bool
+	cancelled          bool
+}
+
+// bookedJobs checks that a job gets its booked seats whatever other clients do, and across license
+// upgrades and restores. Nobody else may take or share those seats.
+func bookedJobs(r *run) {
+	c, f := r.newCluster(), pick(r, bookableForms...)
+	line, perSeat := seats("cad", r.between(2, 6)), pick(r, 1, 2)
+	line.Profile.Lifespan = time.Hour
+	if perSeat > 1 {
+		line.Share = sharedBy(perSeat)
+	}
+	rules := r.limits(f.counted())
+	if r.oneIn(3) {
+		rules = append(rules, lease.Rule{Kind: lease.RuleLinger, Feature: "cad", Time: 20 * time.Second})
+	}
+	c.must(install(tenant, "acme", "a", f.sell(line)...))
+	c.must(policy(tenant, rules...))
+
+	var jobs []*job
+	var saved *backup
+	jobOf := map[int]*job{} // by client
+	c.observe = exclusiveSeats(c, jobOf)
+	hasRoom := func(j *job) bool {
+		return j.hasRoom(c.where(func(h *holding) bool { return jobOf[h.client] == j }), line.Version, perSeat)
+	}
+	for n, version := 0, 1; n < 100; n++ {
+		fresh, j := client{n, tenant, r.person()}, pick(r, jobs...)
+		switch x := r.IntN(40); {
+		case x < 5 || j == nil:
+			j = &job{client: fresh, seats: r.between(1, 3), inTokens: f == tokens && r.oneIn(2)}
+			item := cad(j.seats)
+			if j.inTokens {
+				item.Feature = "units"
+			}
+			if c.do(j.book(item)).ok() {
+				jobs = append(jobs, j)
+			}
+		case x < 17:
+			fresh.who = j.who
+			if hasRoom(j) {
+				jobOf[n] = j
+				j.start(c, fresh)
+			}
+		case x < 23 && len(j.steps) > 0:
+			j.stop(c, r.IntN(len(j.steps)))
+		case x < 29:
+			request := fresh.checkout(cad(pick(r, 1, 1, 2)))
+			request.Wait = pick(r, 0, time.Minute)
+			r.note("outsider refused", !c.do(request).ok())
+		case x < 32:
+			if h := pick(r, c.where(func(h *holding) bool { return jobOf[h.client] == nil })...); h != nil {
+				c.do(client{number: h.client}.checkIn())
+			}
+		case x < 34:
+			for len(j.steps) > 0 {
+				j.stop(c, 0)
+			}
+			j.cancelled = true
+			jobs = slices.DeleteFunc(jobs, func(x *job) bool { return x == j })
+			c.must(j.cancel())
+		case x < 36:
+			version++
+			line.Version, line.Count = fmt.Sprint(version), line.Count+r.IntN(2)
+			c.must(install(tenant, "acme", "a", f.sell(line)...))
+			for _, j := range jobs {
+				j.upgraded = true
+				r.note("upgrade of a partly used booking", len(j.steps) > 0 && len(j.steps) < j.seats)
+			}
+			saved = nil // restoring the old license would be a downgrade
+		case x < 37:
+			c.must(lease.HoldBooking{MakeBooking: j.book()})
+			c.restart()
+		case x < 39:
+			c.advance(r.seconds(1, 30))
+		case saved == nil:
+			saved = c.backup()
+		default:
+			c.restore(saved)
+			for range 4 { // wait for the fence to end
+				for _, h := range slices.Clone(c.held) {
+					c.do(client{number: h.client}.renew())
+				}
+				c.advance(line.Profile.Lifespan / 4)
+			}
+			for _, j := range jobs {
+				j.restored = true
+				j.steps = slices.DeleteFunc(j.steps, func(s client) bool { return len(c.of(s)) == 0 })
+			}
+		}
+	}
+	// The loop starts steps only at random. At the end, every job must be able to fill its booking.
+	n := 1000
+	for _, j := range jobs {
+		for ; hasRoom(j); n++ {
+			jobOf[n] = j
+			j.start(c, client{n, tenant, j.who})
+		}
+	}
+}
+
+// hasRoom reports whether a job's leases leave room for another step. A seat of a replaced license
+// cannot be shared or reused any more, so it counts as full until it is released.
+func (j *job) hasRoom(leases []*holding, version string, perSeat int) bool {
+	occupied, steps := 0, map[int]int{} // by charge
+	for _, h := range leases {
+		if h.version != version {
+			steps[h.charge] = perSeat
+		} else if !h.released {
+			steps[h.charge]++
+		}
+	}
+	for _, n := range steps {
+		occupied += n
+	}
+	return occupied < j.seats*perSeat
+}
+
+func (j *job) start(c *cluster, step client) {
+	request := step.checkout(cad(1))
+	request.Booking = j.job()
+	s := c.do(request)
+	require(s.ok(), "%s booked %d seats and runs %d steps, but its next step was refused: %v", j.job(), j.seats, len(j.steps), s.Refusal)
+	j.steps = append(j.steps, step)
+	c.run.note("step starts", true)
+	c.run.note("step starts after an upgrade", j.upgraded)
+	c.run.note("step starts after a restore", j.restored)
+	c.run.note("step shares a seat", s.Leases[0].Sharers > 0)
+	c.run.note("step is paid with booked tokens", j.inTokens)
+}
+
+func (j *job) stop(c *cluster, i int) {
+	if c.run.oneIn(4) {
+		c.must(lease.Kill{Refs: []lease.Ref{c.of(j.steps[i])[0].Ref}})
+	} else {
+		c.must(j.steps[i].checkIn())
+	}
+	j.steps = slices.Delete(j.steps, i, i+1)
+}
+
+// exclusiveSeats returns an observer which checks that nobody joins a seat that a job was the first to
+// take. A step that joins or reuses a seat from outside its booking does not make that seat the job's.
+func exclusiveSeats(c *cluster, jobOf map[int]*job) func(step) {
+	owners := map[lease.ID]*job{} // of the seat that a lease is on
+	return func(s step) {
+		for i, e := range s.events {
+			h := c.find(e.Lease.ID)
+			if e.Kind != lease.Granted || h == nil {
+				continue
+			}
+			var earlier []lease.ID // the leases that had the seat when h was granted
+			for _, other := range c.where(func(x *holding) bool { return x.charge == h.charge && x.number < h.number }) {
+				earlier = append(earlier, other.ID)
+			}
+			for _, later := range s.events[i:] {
+				if later.Kind == lease.Ended && later.Charge == e.Charge {
+					earlier = append(earlier, later.Lease.ID)
+				}
+			}
+			if owners[h.ID] = jobOf[h.client]; len(earlier) > 0 {
+				owner := owners[earlier[0]]
+				require(owner == nil || owner.cancelled || owner == jobOf[h.client], "client %d shares a seat that another job booked", h.client)
+				owners[h.ID] = owner
+			}
+		}
+	}
+}
