@@ -1,0 +1,256 @@
+package main
+
+// ruleFixes each undo one correction of log version 5. The property tests in fsm/invariants must catch them.
+var ruleFixes = []mutant{
+	// Bookings.
+	{
+		name: "booking-uncounted", what: "booked seats count toward no cap or reservation",
+		edits: []edit{{"lease/post.go", "!b.legacy() && b.rulesOf(pool).countsHolders() && l.Used < l.Item.Count", "false"}},
+		tests: []test{invariant("allocation"), invariant("book-then-checkout")},
+	},
+	{
+		name: "booking-stranded", what: "a partly used booking stays on a replaced license",
+		edits: []edit{{"lease/booking_move.go", "b.moveLine(slot, k)", "if line.Used == 0 { b.moveLine(slot, k) }"}},
+		tests: []test{invariant("jobs")},
+	},
+	{
+		name: "booking-unshared", what: "the processes of a job do not share booked seats",
+		edits: []edit{{"lease/checkout_grant.go", "(p.booked.Seats == 0 || !b.legacy())", "p.booked.Seats == 0"}},
+		tests: []test{invariant("jobs")},
+	},
+	{
+		name: "booking-joined", what: "anybody can share a job's booked seats",
+		edits: []edit{{"lease/checkout_reuse.go", "found, refusal := b.findOpening(key, who)", "found, refusal := b.findOpening(key, who)\nfor n := b.Bookings; n > 0 && found.group == 0 && req.Booking == \"\"; n-- { key.job = n; found, refusal = b.findOpening(key, who) }\nif req.Booking == \"\" { key.job = 0 }"}},
+		tests: []test{invariant("jobs")},
+	},
+	{
+		name: "booked-tokens", what: "booked tokens do not pay for token features",
+		edits: []edit{{"lease/booking_use.go", "line.Seats == 0 && p.Draw.Of != \"\" && !p.Draw.Suite && !b.legacy()", "false"}},
+		tests: []test{invariant("jobs")},
+	},
+	{
+		name: "booked-tokens-claimed", what: "waiters keep a job from its booked tokens",
+		edits: []edit{{"lease/seats_free.go", "if b.limitedByPayer(pool) {", "if false {"}},
+		tests: []test{invariant("jobs")},
+	},
+	{
+		name: "hold-drops-waiter", what: "a hold without items drops a waiting booking",
+		edits: []edit{{"lease/booking_wait.go", "c.Wait == 0 && !b.legacy()", "false"}},
+		tests: []test{invariant("queue-order")},
+	},
+
+	// Borrowing.
+	{
+		name: "borrow-checkin", what: "a check-in without a fencing token frees a borrowed seat",
+		edits: []edit{
+			{"lease/release.go", "r.Token == 0 && slot != 0 && !b.legacy()", "false"},
+			{"lease/lease_end.go", "pin != nil && pin.Kind == PinBorrowed && c != returned", "pin != nil && pin.Kind == PinBorrowed && c != checkedIn && c != returned"},
+		},
+		tests: []test{invariant("borrowing")},
+	},
+	{
+		name: "borrow-today", what: "borrowed seats need to fit only today's license",
+		edits: []edit{{"lease/borrow_fit.go", "if date < now ||", "if date != now ||"}},
+		tests: []test{invariant("borrowing")},
+	},
+	{
+		name: "borrow-payer", what: "borrowed seats need not fit the tokens that pay for them",
+		edits: []edit{{"lease/admission.go", "if req.borrow > 0 {", "if req.borrow > 0 && !u.pays {"}},
+		tests: []test{invariant("borrowing")},
+	},
+	{
+		name: "borrow-siblings", what: "seats that were borrowed under a replaced license do not count",
+		edits: []edit{{"lease/borrow_fit.go", "k != nil {", "false {"}},
+		tests: []test{invariant("borrowing")},
+	},
+	{
+		name: "borrow-renewal", what: "a borrow is renewed without a check",
+		edits: []edit{{"lease/borrow.go", "refusal = b.admitHeld(&req, slot)", "refusal = nil"}},
+		tests: []test{invariant("borrowing")},
+	},
+	{
+		name: "borrow-low-payer", what: "borrow_low_water ignores suites and tokens",
+		edits: []edit{{"lease/borrow_fit.go", "lowWater == nil ||", "lowWater == nil || u.pays ||"}},
+		tests: []test{invariant("borrowing")},
+	},
+
+	// Vendor terms.
+	{
+		name: "kill-terms", what: "kill ignores the signed linger and minimum checkout",
+		edits: []edit{{"lease/lease_end.go", "kept.Kind = PinKilled", "kept.End = 0"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
+		name: "kill-reused", what: "a user reuses its killed seat while the seat is still in use",
+		edits: []edit{{"lease/lease_end.go", "kept.Kind = PinKilled", "kept.Kind = PinLingering"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
+		name: "return-terms", what: "an early return ignores the signed terms",
+		edits: []edit{{"lease/lease_end.go", "if kept.End <= b.Now() {", "if kept.End <= b.Now() || c == returned {"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
+		name: "idle-terms", what: "an idle timeout ignores the signed terms",
+		edits: []edit{{"lease/lease_end.go", "if kept.End <= b.Now() {", "if kept.End <= b.Now() || c == idled {"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
+		name: "lease-time", what: "a policy exceeds the signed maximum lease time",
+		edits: []edit{{"lease/policy_settings.go", "t.MaxLeaseTime == 0", "true"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
+		name: "borrow-reclaim", what: "an operator reclaims a borrowed seat although the license forbids it",
+		edits: []edit{{"lease/borrow.go", ".NoBorrowReclaim", ".NoBorrowReclaim && false"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
+		name: "reclaim-alarm", what: "no alarm reports that killed seats were granted again",
+		edits: []edit{{"lease/lease_end.go", "excess > 0 {", "false {"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+
+	// Tokens, suites and caps.
+	{
+		name: "payer-overdraft", what: "token and suite features cannot use the payer's overdraft",
+		edits: []edit{{"lease/licence_totals.go", "b.seatsOf(payer) * p.Draw.Per", "b.state[payer].total * p.Draw.Per"}},
+		tests: []test{invariant("forms")},
+	},
+	{
+		name: "payer-overdraft-flag", what: "a lease does not show its payer's overdraft",
+		edits: []edit{{"lease/checkout_grant.go", "x.Overdraft || b.state[d.Pool].overdrawn(d.Seats)", "x.Overdraft || d == nil"}},
+		tests: []test{invariant("allocation")},
+	},
+	{
+		name: "token-linger", what: "a token feature does not reuse its lingering seats",
+		edits: []edit{{"lease/checkout_reuse.go", "payer != 0 && !b.state[payer].valid", "payer != 0"}},
+		tests: []test{invariant("lingering")},
+	},
+	{
+		name: "suite-linger", what: "a suite does not reuse its lingering seats",
+		edits: []edit{{"lease/checkout_reuse.go", "b.planSuiteLingering(p, req, earlier)", ""}},
+		tests: []test{invariant("lingering")},
+	},
+	{
+		name: "payer-rules-last", what: "a lack of seats hides a cap on the payer",
+		edits: []edit{{"lease/checkout_plan.go", " || d.Reason == NoSeats && paid.Reason != NoSeats", ""}},
+		tests: []test{invariant("forms")},
+	},
+	{
+		name: "cap-plus-reserve", what: "one request adds its reservation to its cap",
+		edits: []edit{{"lease/admission.go", "\t\tn += u.seats\n\t}\n\tif n > limit {", "\t\tn += u.seats\n\t}\n\tif n = b.outsideReservations(req, x, uses); n > limit {"}},
+		tests: []test{invariant("allocation")},
+	},
+	{
+		name: "cap-first-only", what: "a request waits for one cap although it can never fit another",
+		edits: []edit{{"lease/admission.go", "d.Refusal != nil && d.Final {", "d.Refusal != nil {"}},
+		tests: []test{invariant("book-then-checkout")},
+	},
+
+	// The queue.
+	{
+		name: "queue-deadlock", what: "a holder waits behind a request that needs its seats",
+		edits: []edit{{"lease/queue_claims.go", "if b.stalled(x, stalls) {", "if b.stalled(x, stalls) && false {"}},
+		tests: []test{invariant("queue-progress")},
+	},
+	{
+		name: "queue-impossible", what: "a request that cannot be served in time blocks others",
+		edits: []edit{{"lease/queue_claims.go", "case pinned == nil || by.at == 0:", "case true:"}},
+		tests: []test{invariant("queue-order")},
+	},
+	{
+		name: "queue-cap-order", what: "later requests pass one that waits for the same cap",
+		edits: []edit{{"lease/queue_caps.go", "len(waiters) == 0 || req.moves", "true"}},
+		tests: []test{invariant("queue-order")},
+	},
+	{
+		name: "queue-cap-place", what: "a request at a cap gets no place in the queue",
+		edits: []edit{{"lease/queue.go", "len(plans) == 0 || plans[len(plans)-1].cap == 0", "true"}},
+		tests: []test{invariant("queue-order")},
+	},
+	{
+		name: "queue-own-booking", what: "a step that waits inside its booking claims other seats",
+		edits: []edit{{"lease/queue_claims.go", " && !b.waitsInsideBooking(req)", ""}},
+		tests: []test{invariant("queue-progress")},
+	},
+	{
+		name: "queue-own-tokens", what: "a step that waits for its booked tokens claims other tokens",
+		edits: []edit{{"lease/queue_claims.go", "pool == l.Pool &&", "pool == l.Pool && l.Item.Feature == it.Feature &&"}},
+		tests: []test{invariant("queue-progress")},
+	},
+	{
+		name: "queue-cancel", what: "a cancelled waiter keeps its claim",
+		edits: []edit{{"lease/queue_cancel.go", "b.leaveWaitlists(slot, true)", ""}},
+		tests: []test{invariant("queue-order")},
+	},
+	{
+		name: "queue-rivals", what: "the owners of a reservation are served out of order",
+		edits: []edit{{"lease/queue_serve.go", "ok && compareClaims(other, next) < 0", "ok && false"}},
+		tests: []test{invariant("book-then-checkout")},
+	},
+	{
+		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
+		edits: []edit{{"lease/queue_serve.go", "b.freeSeats(pool) > free {", "free < 0 {"}},
+		tests: []test{invariant("forms")},
+	},
+	{
+		name: "quota-places", what: "all tenants share one quota of queue entries",
+		edits: []edit{{"lease/queue.go", "b.queue.n >= MaxPlaces && b.legacy()", "b.queue.n >= MaxPlaces"}},
+		tests: []test{quotas},
+	},
+	{
+		name: "quota-bookings", what: "all tenants share one quota of bookings",
+		edits: []edit{{"lease/booking.go", "len(b.booking.ofTenant[tenant])+len(b.queue.bookingsOfTenant[tenant])", "b.BookingCounts()"}},
+		tests: []test{quotas},
+	},
+
+	// Restores.
+	{
+		name: "fence-global", what: "the longest lease time of any tenant fences all features",
+		edits: []edit{{"lease/fence.go", "b.FenceUntil, b.fences = b.Now().Add(minimum), nil", "for _, d := range times { minimum = max(minimum, d) }\nb.FenceUntil, b.fences = b.Now().Add(minimum), nil"}},
+		tests: []test{invariant("fences")},
+	},
+	{
+		name: "fence-payer", what: "a fence does not cover the payer of a feature",
+		edits: []edit{{"lease/fence.go", "if k.feature != \"\" {", "if k == p.feature() {"}},
+		tests: []test{invariant("fences")},
+	},
+	{
+		name: "fence-policy", what: "a fence ignores the lease times of the policy",
+		edits: []edit{{"lease/fence.go", "t.cover(p, p.boundProfile(&x.tenant.policy.Rules[rule]))", "_ = rule"}},
+		tests: []test{invariant("fences")},
+	},
+	{
+		name: "fence-minimum", what: "a restore of unknown age has no minimum fence",
+		edits: []edit{{"lease/restore.go", "fence = max(fence, unknownFence)", ""}},
+		tests: []test{invariant("fences")},
+	},
+	{
+		name: "fence-lift", what: "lifting a fence has no effect",
+		edits: []edit{{"lease/fence.go", "case b.fences[at].Lifted:", "case false:"}},
+		tests: []test{invariant("fences")},
+	},
+	{
+		name: "restore-revives", what: "a restore revives cancelled bookings",
+		edits: []edit{{"lease/restore.go", "b.endBooking(slot)", ""}},
+		tests: []test{invariant("mixture")},
+	},
+	{
+		name: "restore-bookings", what: "a restore loses newer bookings",
+		edits: []edit{{"lease/restore.go", "b.copyBookings(later)", ""}},
+		tests: []test{invariant("mixture")},
+	},
+	{
+		name: "restore-borrowed", what: "a restore invalidates newer borrow tokens",
+		edits: []edit{{"lease/restore_borrowed.go", "if sameIDs {", "if false {"}},
+		tests: []test{invariant("mixture")},
+	},
+}
+
+// invariant selects one property with its fixed seeds.
+func invariant(name string) test {
+	return test{pkg: "fsm/invariants", run: "^TestProperties$/^" + name + "$", want: "reproduce with"}
+}
+
+var quotas = test{pkg: "fsm/invariants", run: "^TestQuotasArePerTenant$", want: "one tenant used up"}
