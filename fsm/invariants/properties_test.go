@@ -35,6 +35,7 @@ var properties = []property{
 	{"queue-progress", queueProgress, 300, progressCases},
 	{"fences", fences, 200, fenceCases},
 	{"mixture", mixture, 100, mixtureCases},
+	{"tenants", tenantIsolation, 50, tenantCases},
 }
 
 // rareSeeds found faults that the fixed seeds miss. A change to a generator changes their programs, and

@@ -209,7 +209,7 @@ var ruleFixes = []mutant{
 	{
 		name: "fence-global", what: "the longest lease time of any tenant fences all features",
 		edits: []edit{{"lease/fence.go", "b.FenceUntil, b.fences = b.Now().Add(minimum), nil", "for _, d := range times { minimum = max(minimum, d) }\nb.FenceUntil, b.fences = b.Now().Add(minimum), nil"}},
-		tests: []test{invariant("fences")},
+		tests: []test{invariant("fences"), invariant("tenants")},
 	},
 	{
 		name: "fence-payer", what: "a fence does not cover the payer of a feature",
