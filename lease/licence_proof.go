@@ -52,6 +52,15 @@ type Backing struct {
 	// InUse is how many seats of the pool are charged.
 	LeftOver bool
 	InUse    int
+	// Borrowed is set for a borrowed lease. It counts the pool's borrowed seats now and at each later
+	// date within the lease's term at which a license line ends.
+	Borrowed []BorrowedSeats
+}
+
+// BorrowedSeats is how many seats of a pool are still borrowed at a date.
+type BorrowedSeats struct {
+	At    Calendar
+	Seats int
 }
 
 // Backings lists the pool of a lease and then, if there is one, the pool of tokens or of the suite that
@@ -62,18 +71,31 @@ func (b *Book) Backings(ref Ref) []Backing {
 		return nil
 	}
 	l := b.leases.At(slot)
-	list := []Backing{b.backing(b.poolAt(slot), b.seats(l.Group)[:l.Count])}
+	list := []Backing{b.backing(b.poolAt(slot), b.seats(l.Group)[:l.Count], b.pinAt(slot))}
 	if draw := b.drawOf[l.Group]; draw != 0 {
 		d := b.draws.At(draw)
-		list = append(list, b.backing(d.Pool, d.Seats))
+		list = append(list, b.backing(d.Pool, d.Seats, b.pinAt(slot)))
 	}
 	return list
 }
 
-func (b *Book) backing(pool uint32, seats []uint32) Backing {
+func (b *Book) backing(pool uint32, seats []uint32, pin *Pin) Backing {
 	p, st, highest := b.pools.At(pool), &b.state[pool], int(slices.Max(seats))
-	return Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources,
+	return Backing{Feature: p.Feature, Version: p.Version, Sources: st.sources, Borrowed: b.borrowedDuring(pool, pin),
 		Highest: highest, LeftOver: highest > st.total+max(st.overdraft, st.paidOverdraft), InUse: int(p.Charged)}
+}
+
+func (b *Book) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
+	if pin == nil || pin.Kind != PinBorrowed {
+		return nil
+	}
+	list := []BorrowedSeats{{b.Calendar(), b.borrowedAt(pool, b.Calendar())}}
+	for _, line := range b.state[pool].expiring {
+		if line.end > list[len(list)-1].At && line.end < pin.Until {
+			list = append(list, BorrowedSeats{line.end, b.borrowedAt(pool, line.end)})
+		}
+	}
+	return list
 }
 
 // Lines lists what the licence grants, one line for each pool: a package has one for each component,

@@ -74,11 +74,16 @@
 //	linger            least time a seat stays charged after its check-in
 //	idle-floor        least idle time before a policy may take a seat back
 //	min-checkout      least time a checkout is charged for
+//	max-lease-time    upper bound on a lease's TTL plus grace period, whatever a policy sets
+//	borrow-reclaim    "off" forbids operators to free a borrowed seat before its term ends
 //	issued            the date of issue of this line, if not that of the file
 //	supersedes        names of features of this vendor and tenant: their lines with an
 //	                  earlier date of issue count no more from this line's start on
 //	variant           any text; seats of different variants are kept in pools of their own
 //	#@attribute       KEY=value, by which rules may select the line; there may be several
+//
+// A signed file spells two of these keys "#@max-lease-time" and "#@borrow-reclaim", so that
+// earlier SDKs skip them as comments. Sign adds the prefix.
 //
 // # Dates
 //

@@ -83,6 +83,8 @@ func formatTerms(e *lease.Entitlement, line func(key, value string)) {
 	some(e.LingerMin != 0, "linger", formatSpan(e.LingerMin))
 	some(e.IdleFloor != 0, "idle-floor", formatSpan(e.IdleFloor))
 	some(e.MinCheckout != 0, "min-checkout", formatSpan(e.MinCheckout))
+	some(e.MaxLeaseTime != 0, termPrefix+maxLeaseTimeKey, formatSpan(e.MaxLeaseTime))
+	some(e.NoBorrowReclaim, termPrefix+borrowReclaimKey, offWord)
 	some(e.Issued != 0, "issued", formatDay(e.Issued))
 	some(len(e.Supersedes) > 0, "supersedes", strings.Join(e.Supersedes, " "))
 	some(e.Variant != "", "variant", e.Variant)

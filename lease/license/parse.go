@@ -1,6 +1,7 @@
 package license
 
 import (
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -15,7 +16,45 @@ const (
 	// attributeKey is a comment to programs with an earlier SDK, which refuse a licence with an unknown
 	// key. They lose nothing, because an attribute neither grants nor restricts.
 	attributeKey = "#@attribute"
+
+	// The keys of these terms have the same prefix in a signed file. Sign adds it. An earlier SDK skips
+	// the term, and the server still enforces it.
+	termPrefix       = "#@"
+	maxLeaseTimeKey  = "max-lease-time"
+	borrowReclaimKey = "borrow-reclaim"
 )
+
+var prefixedTerms = []string{maxLeaseTimeKey, borrowReclaimKey}
+
+// termOf returns the key if the line sets one of prefixedTerms and lacks the prefix, and "" otherwise.
+func termOf(line string) string {
+	if name, _, ok := strings.Cut(line, ":"); ok && slices.Contains(prefixedTerms, name) {
+		return name
+	}
+	return ""
+}
+
+// prefixTerms adds termPrefix to the keys that need it in a signed file.
+func prefixTerms(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		if termOf(line) != "" {
+			out.WriteString(termPrefix)
+		}
+		out.WriteString(line)
+	}
+	return out.String()
+}
+
+// checkPrefixes rejects a signed document that programs with an earlier SDK could not read.
+func checkPrefixes(text string) error {
+	for i, line := range strings.Split(text, "\n") {
+		if name := termOf(line); name != "" {
+			return failAt(BadSyntax, i+1, 1, "a signed file must spell this key %q, because earlier SDKs reject unknown keys: ask the vendor to correct it and sign again", termPrefix+name)
+		}
+	}
+	return nil
+}
 
 // Parse reads an unsigned document. Text of the licence stays empty. An error is a
 // *Error: BadSyntax, UnsupportedFormat, DuplicateSerial or TooLarge.
@@ -70,6 +109,11 @@ var featureKeys = []key[lease.Entitlement]{
 	{name: "linger", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.LingerMin, err = parseFloor(v); return err }},
 	{name: "idle-floor", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.IdleFloor, err = parseFloor(v); return err }},
 	{name: "min-checkout", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.MinCheckout, err = parseFloor(v); return err }},
+	{name: maxLeaseTimeKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) {
+		e.MaxLeaseTime, err = parseMaxLeaseTime(v)
+		return err
+	}},
+	{name: borrowReclaimKey, optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.NoBorrowReclaim, err = parseIsOff(v); return err }},
 	{name: "issued", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Issued, err = ParseDay(v); return err }},
 	{name: "supersedes", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Supersedes, err = parseNames(v); return err }},
 	{name: attributeKey, optional: true, repeated: true, set: addAttribute},
@@ -173,12 +217,16 @@ func (p *parser) line(number int, text string) error {
 	if err := checkLine(number, text); err != nil {
 		return err
 	}
-	if text[0] == '#' && !strings.HasPrefix(text, attributeKey+":") {
+	term := termOf(strings.TrimPrefix(text, termPrefix))
+	if text[0] == '#' && term == "" && !strings.HasPrefix(text, attributeKey+":") {
 		return nil
 	}
 	kv, err := splitPair(number, text)
 	if err != nil {
 		return err
+	}
+	if term != "" {
+		kv.key = term
 	}
 	if beginsBlock(kv.key) {
 		if err := p.beginBlock(number, kv.key); err != nil {

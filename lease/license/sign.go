@@ -37,6 +37,7 @@ func Sign(document []byte, signerKey string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	text = prefixTerms(text)
 	l, err := parse(text)
 	if err != nil {
 		return nil, err
@@ -87,6 +88,9 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	}
 	l, err := parse(document)
 	if err != nil {
+		return lease.Licence{}, err
+	}
+	if err := checkPrefixes(document); err != nil {
 		return lease.Licence{}, err
 	}
 	if l.Vendor != sig.vendor {

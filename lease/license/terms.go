@@ -14,6 +14,7 @@ import (
 
 const (
 	uncountedWord = "uncounted"
+	onWord        = "on"
 	offWord       = "off"
 	ofWord        = "of"
 	daysWord      = "days"
@@ -85,6 +86,22 @@ func parseBorrow(s string) (int, error) {
 }
 
 func parseFloor(s string) (time.Duration, error) { return parseSpan(s, lease.MaxFloor) }
+
+func parseMaxLeaseTime(s string) (time.Duration, error) {
+	d, err := parseSpan(s, lease.MaxLifespan+lease.MaxGrace)
+	if err == nil && d == 0 {
+		err = errors.New("the time must be greater than 0; omit the line to set no limit")
+	}
+	return d, err
+}
+
+// parseIsOff reads "on" or "off".
+func parseIsOff(s string) (bool, error) {
+	if s != onWord && s != offWord {
+		return false, fmt.Errorf("%.40q is not a valid value: use %q or %q", s, onWord, offWord)
+	}
+	return s == offWord, nil
+}
 
 // parseVariant takes any short text: nobody but the vendor gives it a meaning.
 func parseVariant(s string) (string, error) {

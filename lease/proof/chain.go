@@ -29,16 +29,19 @@ type Seat struct {
 	Seats                    []int
 	// BoundTo is the cluster's key if a licence of the seat names it.
 	BoundTo string
+	// MaxLeaseTime is the vendor's bound on how long a program may use the seat after it sent its last
+	// confirmed heartbeat. It is 0 if there is none, and does not apply to a borrowed seat.
+	MaxLeaseTime time.Duration
 }
 
 // Check follows the chain for one lease of a statement that Open returned.
 func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
-	seat, _, err := v.check(s, w, lease.CalendarOf(now.Add(-ClockLeeway)))
+	seat, _, err := v.check(s, w, lease.CalendarOf(now.Add(-ClockLeeway)), 0)
 	return seat, err
 }
 
-// check takes lines as ended that were so at the date past.
-func (v *Verifier) check(s *Statement, w Want, past lease.Calendar) (Seat, lease.Terms, error) {
+// check takes lines as ended that were so at the date past. until is the end of a borrowed seat's term, or 0.
+func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat, lease.Terms, error) {
 	l, err := s.find(w.Ref)
 	if err == nil {
 		err = w.metBy(s, l)
@@ -46,7 +49,7 @@ func (v *Verifier) check(s *Statement, w Want, past lease.Calendar) (Seat, lease
 	if err != nil {
 		return Seat{}, lease.Terms{}, err
 	}
-	c := chain{v, s, l.Vendor, past}
+	c := chain{v, s, l.Vendor, past, until}
 	pool := &l.Pools[0]
 	own, err := c.cover(pool, len(l.Seats))
 	if err != nil {
@@ -57,7 +60,7 @@ func (v *Verifier) check(s *Statement, w Want, past lease.Calendar) (Seat, lease
 		return Seat{}, lease.Terms{}, err
 	}
 	return Seat{Ref: w.Ref, Origin: own.origin, Vendor: l.Vendor, Feature: pool.Feature, Version: pool.Version,
-		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo)}, own.terms, nil
+		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo), MaxLeaseTime: stricter(own.maxLeaseTime, paid.maxLeaseTime)}, own.terms, nil
 }
 
 func (w *Want) metBy(s *Statement, l *Lease) error {
@@ -79,6 +82,7 @@ type chain struct {
 	statement *Statement
 	vendor    string
 	past      lease.Calendar
+	until     lease.Calendar
 }
 
 // licensed is what the genuine lines of a pool come to.
@@ -87,6 +91,28 @@ type licensed struct {
 	terms   lease.Terms
 	origin  lease.Origin
 	boundTo string
+	// maxLeaseTime is the strictest bound of the lines.
+	maxLeaseTime time.Duration
+	lines        []*lease.Entitlement
+}
+
+// stricter returns the lower of two bounds, where 0 means no bound.
+func stricter(a, b time.Duration) time.Duration {
+	return min(cmp.Or(a, b), cmp.Or(b, a))
+}
+
+// pooledTerms omits the terms that servers of earlier releases skip. They put lines into one pool that
+// differ in those.
+func pooledTerms(t lease.Terms) lease.Terms {
+	t.MaxLeaseTime, t.NoBorrowReclaim = 0, false
+	return t
+}
+
+func seatsOf(line *lease.Entitlement) int {
+	if line.Uncounted {
+		return lease.MaxSeatNumber
+	}
+	return line.Count + line.Overdraft
 }
 
 // payment checks the tokens, or the seat of a suite, that the vendor's line asks for.
@@ -109,13 +135,40 @@ func (c *chain) cover(p *Pool, n int) (licensed, error) {
 	}
 	switch need = max(need, n); {
 	case need <= sum.seats:
-		return sum, nil
+		return sum, c.coverTerm(p, sum.lines, n, need)
 	case doubt != nil:
 		return sum, doubt
 	case p.InUse > 0:
 		return sum, noSeat("feature %s: seat %d is left over from a licence that has ended or changed (%d in use, %d licensed)", p.Feature, p.Highest, p.InUse, sum.seats)
 	}
 	return sum, notGenuine("this is seat %d of %s, and its vendor licensed %d", need, p.Feature, sum.seats)
+}
+
+// coverTerm checks that the lines which remain after each expiry within a borrowed seat's term still cover
+// the seats that are borrowed then. If the server does not state how many those are, all need seats up to
+// the lease's own are assumed to be. Grace days do not count.
+func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) error {
+	for _, ending := range lines {
+		if ending.Expiry == 0 || ending.Expiry >= c.until {
+			continue
+		}
+		date, borrowed, left := max(ending.Expiry, c.statement.Date), need, 0
+		for _, x := range p.Borrowed {
+			if x.At <= date {
+				borrowed = x.Seats
+			}
+		}
+		for _, line := range lines {
+			if line.Expiry == 0 || line.Expiry > date {
+				left = min(left+seatsOf(line), lease.MaxSeatNumber)
+			}
+		}
+		if borrowed = max(borrowed, n); borrowed > left {
+			return notGenuine("the seat is borrowed beyond the end of its license: from %s on, the vendor licenses %d of %s, and %d would be borrowed",
+				date.Time().UTC().Format(time.DateTime), left, p.Feature, borrowed)
+		}
+	}
+	return nil
 }
 
 // add sums the genuine lines. doubt says what is wrong with the first of the others.
@@ -134,7 +187,7 @@ func (c *chain) add(p *Pool) (sum licensed, doubt error) {
 		lines := x.bySerial[named.Serial]
 		for i := range lines {
 			line := &lines[i]
-			if line.Feature != p.Feature || line.Version != p.Version || sum.seats > 0 && line.Terms != sum.terms {
+			if line.Feature != p.Feature || line.Version != p.Version || sum.seats > 0 && pooledTerms(line.Terms) != sum.terms {
 				continue
 			}
 			if err := c.judgeDates(x, line); err != nil {
@@ -149,10 +202,8 @@ func (c *chain) add(p *Pool) (sum licensed, doubt error) {
 }
 
 func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key string) {
-	sum.seats, sum.terms = min(sum.seats+line.Count+line.Overdraft, lease.MaxSeatNumber), line.Terms
-	if line.Uncounted {
-		sum.seats = lease.MaxSeatNumber
-	}
+	sum.seats, sum.terms = min(sum.seats+seatsOf(line), lease.MaxSeatNumber), pooledTerms(line.Terms)
+	sum.maxLeaseTime, sum.lines = stricter(sum.maxLeaseTime, line.MaxLeaseTime), append(sum.lines, line)
 	if x.Cluster == key {
 		sum.boundTo = key
 	}

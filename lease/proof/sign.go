@@ -131,6 +131,9 @@ func (n *namedLicences) pool(b lease.Backing) Pool {
 	if b.LeftOver {
 		p.InUse = b.InUse
 	}
+	for _, x := range b.Borrowed {
+		p.Borrowed = append(p.Borrowed, BorrowedSeats(x))
+	}
 	for i, source := range b.Sources {
 		hash, ok := n.hashes[source.Licence]
 		if !ok {

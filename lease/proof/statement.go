@@ -70,6 +70,14 @@ type Pool struct {
 	// InUse is given only if the seat is left over from a time when the pool had more.
 	InUse int    `json:"in_use,omitempty"`
 	Lines []Line `json:"lines"`
+	// Borrowed is lease.Backing.Borrowed. Servers of earlier releases omit it.
+	Borrowed []BorrowedSeats `json:"borrowed,omitempty"`
+}
+
+// BorrowedSeats says that at most so many seats of a pool are borrowed from a date on.
+type BorrowedSeats struct {
+	At    lease.Calendar `json:"at_ms"`
+	Seats int            `json:"seats"`
 }
 
 // Line names an entitlement by the Hash of its signed file and its serial.

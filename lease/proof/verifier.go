@@ -134,13 +134,11 @@ func (v *Verifier) Borrowed(token string, p Proof) (offline.Claims, Seat, error)
 		return offline.Claims{}, Seat{}, notGenuine("the proof is not that of a borrowed seat")
 	}
 	want := Want{Ref: c.Ref(), Item: lease.Item{Feature: c.Feature, Version: c.Version, Count: c.Count}}
-	seat, terms, err := v.check(s, want, s.Date)
+	seat, terms, err := v.check(s, want, s.Date, lease.CalendarOf(c.Until()))
 	switch {
 	case err != nil:
 	case c.Until().Sub(time.Unix(c.NotBefore, 0)) > time.Duration(terms.BorrowHours)*time.Hour:
 		err = notGenuine("%s is borrowed for longer than the %d hours that licence %s allows", c.Feature, terms.BorrowHours, seat.Licence)
-	case seat.End != 0 && c.Until().After(seat.End.Time()):
-		err = notGenuine("%s is borrowed beyond the end of licence %s", c.Feature, seat.Licence)
 	default:
 		return c, seat, nil
 	}

@@ -337,6 +337,7 @@ func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, e
 		late = late || h.shown != Active
 		leases = append(leases, &Lease{s: s, h: h, claimed: true})
 	}
+	s.paceByProofs(sent)
 	return leases, late
 }
 

@@ -213,6 +213,7 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	// With a numbered request beside it the answer may be older than what we know.
 	quiet := numbered == s.numbered && numbered%2 == 0 && s.waiting == 0
 	s.takeIn(a.sent, req.Held, resp, ev, adopting, quiet)
+	s.paceByProofs(a.sent)
 	return resp, nil
 }
 

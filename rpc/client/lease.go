@@ -68,10 +68,13 @@ func (h *holding) confirm(sent Instant, l *pb.Lease) {
 	}
 }
 
-// extend takes in the time that an answer gives, as far as the last proof allows.
+// extend takes in the time that an answer gives, as far as the last proof and the vendor's signed bound allow.
 func (h *holding) extend(sent Instant, remaining, grace time.Duration) {
 	if h.proven != nil {
 		most := h.proven.until.Sub(sent)
+		if bound := h.proven.seat.MaxLeaseTime; bound > 0 {
+			most = min(most, bound)
+		}
 		remaining = min(remaining, most)
 		grace = min(grace, most-remaining)
 	}

@@ -21,6 +21,8 @@ const (
 	// proveSlack is the time for that heartbeat to come, where the last proof was of a lease near its
 	// deadline.
 	proveSlack = 10 * time.Minute
+	// proveRetry is the longest pause before a proof that did not come is requested again.
+	proveRetry = time.Minute
 )
 
 func (c Config) examiner() (*proofcheck.Examiner, error) {
@@ -104,6 +106,25 @@ func (s *Session) proofDue() bool {
 		}
 	}
 	return s.resuming
+}
+
+// paceByProofs brings the next heartbeat forward, so that it comes within the vendor's bound on the lease
+// time and when a proof is due, whatever interval the server asks for. It follows each response to a
+// request that was sent at sent. The caller holds mu.
+func (s *Session) paceByProofs(sent Instant) {
+	for _, h := range s.held {
+		if h.proven == nil {
+			continue
+		}
+		if every := max(h.proven.seat.MaxLeaseTime/lease.HeartbeatFraction, minHeartbeat); h.proven.seat.MaxLeaseTime > 0 {
+			s.heartbeat, s.nextBeat = min(s.heartbeat, every), min(s.nextBeat, sent.Add(every))
+		}
+		if h.proven.missing {
+			s.nextBeat = min(s.nextBeat, sent.Add(proveRetry))
+		} else {
+			s.nextBeat = min(s.nextBeat, h.proven.due)
+		}
+	}
 }
 
 // passesProof says whether a heartbeat may confirm a lease. One that is not genuine ends, and is

@@ -33,6 +33,8 @@ type relay struct {
 	// request and answer may be nil; answer returns the proof that is passed on.
 	request func(*pb.CheckoutRequest)
 	answer  func([]*pb.Lease, *pb.Proof) *pb.Proof
+	// heartbeat, if set, replaces the interval that the cluster asks for.
+	heartbeat time.Duration
 }
 
 func startRelay(t *testing.T, c *clienttest.Cluster) (*relay, client.Option) {
@@ -72,6 +74,7 @@ func (r *relay) Checkout(ctx context.Context, req *pb.CheckoutRequest) (*pb.Chec
 	a, err := r.to.Checkout(ctx, req)
 	if err == nil {
 		a.Proof = r.pass(a.Leases, a.Proof)
+		a.Session.HeartbeatMs = cmp.Or(uint32(r.heartbeat.Milliseconds()), a.Session.HeartbeatMs)
 	}
 	return a, err
 }
@@ -80,6 +83,7 @@ func (r *relay) Renew(ctx context.Context, req *pb.RenewRequest) (*pb.RenewRespo
 	a, err := r.to.Renew(ctx, req)
 	if err == nil {
 		a.Proof = r.pass(a.Leases, a.Proof)
+		a.Session.HeartbeatMs = cmp.Or(uint32(r.heartbeat.Milliseconds()), a.Session.HeartbeatMs)
 	}
 	return a, err
 }

@@ -158,4 +158,5 @@ func (s *Session) takeShort(sent Instant, r *pb.RenewBatchResponse, i int, early
 	}
 	s.heartbeat = max(every, minHeartbeat)
 	s.nextBeat = sent.Add(s.heartbeat - time.Duration(early*float64(s.heartbeat)))
+	s.paceByProofs(sent)
 }
