@@ -78,7 +78,12 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 			return none, err
 		}
 	}
-	cmd.Items = nil // a booking that was cancelled meanwhile stays so
+	// Without items, a request cannot recreate a booking that was cancelled meanwhile, but it also keeps
+	// the queue entry. So the items stay only if the entry is still there and is to be given up.
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
+	if !waits || cmd.Wait > 0 {
+		cmd.Items = nil
+	}
 	return h.s.replicate(ctx, cmd)
 }
 

@@ -267,11 +267,18 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		return nil, err
 	}
 	answer := &pb.RevokeBorrowResponse{RaftIndex: applied.Index, Term: applied.Term}
-	if l := applied.Reply.Leases; len(l) > 0 {
-		answer.Quarantined = entryPB(l[0])
+	released := applied.Reply.Released
+	for _, l := range applied.Reply.Leases {
+		if l.State != lease.Lingering {
+			answer.Quarantined = entryPB(l)
+			continue
+		}
+		// As after a check-in, the lease has ended although its seats linger.
+		released = []lease.Released{{Ref: l.Ref, Feature: l.Feature, Count: l.Count, Reason: lease.ReleasedByAdmin}}
+		answer.Lingering = keptPB(l)
 	}
-	if l := applied.Reply.Released; len(l) > 0 {
-		answer.Released = releasedPB(nil, l)[0]
+	if len(released) > 0 {
+		answer.Released = releasedPB(nil, released)[0]
 	}
 	return answer, nil
 }

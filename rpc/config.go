@@ -62,6 +62,7 @@ const (
 	peerPing        = 10 * time.Second       // finds a path that was cut without a word; gRPC allows no less
 	peerPingTimeout = 5 * time.Second
 	killChunk       = 1000                  // leases in one Kill command: well below an entry's limit
+	capPause        = 2 * time.Second       // a waiter that a cap holds up and that has no queue entry
 	crowdPause      = 50 * time.Millisecond // a woken waiter that finds no room
 )
 

@@ -35,7 +35,7 @@ func TestMinimalCurlCheckoutHasTheListedNames(t *testing.T) {
 		path []any
 		want []string
 	}{
-		{nil, []string{"leases", "raft_index", "refused", "replayed", "session", "term"}},
+		{nil, []string{"leases", "lost", "raft_index", "refused", "replayed", "session", "term"}},
 		{[]any{"session"}, []string{"heartbeat_ms", "id", "incarnation", "secret"}},
 		{[]any{"leases", 0}, []string{"count", "customer", "feature", "fencing_token", "grace_ms", "handle", "id", "license_end",
 			"license_id", "remaining_ms", "seats", "state", "variant", "vendor", "version"}},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
@@ -95,9 +96,14 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	var found []lease.Lease
 	var whole bool
 	var waits error
+	var lingers []time.Duration // of a dry run
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
 		found, whole = sel.find(b)
 		waits = namesPlace(b, sel.filter.Tenant, sel.handles...)
+		lingers = nil
+		for i := 0; r.GetDryRun() && i < len(found); i++ {
+			lingers = append(lingers, b.LingerAfterKill(found[i].ID))
+		}
 	})
 	if err = cmp.Or(err, waits); err != nil {
 		return nil, err
@@ -108,6 +114,11 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	answer := &pb.KillResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetDryRun() {
 		answer.Killed = entriesPB(found)
+		for i, d := range lingers {
+			if d > 0 {
+				answer.Killed[i].LingerMs = new(millis(d))
+			}
+		}
 		return answer, nil
 	}
 	for chunk := range slices.Chunk(found, killChunk) {
@@ -124,8 +135,8 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		for _, e := range applied.Reply.Released {
 			ended[e.Ref] = true
 		}
-		for _, l := range applied.Reply.Leases { // borrowed: in quarantine until their end
-			answer.Killed = append(answer.Killed, entryPB(l))
+		for _, l := range applied.Reply.Leases {
+			answer.Killed = append(answer.Killed, keptPB(l))
 		}
 		for _, l := range chunk {
 			if ended[l.Ref] { // the others had ended by themselves
@@ -136,12 +147,21 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	return answer, nil
 }
 
-// namesPlace refuses handles of places in the queue: whoever waits has no seat to take back, and
-// would ask for another place at once.
+// keptPB shows a lease that an operator has ended and whose seats stay in use. It is either quarantined
+// until its borrow term ends, or lingering under the license's terms.
+func keptPB(l lease.Lease) *pb.LeaseEntry {
+	x := entryPB(l)
+	if l.State == lease.Lingering {
+		x.LingerMs = new(x.RemainingMs)
+	}
+	return x
+}
+
+// namesPlace refuses the handles of waiting requests, which hold no seat.
 func namesPlace(b *lease.Book, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
 		if p, ok := b.PlaceNamed(tenant, h); ok {
-			return apierror.Invalid(fmt.Sprintf("handle %d is a place in the queue for %s, which holds no seat; nothing was taken back", h, p.Items[0].Feature))
+			return apierror.Invalid(fmt.Sprintf("handle %d is a place in the queue for %s, which holds no seat; nothing was taken back; `seatkeeper queue cancel %[1]d` removes it from the queue", h, p.Items[0].Feature))
 		}
 	}
 	return nil

@@ -148,6 +148,7 @@ func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calen
 			GraceMs: millis(e.Profile.Grace), Share: license.FormatShare(e.Share), State: state.String(),
 			Uncounted: e.Uncounted, GraceDays: uint32(e.GraceDays), Overdraft: int32(e.Overdraft), BorrowHours: uint32(e.BorrowHours),
 			LingerMs: millis(e.LingerMin), IdleFloorMs: millis(e.IdleFloor), MinCheckoutMs: millis(e.MinCheckout),
+			MaxLeaseTimeMs: millis(e.MaxLeaseTime), NoBorrowReclaim: e.NoBorrowReclaim,
 			Lineage: &pb.LicenseLineage{Issued: date(e.Issued), Supersedes: e.Supersedes, Tz: license.FormatZone(e.Zone), Variant: e.Variant, Attributes: e.Attributes},
 		}
 		if e.GraceDays > 0 {
@@ -178,6 +179,7 @@ func entitledPB(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 	}
 	out.Terms = &pb.PoolTerms{
 		Variant: p.Variant, LingerMs: millis(p.LingerMin), IdleFloorMs: millis(p.IdleFloor), MinCheckoutMs: millis(p.MinCheckout), Suite: p.Suite,
+		MaxLeaseTimeMs: millis(p.MaxLeaseTime), NoBorrowReclaim: p.NoBorrowReclaim,
 	}
 	return out
 }

@@ -93,7 +93,7 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 		many, x.err = renewManyOf(r)
 		x.cmd, x.size = many, max(1, len(many.Sessions))
 	case *pb.CheckinRequest:
-		x.cmd, x.err = checkinOf(r)
+		x.cmd, x.err = p.s.checkinOf(r)
 	case *pb.CheckoutRequest:
 		x.readCheckout(p, r, who)
 	}

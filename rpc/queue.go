@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -50,13 +51,32 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 		answer.NextPageToken = fmt.Sprintf(turnToken, last.Priority, last.Ticket)
 	}
 	for _, p := range places {
-		answer.Places = append(answer.Places, &pb.QueuePlace{
-			Position: uint32(p.Position), Ticket: p.Ticket, Handle: uint32(p.Handle), Items: queueItemsPB(p.Items), User: p.Principal.User, Host: p.Principal.Host, Display: p.Principal.Display,
-			SessionId: p.Session.String(), Tenant: p.Tenant, Priority: int32(p.Priority), Since: date(p.Since),
-			RemainingMs: millis(p.Remaining), Booking: p.Booking, Books: p.Books, Aside: p.Aside,
-		})
+		answer.Places = append(answer.Places, placePB(p))
 	}
 	return answer, nil
+}
+
+func placePB(p lease.Place) *pb.QueuePlace {
+	return &pb.QueuePlace{
+		Position: uint32(p.Position), Ticket: p.Ticket, Handle: uint32(p.Handle), Items: queueItemsPB(p.Items), User: p.Principal.User, Host: p.Principal.Host, Display: p.Principal.Display,
+		SessionId: p.Session.String(), Tenant: p.Tenant, Priority: int32(p.Priority), Since: date(p.Since),
+		RemainingMs: millis(p.Remaining), Booking: p.Booking, Books: p.Books, Aside: p.Aside,
+	}
+}
+
+func (h *queueService) QueueCancel(ctx context.Context, r *pb.QueueCancelRequest) (*pb.QueueCancelResponse, error) {
+	tenant, err := decode.Tenant(r)
+	if err != nil {
+		return nil, err
+	}
+	if r.GetHandle() == 0 {
+		return nil, apierror.Invalid("handle is missing: `seatkeeper queue` lists the handles of waiting requests")
+	}
+	applied, err := h.s.replicate(ctx, lease.CancelWaiter{Tenant: tenant, Handle: lease.Handle(r.GetHandle()), By: callerOf(ctx).Name})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.QueueCancelResponse{Place: placePB(*applied.Reply.Place), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
 func queueItemsPB(items []lease.Item) (out []*pb.Item) {

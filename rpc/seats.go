@@ -5,6 +5,8 @@ import (
 	"context"
 	crand "crypto/rand"
 	"encoding/hex"
+	"slices"
+	"time"
 
 	"github.com/seatkeeper/seatkeeper/cluster"
 	"github.com/seatkeeper/seatkeeper/lease"
@@ -52,7 +54,7 @@ func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
 	session.Secret = minted
 	x := pb.CheckoutResponseFromVTPool()
 	x.Session, x.Leases, x.Refused = session, leasesPB(x.Leases, a.Reply.Leases), refusedPB(a.Reply.Refused)
-	x.RaftIndex, x.Term, x.Replayed = a.Index, a.Term, a.Reply.Replayed
+	x.RaftIndex, x.Term, x.Replayed, x.Lost = a.Index, a.Term, a.Reply.Replayed, lostPB(a.Reply.Lost)
 	return x
 }
 
@@ -139,7 +141,7 @@ func renewPB(a cluster.Applied) *pb.RenewResponse {
 }
 
 func (h *seats) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.CheckinResponse, error) {
-	cmd, err := checkinOf(r)
+	cmd, err := h.s.checkinOf(r)
 	if err != nil {
 		return nil, err
 	}
@@ -150,13 +152,42 @@ func (h *seats) Checkin(ctx context.Context, r *pb.CheckinRequest) (*pb.CheckinR
 	return checkinPB(applied), nil
 }
 
-func checkinOf(r *pb.CheckinRequest) (lease.CheckIn, error) {
+func (s *Server) checkinOf(r *pb.CheckinRequest) (lease.CheckIn, error) {
 	session, err := decode.SessionRef(r.GetSessionId(), r.GetSessionSecret(), r.GetIncarnation(), r.GetSeq())
 	if err != nil {
 		return lease.CheckIn{}, err
 	}
 	refs, err := decode.Refs(r.GetLeaseIds(), r.GetRefs())
-	return lease.CheckIn{Session: session, Refs: refs, Close: r.GetClose()}, err
+	if err != nil {
+		return lease.CheckIn{}, err
+	}
+	s.completeRefs(session.ID, refs)
+	return lease.CheckIn{Session: session, Refs: refs, Close: r.GetClose()}, nil
+}
+
+// lastVersionWithoutIDCheck is the last log version in which a check-in without a fencing token frees a
+// borrowed seat.
+const lastVersionWithoutIDCheck = 4
+
+// completeRefs fills in the missing fencing tokens of a session's leases while the cluster runs such a
+// log version, so that a borrowed seat is protected during a rolling upgrade too.
+func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
+	if len(refs) > lease.MaxLeasesPerSession || !slices.ContainsFunc(refs, func(r lease.Ref) bool { return r.Token == 0 }) {
+		return
+	}
+	s.cfg.Node.ReadStale(func(b *lease.Book) {
+		if b.LogVersion > lastVersionWithoutIDCheck {
+			return
+		}
+		for i, r := range refs {
+			if r.Token != 0 || r.ID == 0 {
+				continue
+			}
+			if found, _ := b.Leases(lease.Filter{ID: r.ID}, 0, 1); len(found) == 1 && found[0].Session == session {
+				refs[i].Token = found[0].Token
+			}
+		}
+	})
 }
 
 func checkinPB(a cluster.Applied) *pb.CheckinResponse {
@@ -188,16 +219,25 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 	}
 	var items []lease.PreviewItem
 	var granted bool
-	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { items, granted = b.Preview(cmd) })
+	var wait time.Duration
+	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
+		if items, granted = b.Preview(cmd); !granted {
+			wait = b.BookingWait(cmd)
+		}
+	})
 	if err != nil {
 		return nil, err
 	}
-	return &pb.PreviewResponse{
+	answer := &pb.PreviewResponse{
 		Granted:   granted,
 		Items:     previewPB(items),
 		RaftIndex: st.AppliedIndex,
 		Term:      st.AppliedTerm,
-	}, nil
+	}
+	if !granted && wait > 0 {
+		answer.BookingWaitMs = new(apierror.MillisUp(wait))
+	}
+	return answer, nil
 }
 
 func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {

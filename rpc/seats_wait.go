@@ -35,7 +35,7 @@ func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, ke
 	defer h.s.watch.remove(cmd.Session.ID, x.woken)
 	x.cmd.Wait = keep
 	applied, err := h.askOnce(ctx, x)
-	if wait <= 0 || !isQueued(err) {
+	if wait <= 0 || !keepsWaiting(applied, err) {
 		return applied, err
 	}
 	tenant := ticketOf(ctx).Tenant
@@ -66,7 +66,7 @@ type sleeper struct {
 // the end. While it sleeps it holds no ticket, so that sleepers do not keep others out.
 func (h *seats) await(ctx context.Context, x *sleeper, applied cluster.Applied, queued error) (cluster.Applied, error) {
 	ticket := ticketOf(ctx)
-	nap := applied.Reply.Session.Heartbeat
+	nap := napAfter(applied)
 	for {
 		ticket.Leave()
 		if err := h.s.sleep(ctx, x.woken, nap, x.until); err != nil {
@@ -93,8 +93,8 @@ func (h *seats) await(ctx context.Context, x *sleeper, applied cluster.Applied, 
 			return applied, h.stillQueued(x, applied, err)
 		}
 		next, err := h.askOnce(ctx, x)
-		if last || !isQueued(err) {
-			if moved := (*cluster.NotLeaderError)(nil); errors.As(err, &moved) && x.cmd.Ephemeral {
+		if last || !keepsWaiting(next, err) {
+			if moved := (*cluster.NotLeaderError)(nil); errors.As(err, &moved) && x.cmd.Ephemeral && isQueued(queued) {
 				return applied, queued // a redirect would lose the session that has the place
 			}
 			if _, judged := err.(*lease.Refusal); err != nil && !judged {
@@ -102,7 +102,7 @@ func (h *seats) await(ctx context.Context, x *sleeper, applied cluster.Applied, 
 			}
 			return next, err
 		}
-		applied, queued, nap = next, err, next.Reply.Session.Heartbeat
+		applied, queued, nap = next, err, napAfter(next)
 	}
 }
 
@@ -188,6 +188,22 @@ func (s *Server) sleep(ctx context.Context, woken <-chan struct{}, nap time.Dura
 func isQueued(err error) bool {
 	r, ok := err.(*lease.Refusal)
 	return ok && r.Reason == lease.InQueue
+}
+
+// keepsWaiting reports whether a request with time left waits after a response. A request that a cap holds
+// up gets no queue entry before log version 5, or when such requests fill half of the waitlist. It waits
+// anyway, and asks again.
+func keepsWaiting(a cluster.Applied, err error) bool {
+	r, ok := err.(*lease.Refusal)
+	return ok && (r.Reason == lease.InQueue || r.Reason == lease.MaxReached && !r.Final && !a.Reply.Replayed)
+}
+
+// napAfter is the longest time for which a waiting request sleeps after a response.
+func napAfter(a cluster.Applied) time.Duration {
+	if a.Reply.Place == nil { // nothing will wake it
+		return capPause + rand.N(capPause)
+	}
+	return a.Reply.Session.Heartbeat
 }
 
 // queuedAnswer adds to the refusal of a request that is queued where it stands, and the

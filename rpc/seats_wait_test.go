@@ -343,3 +343,38 @@ func (w *waitRoom) count() int {
 	defer w.mu.Unlock()
 	return w.all
 }
+
+// Requests that a cap holds up may fill only half of a waitlist. Later ones wait without a queue entry.
+func TestWaitOutlastsACapWithoutAQueueEntry(t *testing.T) {
+	a := startAPI(t, newFakeNode(t), nil)
+	propose := func(cmd lease.Command) {
+		t.Helper()
+		if applied, err := a.node.Propose(t.Context(), cmd); err != nil || applied.Reply.Refusal != nil && applied.Reply.Place == nil {
+			t.Fatal(applied.Reply.Refusal, err)
+		}
+	}
+	propose(lease.ApplyPolicy{Policy: lease.Policy{Tenant: lease.DefaultTenant, Rules: []lease.Rule{{Kind: lease.RuleMax, Feature: "cad", Per: lease.SubjectUser, Seats: 1}}}})
+	a.checkout(t, "cad", "ann")
+	id, secret, _ := a.checkout(t, "cad", "bob")
+	for i := range lease.MaxQueue / 2 {
+		propose(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1, byte(i), byte(i >> 8)}}, Principal: lease.Principal{User: "ann"},
+			Items: []lease.Item{{Feature: "cad", Count: 1}}, Wait: time.Hour})
+	}
+	began := time.Now()
+	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","user":"bob","wait_ms":300}`), http.StatusConflict, lease.MaxReached)
+	if took := time.Since(began); took < 300*time.Millisecond {
+		t.Fatalf("refused after %v, before the deadline", took)
+	}
+
+	done := make(chan error, 1)
+	client := pb.NewSeatsClient(a.dial(t))
+	go func() {
+		_, err := client.Checkout(t.Context(), &pb.CheckoutRequest{Feature: "cad", User: "bob", WaitMs: 20_000})
+		done <- err
+	}()
+	eventually(t, "bob waits", func() bool { return waiting(a) })
+	a.post(t, "/v1/checkin", fmt.Sprintf(`{"session_id":%q,"session_secret":%q}`, id, secret))
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}

@@ -48,6 +48,7 @@ var Rules = map[string]Rule{
 	pb.Cluster_Leases_FullMethodName:             {Roles: watchers},
 	pb.Cluster_Usage_FullMethodName:              {Roles: lookers},
 	pb.Cluster_Kill_FullMethodName:               {Roles: operators},
+	pb.Cluster_LiftFence_FullMethodName:          {Roles: adminsOnly},
 	pb.Cluster_LicenseApply_FullMethodName:       {Roles: licensers},
 	pb.Cluster_LicenseCheck_FullMethodName:       {Roles: licensers},
 	pb.Cluster_LicenseList_FullMethodName:        {Roles: lookers},
@@ -84,6 +85,7 @@ var Rules = map[string]Rule{
 
 	pb.Queue_QueueList_FullMethodName:     {Roles: watchers},
 	pb.Queue_QueueLeave_FullMethodName:    {Roles: holders},
+	pb.Queue_QueueCancel_FullMethodName:   {Roles: operators},
 	pb.Queue_BookingCreate_FullMethodName: {Roles: operators}, // of a job scheduler
 	pb.Queue_BookingHold_FullMethodName:   {Roles: operators},
 	pb.Queue_BookingList_FullMethodName:   {Roles: watchers},

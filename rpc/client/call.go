@@ -264,7 +264,8 @@ func repeatable(method string, args any) bool {
 		return r.Seq != 0 && r.SessionId != ""
 	case *pb.RotateBorrowKeyRequest:
 		return false
-	case *pb.LicenseApplyRequest, *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest:
+	case *pb.LicenseApplyRequest, *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest,
+		*pb.QueueCancelRequest, *pb.LiftFenceRequest:
 		return false
 	case interface{ GetTokenDigest() []byte }: // a new token: the same only if it was minted here
 		return len(r.GetTokenDigest()) > 0

@@ -35,7 +35,7 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 	)
 	ctx := context.Background()
 	return headAsGet(forwardByDefault(api)), errors.Join(
-		pb.RegisterSeatsHandlerClient(ctx, api, pb.NewSeatsClient(conn)),
+		pb.RegisterSeatsHandlerClient(ctx, api, seatsClient{pb.NewSeatsClient(conn)}),
 		pb.RegisterClusterHandlerClient(ctx, api, pb.NewClusterClient(conn)),
 		pb.RegisterAccessHandlerClient(ctx, api, pb.NewAccessClient(conn)),
 		pb.RegisterSignInHandlerClient(ctx, api, pb.NewSignInClient(conn)),

@@ -27,6 +27,7 @@ http:
     - {selector: seatkeeper.v1.Cluster.LicenseCheck, post: /v1/licenses/check, body: "*"}
     - {selector: seatkeeper.v1.Cluster.LicenseList, get: /v1/licenses}
     - {selector: seatkeeper.v1.Cluster.LicenseRemove, post: /v1/licenses/remove, body: "*"}
+    - {selector: seatkeeper.v1.Cluster.LiftFence, post: /v1/operator/lift-fence, body: "*"}
     - {selector: seatkeeper.v1.Cluster.RemovePeer, post: /v1/operator/remove-peer, body: "*"}
     - {selector: seatkeeper.v1.Cluster.TransferLeadership, post: /v1/operator/transfer-leader, body: "*"}
     - {selector: seatkeeper.v1.Borrowing.Borrow, post: /v1/borrow, body: "*"}
@@ -40,6 +41,7 @@ http:
     - {selector: seatkeeper.v1.Policies.PolicyCheck, post: /v1/policy/check, body: "*"}
     - {selector: seatkeeper.v1.Queue.QueueList, get: /v1/queue}
     - {selector: seatkeeper.v1.Queue.QueueLeave, post: /v1/queue/leave, body: "*"}
+    - {selector: seatkeeper.v1.Queue.QueueCancel, post: /v1/queue/cancel, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingCreate, post: /v1/bookings, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingHold, post: /v1/bookings/hold, body: "*"}
     - {selector: seatkeeper.v1.Queue.BookingList, get: /v1/bookings}

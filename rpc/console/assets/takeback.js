@@ -1,6 +1,6 @@
 // Taking seats back: one allocation, or all of a user's, after a look at what it comes to.
 import { h, button, facts, report } from './dom.js';
-import { number, plural, seats, when } from './format.js';
+import { number, plural, seats, span, when } from './format.js';
 import { post } from './api.js';
 import { grouped, mirrorOf, several, sum } from './pools.js';
 import { Table } from './table.js';
@@ -18,11 +18,19 @@ const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borr
 
 const FOREIGN = 'in use at the foreign server';
 
-/** outcome is that of a lease named by its handle: all go that share its seats. @param {Api.LeaseEntry} l */
-function outcome(l) {
+/** lingers describes a lease in the response to a kill that has linger_ms. @param {Api.LeaseEntry} l */
+const lingers = (l) => `in use for another ${span(l.linger_ms ?? 0)}, as its license requires`;
+
+/** Reports whether the license of a lease may keep its seats in use after a kill. @param {App} app @param {Api.LeaseEntry} l */
+const mayLinger = (app, l) => app.status.pools.some((p) => p.tenant === l.tenant && p.vendor === l.vendor && p.feature === l.feature
+  && p.version === l.version && (p.terms?.linger_ms || p.terms?.min_checkout_ms));
+
+/** outcome is that of a lease named by its handle: all go that share its seats. @param {App} app @param {Api.LeaseEntry} l */
+function outcome(app, l) {
   if (onLoan(l)) return `It ${staysInUse(l)}.`;
   if (mirrorOf(l.instance_id)) return `It stays ${FOREIGN}, and mirror ${mirrorOf(l.instance_id)} will list it again. Take it back there.`;
-  const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} free at once.`;
+  const soon = mayLinger(app, l) ? 'when the linger and minimum checkout times of the license have passed' : 'at once';
+  const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} free ${soon}.`;
   if (!l.sharers) return `${free} The program learns of it at its next heartbeat and goes on until then.`;
   const shared = l.count === 1 ? 'this seat, and all lose it' : 'these seats, and all lose them';
   return `${number(l.sharers + 1)} sessions share ${shared}. ${free} The programs learn of it at their next heartbeat and go on until then.`;
@@ -35,13 +43,14 @@ export function takeBack(app, l) {
     const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
     if (!killed) return 'It had ended already';
     if (mirrorOf(killed.instance_id)) return `${l.feature} of ${who} stays ${FOREIGN}`;
+    if (killed.linger_ms) return `Taken back: ${l.feature} from ${who} stays ${lingers(killed)}`;
     return onLoan(killed) ? `Revoked: ${l.feature} of ${who} ${staysInUse(killed)}` : `Taken back: ${l.feature} from ${who}`;
   }
   const title = `Take ${l.count === 1 ? 'this seat' : `these ${number(l.count)} seats`} back?`;
   const dialog = confirm(app, { id: 'kill', title, yes: `Take back from ${who}`, no: 'Keep it', danger: true, run },
     facts({ Feature: `${l.feature} ${l.version}`, Tenant: several(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
-    h('p', { class: 'muted', text: outcome(l) }),
+    h('p', { class: 'muted', text: outcome(app, l) }),
     l.user && button(`All seats of ${l.user}…`, () => {
       dialog.close();
       takeBackAll(app, l).catch((err) => report(`That failed: ${app.explain(err)}`));
@@ -51,6 +60,7 @@ export function takeBack(app, l) {
 /** whyInUse says why a seat is not free once so many of its leases are taken back. @param {Api.LeaseEntry} l @param {number} taken */
 function whyInUse(l, taken) {
   if (onLoan(l)) return `in use until ${when(l.until)}: borrowed`;
+  if (l.linger_ms) return lingers(l);
   return mirrorOf(l.instance_id) ? FOREIGN : taken <= l.sharers && 'in use: others share it';
 }
 
@@ -58,7 +68,7 @@ function whyInUse(l, taken) {
 function charges(leases) {
   return [...grouped(leases, (l) => (l.sharers ? `shared ${l.charge}` : l.id)).values()].map((group) => {
     const [lease] = group;
-    return { lease, stays: whyInUse(lease, group.length), sessions: group.length, count: Math.max(...group.map((l) => l.count)) };
+    return { lease, stays: whyInUse(group.find((l) => l.linger_ms) ?? lease, group.length), sessions: group.length, count: Math.max(...group.map((l) => l.count)) };
   });
 }
 

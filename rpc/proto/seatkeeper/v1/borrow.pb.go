@@ -641,10 +641,12 @@ func (x *RevokeBorrowRequest) GetNow() bool {
 type RevokeBorrowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In quarantine until its end; not there if it was freed at once.
-	Quarantined   *LeaseEntry    `protobuf:"bytes,1,opt,name=quarantined,proto3,oneof" json:"quarantined,omitempty"`
-	Released      *ReleasedLease `protobuf:"bytes,2,opt,name=released,proto3,oneof" json:"released,omitempty"`
-	RaftIndex     uint64         `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64         `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	Quarantined *LeaseEntry    `protobuf:"bytes,1,opt,name=quarantined,proto3,oneof" json:"quarantined,omitempty"`
+	Released    *ReleasedLease `protobuf:"bytes,2,opt,name=released,proto3,oneof" json:"released,omitempty"`
+	RaftIndex   uint64         `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term        uint64         `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// Set in addition to released if the license's linger or minimum checkout time keeps the seats in use.
+	Lingering     *LeaseEntry `protobuf:"bytes,5,opt,name=lingering,proto3,oneof" json:"lingering,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -705,6 +707,13 @@ func (x *RevokeBorrowResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *RevokeBorrowResponse) GetLingering() *LeaseEntry {
+	if x != nil {
+		return x.Lingering
+	}
+	return nil
 }
 
 type BorrowKeysRequest struct {
@@ -1025,15 +1034,18 @@ const file_seatkeeper_v1_borrow_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x19\n" +
 	"\blease_id\x18\x02 \x01(\x04R\aleaseId\x12\x16\n" +
 	"\x06handle\x18\x03 \x01(\rR\x06handle\x12\x10\n" +
-	"\x03now\x18\x04 \x01(\bR\x03now\"\xe7\x01\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\"\xb3\x02\n" +
 	"\x14RevokeBorrowResponse\x12@\n" +
 	"\vquarantined\x18\x01 \x01(\v2\x19.seatkeeper.v1.LeaseEntryH\x00R\vquarantined\x88\x01\x01\x12=\n" +
 	"\breleased\x18\x02 \x01(\v2\x1c.seatkeeper.v1.ReleasedLeaseH\x01R\breleased\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04termB\x0e\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x12<\n" +
+	"\tlingering\x18\x05 \x01(\v2\x19.seatkeeper.v1.LeaseEntryH\x02R\tlingering\x88\x01\x01B\x0e\n" +
 	"\f_quarantinedB\v\n" +
-	"\t_released\"\x13\n" +
+	"\t_releasedB\f\n" +
+	"\n" +
+	"_lingering\"\x13\n" +
 	"\x11BorrowKeysRequest\"|\n" +
 	"\tBorrowKey\x12\x10\n" +
 	"\x03kid\x18\x01 \x01(\tR\x03kid\x12\f\n" +
@@ -1099,24 +1111,25 @@ var file_seatkeeper_v1_borrow_proto_depIdxs = []int32{
 	15, // 4: seatkeeper.v1.ReturnBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
 	16, // 5: seatkeeper.v1.RevokeBorrowResponse.quarantined:type_name -> seatkeeper.v1.LeaseEntry
 	15, // 6: seatkeeper.v1.RevokeBorrowResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	9,  // 7: seatkeeper.v1.BorrowKeysResponse.keys:type_name -> seatkeeper.v1.BorrowKey
-	0,  // 8: seatkeeper.v1.Borrowing.Borrow:input_type -> seatkeeper.v1.BorrowRequest
-	2,  // 9: seatkeeper.v1.Borrowing.RenewBorrow:input_type -> seatkeeper.v1.RenewBorrowRequest
-	4,  // 10: seatkeeper.v1.Borrowing.ReturnBorrow:input_type -> seatkeeper.v1.ReturnBorrowRequest
-	6,  // 11: seatkeeper.v1.Borrowing.RevokeBorrow:input_type -> seatkeeper.v1.RevokeBorrowRequest
-	8,  // 12: seatkeeper.v1.Borrowing.BorrowKeys:input_type -> seatkeeper.v1.BorrowKeysRequest
-	11, // 13: seatkeeper.v1.Borrowing.RotateBorrowKey:input_type -> seatkeeper.v1.RotateBorrowKeyRequest
-	1,  // 14: seatkeeper.v1.Borrowing.Borrow:output_type -> seatkeeper.v1.BorrowResponse
-	3,  // 15: seatkeeper.v1.Borrowing.RenewBorrow:output_type -> seatkeeper.v1.RenewBorrowResponse
-	5,  // 16: seatkeeper.v1.Borrowing.ReturnBorrow:output_type -> seatkeeper.v1.ReturnBorrowResponse
-	7,  // 17: seatkeeper.v1.Borrowing.RevokeBorrow:output_type -> seatkeeper.v1.RevokeBorrowResponse
-	10, // 18: seatkeeper.v1.Borrowing.BorrowKeys:output_type -> seatkeeper.v1.BorrowKeysResponse
-	12, // 19: seatkeeper.v1.Borrowing.RotateBorrowKey:output_type -> seatkeeper.v1.RotateBorrowKeyResponse
-	14, // [14:20] is the sub-list for method output_type
-	8,  // [8:14] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	16, // 7: seatkeeper.v1.RevokeBorrowResponse.lingering:type_name -> seatkeeper.v1.LeaseEntry
+	9,  // 8: seatkeeper.v1.BorrowKeysResponse.keys:type_name -> seatkeeper.v1.BorrowKey
+	0,  // 9: seatkeeper.v1.Borrowing.Borrow:input_type -> seatkeeper.v1.BorrowRequest
+	2,  // 10: seatkeeper.v1.Borrowing.RenewBorrow:input_type -> seatkeeper.v1.RenewBorrowRequest
+	4,  // 11: seatkeeper.v1.Borrowing.ReturnBorrow:input_type -> seatkeeper.v1.ReturnBorrowRequest
+	6,  // 12: seatkeeper.v1.Borrowing.RevokeBorrow:input_type -> seatkeeper.v1.RevokeBorrowRequest
+	8,  // 13: seatkeeper.v1.Borrowing.BorrowKeys:input_type -> seatkeeper.v1.BorrowKeysRequest
+	11, // 14: seatkeeper.v1.Borrowing.RotateBorrowKey:input_type -> seatkeeper.v1.RotateBorrowKeyRequest
+	1,  // 15: seatkeeper.v1.Borrowing.Borrow:output_type -> seatkeeper.v1.BorrowResponse
+	3,  // 16: seatkeeper.v1.Borrowing.RenewBorrow:output_type -> seatkeeper.v1.RenewBorrowResponse
+	5,  // 17: seatkeeper.v1.Borrowing.ReturnBorrow:output_type -> seatkeeper.v1.ReturnBorrowResponse
+	7,  // 18: seatkeeper.v1.Borrowing.RevokeBorrow:output_type -> seatkeeper.v1.RevokeBorrowResponse
+	10, // 19: seatkeeper.v1.Borrowing.BorrowKeys:output_type -> seatkeeper.v1.BorrowKeysResponse
+	12, // 20: seatkeeper.v1.Borrowing.RotateBorrowKey:output_type -> seatkeeper.v1.RotateBorrowKeyResponse
+	15, // [15:21] is the sub-list for method output_type
+	9,  // [9:15] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_borrow_proto_init() }

@@ -360,9 +360,12 @@ type PoolTerms struct {
 	IdleFloorMs   uint32                 `protobuf:"varint,3,opt,name=idle_floor_ms,json=idleFloorMs,proto3" json:"idle_floor_ms,omitempty"`
 	MinCheckoutMs uint32                 `protobuf:"varint,4,opt,name=min_checkout_ms,json=minCheckoutMs,proto3" json:"min_checkout_ms,omitempty"`
 	// The seats are those of a suite: only its components take them.
-	Suite         bool `protobuf:"varint,5,opt,name=suite,proto3" json:"suite,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Suite bool `protobuf:"varint,5,opt,name=suite,proto3" json:"suite,omitempty"`
+	// As in LicenseFeature.
+	MaxLeaseTimeMs  uint32 `protobuf:"varint,6,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
+	NoBorrowReclaim bool   `protobuf:"varint,7,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PoolTerms) Reset() {
@@ -426,6 +429,20 @@ func (x *PoolTerms) GetMinCheckoutMs() uint32 {
 func (x *PoolTerms) GetSuite() bool {
 	if x != nil {
 		return x.Suite
+	}
+	return false
+}
+
+func (x *PoolTerms) GetMaxLeaseTimeMs() uint32 {
+	if x != nil {
+		return x.MaxLeaseTimeMs
+	}
+	return 0
+}
+
+func (x *PoolTerms) GetNoBorrowReclaim() bool {
+	if x != nil {
+		return x.NoBorrowReclaim
 	}
 	return false
 }
@@ -604,13 +621,15 @@ const file_seatkeeper_v1_entitlements_proto_rawDesc = "" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x12\n" +
 	"\x04cost\x18\x02 \x01(\x05R\x04cost\x12\x10\n" +
 	"\x03per\x18\x03 \x01(\x05R\x03per\x12\x14\n" +
-	"\x05suite\x18\x04 \x01(\bR\x05suite\"\xa4\x01\n" +
+	"\x05suite\x18\x04 \x01(\bR\x05suite\"\xfb\x01\n" +
 	"\tPoolTerms\x12\x18\n" +
 	"\avariant\x18\x01 \x01(\tR\avariant\x12\x1b\n" +
 	"\tlinger_ms\x18\x02 \x01(\rR\blingerMs\x12\"\n" +
 	"\ridle_floor_ms\x18\x03 \x01(\rR\vidleFloorMs\x12&\n" +
 	"\x0fmin_checkout_ms\x18\x04 \x01(\rR\rminCheckoutMs\x12\x14\n" +
-	"\x05suite\x18\x05 \x01(\bR\x05suite\"\\\n" +
+	"\x05suite\x18\x05 \x01(\bR\x05suite\x12)\n" +
+	"\x11max_lease_time_ms\x18\x06 \x01(\rR\x0emaxLeaseTimeMs\x12*\n" +
+	"\x11no_borrow_reclaim\x18\a \x01(\bR\x0fnoBorrowReclaim\"\\\n" +
 	"\aPoolEnd\x12\x14\n" +
 	"\x05seats\x18\x01 \x01(\x05R\x05seats\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x0e\n" +

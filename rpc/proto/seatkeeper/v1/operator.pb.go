@@ -165,7 +165,7 @@ type SnapshotRestoreResponse struct {
 	ClusterId       string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Sessions        uint32 `protobuf:"varint,5,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	Leases          uint32 `protobuf:"varint,6,opt,name=leases,proto3" json:"leases,omitempty"`
-	// For how long no checkout is served.
+	// The longest fence of any feature. A feature with shorter leases is served earlier.
 	CheckoutsWaitMs uint32 `protobuf:"varint,7,opt,name=checkouts_wait_ms,json=checkoutsWaitMs,proto3" json:"checkouts_wait_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -33,7 +33,7 @@ type OperatorClient interface {
 	// SnapshotSave streams a backup of the state: a file with a header and a checksum.
 	SnapshotSave(ctx context.Context, in *SnapshotSaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotSaveResponse], error)
 	// SnapshotRestore checks the whole backup and makes it the state of the cluster.
-	// Checkouts then wait until every lease granted since the backup has run out. After
+	// Each feature is then fenced until the leases granted since the backup have expired. After
 	// any error but "unknown_outcome" nothing has changed.
 	SnapshotRestore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[SnapshotRestoreRequest, SnapshotRestoreResponse], error)
 }
@@ -88,7 +88,7 @@ type OperatorServer interface {
 	// SnapshotSave streams a backup of the state: a file with a header and a checksum.
 	SnapshotSave(*SnapshotSaveRequest, grpc.ServerStreamingServer[SnapshotSaveResponse]) error
 	// SnapshotRestore checks the whole backup and makes it the state of the cluster.
-	// Checkouts then wait until every lease granted since the backup has run out. After
+	// Each feature is then fenced until the leases granted since the backup have expired. After
 	// any error but "unknown_outcome" nothing has changed.
 	SnapshotRestore(grpc.ClientStreamingServer[SnapshotRestoreRequest, SnapshotRestoreResponse]) error
 	mustEmbedUnimplementedOperatorServer()

@@ -469,6 +469,120 @@ func (x *QueueLeaveResponse) GetTerm() uint64 {
 	return 0
 }
 
+type QueueCancelRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The handle of a QueuePlace.
+	Handle        uint32 `protobuf:"varint,1,opt,name=handle,proto3" json:"handle,omitempty"`
+	Tenant        string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueCancelRequest) Reset() {
+	*x = QueueCancelRequest{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueCancelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueCancelRequest) ProtoMessage() {}
+
+func (x *QueueCancelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueCancelRequest.ProtoReflect.Descriptor instead.
+func (*QueueCancelRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *QueueCancelRequest) GetHandle() uint32 {
+	if x != nil {
+		return x.Handle
+	}
+	return 0
+}
+
+func (x *QueueCancelRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+type QueueCancelResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request as it was before it was removed.
+	Place         *QueuePlace `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
+	RaftIndex     uint64      `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term          uint64      `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueCancelResponse) Reset() {
+	*x = QueueCancelResponse{}
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueCancelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueCancelResponse) ProtoMessage() {}
+
+func (x *QueueCancelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueCancelResponse.ProtoReflect.Descriptor instead.
+func (*QueueCancelResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *QueueCancelResponse) GetPlace() *QueuePlace {
+	if x != nil {
+		return x.Place
+	}
+	return nil
+}
+
+func (x *QueueCancelResponse) GetRaftIndex() uint64 {
+	if x != nil {
+		return x.RaftIndex
+	}
+	return 0
+}
+
+func (x *QueueCancelResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 type BookingCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The scheduler's name for the job, one in its tenant.
@@ -491,7 +605,7 @@ type BookingCreateRequest struct {
 
 func (x *BookingCreateRequest) Reset() {
 	*x = BookingCreateRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -503,7 +617,7 @@ func (x *BookingCreateRequest) String() string {
 func (*BookingCreateRequest) ProtoMessage() {}
 
 func (x *BookingCreateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[5]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -516,7 +630,7 @@ func (x *BookingCreateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCreateRequest.ProtoReflect.Descriptor instead.
 func (*BookingCreateRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{5}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BookingCreateRequest) GetId() string {
@@ -602,7 +716,7 @@ type BookingCreateResponse struct {
 
 func (x *BookingCreateResponse) Reset() {
 	*x = BookingCreateResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -614,7 +728,7 @@ func (x *BookingCreateResponse) String() string {
 func (*BookingCreateResponse) ProtoMessage() {}
 
 func (x *BookingCreateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[6]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -627,7 +741,7 @@ func (x *BookingCreateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCreateResponse.ProtoReflect.Descriptor instead.
 func (*BookingCreateResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{6}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BookingCreateResponse) GetBooking() *Booking {
@@ -682,7 +796,7 @@ type BookingHoldRequest struct {
 
 func (x *BookingHoldRequest) Reset() {
 	*x = BookingHoldRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +808,7 @@ func (x *BookingHoldRequest) String() string {
 func (*BookingHoldRequest) ProtoMessage() {}
 
 func (x *BookingHoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[7]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +821,7 @@ func (x *BookingHoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingHoldRequest.ProtoReflect.Descriptor instead.
 func (*BookingHoldRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{7}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BookingHoldRequest) GetId() string {
@@ -784,7 +898,7 @@ type BookingHoldResponse struct {
 
 func (x *BookingHoldResponse) Reset() {
 	*x = BookingHoldResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -796,7 +910,7 @@ func (x *BookingHoldResponse) String() string {
 func (*BookingHoldResponse) ProtoMessage() {}
 
 func (x *BookingHoldResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[8]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -809,7 +923,7 @@ func (x *BookingHoldResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingHoldResponse.ProtoReflect.Descriptor instead.
 func (*BookingHoldResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{8}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BookingHoldResponse) GetBooking() *Booking {
@@ -853,7 +967,7 @@ type Booking struct {
 
 func (x *Booking) Reset() {
 	*x = Booking{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +979,7 @@ func (x *Booking) String() string {
 func (*Booking) ProtoMessage() {}
 
 func (x *Booking) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[9]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +992,7 @@ func (x *Booking) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Booking.ProtoReflect.Descriptor instead.
 func (*Booking) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{9}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Booking) GetId() string {
@@ -957,7 +1071,7 @@ type BookedItem struct {
 
 func (x *BookedItem) Reset() {
 	*x = BookedItem{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1083,7 @@ func (x *BookedItem) String() string {
 func (*BookedItem) ProtoMessage() {}
 
 func (x *BookedItem) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[10]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1096,7 @@ func (x *BookedItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookedItem.ProtoReflect.Descriptor instead.
 func (*BookedItem) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{10}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BookedItem) GetFeature() string {
@@ -1028,7 +1142,7 @@ type BookingListRequest struct {
 
 func (x *BookingListRequest) Reset() {
 	*x = BookingListRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1154,7 @@ func (x *BookingListRequest) String() string {
 func (*BookingListRequest) ProtoMessage() {}
 
 func (x *BookingListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[11]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1167,7 @@ func (x *BookingListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingListRequest.ProtoReflect.Descriptor instead.
 func (*BookingListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{11}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BookingListRequest) GetTenant() string {
@@ -1097,7 +1211,7 @@ type BookingListResponse struct {
 
 func (x *BookingListResponse) Reset() {
 	*x = BookingListResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1223,7 @@ func (x *BookingListResponse) String() string {
 func (*BookingListResponse) ProtoMessage() {}
 
 func (x *BookingListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[12]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1236,7 @@ func (x *BookingListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingListResponse.ProtoReflect.Descriptor instead.
 func (*BookingListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{12}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BookingListResponse) GetBookings() []*Booking {
@@ -1165,7 +1279,7 @@ type BookingCancelRequest struct {
 
 func (x *BookingCancelRequest) Reset() {
 	*x = BookingCancelRequest{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1291,7 @@ func (x *BookingCancelRequest) String() string {
 func (*BookingCancelRequest) ProtoMessage() {}
 
 func (x *BookingCancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[13]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1304,7 @@ func (x *BookingCancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCancelRequest.ProtoReflect.Descriptor instead.
 func (*BookingCancelRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{13}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BookingCancelRequest) GetId() string {
@@ -1225,7 +1339,7 @@ type BookingCancelResponse struct {
 
 func (x *BookingCancelResponse) Reset() {
 	*x = BookingCancelResponse{}
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1351,7 @@ func (x *BookingCancelResponse) String() string {
 func (*BookingCancelResponse) ProtoMessage() {}
 
 func (x *BookingCancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_queue_proto_msgTypes[14]
+	mi := &file_seatkeeper_v1_queue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1364,7 @@ func (x *BookingCancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BookingCancelResponse.ProtoReflect.Descriptor instead.
 func (*BookingCancelResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{14}
+	return file_seatkeeper_v1_queue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BookingCancelResponse) GetBooking() *Booking {
@@ -1320,6 +1434,14 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"\x81\x01\n" +
 	"\x12QueueLeaveResponse\x128\n" +
 	"\breleased\x18\x01 \x03(\v2\x1c.seatkeeper.v1.ReleasedLeaseR\breleased\x12\x1d\n" +
+	"\n" +
+	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"D\n" +
+	"\x12QueueCancelRequest\x12\x16\n" +
+	"\x06handle\x18\x01 \x01(\rR\x06handle\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\"y\n" +
+	"\x13QueueCancelResponse\x12/\n" +
+	"\x05place\x18\x01 \x01(\v2\x19.seatkeeper.v1.QueuePlaceR\x05place\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\"\x9b\x02\n" +
@@ -1393,11 +1515,12 @@ const file_seatkeeper_v1_queue_proto_rawDesc = "" +
 	"\abooking\x18\x01 \x01(\v2\x16.seatkeeper.v1.BookingR\abooking\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term2\x8e\x04\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term2\xe4\x04\n" +
 	"\x05Queue\x12N\n" +
 	"\tQueueList\x12\x1f.seatkeeper.v1.QueueListRequest\x1a .seatkeeper.v1.QueueListResponse\x12Q\n" +
 	"\n" +
-	"QueueLeave\x12 .seatkeeper.v1.QueueLeaveRequest\x1a!.seatkeeper.v1.QueueLeaveResponse\x12Z\n" +
+	"QueueLeave\x12 .seatkeeper.v1.QueueLeaveRequest\x1a!.seatkeeper.v1.QueueLeaveResponse\x12T\n" +
+	"\vQueueCancel\x12!.seatkeeper.v1.QueueCancelRequest\x1a\".seatkeeper.v1.QueueCancelResponse\x12Z\n" +
 	"\rBookingCreate\x12#.seatkeeper.v1.BookingCreateRequest\x1a$.seatkeeper.v1.BookingCreateResponse\x12T\n" +
 	"\vBookingHold\x12!.seatkeeper.v1.BookingHoldRequest\x1a\".seatkeeper.v1.BookingHoldResponse\x12T\n" +
 	"\vBookingList\x12!.seatkeeper.v1.BookingListRequest\x1a\".seatkeeper.v1.BookingListResponse\x12Z\n" +
@@ -1415,54 +1538,59 @@ func file_seatkeeper_v1_queue_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_queue_proto_rawDescData
 }
 
-var file_seatkeeper_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_seatkeeper_v1_queue_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_seatkeeper_v1_queue_proto_goTypes = []any{
 	(*QueueListRequest)(nil),      // 0: seatkeeper.v1.QueueListRequest
 	(*QueueListResponse)(nil),     // 1: seatkeeper.v1.QueueListResponse
 	(*QueuePlace)(nil),            // 2: seatkeeper.v1.QueuePlace
 	(*QueueLeaveRequest)(nil),     // 3: seatkeeper.v1.QueueLeaveRequest
 	(*QueueLeaveResponse)(nil),    // 4: seatkeeper.v1.QueueLeaveResponse
-	(*BookingCreateRequest)(nil),  // 5: seatkeeper.v1.BookingCreateRequest
-	(*BookingCreateResponse)(nil), // 6: seatkeeper.v1.BookingCreateResponse
-	(*BookingHoldRequest)(nil),    // 7: seatkeeper.v1.BookingHoldRequest
-	(*BookingHoldResponse)(nil),   // 8: seatkeeper.v1.BookingHoldResponse
-	(*Booking)(nil),               // 9: seatkeeper.v1.Booking
-	(*BookedItem)(nil),            // 10: seatkeeper.v1.BookedItem
-	(*BookingListRequest)(nil),    // 11: seatkeeper.v1.BookingListRequest
-	(*BookingListResponse)(nil),   // 12: seatkeeper.v1.BookingListResponse
-	(*BookingCancelRequest)(nil),  // 13: seatkeeper.v1.BookingCancelRequest
-	(*BookingCancelResponse)(nil), // 14: seatkeeper.v1.BookingCancelResponse
-	(*Item)(nil),                  // 15: seatkeeper.v1.Item
-	(*ReleasedLease)(nil),         // 16: seatkeeper.v1.ReleasedLease
+	(*QueueCancelRequest)(nil),    // 5: seatkeeper.v1.QueueCancelRequest
+	(*QueueCancelResponse)(nil),   // 6: seatkeeper.v1.QueueCancelResponse
+	(*BookingCreateRequest)(nil),  // 7: seatkeeper.v1.BookingCreateRequest
+	(*BookingCreateResponse)(nil), // 8: seatkeeper.v1.BookingCreateResponse
+	(*BookingHoldRequest)(nil),    // 9: seatkeeper.v1.BookingHoldRequest
+	(*BookingHoldResponse)(nil),   // 10: seatkeeper.v1.BookingHoldResponse
+	(*Booking)(nil),               // 11: seatkeeper.v1.Booking
+	(*BookedItem)(nil),            // 12: seatkeeper.v1.BookedItem
+	(*BookingListRequest)(nil),    // 13: seatkeeper.v1.BookingListRequest
+	(*BookingListResponse)(nil),   // 14: seatkeeper.v1.BookingListResponse
+	(*BookingCancelRequest)(nil),  // 15: seatkeeper.v1.BookingCancelRequest
+	(*BookingCancelResponse)(nil), // 16: seatkeeper.v1.BookingCancelResponse
+	(*Item)(nil),                  // 17: seatkeeper.v1.Item
+	(*ReleasedLease)(nil),         // 18: seatkeeper.v1.ReleasedLease
 }
 var file_seatkeeper_v1_queue_proto_depIdxs = []int32{
 	2,  // 0: seatkeeper.v1.QueueListResponse.places:type_name -> seatkeeper.v1.QueuePlace
-	15, // 1: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
-	16, // 2: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	15, // 3: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
-	9,  // 4: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
-	15, // 5: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
-	9,  // 6: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
-	10, // 7: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
-	9,  // 8: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
-	9,  // 9: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
-	0,  // 10: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
-	3,  // 11: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
-	5,  // 12: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
-	7,  // 13: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
-	11, // 14: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
-	13, // 15: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
-	1,  // 16: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
-	4,  // 17: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
-	6,  // 18: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
-	8,  // 19: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
-	12, // 20: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
-	14, // 21: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	17, // 1: seatkeeper.v1.QueuePlace.items:type_name -> seatkeeper.v1.Item
+	18, // 2: seatkeeper.v1.QueueLeaveResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	2,  // 3: seatkeeper.v1.QueueCancelResponse.place:type_name -> seatkeeper.v1.QueuePlace
+	17, // 4: seatkeeper.v1.BookingCreateRequest.items:type_name -> seatkeeper.v1.Item
+	11, // 5: seatkeeper.v1.BookingCreateResponse.booking:type_name -> seatkeeper.v1.Booking
+	17, // 6: seatkeeper.v1.BookingHoldRequest.items:type_name -> seatkeeper.v1.Item
+	11, // 7: seatkeeper.v1.BookingHoldResponse.booking:type_name -> seatkeeper.v1.Booking
+	12, // 8: seatkeeper.v1.Booking.items:type_name -> seatkeeper.v1.BookedItem
+	11, // 9: seatkeeper.v1.BookingListResponse.bookings:type_name -> seatkeeper.v1.Booking
+	11, // 10: seatkeeper.v1.BookingCancelResponse.booking:type_name -> seatkeeper.v1.Booking
+	0,  // 11: seatkeeper.v1.Queue.QueueList:input_type -> seatkeeper.v1.QueueListRequest
+	3,  // 12: seatkeeper.v1.Queue.QueueLeave:input_type -> seatkeeper.v1.QueueLeaveRequest
+	5,  // 13: seatkeeper.v1.Queue.QueueCancel:input_type -> seatkeeper.v1.QueueCancelRequest
+	7,  // 14: seatkeeper.v1.Queue.BookingCreate:input_type -> seatkeeper.v1.BookingCreateRequest
+	9,  // 15: seatkeeper.v1.Queue.BookingHold:input_type -> seatkeeper.v1.BookingHoldRequest
+	13, // 16: seatkeeper.v1.Queue.BookingList:input_type -> seatkeeper.v1.BookingListRequest
+	15, // 17: seatkeeper.v1.Queue.BookingCancel:input_type -> seatkeeper.v1.BookingCancelRequest
+	1,  // 18: seatkeeper.v1.Queue.QueueList:output_type -> seatkeeper.v1.QueueListResponse
+	4,  // 19: seatkeeper.v1.Queue.QueueLeave:output_type -> seatkeeper.v1.QueueLeaveResponse
+	6,  // 20: seatkeeper.v1.Queue.QueueCancel:output_type -> seatkeeper.v1.QueueCancelResponse
+	8,  // 21: seatkeeper.v1.Queue.BookingCreate:output_type -> seatkeeper.v1.BookingCreateResponse
+	10, // 22: seatkeeper.v1.Queue.BookingHold:output_type -> seatkeeper.v1.BookingHoldResponse
+	14, // 23: seatkeeper.v1.Queue.BookingList:output_type -> seatkeeper.v1.BookingListResponse
+	16, // 24: seatkeeper.v1.Queue.BookingCancel:output_type -> seatkeeper.v1.BookingCancelResponse
+	18, // [18:25] is the sub-list for method output_type
+	11, // [11:18] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_queue_proto_init() }
@@ -1471,14 +1599,14 @@ func file_seatkeeper_v1_queue_proto_init() {
 		return
 	}
 	file_seatkeeper_v1_seats_proto_init()
-	file_seatkeeper_v1_queue_proto_msgTypes[5].OneofWrappers = []any{}
+	file_seatkeeper_v1_queue_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_queue_proto_rawDesc), len(file_seatkeeper_v1_queue_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,6 +21,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Queue_QueueList_FullMethodName     = "/seatkeeper.v1.Queue/QueueList"
 	Queue_QueueLeave_FullMethodName    = "/seatkeeper.v1.Queue/QueueLeave"
+	Queue_QueueCancel_FullMethodName   = "/seatkeeper.v1.Queue/QueueCancel"
 	Queue_BookingCreate_FullMethodName = "/seatkeeper.v1.Queue/BookingCreate"
 	Queue_BookingHold_FullMethodName   = "/seatkeeper.v1.Queue/BookingHold"
 	Queue_BookingList_FullMethodName   = "/seatkeeper.v1.Queue/BookingList"
@@ -38,6 +39,8 @@ type QueueClient interface {
 	// QueueLeave gives up a place of a session, or all of them, and what was granted from
 	// the queue and not collected yet.
 	QueueLeave(ctx context.Context, in *QueueLeaveRequest, opts ...grpc.CallOption) (*QueueLeaveResponse, error)
+	// QueueCancel removes a waiting request for an operator. A waiting checkout gets a final refusal.
+	QueueCancel(ctx context.Context, in *QueueCancelRequest, opts ...grpc.CallOption) (*QueueCancelResponse, error)
 	// BookingCreate keeps seats for a job from now on. The same booking again is answered
 	// again and is not made longer.
 	BookingCreate(ctx context.Context, in *BookingCreateRequest, opts ...grpc.CallOption) (*BookingCreateResponse, error)
@@ -71,6 +74,16 @@ func (c *queueClient) QueueLeave(ctx context.Context, in *QueueLeaveRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(QueueLeaveResponse)
 	err := c.cc.Invoke(ctx, Queue_QueueLeave_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queueClient) QueueCancel(ctx context.Context, in *QueueCancelRequest, opts ...grpc.CallOption) (*QueueCancelResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(QueueCancelResponse)
+	err := c.cc.Invoke(ctx, Queue_QueueCancel_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +141,8 @@ type QueueServer interface {
 	// QueueLeave gives up a place of a session, or all of them, and what was granted from
 	// the queue and not collected yet.
 	QueueLeave(context.Context, *QueueLeaveRequest) (*QueueLeaveResponse, error)
+	// QueueCancel removes a waiting request for an operator. A waiting checkout gets a final refusal.
+	QueueCancel(context.Context, *QueueCancelRequest) (*QueueCancelResponse, error)
 	// BookingCreate keeps seats for a job from now on. The same booking again is answered
 	// again and is not made longer.
 	BookingCreate(context.Context, *BookingCreateRequest) (*BookingCreateResponse, error)
@@ -152,6 +167,9 @@ func (UnimplementedQueueServer) QueueList(context.Context, *QueueListRequest) (*
 }
 func (UnimplementedQueueServer) QueueLeave(context.Context, *QueueLeaveRequest) (*QueueLeaveResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method QueueLeave not implemented")
+}
+func (UnimplementedQueueServer) QueueCancel(context.Context, *QueueCancelRequest) (*QueueCancelResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method QueueCancel not implemented")
 }
 func (UnimplementedQueueServer) BookingCreate(context.Context, *BookingCreateRequest) (*BookingCreateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BookingCreate not implemented")
@@ -218,6 +236,24 @@ func _Queue_QueueLeave_Handler(srv interface{}, ctx context.Context, dec func(in
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(QueueServer).QueueLeave(ctx, req.(*QueueLeaveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Queue_QueueCancel_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(QueueCancelRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueueServer).QueueCancel(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Queue_QueueCancel_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueueServer).QueueCancel(ctx, req.(*QueueCancelRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -308,6 +344,10 @@ var Queue_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "QueueLeave",
 			Handler:    _Queue_QueueLeave_Handler,
+		},
+		{
+			MethodName: "QueueCancel",
+			Handler:    _Queue_QueueCancel_Handler,
 		},
 		{
 			MethodName: "BookingCreate",

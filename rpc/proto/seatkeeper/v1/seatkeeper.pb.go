@@ -160,10 +160,13 @@ func (x *PreviewRequest) GetBooking() string {
 type PreviewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether a checkout of all items together would be granted now.
-	Granted       bool           `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
-	Items         []*PreviewItem `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
-	RaftIndex     uint64         `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64         `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	Granted   bool           `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
+	Items     []*PreviewItem `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	RaftIndex uint64         `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term      uint64         `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// Only if the request's booking has all the seats, but other leases of the booking hold them: the
+	// time until those leases expire unless they are renewed.
+	BookingWaitMs *uint32 `protobuf:"varint,5,opt,name=booking_wait_ms,json=bookingWaitMs,proto3,oneof" json:"booking_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,6 +225,13 @@ func (x *PreviewResponse) GetRaftIndex() uint64 {
 func (x *PreviewResponse) GetTerm() uint64 {
 	if x != nil {
 		return x.Term
+	}
+	return 0
+}
+
+func (x *PreviewResponse) GetBookingWaitMs() uint32 {
+	if x != nil && x.BookingWaitMs != nil {
+		return *x.BookingWaitMs
 	}
 	return 0
 }
@@ -1542,7 +1552,10 @@ type LeaseEntry struct {
 	Variant    string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
 	LicenseEnd string `protobuf:"bytes,21,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
 	// Only if tokens or seats of a suite pay for the lease.
-	Draw          *LeaseDraw `protobuf:"bytes,83,opt,name=draw,proto3,oneof" json:"draw,omitempty"`
+	Draw *LeaseDraw `protobuf:"bytes,83,opt,name=draw,proto3,oneof" json:"draw,omitempty"`
+	// Only in the response to Kill or RevokeBorrow, and only if the license's linger or minimum
+	// checkout time keeps the seats in use: for how much longer.
+	LingerMs      *uint32 `protobuf:"varint,84,opt,name=linger_ms,json=lingerMs,proto3,oneof" json:"linger_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1771,6 +1784,13 @@ func (x *LeaseEntry) GetDraw() *LeaseDraw {
 		return x.Draw
 	}
 	return nil
+}
+
+func (x *LeaseEntry) GetLingerMs() uint32 {
+	if x != nil && x.LingerMs != nil {
+		return *x.LingerMs
+	}
+	return 0
 }
 
 type LeasesResponse struct {
@@ -2413,6 +2433,131 @@ func (x *KillResponse) GetTerm() uint64 {
 	return 0
 }
 
+type LiftFenceRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty means all tenants, or the default tenant if feature is set. An access token that is scoped
+	// to a tenant always means that tenant.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Empty means all features. The tokens or the suite that pay for the feature are included.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Must be true.
+	AcceptDoubleUse bool `protobuf:"varint,3,opt,name=accept_double_use,json=acceptDoubleUse,proto3" json:"accept_double_use,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *LiftFenceRequest) Reset() {
+	*x = LiftFenceRequest{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiftFenceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiftFenceRequest) ProtoMessage() {}
+
+func (x *LiftFenceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiftFenceRequest.ProtoReflect.Descriptor instead.
+func (*LiftFenceRequest) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *LiftFenceRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *LiftFenceRequest) GetFeature() string {
+	if x != nil {
+		return x.Feature
+	}
+	return ""
+}
+
+func (x *LiftFenceRequest) GetAcceptDoubleUse() bool {
+	if x != nil {
+		return x.AcceptDoubleUse
+	}
+	return false
+}
+
+type LiftFenceResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	RaftIndex uint64                 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	Term      uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The tenant whose fences were lifted; empty means all tenants.
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiftFenceResponse) Reset() {
+	*x = LiftFenceResponse{}
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiftFenceResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiftFenceResponse) ProtoMessage() {}
+
+func (x *LiftFenceResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiftFenceResponse.ProtoReflect.Descriptor instead.
+func (*LiftFenceResponse) Descriptor() ([]byte, []int) {
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *LiftFenceResponse) GetRaftIndex() uint64 {
+	if x != nil {
+		return x.RaftIndex
+	}
+	return 0
+}
+
+func (x *LiftFenceResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *LiftFenceResponse) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
 type LicenseApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The signed file as it is.
@@ -2425,7 +2570,7 @@ type LicenseApplyRequest struct {
 
 func (x *LicenseApplyRequest) Reset() {
 	*x = LicenseApplyRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2582,7 @@ func (x *LicenseApplyRequest) String() string {
 func (*LicenseApplyRequest) ProtoMessage() {}
 
 func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[23]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2595,7 @@ func (x *LicenseApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyRequest.ProtoReflect.Descriptor instead.
 func (*LicenseApplyRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{23}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LicenseApplyRequest) GetFile() []byte {
@@ -2478,7 +2623,7 @@ type LicenseApplyResponse struct {
 
 func (x *LicenseApplyResponse) Reset() {
 	*x = LicenseApplyResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2635,7 @@ func (x *LicenseApplyResponse) String() string {
 func (*LicenseApplyResponse) ProtoMessage() {}
 
 func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[24]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2648,7 @@ func (x *LicenseApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseApplyResponse.ProtoReflect.Descriptor instead.
 func (*LicenseApplyResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{24}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LicenseApplyResponse) GetLicense() *License {
@@ -2537,7 +2682,7 @@ type LicenseCheckRequest struct {
 
 func (x *LicenseCheckRequest) Reset() {
 	*x = LicenseCheckRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2549,7 +2694,7 @@ func (x *LicenseCheckRequest) String() string {
 func (*LicenseCheckRequest) ProtoMessage() {}
 
 func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[25]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2562,7 +2707,7 @@ func (x *LicenseCheckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseCheckRequest.ProtoReflect.Descriptor instead.
 func (*LicenseCheckRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{25}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LicenseCheckRequest) GetFile() []byte {
@@ -2586,7 +2731,7 @@ type LicenseCheckResponse struct {
 
 func (x *LicenseCheckResponse) Reset() {
 	*x = LicenseCheckResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2743,7 @@ func (x *LicenseCheckResponse) String() string {
 func (*LicenseCheckResponse) ProtoMessage() {}
 
 func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[26]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2756,7 @@ func (x *LicenseCheckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseCheckResponse.ProtoReflect.Descriptor instead.
 func (*LicenseCheckResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{26}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LicenseCheckResponse) GetLicense() *License {
@@ -2659,7 +2804,7 @@ type License struct {
 
 func (x *License) Reset() {
 	*x = License{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2816,7 @@ func (x *License) String() string {
 func (*License) ProtoMessage() {}
 
 func (x *License) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[27]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2829,7 @@ func (x *License) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use License.ProtoReflect.Descriptor instead.
 func (*License) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{27}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *License) GetId() string {
@@ -2768,13 +2913,17 @@ type LicenseFeature struct {
 	Tokens        *LicenseTokens  `protobuf:"bytes,47,opt,name=tokens,proto3" json:"tokens,omitempty"`
 	Package       *LicensePackage `protobuf:"bytes,48,opt,name=package,proto3" json:"package,omitempty"`
 	Lineage       *LicenseLineage `protobuf:"bytes,49,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The upper bound on a lease's TTL plus grace period; 0 means no bound.
+	MaxLeaseTimeMs uint32 `protobuf:"varint,50,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
+	// Operators may not free a borrowed seat before its term ends.
+	NoBorrowReclaim bool `protobuf:"varint,51,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LicenseFeature) Reset() {
 	*x = LicenseFeature{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +2935,7 @@ func (x *LicenseFeature) String() string {
 func (*LicenseFeature) ProtoMessage() {}
 
 func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[28]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +2948,7 @@ func (x *LicenseFeature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseFeature.ProtoReflect.Descriptor instead.
 func (*LicenseFeature) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{28}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LicenseFeature) GetFeature() string {
@@ -2942,6 +3091,20 @@ func (x *LicenseFeature) GetLineage() *LicenseLineage {
 	return nil
 }
 
+func (x *LicenseFeature) GetMaxLeaseTimeMs() uint32 {
+	if x != nil {
+		return x.MaxLeaseTimeMs
+	}
+	return 0
+}
+
+func (x *LicenseFeature) GetNoBorrowReclaim() bool {
+	if x != nil {
+		return x.NoBorrowReclaim
+	}
+	return false
+}
+
 type LicenseListRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2956,7 +3119,7 @@ type LicenseListRequest struct {
 
 func (x *LicenseListRequest) Reset() {
 	*x = LicenseListRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3131,7 @@ func (x *LicenseListRequest) String() string {
 func (*LicenseListRequest) ProtoMessage() {}
 
 func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[29]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3144,7 @@ func (x *LicenseListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListRequest.ProtoReflect.Descriptor instead.
 func (*LicenseListRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{29}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LicenseListRequest) GetTenant() string {
@@ -3021,7 +3184,7 @@ type LicenseListResponse struct {
 
 func (x *LicenseListResponse) Reset() {
 	*x = LicenseListResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3196,7 @@ func (x *LicenseListResponse) String() string {
 func (*LicenseListResponse) ProtoMessage() {}
 
 func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[30]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3209,7 @@ func (x *LicenseListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseListResponse.ProtoReflect.Descriptor instead.
 func (*LicenseListResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{30}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LicenseListResponse) GetLicenses() []*License {
@@ -3068,7 +3231,7 @@ type LicenseRemoveRequest struct {
 
 func (x *LicenseRemoveRequest) Reset() {
 	*x = LicenseRemoveRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3243,7 @@ func (x *LicenseRemoveRequest) String() string {
 func (*LicenseRemoveRequest) ProtoMessage() {}
 
 func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[31]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3256,7 @@ func (x *LicenseRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveRequest.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{31}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LicenseRemoveRequest) GetTenant() string {
@@ -3127,7 +3290,7 @@ type LicenseRemoveResponse struct {
 
 func (x *LicenseRemoveResponse) Reset() {
 	*x = LicenseRemoveResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3302,7 @@ func (x *LicenseRemoveResponse) String() string {
 func (*LicenseRemoveResponse) ProtoMessage() {}
 
 func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[32]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3315,7 @@ func (x *LicenseRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LicenseRemoveResponse.ProtoReflect.Descriptor instead.
 func (*LicenseRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{32}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LicenseRemoveResponse) GetRaftIndex() uint64 {
@@ -3179,7 +3342,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3354,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[33]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3367,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{33}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -3223,7 +3386,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3235,7 +3398,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[34]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3248,7 +3411,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{34}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransferLeadershipResponse) GetLeader() string {
@@ -3268,7 +3431,7 @@ type RemovePeerRequest struct {
 
 func (x *RemovePeerRequest) Reset() {
 	*x = RemovePeerRequest{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3443,7 @@ func (x *RemovePeerRequest) String() string {
 func (*RemovePeerRequest) ProtoMessage() {}
 
 func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[35]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3456,7 @@ func (x *RemovePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerRequest.ProtoReflect.Descriptor instead.
 func (*RemovePeerRequest) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{35}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemovePeerRequest) GetId() string {
@@ -3312,7 +3475,7 @@ type RemovePeerResponse struct {
 
 func (x *RemovePeerResponse) Reset() {
 	*x = RemovePeerResponse{}
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3487,7 @@ func (x *RemovePeerResponse) String() string {
 func (*RemovePeerResponse) ProtoMessage() {}
 
 func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[36]
+	mi := &file_seatkeeper_v1_seatkeeper_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3500,7 @@ func (x *RemovePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePeerResponse.ProtoReflect.Descriptor instead.
 func (*RemovePeerResponse) Descriptor() ([]byte, []int) {
-	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{36}
+	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemovePeerResponse) GetId() string {
@@ -3367,13 +3530,15 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	" \x01(\tR\tsessionId\x12\x16\n" +
 	"\x06tenant\x18\v \x01(\tR\x06tenant\x12\x18\n" +
 	"\abooking\x18< \x01(\tR\abookingB\b\n" +
-	"\x06_count\"\x90\x01\n" +
+	"\x06_count\"\xd1\x01\n" +
 	"\x0fPreviewResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x120\n" +
 	"\x05items\x18\x02 \x03(\v2\x1a.seatkeeper.v1.PreviewItemR\x05items\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x03 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x04 \x01(\x04R\x04term\"\xe9\x01\n" +
+	"\x04term\x18\x04 \x01(\x04R\x04term\x12+\n" +
+	"\x0fbooking_wait_ms\x18\x05 \x01(\rH\x00R\rbookingWaitMs\x88\x01\x01B\x12\n" +
+	"\x10_booking_wait_ms\"\xe9\x01\n" +
 	"\vPreviewItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -3499,7 +3664,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06search\x18n \x01(\tR\x06search\x12\x12\n" +
 	"\x04sort\x18o \x01(\tR\x04sort\x12\x16\n" +
 	"\x06offset\x18p \x01(\rR\x06offset\x12\x16\n" +
-	"\x06totals\x18q \x01(\bR\x06totals\"\xbd\x06\n" +
+	"\x06totals\x18q \x01(\bR\x06totals\"\xed\x06\n" +
 	"\n" +
 	"LeaseEntry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3534,11 +3699,14 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\avariant\x18\x14 \x01(\tR\avariant\x12\x1f\n" +
 	"\vlicense_end\x18\x15 \x01(\tR\n" +
 	"licenseEnd\x121\n" +
-	"\x04draw\x18S \x01(\v2\x18.seatkeeper.v1.LeaseDrawH\x02R\x04draw\x88\x01\x01B\b\n" +
+	"\x04draw\x18S \x01(\v2\x18.seatkeeper.v1.LeaseDrawH\x02R\x04draw\x88\x01\x01\x12 \n" +
+	"\tlinger_ms\x18T \x01(\rH\x03R\blingerMs\x88\x01\x01B\b\n" +
 	"\x06_untilB\f\n" +
 	"\n" +
 	"_overdraftB\a\n" +
-	"\x05_draw\"\xe2\x01\n" +
+	"\x05_drawB\f\n" +
+	"\n" +
+	"_linger_ms\"\xe2\x01\n" +
 	"\x0eLeasesResponse\x121\n" +
 	"\x06leases\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06leases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
@@ -3600,7 +3768,16 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x06killed\x18\x01 \x03(\v2\x19.seatkeeper.v1.LeaseEntryR\x06killed\x12\x1d\n" +
 	"\n" +
 	"raft_index\x18\x02 \x01(\x04R\traftIndex\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"C\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\"p\n" +
+	"\x10LiftFenceRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x18\n" +
+	"\afeature\x18\x02 \x01(\tR\afeature\x12*\n" +
+	"\x11accept_double_use\x18\x03 \x01(\bR\x0facceptDoubleUse\"^\n" +
+	"\x11LiftFenceResponse\x12\x1d\n" +
+	"\n" +
+	"raft_index\x18\x01 \x01(\x04R\traftIndex\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
+	"\x06tenant\x18\x03 \x01(\tR\x06tenant\"C\n" +
 	"\x13LicenseApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\"{\n" +
@@ -3625,7 +3802,7 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bfeatures\x18\x05 \x03(\v2\x1d.seatkeeper.v1.LicenseFeatureR\bfeatures\x12\x16\n" +
 	"\x06issued\x18\x06 \x01(\tR\x06issued\x12\x12\n" +
 	"\x04file\x18\a \x01(\fR\x04file\x12\x1a\n" +
-	"\bcustomer\x18\b \x01(\tR\bcustomer\"\x97\x05\n" +
+	"\bcustomer\x18\b \x01(\tR\bcustomer\"\xee\x05\n" +
 	"\x0eLicenseFeature\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -3649,7 +3826,9 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\x0fmin_checkout_ms\x18. \x01(\rR\rminCheckoutMs\x124\n" +
 	"\x06tokens\x18/ \x01(\v2\x1c.seatkeeper.v1.LicenseTokensR\x06tokens\x127\n" +
 	"\apackage\x180 \x01(\v2\x1d.seatkeeper.v1.LicensePackageR\apackage\x127\n" +
-	"\alineage\x181 \x01(\v2\x1d.seatkeeper.v1.LicenseLineageR\alineage\"j\n" +
+	"\alineage\x181 \x01(\v2\x1d.seatkeeper.v1.LicenseLineageR\alineage\x12)\n" +
+	"\x11max_lease_time_ms\x182 \x01(\rR\x0emaxLeaseTimeMs\x12*\n" +
+	"\x11no_borrow_reclaim\x183 \x01(\bR\x0fnoBorrowReclaim\"j\n" +
 	"\x12LicenseListRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -3681,14 +3860,15 @@ const file_seatkeeper_v1_seatkeeper_proto_rawDesc = "" +
 	"\bPipeline\x12\x1e.seatkeeper.v1.PipelineRequest\x1a\x1f.seatkeeper.v1.PipelineResponse(\x010\x01\x12H\n" +
 	"\aCheckin\x12\x1d.seatkeeper.v1.CheckinRequest\x1a\x1e.seatkeeper.v1.CheckinResponse\x12H\n" +
 	"\aPreview\x12\x1d.seatkeeper.v1.PreviewRequest\x1a\x1e.seatkeeper.v1.PreviewResponse\x12E\n" +
-	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xed\a\n" +
+	"\x06Verify\x12\x1c.seatkeeper.v1.VerifyRequest\x1a\x1d.seatkeeper.v1.VerifyResponse2\xbd\b\n" +
 	"\aCluster\x12E\n" +
 	"\x06Status\x12\x1c.seatkeeper.v1.StatusRequest\x1a\x1d.seatkeeper.v1.StatusResponse\x12W\n" +
 	"\fStatusLeader\x12\".seatkeeper.v1.StatusLeaderRequest\x1a#.seatkeeper.v1.StatusLeaderResponse\x12T\n" +
 	"\vStatusPeers\x12!.seatkeeper.v1.StatusPeersRequest\x1a\".seatkeeper.v1.StatusPeersResponse\x12E\n" +
 	"\x06Leases\x12\x1c.seatkeeper.v1.LeasesRequest\x1a\x1d.seatkeeper.v1.LeasesResponse\x12B\n" +
 	"\x05Usage\x12\x1b.seatkeeper.v1.UsageRequest\x1a\x1c.seatkeeper.v1.UsageResponse\x12?\n" +
-	"\x04Kill\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12W\n" +
+	"\x04Kill\x12\x1a.seatkeeper.v1.KillRequest\x1a\x1b.seatkeeper.v1.KillResponse\x12N\n" +
+	"\tLiftFence\x12\x1f.seatkeeper.v1.LiftFenceRequest\x1a .seatkeeper.v1.LiftFenceResponse\x12W\n" +
 	"\fLicenseApply\x12\".seatkeeper.v1.LicenseApplyRequest\x1a#.seatkeeper.v1.LicenseApplyResponse\x12W\n" +
 	"\fLicenseCheck\x12\".seatkeeper.v1.LicenseCheckRequest\x1a#.seatkeeper.v1.LicenseCheckResponse\x12T\n" +
 	"\vLicenseList\x12!.seatkeeper.v1.LicenseListRequest\x1a\".seatkeeper.v1.LicenseListResponse\x12Z\n" +
@@ -3709,7 +3889,7 @@ func file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP() []byte {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescData
 }
 
-var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_seatkeeper_v1_seatkeeper_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*PreviewRequest)(nil),             // 0: seatkeeper.v1.PreviewRequest
 	(*PreviewResponse)(nil),            // 1: seatkeeper.v1.PreviewResponse
@@ -3734,74 +3914,76 @@ var file_seatkeeper_v1_seatkeeper_proto_goTypes = []any{
 	(*UsageResponse)(nil),              // 20: seatkeeper.v1.UsageResponse
 	(*KillRequest)(nil),                // 21: seatkeeper.v1.KillRequest
 	(*KillResponse)(nil),               // 22: seatkeeper.v1.KillResponse
-	(*LicenseApplyRequest)(nil),        // 23: seatkeeper.v1.LicenseApplyRequest
-	(*LicenseApplyResponse)(nil),       // 24: seatkeeper.v1.LicenseApplyResponse
-	(*LicenseCheckRequest)(nil),        // 25: seatkeeper.v1.LicenseCheckRequest
-	(*LicenseCheckResponse)(nil),       // 26: seatkeeper.v1.LicenseCheckResponse
-	(*License)(nil),                    // 27: seatkeeper.v1.License
-	(*LicenseFeature)(nil),             // 28: seatkeeper.v1.LicenseFeature
-	(*LicenseListRequest)(nil),         // 29: seatkeeper.v1.LicenseListRequest
-	(*LicenseListResponse)(nil),        // 30: seatkeeper.v1.LicenseListResponse
-	(*LicenseRemoveRequest)(nil),       // 31: seatkeeper.v1.LicenseRemoveRequest
-	(*LicenseRemoveResponse)(nil),      // 32: seatkeeper.v1.LicenseRemoveResponse
-	(*TransferLeadershipRequest)(nil),  // 33: seatkeeper.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 34: seatkeeper.v1.TransferLeadershipResponse
-	(*RemovePeerRequest)(nil),          // 35: seatkeeper.v1.RemovePeerRequest
-	(*RemovePeerResponse)(nil),         // 36: seatkeeper.v1.RemovePeerResponse
-	(*Item)(nil),                       // 37: seatkeeper.v1.Item
-	(*Lease)(nil),                      // 38: seatkeeper.v1.Lease
-	(*Alarm)(nil),                      // 39: seatkeeper.v1.Alarm
-	(*PoolReservation)(nil),            // 40: seatkeeper.v1.PoolReservation
-	(*PoolDraw)(nil),                   // 41: seatkeeper.v1.PoolDraw
-	(*PoolTerms)(nil),                  // 42: seatkeeper.v1.PoolTerms
-	(*PoolEnd)(nil),                    // 43: seatkeeper.v1.PoolEnd
-	(*LeaseDraw)(nil),                  // 44: seatkeeper.v1.LeaseDraw
-	(*LicenseTokens)(nil),              // 45: seatkeeper.v1.LicenseTokens
-	(*LicensePackage)(nil),             // 46: seatkeeper.v1.LicensePackage
-	(*LicenseLineage)(nil),             // 47: seatkeeper.v1.LicenseLineage
-	(*CheckoutRequest)(nil),            // 48: seatkeeper.v1.CheckoutRequest
-	(*RenewRequest)(nil),               // 49: seatkeeper.v1.RenewRequest
-	(*RenewBatchRequest)(nil),          // 50: seatkeeper.v1.RenewBatchRequest
-	(*PipelineRequest)(nil),            // 51: seatkeeper.v1.PipelineRequest
-	(*CheckinRequest)(nil),             // 52: seatkeeper.v1.CheckinRequest
-	(*CheckoutResponse)(nil),           // 53: seatkeeper.v1.CheckoutResponse
-	(*RenewResponse)(nil),              // 54: seatkeeper.v1.RenewResponse
-	(*RenewBatchResponse)(nil),         // 55: seatkeeper.v1.RenewBatchResponse
-	(*PipelineResponse)(nil),           // 56: seatkeeper.v1.PipelineResponse
-	(*CheckinResponse)(nil),            // 57: seatkeeper.v1.CheckinResponse
+	(*LiftFenceRequest)(nil),           // 23: seatkeeper.v1.LiftFenceRequest
+	(*LiftFenceResponse)(nil),          // 24: seatkeeper.v1.LiftFenceResponse
+	(*LicenseApplyRequest)(nil),        // 25: seatkeeper.v1.LicenseApplyRequest
+	(*LicenseApplyResponse)(nil),       // 26: seatkeeper.v1.LicenseApplyResponse
+	(*LicenseCheckRequest)(nil),        // 27: seatkeeper.v1.LicenseCheckRequest
+	(*LicenseCheckResponse)(nil),       // 28: seatkeeper.v1.LicenseCheckResponse
+	(*License)(nil),                    // 29: seatkeeper.v1.License
+	(*LicenseFeature)(nil),             // 30: seatkeeper.v1.LicenseFeature
+	(*LicenseListRequest)(nil),         // 31: seatkeeper.v1.LicenseListRequest
+	(*LicenseListResponse)(nil),        // 32: seatkeeper.v1.LicenseListResponse
+	(*LicenseRemoveRequest)(nil),       // 33: seatkeeper.v1.LicenseRemoveRequest
+	(*LicenseRemoveResponse)(nil),      // 34: seatkeeper.v1.LicenseRemoveResponse
+	(*TransferLeadershipRequest)(nil),  // 35: seatkeeper.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 36: seatkeeper.v1.TransferLeadershipResponse
+	(*RemovePeerRequest)(nil),          // 37: seatkeeper.v1.RemovePeerRequest
+	(*RemovePeerResponse)(nil),         // 38: seatkeeper.v1.RemovePeerResponse
+	(*Item)(nil),                       // 39: seatkeeper.v1.Item
+	(*Lease)(nil),                      // 40: seatkeeper.v1.Lease
+	(*Alarm)(nil),                      // 41: seatkeeper.v1.Alarm
+	(*PoolReservation)(nil),            // 42: seatkeeper.v1.PoolReservation
+	(*PoolDraw)(nil),                   // 43: seatkeeper.v1.PoolDraw
+	(*PoolTerms)(nil),                  // 44: seatkeeper.v1.PoolTerms
+	(*PoolEnd)(nil),                    // 45: seatkeeper.v1.PoolEnd
+	(*LeaseDraw)(nil),                  // 46: seatkeeper.v1.LeaseDraw
+	(*LicenseTokens)(nil),              // 47: seatkeeper.v1.LicenseTokens
+	(*LicensePackage)(nil),             // 48: seatkeeper.v1.LicensePackage
+	(*LicenseLineage)(nil),             // 49: seatkeeper.v1.LicenseLineage
+	(*CheckoutRequest)(nil),            // 50: seatkeeper.v1.CheckoutRequest
+	(*RenewRequest)(nil),               // 51: seatkeeper.v1.RenewRequest
+	(*RenewBatchRequest)(nil),          // 52: seatkeeper.v1.RenewBatchRequest
+	(*PipelineRequest)(nil),            // 53: seatkeeper.v1.PipelineRequest
+	(*CheckinRequest)(nil),             // 54: seatkeeper.v1.CheckinRequest
+	(*CheckoutResponse)(nil),           // 55: seatkeeper.v1.CheckoutResponse
+	(*RenewResponse)(nil),              // 56: seatkeeper.v1.RenewResponse
+	(*RenewBatchResponse)(nil),         // 57: seatkeeper.v1.RenewBatchResponse
+	(*PipelineResponse)(nil),           // 58: seatkeeper.v1.PipelineResponse
+	(*CheckinResponse)(nil),            // 59: seatkeeper.v1.CheckinResponse
 }
 var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
-	37, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
+	39, // 0: seatkeeper.v1.PreviewRequest.items:type_name -> seatkeeper.v1.Item
 	2,  // 1: seatkeeper.v1.PreviewResponse.items:type_name -> seatkeeper.v1.PreviewItem
-	38, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
+	40, // 2: seatkeeper.v1.VerifyResponse.lease:type_name -> seatkeeper.v1.Lease
 	7,  // 3: seatkeeper.v1.StatusResponse.nodes:type_name -> seatkeeper.v1.NodeStatus
 	8,  // 4: seatkeeper.v1.StatusResponse.pools:type_name -> seatkeeper.v1.PoolStatus
-	39, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
-	40, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
-	41, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
-	42, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
-	43, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
+	41, // 5: seatkeeper.v1.StatusResponse.raised:type_name -> seatkeeper.v1.Alarm
+	42, // 6: seatkeeper.v1.PoolStatus.reserved_for:type_name -> seatkeeper.v1.PoolReservation
+	43, // 7: seatkeeper.v1.PoolStatus.draw:type_name -> seatkeeper.v1.PoolDraw
+	44, // 8: seatkeeper.v1.PoolStatus.terms:type_name -> seatkeeper.v1.PoolTerms
+	45, // 9: seatkeeper.v1.PoolStatus.ends:type_name -> seatkeeper.v1.PoolEnd
 	13, // 10: seatkeeper.v1.StatusPeersResponse.peers:type_name -> seatkeeper.v1.Peer
-	44, // 11: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
+	46, // 11: seatkeeper.v1.LeaseEntry.draw:type_name -> seatkeeper.v1.LeaseDraw
 	15, // 12: seatkeeper.v1.LeasesResponse.leases:type_name -> seatkeeper.v1.LeaseEntry
 	17, // 13: seatkeeper.v1.LeasesResponse.totals:type_name -> seatkeeper.v1.LeaseTotals
 	19, // 14: seatkeeper.v1.UsageResponse.records:type_name -> seatkeeper.v1.UsageRecord
 	15, // 15: seatkeeper.v1.KillResponse.killed:type_name -> seatkeeper.v1.LeaseEntry
-	27, // 16: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
-	27, // 17: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
-	27, // 18: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
+	29, // 16: seatkeeper.v1.LicenseApplyResponse.license:type_name -> seatkeeper.v1.License
+	29, // 17: seatkeeper.v1.LicenseCheckResponse.license:type_name -> seatkeeper.v1.License
+	29, // 18: seatkeeper.v1.LicenseCheckResponse.replaces:type_name -> seatkeeper.v1.License
 	8,  // 19: seatkeeper.v1.LicenseCheckResponse.before:type_name -> seatkeeper.v1.PoolStatus
 	8,  // 20: seatkeeper.v1.LicenseCheckResponse.after:type_name -> seatkeeper.v1.PoolStatus
-	28, // 21: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
-	45, // 22: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
-	46, // 23: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
-	47, // 24: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
-	27, // 25: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
-	48, // 26: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
-	49, // 27: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
-	50, // 28: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
-	51, // 29: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
-	52, // 30: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
+	30, // 21: seatkeeper.v1.License.features:type_name -> seatkeeper.v1.LicenseFeature
+	47, // 22: seatkeeper.v1.LicenseFeature.tokens:type_name -> seatkeeper.v1.LicenseTokens
+	48, // 23: seatkeeper.v1.LicenseFeature.package:type_name -> seatkeeper.v1.LicensePackage
+	49, // 24: seatkeeper.v1.LicenseFeature.lineage:type_name -> seatkeeper.v1.LicenseLineage
+	29, // 25: seatkeeper.v1.LicenseListResponse.licenses:type_name -> seatkeeper.v1.License
+	50, // 26: seatkeeper.v1.Seats.Checkout:input_type -> seatkeeper.v1.CheckoutRequest
+	51, // 27: seatkeeper.v1.Seats.Renew:input_type -> seatkeeper.v1.RenewRequest
+	52, // 28: seatkeeper.v1.Seats.RenewBatch:input_type -> seatkeeper.v1.RenewBatchRequest
+	53, // 29: seatkeeper.v1.Seats.Pipeline:input_type -> seatkeeper.v1.PipelineRequest
+	54, // 30: seatkeeper.v1.Seats.Checkin:input_type -> seatkeeper.v1.CheckinRequest
 	0,  // 31: seatkeeper.v1.Seats.Preview:input_type -> seatkeeper.v1.PreviewRequest
 	3,  // 32: seatkeeper.v1.Seats.Verify:input_type -> seatkeeper.v1.VerifyRequest
 	5,  // 33: seatkeeper.v1.Cluster.Status:input_type -> seatkeeper.v1.StatusRequest
@@ -3810,33 +3992,35 @@ var file_seatkeeper_v1_seatkeeper_proto_depIdxs = []int32{
 	14, // 36: seatkeeper.v1.Cluster.Leases:input_type -> seatkeeper.v1.LeasesRequest
 	18, // 37: seatkeeper.v1.Cluster.Usage:input_type -> seatkeeper.v1.UsageRequest
 	21, // 38: seatkeeper.v1.Cluster.Kill:input_type -> seatkeeper.v1.KillRequest
-	23, // 39: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
-	25, // 40: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
-	29, // 41: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
-	31, // 42: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
-	33, // 43: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
-	35, // 44: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
-	53, // 45: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
-	54, // 46: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
-	55, // 47: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
-	56, // 48: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
-	57, // 49: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
-	1,  // 50: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
-	4,  // 51: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
-	6,  // 52: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
-	10, // 53: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
-	12, // 54: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
-	16, // 55: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
-	20, // 56: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
-	22, // 57: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
-	24, // 58: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
-	26, // 59: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
-	30, // 60: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
-	32, // 61: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
-	34, // 62: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
-	36, // 63: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
-	45, // [45:64] is the sub-list for method output_type
-	26, // [26:45] is the sub-list for method input_type
+	23, // 39: seatkeeper.v1.Cluster.LiftFence:input_type -> seatkeeper.v1.LiftFenceRequest
+	25, // 40: seatkeeper.v1.Cluster.LicenseApply:input_type -> seatkeeper.v1.LicenseApplyRequest
+	27, // 41: seatkeeper.v1.Cluster.LicenseCheck:input_type -> seatkeeper.v1.LicenseCheckRequest
+	31, // 42: seatkeeper.v1.Cluster.LicenseList:input_type -> seatkeeper.v1.LicenseListRequest
+	33, // 43: seatkeeper.v1.Cluster.LicenseRemove:input_type -> seatkeeper.v1.LicenseRemoveRequest
+	35, // 44: seatkeeper.v1.Cluster.TransferLeadership:input_type -> seatkeeper.v1.TransferLeadershipRequest
+	37, // 45: seatkeeper.v1.Cluster.RemovePeer:input_type -> seatkeeper.v1.RemovePeerRequest
+	55, // 46: seatkeeper.v1.Seats.Checkout:output_type -> seatkeeper.v1.CheckoutResponse
+	56, // 47: seatkeeper.v1.Seats.Renew:output_type -> seatkeeper.v1.RenewResponse
+	57, // 48: seatkeeper.v1.Seats.RenewBatch:output_type -> seatkeeper.v1.RenewBatchResponse
+	58, // 49: seatkeeper.v1.Seats.Pipeline:output_type -> seatkeeper.v1.PipelineResponse
+	59, // 50: seatkeeper.v1.Seats.Checkin:output_type -> seatkeeper.v1.CheckinResponse
+	1,  // 51: seatkeeper.v1.Seats.Preview:output_type -> seatkeeper.v1.PreviewResponse
+	4,  // 52: seatkeeper.v1.Seats.Verify:output_type -> seatkeeper.v1.VerifyResponse
+	6,  // 53: seatkeeper.v1.Cluster.Status:output_type -> seatkeeper.v1.StatusResponse
+	10, // 54: seatkeeper.v1.Cluster.StatusLeader:output_type -> seatkeeper.v1.StatusLeaderResponse
+	12, // 55: seatkeeper.v1.Cluster.StatusPeers:output_type -> seatkeeper.v1.StatusPeersResponse
+	16, // 56: seatkeeper.v1.Cluster.Leases:output_type -> seatkeeper.v1.LeasesResponse
+	20, // 57: seatkeeper.v1.Cluster.Usage:output_type -> seatkeeper.v1.UsageResponse
+	22, // 58: seatkeeper.v1.Cluster.Kill:output_type -> seatkeeper.v1.KillResponse
+	24, // 59: seatkeeper.v1.Cluster.LiftFence:output_type -> seatkeeper.v1.LiftFenceResponse
+	26, // 60: seatkeeper.v1.Cluster.LicenseApply:output_type -> seatkeeper.v1.LicenseApplyResponse
+	28, // 61: seatkeeper.v1.Cluster.LicenseCheck:output_type -> seatkeeper.v1.LicenseCheckResponse
+	32, // 62: seatkeeper.v1.Cluster.LicenseList:output_type -> seatkeeper.v1.LicenseListResponse
+	34, // 63: seatkeeper.v1.Cluster.LicenseRemove:output_type -> seatkeeper.v1.LicenseRemoveResponse
+	36, // 64: seatkeeper.v1.Cluster.TransferLeadership:output_type -> seatkeeper.v1.TransferLeadershipResponse
+	38, // 65: seatkeeper.v1.Cluster.RemovePeer:output_type -> seatkeeper.v1.RemovePeerResponse
+	46, // [46:66] is the sub-list for method output_type
+	26, // [26:46] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
 	26, // [26:26] is the sub-list for extension extendee
 	0,  // [0:26] is the sub-list for field type_name
@@ -3852,17 +4036,18 @@ func file_seatkeeper_v1_seatkeeper_proto_init() {
 	file_seatkeeper_v1_entitlements_proto_init()
 	file_seatkeeper_v1_seats_proto_init()
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[0].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[1].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[8].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[15].OneofWrappers = []any{}
 	file_seatkeeper_v1_seatkeeper_proto_msgTypes[16].OneofWrappers = []any{}
-	file_seatkeeper_v1_seatkeeper_proto_msgTypes[26].OneofWrappers = []any{}
+	file_seatkeeper_v1_seatkeeper_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_seatkeeper_v1_seatkeeper_proto_rawDesc), len(file_seatkeeper_v1_seatkeeper_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

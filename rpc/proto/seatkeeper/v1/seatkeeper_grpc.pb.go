@@ -390,6 +390,7 @@ const (
 	Cluster_Leases_FullMethodName             = "/seatkeeper.v1.Cluster/Leases"
 	Cluster_Usage_FullMethodName              = "/seatkeeper.v1.Cluster/Usage"
 	Cluster_Kill_FullMethodName               = "/seatkeeper.v1.Cluster/Kill"
+	Cluster_LiftFence_FullMethodName          = "/seatkeeper.v1.Cluster/LiftFence"
 	Cluster_LicenseApply_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseApply"
 	Cluster_LicenseCheck_FullMethodName       = "/seatkeeper.v1.Cluster/LicenseCheck"
 	Cluster_LicenseList_FullMethodName        = "/seatkeeper.v1.Cluster/LicenseList"
@@ -410,6 +411,9 @@ type ClusterClient interface {
 	Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
 	Kill(ctx context.Context, in *KillRequest, opts ...grpc.CallOption) (*KillResponse, error)
+	// LiftFence lets checkouts resume before the fence of a restore or recovery has ended. A seat may
+	// then be in use twice until the fence would have ended.
+	LiftFence(ctx context.Context, in *LiftFenceRequest, opts ...grpc.CallOption) (*LiftFenceResponse, error)
 	LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error)
 	// LicenseCheck says what LicenseApply with replace would change, and changes nothing. It is
 	// a call of its own because an older leader would skip a flag and apply the file.
@@ -489,6 +493,16 @@ func (c *clusterClient) Kill(ctx context.Context, in *KillRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *clusterClient) LiftFence(ctx context.Context, in *LiftFenceRequest, opts ...grpc.CallOption) (*LiftFenceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LiftFenceResponse)
+	err := c.cc.Invoke(ctx, Cluster_LiftFence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(LicenseApplyResponse)
@@ -561,6 +575,9 @@ type ClusterServer interface {
 	Leases(context.Context, *LeasesRequest) (*LeasesResponse, error)
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
 	Kill(context.Context, *KillRequest) (*KillResponse, error)
+	// LiftFence lets checkouts resume before the fence of a restore or recovery has ended. A seat may
+	// then be in use twice until the fence would have ended.
+	LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error)
 	LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error)
 	// LicenseCheck says what LicenseApply with replace would change, and changes nothing. It is
 	// a call of its own because an older leader would skip a flag and apply the file.
@@ -597,6 +614,9 @@ func (UnimplementedClusterServer) Usage(context.Context, *UsageRequest) (*UsageR
 }
 func (UnimplementedClusterServer) Kill(context.Context, *KillRequest) (*KillResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Kill not implemented")
+}
+func (UnimplementedClusterServer) LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LiftFence not implemented")
 }
 func (UnimplementedClusterServer) LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LicenseApply not implemented")
@@ -745,6 +765,24 @@ func _Cluster_Kill_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_LiftFence_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LiftFenceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).LiftFence(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_LiftFence_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).LiftFence(ctx, req.(*LiftFenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_LicenseApply_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(LicenseApplyRequest)
 	if err := dec(in); err != nil {
@@ -883,6 +921,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Kill",
 			Handler:    _Cluster_Kill_Handler,
+		},
+		{
+			MethodName: "LiftFence",
+			Handler:    _Cluster_LiftFence_Handler,
 		},
 		{
 			MethodName: "LicenseApply",

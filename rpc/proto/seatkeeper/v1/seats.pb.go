@@ -750,7 +750,10 @@ type CheckoutResponse struct {
 	// Of a partial checkout: the items it did not get.
 	Refused []*RefusedItem `protobuf:"bytes,60,rep,name=refused,proto3" json:"refused,omitempty"`
 	// Only if the request had a nonce.
-	Proof         *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
+	Proof *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
+	// Of a repeated request over gRPC: the leases that it was granted and that have ended since. Over
+	// HTTP, such a request is refused with "fenced".
+	Lost          []*LostLease `protobuf:"bytes,7,rep,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -830,6 +833,13 @@ func (x *CheckoutResponse) GetRefused() []*RefusedItem {
 func (x *CheckoutResponse) GetProof() *Proof {
 	if x != nil {
 		return x.Proof
+	}
+	return nil
+}
+
+func (x *CheckoutResponse) GetLost() []*LostLease {
+	if x != nil {
+		return x.Lost
 	}
 	return nil
 }
@@ -2159,7 +2169,7 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\rfencing_token\x18\x02 \x01(\x04R\ffencingToken\x12\x18\n" +
 	"\afeature\x18\x03 \x01(\tR\afeature\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xb2\x02\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xe0\x02\n" +
 	"\x10CheckoutResponse\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.seatkeeper.v1.SessionR\asession\x12,\n" +
 	"\x06leases\x18\x02 \x03(\v2\x14.seatkeeper.v1.LeaseR\x06leases\x12\x1d\n" +
@@ -2168,7 +2178,8 @@ const file_seatkeeper_v1_seats_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x1a\n" +
 	"\breplayed\x18\x05 \x01(\bR\breplayed\x124\n" +
 	"\arefused\x18< \x03(\v2\x1a.seatkeeper.v1.RefusedItemR\arefused\x12/\n" +
-	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01B\b\n" +
+	"\x05proof\x18\x06 \x01(\v2\x14.seatkeeper.v1.ProofH\x00R\x05proof\x88\x01\x01\x12,\n" +
+	"\x04lost\x18\a \x03(\v2\x18.seatkeeper.v1.LostLeaseR\x04lostB\b\n" +
 	"\x06_proof\"\x9f\x01\n" +
 	"\vRefusedItem\x12\x18\n" +
 	"\afeature\x18\x01 \x01(\tR\afeature\x12\x18\n" +
@@ -2323,32 +2334,33 @@ var file_seatkeeper_v1_seats_proto_depIdxs = []int32{
 	4,  // 2: seatkeeper.v1.CheckoutResponse.leases:type_name -> seatkeeper.v1.Lease
 	8,  // 3: seatkeeper.v1.CheckoutResponse.refused:type_name -> seatkeeper.v1.RefusedItem
 	5,  // 4: seatkeeper.v1.CheckoutResponse.proof:type_name -> seatkeeper.v1.Proof
-	9,  // 5: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
-	3,  // 6: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
-	4,  // 7: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
-	6,  // 8: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
-	5,  // 9: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
-	0,  // 10: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
-	15, // 11: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
-	10, // 12: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
-	12, // 13: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
-	2,  // 14: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
-	18, // 15: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
-	17, // 16: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
-	11, // 17: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
-	13, // 18: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
-	7,  // 19: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
-	19, // 20: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
-	22, // 21: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
-	21, // 22: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
-	9,  // 23: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
-	20, // 24: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
-	3,  // 25: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	6,  // 5: seatkeeper.v1.CheckoutResponse.lost:type_name -> seatkeeper.v1.LostLease
+	9,  // 6: seatkeeper.v1.RenewRequest.held:type_name -> seatkeeper.v1.LeaseRef
+	3,  // 7: seatkeeper.v1.RenewResponse.session:type_name -> seatkeeper.v1.Session
+	4,  // 8: seatkeeper.v1.RenewResponse.leases:type_name -> seatkeeper.v1.Lease
+	6,  // 9: seatkeeper.v1.RenewResponse.lost:type_name -> seatkeeper.v1.LostLease
+	5,  // 10: seatkeeper.v1.RenewResponse.proof:type_name -> seatkeeper.v1.Proof
+	0,  // 11: seatkeeper.v1.RenewBatchResponse.results:type_name -> seatkeeper.v1.RenewResult
+	15, // 12: seatkeeper.v1.PipelineRequest.calls:type_name -> seatkeeper.v1.PipelineCall
+	10, // 13: seatkeeper.v1.PipelineCall.renew:type_name -> seatkeeper.v1.RenewRequest
+	12, // 14: seatkeeper.v1.PipelineCall.batch:type_name -> seatkeeper.v1.RenewBatchRequest
+	2,  // 15: seatkeeper.v1.PipelineCall.checkout:type_name -> seatkeeper.v1.CheckoutRequest
+	18, // 16: seatkeeper.v1.PipelineCall.checkin:type_name -> seatkeeper.v1.CheckinRequest
+	17, // 17: seatkeeper.v1.PipelineResponse.answers:type_name -> seatkeeper.v1.PipelineAnswer
+	11, // 18: seatkeeper.v1.PipelineAnswer.renewed:type_name -> seatkeeper.v1.RenewResponse
+	13, // 19: seatkeeper.v1.PipelineAnswer.batch:type_name -> seatkeeper.v1.RenewBatchResponse
+	7,  // 20: seatkeeper.v1.PipelineAnswer.checkout:type_name -> seatkeeper.v1.CheckoutResponse
+	19, // 21: seatkeeper.v1.PipelineAnswer.checkin:type_name -> seatkeeper.v1.CheckinResponse
+	22, // 22: seatkeeper.v1.PipelineAnswer.problem:type_name -> seatkeeper.v1.Problem
+	21, // 23: seatkeeper.v1.PipelineAnswer.not_leader:type_name -> seatkeeper.v1.NotLeader
+	9,  // 24: seatkeeper.v1.CheckinRequest.refs:type_name -> seatkeeper.v1.LeaseRef
+	20, // 25: seatkeeper.v1.CheckinResponse.released:type_name -> seatkeeper.v1.ReleasedLease
+	3,  // 26: seatkeeper.v1.Problem.session:type_name -> seatkeeper.v1.Session
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_seatkeeper_v1_seats_proto_init() }

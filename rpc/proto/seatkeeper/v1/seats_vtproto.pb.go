@@ -632,6 +632,18 @@ func (m *CheckoutResponse) MarshalToSizedBufferVTStrict(dAtA []byte) (int, error
 			dAtA[i] = 0xe2
 		}
 	}
+	if len(m.Lost) > 0 {
+		for iNdEx := len(m.Lost) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.Lost[iNdEx].MarshalToSizedBufferVTStrict(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x3a
+		}
+	}
 	if m.Proof != nil {
 		size, err := m.Proof.MarshalToSizedBufferVTStrict(dAtA[:i])
 		if err != nil {
@@ -2080,13 +2092,18 @@ func (m *CheckoutResponse) ResetVT() {
 			mm.ResetVT()
 		}
 		f0 := m.Leases[:0]
+		for _, mm := range m.Lost {
+			mm.Reset()
+		}
+		f1 := m.Lost[:0]
 		for _, mm := range m.Refused {
 			mm.Reset()
 		}
-		f1 := m.Refused[:0]
+		f2 := m.Refused[:0]
 		m.Reset()
 		m.Leases = f0
-		m.Refused = f1
+		m.Lost = f1
+		m.Refused = f2
 	}
 }
 func (m *CheckoutResponse) ReturnToVTPool() {
@@ -2690,6 +2707,12 @@ func (m *CheckoutResponse) SizeVT() (n int) {
 	if m.Proof != nil {
 		l = m.Proof.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.Lost) > 0 {
+		for _, e := range m.Lost {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	if len(m.Refused) > 0 {
 		for _, e := range m.Refused {
@@ -5202,6 +5225,47 @@ func (m *CheckoutResponse) UnmarshalVT(dAtA []byte) error {
 				m.Proof = &Proof{}
 			}
 			if err := m.Proof.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 7:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Lost", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if len(m.Lost) == cap(m.Lost) {
+				m.Lost = append(m.Lost, &LostLease{})
+			} else {
+				m.Lost = m.Lost[:len(m.Lost)+1]
+				if m.Lost[len(m.Lost)-1] == nil {
+					m.Lost[len(m.Lost)-1] = &LostLease{}
+				}
+			}
+			if err := m.Lost[len(m.Lost)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -1,0 +1,64 @@
+package lease
+
+import (
+	"slices"
+	"time"
+)
+
+// These queries let the API tell a caller what to expect. They change nothing.
+
+// LingerAfterKill returns how long the license would keep the seats of a lease in use if an operator
+// killed it now. It is 0 for a borrowed lease, which stays in use until its term ends.
+func (b *Book) LingerAfterKill(id ID) time.Duration {
+	slot := b.findLease(id)
+	if slot == 0 || b.legacy() {
+		return 0
+	}
+	end := b.chargedUntil(slot, killed, matched{})
+	if pin := b.pinAt(slot); pin != nil {
+		if pin.Kind == PinBorrowed || pin.Kind == PinOffered {
+			return 0
+		}
+		end = min(end, pin.End)
+	}
+	return max(0, end.Sub(b.Now()))
+}
+
+// BookingWait returns the time until all leases on the seats of a checkout's booking have expired,
+// unless they are renewed. It is 0 if the booking could not serve the checkout even then.
+func (b *Book) BookingWait(c Checkout) time.Duration {
+	if c.Booking == "" || b.legacy() {
+		return 0
+	}
+	if c.Session.ID = (SessionID{1}); normalize(&c) != nil {
+		return 0
+	}
+	req := b.newRequest(&c, 0)
+	booking, _ := b.bookingOf(&req)
+	if booking == 0 || slices.ContainsFunc(c.Items, func(it Item) bool { return !b.bookingCovers(b.bookingAt(booking), it) }) {
+		return 0
+	}
+	end := b.Now()
+	b.bookedLeases.All(func(slot uint32, _ *BookedLease) bool {
+		if x := b.bookedPart(slot); x.Booking == booking {
+			end = max(end, b.leaseDue(slot))
+		}
+		return true
+	})
+	return end.Sub(b.Now())
+}
+
+// bookingCovers reports whether a booking has all seats of an item, or the tokens that pay for them.
+func (b *Book) bookingCovers(r *BookingRecord, it Item) bool {
+	pools, _ := b.fittingPools(r.Tenant, it)
+	for _, l := range r.Lines {
+		for _, i := range pools {
+			p := b.pools.At(i)
+			if l.Pool == i && l.Item.Count >= it.Count ||
+				p.Draw.Of != "" && !p.Draw.Suite && slices.Contains(b.payers(p), l.Pool) && l.Item.Count >= p.Draw.cost(it.Count) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,17 @@
+package apierror
+
+import (
+	"fmt"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// LostSince returns the refusal for a repeated checkout of which a lease has ended since, or nil.
+func LostSince(r *pb.CheckoutResponse) *lease.Refusal {
+	if len(r.GetLost()) == 0 {
+		return nil
+	}
+	return &lease.Refusal{Reason: lease.Fenced, Final: true, Message: fmt.Sprintf(
+		"lease %d was granted to this request and has ended since; the session keeps its other leases; check out again with a higher seq", r.Lost[0].Id)}
+}

@@ -1,0 +1,31 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
+	"github.com/seatkeeper/seatkeeper/rpc/decode"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// LiftFence implements pb.ClusterServer. Authentication has already set the request's tenant if the
+// caller's access token is scoped to one.
+func (h *clusterService) LiftFence(ctx context.Context, r *pb.LiftFenceRequest) (*pb.LiftFenceResponse, error) {
+	if err := decode.CheckNames("tenant", r.GetTenant(), "feature", r.GetFeature()); err != nil {
+		return nil, err
+	}
+	if !r.GetAcceptDoubleUse() {
+		return nil, apierror.Invalid("no fence was lifted: programs may still hold seats that the cluster has forgotten, so a seat could be in use twice; set accept_double_use to lift it anyway")
+	}
+	cmd := lease.LiftFence{Tenant: r.GetTenant(), Feature: r.GetFeature(), By: callerOf(ctx).Name}
+	if cmd.Feature != "" {
+		cmd.Tenant = cmp.Or(cmd.Tenant, lease.DefaultTenant)
+	}
+	applied, err := h.s.replicate(ctx, cmd)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.LiftFenceResponse{Tenant: cmd.Tenant, RaftIndex: applied.Index, Term: applied.Term}, nil
+}
