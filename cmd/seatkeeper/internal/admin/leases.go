@@ -91,7 +91,11 @@ func KillCommand(a *cli.App) *cobra.Command {
 		Long: `Takes back every lease that matches all that is given: handles, or --lease, --user,
 --host, --session, --feature. --dry-run only shows them. A handle means its seat: all
 sessions that share it lose it, so that it is free. Until its next heartbeat a holder may
-go on: resources that check the fencing token are safe meanwhile.`,
+go on: resources that check the fencing token are safe meanwhile.
+
+If the license sets a linger or minimum checkout time, the seats stay in use (state
+lingering) until that time has passed. To remove a request that is waiting for seats, use
+"seatkeeper queue cancel".`,
 		Example: `  seatkeeper kill 14
   seatkeeper kill --user ann --host ws1 --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -125,13 +129,20 @@ go on: resources that check the fencing token are safe meanwhile.`,
 // drawKilled says what a kill came to, or would.
 func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	drawEntries(t, killed)
-	kept := 0
+	kept, lingering, longest := 0, 0, uint32(0)
 	for _, l := range killed {
+		if l.LingerMs != nil {
+			lingering, longest = lingering+1, max(longest, *l.LingerMs)
+		}
 		if StaysLent(l) {
 			kept++
 		}
 	}
 	t.Text("%d lease(s) %s", len(killed)-kept, map[bool]string{false: "taken back", true: "would be taken back"}[dryRun])
+	if lingering > 0 {
+		t.Text("the seats of %d of them %s in use for up to %s, because the license sets a linger or minimum checkout time",
+			lingering, map[bool]string{false: "stay", true: "would stay"}[dryRun], cli.Millis(longest))
+	}
 	if n := stillShared(killed); n > 0 {
 		t.Text("%d of them on seats that stay in use, for other sessions share them: kill by the handle takes all", n)
 	}

@@ -64,6 +64,8 @@ func featureTerms(f *pb.LicenseFeature) string {
 	some(f.LingerMs > 0, "linger %s", cli.Millis(f.LingerMs))
 	some(f.IdleFloorMs > 0, "idle floor %s", cli.Millis(f.IdleFloorMs))
 	some(f.MinCheckoutMs > 0, "minimum checkout %s", cli.Millis(f.MinCheckoutMs))
+	some(f.MaxLeaseTimeMs > 0, "maximum lease time %s", cli.Millis(f.MaxLeaseTimeMs))
+	some(f.NoBorrowReclaim, "no reclaim of borrowed seats")
 	some(line.GetTz() != "", "days of UTC%s", line.GetTz())
 	some(line.GetIssued() != "", "issued %s", day(line.GetIssued()))
 	some(len(line.GetSupersedes()) > 0, "supersedes %s", strings.Join(line.GetSupersedes(), " "))

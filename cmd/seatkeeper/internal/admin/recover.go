@@ -27,8 +27,8 @@ which goes on with what this node knows. Only for when a majority of voters is l
 good; if there is a choice, take the node with the highest index (--dry-run shows it).
 
 What the lost nodes acknowledged and this one never heard of is lost. So that no seat is
-issued twice all the same, checkouts wait until every lease that may have been granted has
-run out; sessions that this node knows get a whole term; fencing tokens never go back.
+issued twice all the same, each feature is fenced until its longest possible lease has
+expired; sessions that this node knows get a whole term; fencing tokens never go back.
 The old files are kept in the data directory.
 
 It refuses while a majority of the voters answers, or the node that these data are of runs
@@ -59,7 +59,7 @@ data directories; they join as new members.`,
 	f := cmd.Flags()
 	f.BoolVar(&yes, "yes", false, "do not ask for a confirmation")
 	f.BoolVar(&dryRun, "dry-run", false, "only show what would be done, and lost")
-	f.DurationVar(&fence, "fence", 0, "for how long checkouts wait, if you know that no licence gives a longer lifespan and grace (default: the longest that this node knows, at least 4m)")
+	f.DurationVar(&fence, "fence", 0, "minimum fence of every feature, to cover licenses that this node does not know (default 4m); a feature with longer leases is fenced for longer")
 	return cmd
 }
 
@@ -137,6 +137,6 @@ func drawRecovery(t *cli.Table, p cluster.RecoveryPlan) {
 		t.Row(m.ID, m.Address, cli.YesNo(m.Voter), cli.YesNo(m.Answers))
 	}
 	t.Text("")
-	t.Text("afterwards: one voter, %s at %s; checkouts wait for %v", p.NewID, p.Address, time.Duration(p.FenceMs)*time.Millisecond)
+	t.Text("afterwards: one voter, %s at %s; checkouts wait for up to %v, depending on the feature", p.NewID, p.Address, time.Duration(p.FenceMs)*time.Millisecond)
 	t.Text("the other old nodes must never run again with their data")
 }

@@ -159,9 +159,9 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 		Short: "Make a backup the state of the cluster",
 		Long: `Checks the backup, sends it to the leader, and makes it the state of every node at once.
 Sessions of the backup go on, each with a whole term from then on. Sessions opened and
-seats taken since the backup are forgotten; because their holders may still believe in
-them, no checkout is served until they have run out. Fencing tokens and cluster time
-never go back.
+seats taken since the backup are forgotten; because their holders may still be using
+them, each feature is fenced: it grants no seats until its longest possible lease has
+expired. Fencing tokens and cluster time never go back.
 
 In a new cluster, in place of one that was lost, add --force-cluster-id: it then takes the
 lost cluster's id, to which licences may be bound. Never do so while the other still runs.`,
@@ -219,7 +219,7 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID
 	}
 	return a.Print(r, func(t *cli.Table) {
 		t.Text("restored %s (raft index %d) at raft index %d: %d sessions, %d leases, sha256 %s", info.File, r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.Sha256)
-		t.Text("checkouts are served again in %v, when all seats taken since the backup have run out", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
+		t.Text("checkouts are served again in %v at the latest; each feature is fenced until its longest possible lease has expired", (time.Duration(r.CheckoutsWaitMs) * time.Millisecond).Round(time.Second))
 	})
 }
 

@@ -154,8 +154,12 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 				lmHost(l.Host), lmDisplay(l.Display), l.Handle, licences(int(l.Count)))
 			continue
 		}
-		fmt.Fprintf(u.stdout, "%s: removed %s@%s %s (handle %d, %s)\n", lmFeatureName(l.Feature), lmUserName(l.User), lmHost(l.Host),
-			lmDisplay(l.Display), l.Handle, licences(int(l.Count)))
+		linger := ""
+		if l.LingerMs != nil {
+			linger = fmt.Sprintf(", in use for another %s as the license requires", cli.Millis(*l.LingerMs))
+		}
+		fmt.Fprintf(u.stdout, "%s: removed %s@%s %s (handle %d, %s%s)\n", lmFeatureName(l.Feature), lmUserName(l.User), lmHost(l.Host),
+			lmDisplay(l.Display), l.Handle, licences(int(l.Count)), linger)
 	}
 	return nil
 }

@@ -454,7 +454,10 @@ func borrowRevokeCommand(a *cli.App) *cobra.Command {
 		Long: `Forbids the use of a borrowed seat. Its holder may be offline and not know, so the seat
 stays in use (state quarantined) until the time it was borrowed for is over. With --now it
 is free at once: until that time the borrower and the next holder may both use it, and the
-cluster shows the overdraft as an alarm.`,
+cluster shows the overdraft as an alarm.
+
+The license can forbid --now (borrow-reclaim: off). If it sets a linger or minimum checkout
+time, the seat stays in use until that time has passed, even with --now.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if (len(args) == 1) == (id != 0) || len(args) > 1 {
 				return cli.Usagef("revoke which lease? name one handle of seatkeeper leases --state borrowed, or --lease")
@@ -482,6 +485,11 @@ cluster shows the overdraft as an alarm.`,
 			return a.Print(answer, func(t *cli.Table) {
 				if q := answer.Quarantined; q != nil {
 					t.Text("revoked: the seat of %s (lease %d) stays in use until %s", q.Feature, q.Id, cli.LocalTime(q.GetUntil()))
+					return
+				}
+				if l := answer.Lingering; l != nil {
+					t.Text("revoked: the seat of %s (lease %d) stays in use for another %s, because the license sets a linger or minimum checkout time; its borrower may still use it until the token ends (an overdraft)",
+						l.Feature, l.Id, cli.Millis(l.GetLingerMs()))
 					return
 				}
 				r := answer.Released

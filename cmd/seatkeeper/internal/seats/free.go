@@ -15,9 +15,11 @@ import (
 func FreeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "free FEATURE[:VERSION]",
-		Short: "Print how many seats anybody could have now",
+		Short: "Print how many seats one request could get now",
 		Long: `Prints one number, in every output format: the seats that are not in use, reserved, booked
-or claimed in the queue. It exits 0 also when that is 0, and prints nothing when it fails.
+or claimed in the queue. If the feature has several pools, such as two versions, it prints
+the largest number, because one request is served from one pool. It exits 0 even when the
+number is 0, and prints nothing when it fails.
 "seatkeeper preview" says what a certain user could have.`,
 		Example:           `  [ "$(seatkeeper free solver)" -ge 4 ] && echo enough`,
 		Args:              featureArgs,
@@ -57,26 +59,34 @@ or claimed in the queue. It exits 0 also when that is 0, and prints nothing when
 	}
 }
 
-// freeSeats adds up the pools that serve an item. Of those that the same tokens pay for, the
-// largest counts.
+// freeSeats returns the largest count that one request for an item could get. A request is served from
+// one pool and paid from one pool, so pools are not added up.
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	err = cli.Refusal(lease.NoFeature, "no licence has the feature "+wantsText([]*pb.Item{it}), true)
-	byPayer := map[string]int64{}
 	for _, p := range pools {
-		switch {
-		case p.Feature != it.Feature || p.GetTerms().GetSuite() || lease.CompareVersions(p.Version, it.Version) < 0:
+		if p.Feature != it.Feature || p.GetTerms().GetSuite() || lease.CompareVersions(p.Version, it.Version) < 0 {
 			continue
-		case p.Free == nil:
-			return 0, cli.Refusal(client.NotUpgraded, "the leader is too old to say what is free: upgrade it, or use seatkeeper preview", true)
-		case p.Draw == nil:
-			free += int64(*p.Free)
-		default:
-			byPayer[p.Draw.Feature] = max(byPayer[p.Draw.Feature], int64(*p.Free))
 		}
-		err = nil
-	}
-	for _, n := range byPayer {
-		free += n
+		if p.Free == nil {
+			return 0, cli.Refusal(client.NotUpgraded, "the leader is too old to say what is free: upgrade it, or use seatkeeper preview", true)
+		}
+		seats := int64(*p.Free)
+		if p.Draw != nil {
+			seats = min(seats, mostPaid(pools, p))
+		} else if p.Uncounted {
+			seats = min(seats, lease.MaxUncounted)
+		}
+		free, err = max(free, seats), nil
 	}
 	return free, err
+}
+
+// mostPaid returns how many seats of p the free tokens or suite seats of a single pool can pay for.
+func mostPaid(pools []*pb.PoolStatus, p *pb.PoolStatus) (seats int64) {
+	for _, payer := range pools {
+		if payer.Feature == p.Draw.Feature && payer.Vendor == p.Vendor && payer.GetTerms().GetSuite() == p.Draw.Suite {
+			seats = max(seats, int64(payer.GetFree())*int64(p.Draw.Per)/int64(max(1, p.Draw.Cost)))
+		}
+	}
+	return seats
 }

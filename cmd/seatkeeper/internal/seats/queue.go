@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -50,6 +51,10 @@ func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.Check
 			told(e.Position)
 			continue
 		}
+		if e != nil && e.Reason == lease.MaxReached && !e.Final && ctx.Err() == nil && left > 0 { // it got no queue entry
+			pause(ctx, min(time.Second, time.Until(until)))
+			continue
+		}
 		if ctx.Err() != nil && !kept {
 			leaveQueue(a, c, req) // nobody else knows the session
 		}
@@ -76,7 +81,7 @@ func leaveQueue(a *cli.App, c *cli.Conn, req *pb.CheckoutRequest) {
 }
 
 func QueueCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "queue [FEATURE]",
 		Short: "List who waits for seats, in the order they are served",
 		Args:  cobra.MaximumNArgs(1),
@@ -91,7 +96,7 @@ func QueueCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			return a.Print(answer, func(t *cli.Table) {
-				t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE")
+				t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
 				for _, p := range answer.Places {
 					var notes []string
 					var givesUp any = cli.Millis(p.RemainingMs)
@@ -101,7 +106,43 @@ func QueueCommand(a *cli.App) *cobra.Command {
 					if p.Aside {
 						notes = append(notes, "waits for a limit of its own")
 					}
-					t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "))
+					t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
+				}
+			})
+		},
+	}
+	cmd.AddCommand(queueCancelCommand(a))
+	return cmd
+}
+
+func queueCancelCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use:   "cancel HANDLE",
+		Short: "Remove a waiting request from the queue",
+		Long: `Removes a waiting request from the queue. "seatkeeper queue" lists the handles. The program
+that was waiting gets a final refusal, and the requests behind it move up. The program may
+queue again with a new request, and so may the scheduler of a waiting booking.`,
+		Example: `  seatkeeper queue cancel 114`,
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			handle, err := strconv.ParseUint(args[0], 10, 32)
+			if err != nil || handle == 0 {
+				return cli.Usagef("%q is not a valid handle: use the number in the HANDLE column of `seatkeeper queue`", args[0])
+			}
+			c, err := a.Dial(0)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			answer, err := c.Client.Queue().QueueCancel(cmd.Context(), &pb.QueueCancelRequest{Tenant: a.Cfg.Client.Tenant, Handle: uint32(handle)})
+			if err != nil {
+				return cli.APIError(err)
+			}
+			return a.Print(answer, func(t *cli.Table) {
+				p := answer.GetPlace()
+				t.Text("removed request %d for %s from the queue", handle, wantsText(p.GetItems()))
+				if p.GetBooks() != "" {
+					t.Text("it was for booking %s, whose scheduler may queue again; cancel the job to prevent that", p.GetBooks())
 				}
 			})
 		},

@@ -17,6 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
 // returnTimeout bounds giving seats back when CMD has ended: somebody waits for the
@@ -28,12 +29,13 @@ const replaceTimeout = 3 * time.Second
 
 // runOptions are the flags of run.
 type runOptions struct {
-	seats  seatFlags
-	wait   time.Duration
-	onLost string
-	state  string
-	folder string // of borrowed seats
-	idle   string // file whose time of change tells when somebody worked last
+	seats     seatFlags
+	wait      time.Duration
+	waitGiven bool
+	onLost    string
+	state     string
+	folder    string // of borrowed seats
+	idle      string // file whose time of change tells when somebody worked last
 }
 
 func RunCommand(a *cli.App) *cobra.Command {
@@ -51,6 +53,10 @@ If the seats are lost while CMD runs (the cluster was out of reach beyond grace,
 operator took them back) one line on stderr says so, and CMD goes on; with
 --on-lost=term it is sent SIGTERM, on Linux also when run itself is killed. While CMD
 goes on, run waits for the seats again, unless an operator or the idle timeout took them.
+
+If other leases of the same booking hold the seats, such as those of a job step that was
+killed, run waits until those leases would expire, unless --wait sets another time. With
+the --state file of the killed step, run takes over its seats immediately.
 
 With --idle-file FILE the age of that file is told as the time that nobody has worked with
 CMD; where a policy has an idle timeout, the seats are then taken back, as said above.
@@ -78,6 +84,7 @@ cluster can be reached.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.seats.fill(a)
+			o.waitGiven = cmd.Flags().Changed("wait")
 			dash := cmd.ArgsLenAtDash()
 			return runWithSeats(cmd.Context(), a, o, args[:dash], args[dash:])
 		},
@@ -138,6 +145,9 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	defer giveBack(ctx, a, cl)
 	leases, err := session.CheckoutWait(ctx, o.wait, items...)
+	if err != nil && !o.waitGiven {
+		leases, err = waitInsideBooking(ctx, a, cl, session, o.seats, items, err)
+	}
 	if err != nil {
 		return signals.orElse(cli.APIError(err))
 	}
@@ -161,6 +171,33 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 		}
 	}
 	return runCommandUnder(a, signals, path, command, env)
+}
+
+// expiryMargin allows for the time that the leader needs to revoke a lease that has expired.
+const expiryMargin = 5 * time.Second
+
+// waitInsideBooking repeats a refused checkout if only other leases of its own booking are in the way. It
+// waits until they would expire. If they are renewed, they belong to a live step, and the checkout fails.
+func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *client.Session, f seatFlags, items []client.Item, refusal error) ([]*client.Lease, error) {
+	e, ok := errors.AsType[*client.Error](refusal)
+	if f.booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
+		return nil, refusal
+	}
+	req := &pb.PreviewRequest{User: f.user, Host: f.host, Display: f.display, VendorDefined: f.vendorDefined, Project: f.project,
+		Booking: f.booking, Tenant: a.Cfg.Client.Tenant}
+	for _, it := range items {
+		req.Items = append(req.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)})
+	}
+	preview, _ := cl.Seats().Preview(ctx, req) // if it fails, the refusal stands
+	switch {
+	case preview.GetGranted(): // the old lease has just ended
+		return s.Checkout(ctx, items...)
+	case preview.GetBookingWaitMs() == 0:
+		return nil, refusal
+	}
+	wait := min(cli.Millis(preview.GetBookingWaitMs())+expiryMargin, lease.MaxWait)
+	fmt.Fprintf(a.Stderr, "seatkeeper: another step holds the seats of booking %s; waiting up to %s for its lease to be released or to expire\n", f.booking, wait)
+	return s.CheckoutWait(ctx, wait, items...)
 }
 
 // regain takes a seat again whenever it was lost by accident, so that CMD does not run uncounted.

@@ -13,6 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 	"github.com/seatkeeper/seatkeeper/lease"
+	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
@@ -195,6 +196,9 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 	if err := s.keep(a.Cfg.Client.Tenant); err != nil {
 		return err
 	}
+	if r := apierror.LostSince(answer); r != nil {
+		return cli.Refusal(r.Reason, r.Message, r.Final)
+	}
 	if s.file == "" && answer.Session != nil && answer.Session.Secret == "" {
 		answer.Session.Secret = s.Secret // a script that keeps the newest answer must not lose its seat
 	}
@@ -325,12 +329,25 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 		return err
 	}
 	defer c.Close()
+	var held []*pb.Lease
+	if len(ids) == 0 { // the response to a check-in does not list the borrowed leases that it leaves alone
+		renewed, err := c.Seats.Renew(ctx, &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant})
+		if client.ReasonOf(err) == client.Unreachable {
+			return s.explain(err)
+		}
+		held = renewed.GetLeases() // the check-in reports any other error
+	}
 	answer, err := c.Seats.Checkin(ctx, &pb.CheckinRequest{
 		SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Seq: seq,
 		LeaseIds: ids, Close: len(ids) == 0, Tenant: a.Cfg.Client.Tenant,
 	})
 	if err != nil {
 		return s.explain(err)
+	}
+	for _, l := range held {
+		if l.State == lease.Borrowed.String() {
+			fmt.Fprintf(a.Stderr, "seatkeeper: lease %d of %s is still borrowed until %s; run `seatkeeper return %[2]s` to release it\n", l.Id, l.Feature, cli.LocalTime(l.GetUntil()))
+		}
 	}
 	if len(ids) == 0 {
 		if err := s.forget(); err != nil {

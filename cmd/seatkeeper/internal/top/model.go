@@ -104,6 +104,13 @@ func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 			if n := len(msg.killed); n > 1 {
 				m.note += fmt.Sprintf(", %d sessions", n)
 			}
+			var linger uint32
+			for _, l := range msg.killed {
+				linger = max(linger, l.GetLingerMs())
+			}
+			if linger > 0 {
+				m.note += fmt.Sprintf("; its license keeps it in use for another %s", cli.Millis(linger))
+			}
 		}
 		return m, m.look()
 	case tea.KeyPressMsg:

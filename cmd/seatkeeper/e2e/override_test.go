@@ -1,0 +1,152 @@
+//go:build linux
+
+package e2e
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// The cluster uses TLS and access tokens, and every client knows only the address of a follower.
+func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
+	t.Parallel()
+	audit := t.TempDir()
+	s := startSecure(t, func(c *config.Config) { c.Audit.File = filepath.Join(audit, c.Name) })
+	leader := s.ready(s.settings("ann", ""))
+	follower := s.Nodes[slices.IndexFunc(s.Nodes, func(n *dev.Node) bool { return n != leader })]
+	as := func(token string) map[string]string {
+		env := s.settings("ann", token)
+		env["SEATKEEPER_ADDR"] = "https://" + follower.API
+		return env
+	}
+	says := func(token string, want int, command string, words ...string) string {
+		t.Helper()
+		out, stderr := s.cli(want, as(token), strings.Fields(command)...)
+		wantWords(t, command, out+stderr, words...)
+		return strings.TrimSpace(out)
+	}
+	admin := says("", 0, "acl bootstrap")
+	user, operator := says(admin, 0, "token create --role client"), says(admin, 0, "token create --role operator")
+	labAdmin := says(admin, 0, "token create --role admin --only-tenant lab")
+	s.applyLicence(as(admin), unshared("cad", 1, longProfile), unshared("mesh", 1, longProfile))
+	says(user, 0, "checkout cad")
+
+	cancel := func() {
+		t.Helper()
+		var queue pb.QueueListResponse
+		eventually(t, "a waiter", func() error {
+			if mustJSON(t, says(operator, 0, "queue -o json"), &queue); len(queue.Places) != 1 {
+				return fmt.Errorf("%d are waiting", len(queue.Places))
+			}
+			return nil
+		})
+		handle := fmt.Sprint(queue.Places[0].Handle)
+		says(operator, 0, "queue", "HANDLE", handle)
+		says(operator, cli.ExitUsage, "kill "+handle, "seatkeeper queue cancel "+handle)
+		says(user, cli.ExitNotAllowed, "queue cancel "+handle)
+		says(labAdmin, cli.ExitNotAllowed, "queue cancel --tenant default "+handle)
+		says(labAdmin, cli.ExitUsage, "queue cancel --tenant lab "+handle, "no waiting request")
+		says(operator, 0, "queue cancel "+handle, "cad")
+	}
+	ended := make(chan string, 1)
+	wantEnd := func(who string, words ...string) {
+		t.Helper()
+		select {
+		case text := <-ended:
+			wantWords(t, who, text, append(words, "an operator removed this request")...)
+		case <-time.After(patience):
+			t.Fatalf("%s keeps waiting", who)
+		}
+	}
+
+	env := as(user)
+	certificate, err := tls.LoadX509KeyPair(env["SEATKEEPER_CLIENT_CERT"], env["SEATKEEPER_CLIENT_KEY"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	secure := &tls.Config{RootCAs: s.roots(), Certificates: []tls.Certificate{certificate}}
+	go func() {
+		cfg := client.Config{Addresses: []string{env["SEATKEEPER_ADDR"]}, Token: user, TLS: secure.Clone()}
+		c, err := client.New(cfg)
+		if err != nil {
+			ended <- err.Error()
+			return
+		}
+		session, err := c.OpenSession(t.Context(), client.SessionConfig{})
+		if err == nil {
+			_, err = session.CheckoutWait(t.Context(), time.Hour, client.Item{Feature: "cad"})
+		}
+		_ = c.Close(t.Context())
+		e, _ := errors.AsType[*client.Error](err)
+		ended <- fmt.Sprint(err, " final: ", e != nil && e.Final)
+	}()
+	cancel()
+	wantEnd("the SDK", "final: true")
+
+	post := func(token, path, request string) string {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, env["SEATKEEPER_ADDR"]+path, strings.NewReader(request))
+		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("X-Seatkeeper-Forward", "1")
+		resp, err := (&http.Transport{TLSClientConfig: secure.Clone(), DisableKeepAlives: true}).RoundTrip(req)
+		if err != nil {
+			return err.Error()
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body)
+		return resp.Status + " " + string(body)
+	}
+	go func() { ended <- post(user, "/v1/checkout", `{"feature":"cad","user":"bob","wait_ms":60000}`) }()
+	cancel()
+	wantEnd("the HTTP request", "409", `"final":true`)
+
+	go func() {
+		_, _, stderr := run(t, env, "checkout", "cad", "--wait", "1h")
+		ended <- stderr
+	}()
+	cancel()
+	wantEnd("checkout --wait")
+
+	backup := filepath.Join(t.TempDir(), "backup")
+	says(admin, 0, "snapshot save "+backup)
+	says(admin, 0, "snapshot restore --yes "+backup, "each feature")
+	says(admin, cli.ExitUsage, "operator lift-fence", "twice", "--yes")
+	says(admin, cli.ExitUsage, "operator lift-fence --yes --feature=")
+	says(admin, cli.ExitUsage, "operator lift-fence --yes --tenant=")
+	says(operator, cli.ExitNotAllowed, "operator lift-fence --yes")
+	says(labAdmin, cli.ExitNotAllowed, "operator lift-fence --yes --tenant default")
+	says(labAdmin, cli.ExitNotAllowed, "operator lift-fence --yes --all-tenants")
+	says(labAdmin, cli.ExitUsage, "operator lift-fence --yes --tenant lab", "no fence was lifted")
+	wantWords(t, "a request without a tenant", post(labAdmin, "/v1/operator/lift-fence", `{"accept_double_use":true}`), "400", "none applies to lab")
+	wantWords(t, "an empty request", post(admin, "/v1/operator/lift-fence", `{}`), "400", "twice")
+	says(admin, 0, "status", "checkouts of cad, mesh wait")
+	says(admin, 0, "operator lift-fence --yes --feature mesh", "twice")
+	says(user, 0, "checkout mesh")
+	says(admin, 0, "status", "checkouts of cad wait", "lifted the fence")
+	says(admin, 0, "operator lift-fence --yes --all-tenants", "all tenants")
+	says(user, cli.ExitNoSeat, "checkout cad --user bob", "no_seats")
+
+	eventually(t, "the audit log names who asked", func() error {
+		text, _ := os.ReadFile(filepath.Join(audit, leader.Name))
+		for _, kind := range []string{"cancel_waiter", "lift_fence"} {
+			if _, rest, _ := strings.Cut(string(text), `"`+kind+`"`); !strings.Contains(strings.SplitN(rest, "\n", 2)[0], `"by":"`) {
+				return fmt.Errorf("no %s with an author", kind)
+			}
+		}
+		return nil
+	})
+}

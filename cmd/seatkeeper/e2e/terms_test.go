@@ -1,0 +1,195 @@
+//go:build linux
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
+	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/dev"
+	"github.com/seatkeeper/seatkeeper/rpc/client"
+	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
+)
+
+// block is a license block of a feature that never expires and is not shared.
+func block(feature string, count int, lines ...string) string {
+	return fmt.Sprintf("feature: %s\nversion: 1\ncount: %d\nexpiry: never\nserial: %[1]s\nshare: none\n%[3]s\n", feature, count, strings.Join(lines, "\n"))
+}
+
+// expect runs a command, and checks an exit code and some words in its output, which it returns.
+func (s *story) expect(t *testing.T, want int, command string, words ...string) string {
+	t.Helper()
+	code, out, stderr := s.cli(t, strings.Fields(command)...)
+	if code != want {
+		t.Fatalf("%s: exit code %d, want %d\n%s%s", command, code, want, out, stderr)
+	}
+	wantWords(t, command, out+stderr, words...)
+	return out
+}
+
+func wantWords(t *testing.T, what, text string, words ...string) {
+	t.Helper()
+	for _, word := range words {
+		if !strings.Contains(text, word) {
+			t.Errorf("%s does not say %q:\n%s", what, word, text)
+		}
+	}
+}
+
+const newTerms = "borrow: 24h\nmax-lease-time: 10m\nborrow-reclaim: off"
+
+func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	source := releasedSource(t, latestRelease)
+	if err := os.CopyFS(filepath.Join(source, "vendorprogram"), os.DirFS("testdata/released/vendorprogram")); err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(t.TempDir(), "program")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-o", program, "./vendorprogram").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	s := startSite(t, t.TempDir(), "other")
+	s.applyLicence(t, "terms", block("cad", 1, newTerms))
+	s.expect(t, 0, "license list", "maximum lease time 10m", "no reclaim of borrowed seats")
+	s.expect(t, 0, "policy apply "+write(t, "policy.yaml", "profile: [{feature: cad, lifespan: 24h, grace: 24h}]\n"))
+
+	cmd := exec.CommandContext(t.Context(), program, s.Address(), s.Vendor.VerifierKey, t.TempDir())
+	cmd.Env = dev.WithoutSettings(os.Environ())
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "valid: true for 10m0s\nborrowed: true\n" {
+		t.Fatalf("the released program: %v\n%s", err, out)
+	}
+	s.expect(t, cli.ExitNotAllowed, fmt.Sprint("borrow revoke --now ", s.leases(t, "cad")[0].Handle), "forbids")
+}
+
+func TestALeaderOfThisBuildAtLogVersion4(t *testing.T) {
+	inFull(t)
+	t.Parallel()
+	s := startRelease(t, latestRelease)
+	s.applyLicence(t, "plain", block("cad", 10, "borrow: 96h"))
+	_, version, _ := run(t, nil, "version")
+	upgraded := s.leaderLast(t)[0]
+	s.upgrade(t, upgraded, programUnderTest(t), strings.Fields(version)[1], thisVersion)
+	eventually(t, "the upgraded node leads", func() error {
+		if s.leader(t) == upgraded {
+			return nil
+		}
+		_, _, stderr := s.cli(t, "operator", "raft", "transfer-leader", upgraded.Name)
+		return fmt.Errorf("not yet: %s", stderr)
+	})
+	s.checkInKeepsABorrowedSeat(t)
+
+	document := "seatkeeper-license/1\nlicense: terms\nvendor: " + s.Vendor.Name + "\ntenant: default\ncluster: any\nissued: 2026-01-01\n" + block("mesh", 1, newTerms)
+	s.expect(t, cli.ExitError1, "license apply "+s.signed(t, write(t, "terms.txt", document)), string(client.NotUpgraded))
+}
+
+// checkInKeepsABorrowedSeat needs 10 free seats of cad.
+func (s *story) checkInKeepsABorrowedSeat(t *testing.T) {
+	state := " --state " + filepath.Join(t.TempDir(), "state")
+	s.expect(t, 0, "checkout cad -n 10"+state)
+	s.expect(t, 0, "borrow cad -n 10 --for 72h --folder "+t.TempDir()+state)
+	s.expect(t, cli.ExitNotAllowed, fmt.Sprint("checkin ", s.leases(t, "cad")[0].Id, state), "fenced", "borrowed")
+	if code, _, stderr := s.cli(t, strings.Fields("checkin"+state)...); code != 0 || !strings.Contains(stderr, "still borrowed") {
+		t.Errorf("a plain check-in: exit code %d, stderr %q", code, stderr)
+	}
+	s.expect(t, cli.ExitNoSeat, "checkout cad --user bob")
+}
+
+func TestCommandsSayWhatHappensToASeat(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, t.TempDir(), "cad")
+	s.applyLicence(t, "terms", block("lingers", 9, "linger: 1h", "borrow: 24h")+block("plain", 9)+block("capped", 9)+
+		block("twice", 4)+strings.NewReplacer("version: 1", "version: 2", "serial: ", "serial: 2").Replace(block("twice", 4))+
+		block("solver", 5, "profile: lifespan 4s grace 2s"))
+	s.expect(t, 0, "policy apply "+write(t, "policy.yaml", "max: [{feature: capped, per: user, seats: 1}]\nlinger: [{feature: plain, user: eve, time: 1h}]\n"))
+
+	t.Run("check-in of a borrowed seat", s.checkInKeepsABorrowedSeat)
+
+	t.Run("kill with a signed linger", func(t *testing.T) {
+		s.expect(t, 0, "checkout lingers --user ann --host ws")
+		s.expect(t, 0, "kill --feature lingers --dry-run", "would stay in use for up to 1h")
+		s.expect(t, 0, "kill --feature lingers", "stay in use for up to 1h")
+		s.expect(t, 0, "checkout lingers --user bob --host ws --display d")
+		s.expect(t, 0, "lmutil lmremove lingers bob ws d", "in use for another 1h")
+		var lent pb.LeasesResponse
+		s.expect(t, 0, "borrow lingers --for 2h --folder "+t.TempDir())
+		mustJSON(t, s.expect(t, 0, "leases --feature lingers --state borrowed -o json"), &lent)
+		s.expect(t, 0, fmt.Sprint("borrow revoke --now ", lent.Leases[0].Handle), "stays in use for another 1h")
+		s.waitInUse(t, "lingers", 3)
+	})
+
+	t.Run("kill with a linger of the policy", func(t *testing.T) {
+		s.expect(t, 0, "run plain --user eve -- true")
+		if out := s.expect(t, 0, "kill --feature plain", "1 lease(s) taken back"); strings.Contains(out, "stay in use") {
+			t.Errorf("the seat is free, but kill says:\n%s", out)
+		}
+		s.waitInUse(t, "plain", 0)
+	})
+
+	t.Run("a repeated checkout after a kill", func(t *testing.T) {
+		w := s.newWeb(t, "ann", nil)
+		req := w.checkoutRequest(&pb.Item{Feature: "plain", Count: 1})
+		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r != nil {
+			t.Fatal(r)
+		}
+		s.expect(t, 0, "kill --feature plain")
+		if r := w.do(t, "/v1/checkout", req, &pb.CheckoutResponse{}); r == nil || r.Reason != "fenced" || r.Status != 409 {
+			t.Errorf("over HTTP: %+v, want fenced", r)
+		}
+		// Released Go SDKs would give up their whole session on fenced.
+		if answer, err := s.conn.Seats.Checkout(t.Context(), req); err != nil || len(answer.Leases) > 0 {
+			t.Errorf("over gRPC: %v, %v, want no leases", answer, err)
+		}
+	})
+
+	t.Run("wait_ms at a cap", func(t *testing.T) {
+		holder, w := s.newWeb(t, "ann", nil), s.newWeb(t, "ann", nil)
+		holder.checkout(t, "capped", 1)
+		ask := func(waitMs int) (*refusalBody, error) {
+			return post(t.Context(), w.http, s.Address(), "/v1/checkout", fmt.Sprintf(`{"feature":"capped","user":"ann","wait_ms":%d}`, waitMs), &pb.CheckoutResponse{})
+		}
+		began := time.Now()
+		if r, err := ask(500); r == nil || r.Reason != "max_reached" || time.Since(began) < 500*time.Millisecond {
+			t.Errorf("after %v: %+v, %v, want max_reached at the deadline", time.Since(began), r, err)
+		}
+		time.AfterFunc(300*time.Millisecond, func() { s.cli(t, "kill", "--feature", "capped") })
+		if r, err := ask(20_000); r != nil || err != nil {
+			t.Errorf("after the cap has room again: %+v, %v", r, err)
+		}
+	})
+
+	t.Run("free with two versions", func(t *testing.T) {
+		if out := s.expect(t, 0, "free twice"); out != "4\n" {
+			t.Errorf("free prints %q, but one request gets at most 4", out)
+		}
+	})
+
+	t.Run("a restarted step", func(t *testing.T) {
+		s.expect(t, 0, "booking create job solver=4 --for 10m")
+		s.expect(t, 0, "checkout solver") // the seat outside the booking
+		const step = "run solver=4 --booking job "
+		state := "--state " + filepath.Join(t.TempDir(), "state")
+		crash := func() {
+			p := start(t, []string{"SEATKEEPER_ADDR=" + s.Address()}, append(strings.Fields(step+state+" --on-lost term --"), "sh", "-c", "echo up; exec sleep 60")...)
+			p.line()
+			p.signal(os.Kill)
+			<-p.exited
+		}
+		crash()
+		if code, _, stderr := s.cli(t, strings.Fields(step+state+" -- true")...); code != 0 || stderr != "" {
+			t.Errorf("with the old session's secret: exit code %d, %s", code, stderr)
+		}
+		crash()
+		s.expect(t, cli.ExitNoSeat, step+"--wait 0s -- true")
+		if code, _, stderr := s.cli(t, strings.Fields("run solver=5 --booking job -- true")...); code != cli.ExitNoSeat || strings.Contains(stderr, "waiting") {
+			t.Errorf("more than is booked: exit code %d, %s", code, stderr)
+		}
+		s.expect(t, 0, step+"-- true", "booking job", "waiting")
+	})
+}
