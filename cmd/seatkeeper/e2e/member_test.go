@@ -250,7 +250,7 @@ func TestLostQuorumIsRecoveredAndNoSeatIsIssuedTwice(t *testing.T) {
 		t.Errorf("it knows of %v", got)
 	}
 	// The ledger shows the late one's seat as free, and nobody may get it.
-	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without its majority") {
+	if code, _, stderr := s.cli(t, "checkout", "cad", "--user", "third"); code != cli.ExitNoSeat || !strings.Contains(stderr, "recovered without a quorum") {
 		t.Errorf("checkout within the fence: %d, %s", code, stderr)
 	}
 	old := others[0]
