@@ -54,7 +54,7 @@ func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 	suite, largest := b.pools.At(pools[0]).Draw.Of, 0
 	pools = slices.DeleteFunc(pools, func(i uint32) bool { return b.pools.At(i).Draw.Suite })
 	if len(pools) == 0 {
-		return nil, refuse(Invalid, "feature %s comes with the suite %s, of which a seat is its holder's, whoever that will be; it cannot be booked: let the job wait for it (wait_ms, --wait)", it.Feature, suite)
+		return nil, refuse(Invalid, "feature %s cannot be booked, because it is a component of the suite %s, and a suite seat belongs to the user who checks it out; let the job wait for it instead (wait_ms, --wait)", it.Feature, suite)
 	}
 	for _, i := range pools {
 		largest = max(largest, b.largestCheckout(i))

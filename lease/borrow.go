@@ -225,7 +225,7 @@ func (b *Book) quarantine(slot uint32) {
 // overdraw reclaims a borrowed lease while its holder may still use it offline.
 func (b *Book) overdraw(slot uint32, by string) Reply {
 	x, p := b.showLease(slot), *b.pinAt(slot)
-	if b.pools.At(b.poolAt(slot)).NoBorrowReclaim {
+	if b.termsOf(slot).NoBorrowReclaim {
 		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its term ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
 	}
 	left := slices.DeleteFunc(slices.Clone(b.overdrawn), func(o Overdrawn) bool { return o.End <= b.Now() })

@@ -53,6 +53,21 @@ func (b *Book) fenceOf(k featureKey) Time {
 	}
 }
 
+// payerFenceOf returns the earliest time at which some pool of a feature is no longer held up by the
+// fence of its payer.
+func (b *Book) payerFenceOf(k featureKey) (end Time) {
+	for n, i := range b.serving(k) {
+		payer := b.pools.At(i).Draw.Of
+		if payer == "" {
+			return 0
+		}
+		if until := b.fenceOf(featureKey{k.tenant, payer}); n == 0 || until < end {
+			end = until
+		}
+	}
+	return end
+}
+
 // refuseFenced refuses a feature until its fence has ended.
 func (b *Book) refuseFenced(k featureKey) *Refusal {
 	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
@@ -62,6 +77,7 @@ func (b *Book) refuseFenced(k featureKey) *Refusal {
 	if left <= 0 {
 		return nil
 	}
+	left = max(left, b.payerFenceOf(k).Sub(b.Now()))
 	r := refuse(Overloaded, "feature %s: the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", k.feature, left.Round(time.Second))
 	r.RetryAfter = left
 	return r
@@ -264,7 +280,7 @@ func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
 		if slices.Sort(fenced); b.FenceUntil <= b.Now() {
 			fenced = slices.Compact(fenced)
 			if what += " of " + strings.Join(fenced[:min(shown, len(fenced))], ", "); len(fenced) > shown {
-				what += fmt.Sprintf(" and %d more features", len(fenced)-shown)
+				what += fmt.Sprintf(" and %d more", len(fenced)-shown)
 			}
 		}
 		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("restored from a backup, or recovered without a quorum: %s wait for up to %v", what, left)})

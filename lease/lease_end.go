@@ -1,9 +1,11 @@
 package lease
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 )
 
 // cause is why a lease ends before it is due.
@@ -49,12 +51,27 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	return out
 }
 
+// termsOf returns the vendor's terms for a lease: those of its pool, tightened by those of its payer.
+func (b *Book) termsOf(slot uint32) Terms {
+	t := b.pools.At(b.poolAt(slot)).Terms
+	if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.legacy() {
+		p := b.pools.At(payer)
+		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
+		t.MaxLeaseTime = lowerBound(t.MaxLeaseTime, p.MaxLeaseTime)
+		t.NoBorrowReclaim = t.NoBorrowReclaim || p.NoBorrowReclaim
+	}
+	return t
+}
+
+// lowerBound returns the lower of two bounds, where 0 means no bound.
+func lowerBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
 // chargedUntil returns how long the seats of a lease stay in use if it ends now. The license's terms
 // always apply. Those of the policy apply only to a check-in.
 func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
-	pool := b.poolAt(slot)
-	linger, least := b.pools.At(pool).LingerMin, b.pools.At(pool).MinCheckout
-	if x := b.rulesOf(pool); x != nil && c == checkedIn {
+	terms := b.termsOf(slot)
+	linger, least := terms.LingerMin, terms.MinCheckout
+	if x := b.rulesOf(b.poolAt(slot)); x != nil && c == checkedIn {
 		if r := x.setting(RuleLinger, who.is); r != nil {
 			linger = max(linger, r.Time)
 		}

@@ -58,6 +58,9 @@ func countLines(licences ...*Licence) (n int) {
 	return n
 }
 
+// ExpandedLines is the number of lines that MaxLicenceLines bounds.
+func (x *Licence) ExpandedLines() int { return countLines(x) }
+
 // policySize is the expanded size of a policy with some licenses.
 type policySize struct {
 	reach int

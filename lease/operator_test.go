@@ -108,3 +108,28 @@ func TestOverbookedStateDrainsAfterAnUpgrade(t *testing.T) {
 	}
 	w.hold("cad", 3, 4, 10)
 }
+
+func TestTheTermsOfLicenseTokensBindTheFeaturesTheyPayFor(t *testing.T) {
+	units := withLeaseTime(feature("units", 5), 30*time.Second)
+	units.LingerMin, units.MaxLeaseTime, units.NoBorrowReclaim = 5*time.Minute, time.Minute, true
+	w := lendingWorld(t, units, tokenPriced("render", 5))
+	w.policy(lease.Rule{Kind: lease.RuleProfile, Feature: "render", Time: day, Grace: day})
+	l := w.must(by(1, "ann", "render", 1)).Leases[0]
+	w.equal("TTL plus grace period", l.Remaining+l.Grace, time.Minute)
+
+	w.must(lease.Kill{Refs: []lease.Ref{l.Ref}})
+	w.refused(lease.NoSeats, by(2, "bob", "render", 1))
+	w.wait(5 * time.Minute)
+	lent := w.must(borrow(3, "render", day)).Leases[0]
+	w.refused(lease.Forbidden, lease.RevokeBorrow{ID: lent.ID, AtOnce: true})
+}
+
+func TestAFencedFeatureReportsTheFenceOfItsTokensAndNoFreeSeats(t *testing.T) {
+	w := newWorld(t, withLeaseTime(feature("units", 10), time.Hour), withLeaseTime(tokenPriced("render", 5), 30*time.Second))
+	w.restore(w.backup(), true)
+	w.fencedFor(time.Hour, "render")
+	w.wait(time.Minute)
+	for _, p := range w.Pools("") {
+		w.equal("free seats of "+p.Feature, p.Free, 0)
+	}
+}

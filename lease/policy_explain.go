@@ -214,6 +214,8 @@ type reach struct {
 	pools, total, overdraft, charged int
 	otherLines                       int           // in these pools, which the rule does not name
 	idleFloor                        time.Duration // the highest
+	linger, minCheckout              time.Duration // the highest that the vendor signed
+	maxLeaseTime                     time.Duration // the lowest that the vendor signed, or 0
 	draw                             Draw          // of one of these pools that another pool pays for
 }
 
@@ -244,6 +246,8 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
 				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
 				x.draw = cmp.Or(x.draw, p.Draw)
+				x.linger, x.minCheckout = max(x.linger, p.LingerMin), max(x.minCheckout, p.MinCheckout)
+				x.maxLeaseTime = lowerBound(x.maxLeaseTime, p.MaxLeaseTime)
 			}
 		}
 		if x.pools > 0 {
@@ -351,6 +355,18 @@ func (e *explainer) judgeFeature(i int, x reach, describe bool) (Severity, strin
 	case RuleBorrowLow:
 		if r.Seats >= total {
 			return FindingWarning, fmt.Sprintf("the licence counts %d: nothing could be borrowed", total)
+		}
+	case RuleLinger:
+		if r.Time < x.linger {
+			return FindingWarning, fmt.Sprintf("the license sets a linger time of %v, which applies instead", x.linger)
+		}
+	case RuleMinCheckout:
+		if r.Time < x.minCheckout {
+			return FindingWarning, fmt.Sprintf("the license sets a minimum checkout time of %v, which applies instead", x.minCheckout)
+		}
+	case RuleProfile:
+		if x.maxLeaseTime > 0 && r.Time+r.Grace > x.maxLeaseTime {
+			return FindingWarning, fmt.Sprintf("the license limits the TTL plus grace period to %v, so leases are shortened to that", x.maxLeaseTime)
 		}
 	case RuleIdleTimeout:
 		if r.Time < x.idleFloor {

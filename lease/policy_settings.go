@@ -11,7 +11,8 @@ import (
 // setProfile gives a new lease the profile that the policy sets for it.
 func (b *Book) setProfile(slot, pool uint32, who matched) {
 	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
-		*b.profiles.Edit(b.gen, slot) = b.pools.At(pool).boundProfile(r)
+		terms := b.termsOf(slot)
+		*b.profiles.Edit(b.gen, slot) = terms.boundProfile(r)
 		b.noteGrace(pool, r.Grace)
 	}
 }

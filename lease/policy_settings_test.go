@@ -162,7 +162,7 @@ func TestASoftLimitOnlyAlarms(t *testing.T) {
 func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 	groups := []lease.PolicyGroup{designers, {Name: "idle", Members: []string{"x"}}}
 	ent := feature("cad", 4)
-	ent.Overdraft = 1
+	ent.Overdraft, ent.LingerMin, ent.MinCheckout, ent.MaxLeaseTime = 1, time.Hour, 2*time.Hour, 3*time.Hour
 	w := newWorld(t, ent)
 	w.must(as(checkout(1, "cad", 3), "zoe", "ws"))
 	for _, c := range []struct {
@@ -184,6 +184,9 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 		{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 2), "warning", "3 are in use: the alarm would be raised at once"},
 		{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 4), "warning", "the licence counts 4: nothing could be borrowed"},
 		{span(lease.RuleIdleTimeout, "cad", lease.Subject{}, time.Minute), "warning", "the vendor's floor is 15m0s: that is what counts"},
+		{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a linger time of 1h0m0s, which applies instead"},
+		{span(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a minimum checkout time of 2h0m0s, which applies instead"},
+		{span(lease.RuleProfile, "cad", lease.Subject{}, 4*time.Hour), "warning", "the license limits the TTL plus grace period to 3h0m0s, so leases are shortened to that"},
 		{rule(lease.RuleMax, "cad", group("nobody"), 1), "error", `max: unknown group "nobody"; define it under groups`},
 	} {
 		list := w.ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{c.rule}})

@@ -36,6 +36,9 @@ func (b *Book) limitedByPayer(pool uint32) bool {
 
 // freeForAnybody is PoolStatus.Free.
 func (b *Book) freeForAnybody(pool uint32) int {
+	if b.fenceOf(b.pools.At(pool).feature()) > b.Now() {
+		return 0
+	}
 	free := b.unbooked(pool) - b.keptByReservations(pool) - b.overdraft(pool)
 	if l := b.queue.waitlists[pool]; l != nil {
 		for _, x := range l.claims {

@@ -163,6 +163,11 @@ func (a *account) recordCommand(s step) {
 		a.licenses[[2]string{x.Tenant, x.ID}] = x
 		for _, e := range x.Entitlements {
 			for _, line := range expand(e) {
+				if line.Draw.Of != "" && line.Terms == withoutSignedLimits(line.Terms) { // it inherits the terms of its tokens
+					payer := a.terms[product{x.Tenant, x.Vendor, line.Draw.Of}]
+					line.LingerMin, line.MinCheckout = payer.LingerMin, payer.MinCheckout
+					line.MaxLeaseTime, line.NoBorrowReclaim = payer.MaxLeaseTime, payer.NoBorrowReclaim
+				}
 				a.terms[product{x.Tenant, x.Vendor, line.Feature}] = line
 			}
 		}

@@ -20,7 +20,11 @@ func vendorTerms(r *run) {
 	if r.version >= 5 {
 		line.MaxLeaseTime, line.NoBorrowReclaim = pick(r, 0, time.Hour), r.oneIn(2)
 	}
-	c.must(install(tenant, "acme", "a", f.sell(line)...))
+	sold := f.sell(line)
+	if f == tokens && r.oneIn(2) { // the vendor signs the terms on the tokens instead
+		sold[0].Terms, sold[1].Terms = line.Terms, withoutSignedLimits(sold[1].Terms)
+	}
+	c.must(install(tenant, "acme", "a", sold...))
 	c.must(policy(tenant, lease.Rule{Kind: lease.RuleProfile, Time: day, Grace: pick(r, 0, day)},
 		lease.Rule{Kind: lease.RuleIdleTimeout, Feature: "cad", Time: lease.MinIdleTimeout}))
 
@@ -64,6 +68,11 @@ func vendorTerms(r *run) {
 		require(!raised || len(running) > 0, "%s: the alarm about reclaimed seats is raised although no killed program can be running", f)
 		r.note("killed seat granted again", raised)
 	}
+}
+
+func withoutSignedLimits(t lease.Terms) lease.Terms {
+	t.LingerMin, t.MinCheckout, t.MaxLeaseTime, t.NoBorrowReclaim = 0, 0, 0, false
+	return t
 }
 
 var lingerCases = []string{"restart on a lingering seat", "other user refused"}

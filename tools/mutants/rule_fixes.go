@@ -101,6 +101,11 @@ var ruleFixes = []mutant{
 		tests: []test{invariant("vendor-terms")},
 	},
 	{
+		name: "payer-terms", what: "the signed terms of license tokens do not bind the features that they pay for",
+		edits: []edit{{"lease/lease_end.go", "payer != 0 && !b.legacy()", "payer != 0 && false"}},
+		tests: []test{invariant("vendor-terms")},
+	},
+	{
 		name: "borrow-reclaim", what: "an operator reclaims a borrowed seat although the license forbids it",
 		edits: []edit{{"lease/borrow.go", ".NoBorrowReclaim", ".NoBorrowReclaim && false"}},
 		tests: []test{invariant("vendor-terms")},

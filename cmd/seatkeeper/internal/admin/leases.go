@@ -147,7 +147,7 @@ func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 		t.Text("%d of them on seats that stay in use, for other sessions share them: kill by the handle takes all", n)
 	}
 	if kept > 0 {
-		t.Text("%d borrowed: in use until their end, for their holders may be offline (seatkeeper borrow revoke --now frees them as an overdraft)", kept)
+		t.Text("%d borrowed: in use until their end, for their holders may be offline (seatkeeper borrow revoke --now frees them as an overdraft, unless the license forbids it)", kept)
 	}
 }
 

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -111,6 +112,9 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 			signed, err := sign(document, string(key))
 			if err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
+			}
+			for _, warning := range license.Warnings(document) {
+				fmt.Fprintf(a.Stderr, "seatkeeper: warning: %s: %s\n", args[0], warning)
 			}
 			if out == "" || out == "-" {
 				_, err = a.Stdout.Write(signed)

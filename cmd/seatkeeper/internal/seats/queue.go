@@ -104,7 +104,7 @@ func QueueCommand(a *cli.App) *cobra.Command {
 						notes, givesUp = append(notes, "booking "+p.Books), "" // only its scheduler knows
 					}
 					if p.Aside {
-						notes = append(notes, "waits for a limit of its own")
+						notes = append(notes, "held up by a cap or by seats that it cannot get in time")
 					}
 					t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
 				}

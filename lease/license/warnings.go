@@ -1,0 +1,30 @@
+package license
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/seatkeeper/seatkeeper/lease"
+)
+
+// Warnings lists likely mistakes in a document that Sign accepts. It returns nil if the document is invalid.
+func Warnings(document []byte) (list []string) {
+	text, err := normalise(document)
+	if err != nil {
+		return nil
+	}
+	l, err := parse(text)
+	if err != nil {
+		return nil
+	}
+	for i, line := range strings.Split(text, "\n") {
+		key, _, _ := strings.Cut(line, ":")
+		if rest, prefixed := strings.CutPrefix(line, termPrefix); prefixed && key != attributeKey && termOf(rest) == "" {
+			list = append(list, fmt.Sprintf("line %d: %.40q is not a known key, so the line is only a comment; check its spelling", i+1, key))
+		}
+	}
+	if lines := l.ExpandedLines(); lines > lease.MaxLicenceLines {
+		list = append(list, fmt.Sprintf("the license has %d lines, counting each component of a package; servers refuse more than %d, so split it", lines, lease.MaxLicenceLines))
+	}
+	return list
+}
