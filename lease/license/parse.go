@@ -151,7 +151,7 @@ func (s *section[T]) set(to *T, p pair) error {
 		}
 		return nil
 	}
-	return failAt(BadSyntax, p.line, 1, "unknown key %.40q in the %s: use %s", p.key, s.name, s.known())
+	return failAt(BadSyntax, p.line, 1, "unknown key %.40q in the %s; valid keys: %s", p.key, s.name, s.known())
 }
 
 func (s *section[T]) known() string {
@@ -159,7 +159,7 @@ func (s *section[T]) known() string {
 	for i, k := range s.keys {
 		names[i] = k.name
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(names, " ")
 }
 
 // complete is nil when no required key is missing.

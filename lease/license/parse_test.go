@@ -172,8 +172,8 @@ func TestParseRefusesWithPlace(t *testing.T) {
 			if e.Line != tc.line || e.Column != tc.column {
 				t.Errorf("%v: want line %d, column %d", err, tc.line, tc.column)
 			}
-			if len(err.Error()) > 350 {
-				t.Errorf("message of %d bytes", len(err.Error()))
+			if len(err.Error()) > 300 {
+				t.Errorf("message of %d bytes: %v", len(err.Error()), err)
 			}
 		})
 	}
