@@ -221,6 +221,13 @@ func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 		Made: b.Now(), MadeDate: b.Calendar(), Until: b.Now().Add(c.For), Lines: lines,
 	}
 	b.indexBooking(slot)
+	if b.queue.n > 0 {
+		who, own := b.match(c.Tenant, c.Only), func(x *PlaceRecord) bool { return x.Books == c.ID }
+		for _, l := range lines {
+			b.reviewCaps(l.Pool, who, own)
+			b.reviewCaps(l.Payer, who, own)
+		}
+	}
 	return slot
 }
 

@@ -72,6 +72,11 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	if p.replaces != 0 {
 		b.makeWay(p.replaces)
 	}
+	if who.is != nil {
+		own := func(x *PlaceRecord) bool { return x.Session == session }
+		b.reviewCaps(p.pool, who, own)
+		b.reviewCaps(b.payerOf(charge), who, own)
+	}
 	b.outdateClaims(session)
 	return slot
 }

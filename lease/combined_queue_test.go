@@ -164,3 +164,16 @@ func TestServingTheQueueResumesWhereItStopped(t *testing.T) {
 	}
 	w.hold(first, 2)
 }
+
+func TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap(t *testing.T) {
+	for _, fill := range []lease.Command{by(3, "ann", "mesh", 1), bookingFor("ann", "job", "mesh", 1)} {
+		w := newWorld(t, feature("cad", 1), feature("mesh", 2))
+		w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
+		w.must(by(1, "bob", "cad", 1))
+		both := by(2, "ann", "cad", 1)
+		both.Items = append(both.Items, lease.Item{Feature: "mesh", Count: 1})
+		w.queued(1, waiting(both))
+		w.must(fill)
+		w.must(by(4, "cy", "mesh", 1))
+	}
+}

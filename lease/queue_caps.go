@@ -73,6 +73,41 @@ func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats 
 	return seats
 }
 
+// reviewCaps follows a grant or booking of a pool. Waiters under the same caps may no longer fit them, so
+// they are tried again and then give up their claims on seats. served reports the places of the request itself.
+func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bool) {
+	x := b.rulesOf(pool)
+	if b.queue.n == 0 || x == nil || b.legacy() {
+		return
+	}
+	feature := b.pools.At(pool).feature()
+	for _, rule := range x.rules[RuleMax] {
+		if !who.is.has(x.tenant.who[rule]) {
+			continue
+		}
+		share := x.tenant.capShareOf(rule, &who.Principal)
+		room := x.tenant.policy.Rules[rule].Seats - x.underCaps[share]
+		for _, c := range b.queue.capWaiters[capKey{feature, share}] {
+			room -= c.need
+		}
+		var places []uint32
+		for _, i := range b.poolsByFeature[feature] {
+			l := b.queue.waitlists[i]
+			if l == nil || !b.capped(i, rule) {
+				continue
+			}
+			for _, c := range l.claims {
+				if p := b.placeAt(c.place); !c.aside && c.need > room && !served(p) {
+					if other := b.principalOf(p.Session); x.tenant.capShareOf(rule, &other) == share && x.tenant.match.of(other).has(x.tenant.who[rule]) {
+						places = append(places, c.place)
+					}
+				}
+			}
+		}
+		b.markForReview(places)
+	}
+}
+
 // capMayAdmit reports whether it is worth trying a place that waits for a cap.
 func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
