@@ -70,7 +70,7 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 		}
 		licensed, borrowed := 0, 0
 		for _, i := range pools {
-			licensed, borrowed = licensed+b.state[i].licensedAt(date, online > 0), borrowed+b.borrowedAt(i, date)
+			licensed, borrowed = licensed+b.lendableAt(i, date, online > 0), borrowed+b.borrowedAt(i, date)
 		}
 		switch limit := max(0, licensed-online); {
 		case borrowed+more <= limit:
@@ -84,6 +84,20 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 		}
 	}
 	return nil
+}
+
+// lendableAt is licensedAt for any pool. The lines of a suite's component are uncounted, so the suite's
+// own lines give its count.
+func (b *Book) lendableAt(pool uint32, date Calendar, payable bool) int {
+	seats := b.state[pool].licensedAt(date, payable)
+	if p := b.pools.At(pool); p.Draw.Suite {
+		covered := 0
+		for _, suite := range b.payers(p) {
+			covered += b.state[suite].licensedAt(date, false) * p.Draw.Per
+		}
+		return min(seats, covered)
+	}
+	return seats
 }
 
 func (b *Book) someExpireBy(pools []uint32, date Calendar) bool {

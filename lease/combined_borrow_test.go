@@ -104,3 +104,12 @@ func TestAnAlarmReportsAReclaimedSeatThatIsGrantedAgain(t *testing.T) {
 		w.equal("alarm after "+name, w.hasAlarm("reclaimed"), false)
 	}
 }
+
+// Two leases of one session can share a suite seat, but their component must still fit its own count.
+func TestBorrowedComponentsFitTheCountOfTheirSuite(t *testing.T) {
+	w := lendingWorld(t, studio(2))
+	w.must(lease.RevokeBorrow{ID: w.must(borrow(1, "post", 2*day)).Leases[0].ID})
+	lent := w.must(borrow(1, "post", day)).Leases[0]
+	w.replaceLicense(studio(1))
+	w.refused(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: lent.Ref, For: 3 * day})
+}

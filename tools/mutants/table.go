@@ -165,7 +165,10 @@ var single = []mutant{
 	},
 	{
 		name: "lent-kept", what: "a check-in returns a borrowed seat",
-		edits: []edit{{"lease/release.go", "return slot != 0 && b.leases.At(slot).Session == session", "return slot != 0 && false"}},
+		edits: []edit{
+			{"lease/release.go", "return slot != 0 && b.leases.At(slot).Session == session", "return slot != 0 && false"},
+			{"lease/lease_end.go", "b.quarantine(slot)\n\t\treturn out", "if c == checkedIn { return b.releaseMatched(slot, why, who) }\nb.quarantine(slot)\nreturn out"},
+		},
 		tests: []test{borrowing},
 	},
 	{
