@@ -21,6 +21,8 @@ type usage struct {
 	group seatGroup
 	// pays marks the usage of the paying pool, and held that of a lease that the session already has.
 	pays, held bool
+	// borrowedUntil is the date until which that lease is already borrowed, or 0.
+	borrowedUntil Calendar
 }
 
 // denial is the result of admit. Its Refusal is nil if the usage fits.
@@ -100,7 +102,8 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 			if d.Refusal != nil && d.Final { // waiting for another cap would not help
 				return d
 			}
-			if first.Refusal == nil {
+			// A waiter keeps its turn at the cap that it already waits for.
+			if first.Refusal == nil || d.cap != 0 && d.cap == b.claimedCap(req) {
 				first = d
 			}
 		}

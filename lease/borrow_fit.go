@@ -53,7 +53,7 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 	// The result can change only where a license line expires or where an earlier borrowing of the same
 	// seats does.
 	already := b.pinnedSteps(u.group, borrowedUntil)
-	dates := []Calendar{now}
+	dates := []Calendar{now, u.borrowedUntil}
 	for _, step := range already {
 		dates = append(dates, Calendar(step.end))
 	}
@@ -64,8 +64,8 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 	}
 	slices.Sort(dates)
 	for _, date := range slices.Compact(dates) {
-		more := want - seatsAfter(already, int64(date))
-		if date < now || date >= now+Calendar(req.borrow.Milliseconds()) || more <= 0 {
+		more := max(0, want-seatsAfter(already, int64(date)))
+		if date < now || date >= now+Calendar(req.borrow.Milliseconds()) || date < u.borrowedUntil {
 			continue
 		}
 		licensed, borrowed := 0, 0

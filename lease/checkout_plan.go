@@ -107,10 +107,14 @@ func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 // admitHeld decides whether a live lease may be borrowed, or borrowed for longer.
 func (b *Book) admitHeld(req *request, slot uint32) *Refusal {
 	l, pool := b.leases.At(slot), b.poolAt(slot)
-	d := b.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Group), held: true}, nil)
+	var until Calendar
+	if pin := b.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
+		until = pin.Until
+	}
+	d := b.admit(req, usage{pool: pool, reused: int(l.Count), group: seatGroup(l.Group), held: true, borrowedUntil: until}, nil)
 	if draw := b.drawOf[l.Group]; draw != 0 && d.Refusal == nil {
 		cost := b.pools.At(pool).Draw.cost(int(l.Count))
-		d = b.admit(req, usage{pool: b.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true}, nil)
+		d = b.admit(req, usage{pool: b.draws.At(draw).Pool, reused: cost, group: groupOfDraw(draw), pays: true, held: true, borrowedUntil: until}, nil)
 	}
 	return d.Refusal
 }

@@ -113,3 +113,19 @@ func TestBorrowedComponentsFitTheCountOfTheirSuite(t *testing.T) {
 	w.replaceLicense(studio(1))
 	w.refused(lease.BorrowNoneLeft, lease.RenewBorrow{Ref: lent.Ref, For: 3 * day})
 }
+
+func TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense(t *testing.T) {
+	cad := lendable("cad", 3, 168)
+	cad.Share = lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 4}
+	w := lendingWorld(t, cad)
+	ann := func(session byte, count int) lease.Borrow {
+		c := borrow(session, "cad", day)
+		c.Principal.User, c.Item.Count = "ann", count
+		return c
+	}
+	w.must(ann(1, 3))
+	w.must(ann(2, 1))
+	cad.Count = 2
+	w.replaceLicense(cad)
+	w.refused(lease.BorrowNoneLeft, ann(3, 1))
+}

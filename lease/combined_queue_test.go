@@ -177,3 +177,14 @@ func TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap(t *testing.T) {
 		w.must(by(4, "cy", "mesh", 1))
 	}
 }
+
+func TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills(t *testing.T) {
+	w := newWorld(t, feature("cad", 10))
+	w.policy(rule(lease.RuleMax, "cad", lease.Subject{Type: lease.SubjectHost, Name: "h1"}, 2), rule(lease.RuleMax, "cad", user("ann"), 2))
+	w.must(as(checkout(1, "cad", 1), "ann", "h2"))
+	large := waiting(as(checkout(2, "cad", 2), "ann", "h1"))
+	w.queued(1, large)
+	w.must(as(checkout(3, "cad", 1), "bob", "h1"))
+	w.queued(1, large)
+	w.refused(lease.MaxReached, as(checkout(4, "cad", 1), "ann", "h2"))
+}

@@ -48,6 +48,14 @@ func (b *Book) unclaimCap(place uint32, mark bool) {
 	}
 }
 
+// claimedCap is PlaceRecord.Cap of a request's place, or 0.
+func (b *Book) claimedCap(req *request) uint16 {
+	if place := b.placeFor(req.slot, req); place != 0 {
+		return b.placeAt(place).Cap
+	}
+	return 0
+}
+
 // capClaimsAhead is how much of a cap the earlier waiters claim. As with seats, a session passes a
 // waiter that needs what it holds.
 func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
