@@ -188,3 +188,19 @@ func TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills(t *testing.T) {
 	w.queued(1, large)
 	w.refused(lease.MaxReached, as(checkout(4, "cad", 1), "ann", "h2"))
 }
+
+func TestAReservationThatReopensServesItsOwnerFromAnotherVersion(t *testing.T) {
+	older, newer := feature("cad", 2), feature("cad", 1)
+	older.Version, newer.Version, newer.Serial = "1", "2", "newer"
+	w := newWorld(t, older, newer, feature("mesh", 1))
+	w.policy(rule(lease.RuleReserve, "cad", user("ann"), 1))
+	w.must(by(1, "ann", "cad", 1))
+	w.must(by(2, "bob", "cad", 1))
+	w.must(by(2, "bob", "mesh", 1))
+	blocked := by(3, "cy", "cad", 1)
+	blocked.Items = append(blocked.Items, lease.Item{Feature: "mesh", Count: 1})
+	w.queued(1, waiting(blocked))
+	w.queued(2, waiting(by(4, "ann", "cad", 1)))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("cad", 2, 4)
+}

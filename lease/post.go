@@ -27,6 +27,9 @@ func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 		x.stale = true
 		b.compiled.stale = append(b.compiled.stale, x.reservations)
 	}
+	if !x.counting && n < 0 && !b.legacy() { // a full reservation may now keep a seat of another version
+		b.markOtherVersions(pool)
+	}
 }
 
 // settleReservations recomputes the reservations that post has changed. It must run before a command
