@@ -48,7 +48,7 @@ func TestAReleasedProgramAcceptsTheNewVendorTerms(t *testing.T) {
 	inFull(t)
 	t.Parallel()
 	source := releasedSource(t, latestRelease)
-	if err := os.CopyFS(filepath.Join(source, "vendorprogram"), os.DirFS("testdata/released/vendorprogram")); err != nil {
+	if err := os.CopyFS(filepath.Join(source, "vendorprogram"), os.DirFS("testdata/vendorprogram")); err != nil {
 		t.Fatal(err)
 	}
 	program := filepath.Join(t.TempDir(), "program")
