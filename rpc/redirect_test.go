@@ -157,7 +157,7 @@ func TestALargeAnswerArrivesFromTheLeaderAndThroughAFollower(t *testing.T) {
 	}
 	for _, forward := range []bool{false, true} {
 		var tap *tapped
-		c, err := sdk.New(sdk.Config{Addresses: []string{follower.addr}, Forward: forward, Dial: func(ctx context.Context, address string) (net.Conn, error) {
+		c, err := sdk.New(sdk.Config{Addresses: []string{follower.addr}, Forward: forward, AttemptTimeout: time.Minute, Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 			tap = &tapped{Conn: conn}
 			return tap, err
