@@ -61,6 +61,7 @@ func TestOperatorsCancelWaitersAndAdminsLiftFences(t *testing.T) {
 		says(user, cli.ExitNotAllowed, "queue cancel "+handle)
 		says(labAdmin, cli.ExitNotAllowed, "queue cancel --tenant default "+handle)
 		says(labAdmin, cli.ExitUsage, "queue cancel --tenant lab "+handle, "no waiting request")
+		says(operator, 0, "queue cancel", "queue cancel HANDLE") // lists the feature "cancel", as released
 		says(operator, 0, "queue cancel "+handle, "cad")
 	}
 	ended := make(chan string, 1)

@@ -86,33 +86,37 @@ func QueueCommand(a *cli.App) *cobra.Command {
 		Short: "List who waits for seats, in the order they are served",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.Dial(0)
-			if err != nil {
-				return err
-			}
-			defer c.Close()
-			answer, err := AllPlaces(cmd.Context(), c, &pb.QueueListRequest{Tenant: a.Cfg.Client.Tenant, Feature: strings.Join(args, "")})
-			if err != nil {
-				return err
-			}
-			return a.Print(answer, func(t *cli.Table) {
-				t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
-				for _, p := range answer.Places {
-					var notes []string
-					var givesUp any = cli.Millis(p.RemainingMs)
-					if p.Books != "" {
-						notes, givesUp = append(notes, "booking "+p.Books), "" // only its scheduler knows
-					}
-					if p.Aside {
-						notes = append(notes, "held up by a cap or by seats that it cannot get in time")
-					}
-					t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
-				}
-			})
+			return listQueue(cmd.Context(), a, strings.Join(args, ""))
 		},
 	}
 	cmd.AddCommand(queueCancelCommand(a))
 	return cmd
+}
+
+func listQueue(ctx context.Context, a *cli.App, feature string) error {
+	c, err := a.Dial(0)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	answer, err := AllPlaces(ctx, c, &pb.QueueListRequest{Tenant: a.Cfg.Client.Tenant, Feature: feature})
+	if err != nil {
+		return err
+	}
+	return a.Print(answer, func(t *cli.Table) {
+		t.Row("POSITION", "WANTS", "USER", "HOST", "PRIORITY", "SINCE", "GIVES UP IN", "NOTE", "HANDLE")
+		for _, p := range answer.Places {
+			var notes []string
+			var givesUp any = cli.Millis(p.RemainingMs)
+			if p.Books != "" {
+				notes, givesUp = append(notes, "booking "+p.Books), "" // only its scheduler knows
+			}
+			if p.Aside {
+				notes = append(notes, "held up by a cap or by seats that it cannot get in time")
+			}
+			t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
+		}
+	})
 }
 
 func queueCancelCommand(a *cli.App) *cobra.Command {
@@ -123,8 +127,12 @@ func queueCancelCommand(a *cli.App) *cobra.Command {
 that was waiting gets a final refusal, and the requests behind it move up. The program may
 queue again with a new request, and so may the scheduler of a waiting booking.`,
 		Example: `  seatkeeper queue cancel 114`,
-		Args:    cobra.ExactArgs(1),
+		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 { // "queue FEATURE" is released, and a feature may have this name
+				fmt.Fprintln(a.Stderr, "seatkeeper: listing the queue of the feature \"cancel\"; to remove a request, run `seatkeeper queue cancel HANDLE`")
+				return listQueue(cmd.Context(), a, cmd.Name())
+			}
 			handle, err := strconv.ParseUint(args[0], 10, 32)
 			if err != nil || handle == 0 {
 				return cli.Usagef("%q is not a valid handle: use the number in the HANDLE column of `seatkeeper queue`", args[0])
