@@ -340,6 +340,9 @@ func (b *Book) endBooking(slot uint32) {
 			b.markAfterReturn(l.Pool)
 			b.markAfterReturn(l.Payer)
 		}
+		if l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy() { // its lingering seats can now be reused without it
+			b.markForReviewOf(l.Pool)
+		}
 	}
 	*b.bookings.Edit(b.gen, slot) = nil
 	b.booking.slots.Put(slot)

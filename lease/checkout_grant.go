@@ -73,7 +73,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 		b.makeWay(p.replaces)
 	}
 	if who.is != nil {
-		own := func(x *PlaceRecord) bool { return x.Session == session }
+		own := func(x *PlaceRecord) bool { return x.Session == session && slices.Contains(x.Items, p.item) }
 		b.reviewCaps(p.pool, who, own)
 		b.reviewCaps(b.payerOf(charge), who, own)
 	}

@@ -204,3 +204,54 @@ func TestAReservationThatReopensServesItsOwnerFromAnotherVersion(t *testing.T) {
 	w.must(lease.CheckIn{Session: session(1)})
 	w.hold("cad", 2, 4)
 }
+
+func TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach(t *testing.T) {
+	w := lendingWorld(t, lendable("cad", 3, 168), feature("mesh", 1))
+	w.policy(rule(lease.RuleReserve, "cad", user("cy"), 1))
+	lent := borrow(1, "cad", day)
+	w.must(lease.Checkout{Tenant: lent.Tenant, Session: lent.Session, Principal: lent.Principal, Items: []lease.Item{lent.Item}})
+	w.must(by(2, "dee", "cad", 1))
+	both := by(3, "eve", "cad", 2)
+	both.Items = append(both.Items, lease.Item{Feature: "mesh", Count: 1})
+	w.queued(1, waiting(both))
+	w.refused(lease.NoSeats, by(4, "fay", "mesh", 1))
+	w.must(lent)
+	w.must(by(5, "fay", "mesh", 1))
+}
+
+func TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap(t *testing.T) {
+	older, newer := feature("mesh", 1), feature("mesh", 1)
+	older.Version, newer.Version, newer.Serial = "1", "2", "newer"
+	w := newWorld(t, feature("cad", 1), older, newer)
+	w.policy(rule(lease.RuleMax, "mesh", user("ann"), 1))
+	w.must(by(1, "bob", "cad", 1))
+	both := by(2, "ann", "cad", 1)
+	both.Items = append(both.Items, lease.Item{Feature: "mesh", Version: "2", Count: 1})
+	w.queued(1, waiting(both))
+	w.must(by(2, "ann", "mesh", 1))
+	w.must(by(3, "cy", "mesh", 1))
+}
+
+func TestAWaiterReusesItsLingeringSeatOnceTheBookingOfItsTokensEnds(t *testing.T) {
+	cad := tokenFeature("cad", 1)
+	cad.LingerMin = time.Hour
+	w := newWorld(t, feature("units", 1), cad)
+	w.must(bookingFor("ann", "job", "units", 1))
+	step := by(1, "ann", "cad", 1)
+	step.Booking = "job"
+	w.must(step)
+	w.must(lease.CheckIn{Session: session(1)})
+	w.queued(1, waiting(by(2, "ann", "cad", 1)))
+	w.must(lease.CancelBooking{ID: "job"})
+	w.hold("cad", 2)
+}
+
+func TestOwnersOfReservedTokensAreServedInOrderAcrossFeatures(t *testing.T) {
+	w := newWorld(t, feature("units", 1), tokenFeature("cad", 1), tokenFeature("mesh", 1))
+	w.policy(rule(lease.RuleReserve, "units", user("ann"), 1))
+	w.must(by(1, "ann", "cad", 1))
+	w.queued(1, waiting(by(2, "ann", "mesh", 1)))
+	w.queued(2, waiting(by(3, "ann", "cad", 1)))
+	w.must(lease.CheckIn{Session: session(1)})
+	w.hold("mesh", 2)
+}

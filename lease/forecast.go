@@ -14,14 +14,10 @@ func (b *Book) LingerAfterKill(id ID) time.Duration {
 	if slot == 0 || b.legacy() {
 		return 0
 	}
-	end := b.chargedUntil(slot, killed, matched{})
-	if pin := b.pinAt(slot); pin != nil {
-		if pin.Kind == PinBorrowed || pin.Kind == PinOffered {
-			return 0
-		}
-		end = min(end, pin.End)
+	if pin := b.pinAt(slot); pin != nil && pin.Kind == PinBorrowed {
+		return 0
 	}
-	return max(0, end.Sub(b.Now()))
+	return max(0, b.pinAfter(slot, killed, matched{}).End.Sub(b.Now()))
 }
 
 // BookingWait returns the time until all leases on the seats of a checkout's booking have expired,

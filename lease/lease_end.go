@@ -32,15 +32,7 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	if b.legacy() {
 		return b.endV4(slot, c, why, who)
 	}
-	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
-	switch {
-	case pin != nil && pin.Kind == PinOffered: // nobody has used it
-		kept.End = 0
-	case pin != nil && pin.Kind != PinBorrowed: // it has ended before
-		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
-	case c == killed, c == reclaimedOffline:
-		kept.Kind = PinKilled
-	}
+	kept := b.pinAfter(slot, c, who)
 	if kept.End <= b.Now() {
 		return b.releaseMatched(slot, why, who)
 	}
@@ -51,20 +43,34 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	return out
 }
 
+// pinAfter returns the pin that keeps the seats of a lease in use if it ends now.
+func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
+	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
+	switch pin := b.pinAt(slot); {
+	case pin != nil && pin.Kind == PinOffered: // nobody has used it
+		kept.End = 0
+	case pin != nil && pin.Kind != PinBorrowed: // it has ended before
+		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
+	case c == killed, c == reclaimedOffline:
+		kept.Kind = PinKilled
+	}
+	return kept
+}
+
 // termsOf returns the vendor's terms for a lease: those of its pool, tightened by those of its payer.
 func (b *Book) termsOf(slot uint32) Terms {
 	t := b.pools.At(b.poolAt(slot)).Terms
 	if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.legacy() {
 		p := b.pools.At(payer)
 		t.LingerMin, t.MinCheckout = max(t.LingerMin, p.LingerMin), max(t.MinCheckout, p.MinCheckout)
-		t.MaxLeaseTime = lowerBound(t.MaxLeaseTime, p.MaxLeaseTime)
+		t.MaxLeaseTime = StricterBound(t.MaxLeaseTime, p.MaxLeaseTime)
 		t.NoBorrowReclaim = t.NoBorrowReclaim || p.NoBorrowReclaim
 	}
 	return t
 }
 
-// lowerBound returns the lower of two bounds, where 0 means no bound.
-func lowerBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+// StricterBound returns the lower of two bounds on lease time, where 0 means no bound.
+func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // chargedUntil returns how long the seats of a lease stay in use if it ends now. The license's terms
 // always apply. Those of the policy apply only to a check-in.

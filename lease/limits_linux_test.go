@@ -223,6 +223,20 @@ var limitCases = []struct {
 	{"serve-reserved-waiters", func(m *lockTimer) func(int) {
 		return m.serve(m.waiters(1, rulesPerUser(lease.RuleReserve, "f0", lease.MaxReservations)...))
 	}},
+	{"linger-past-deadlines", func(m *lockTimer) func(int) {
+		cad := feature("cad", 1000)
+		cad.LingerMin = 2 * time.Hour
+		m.setUp(install("default", "L", cad))
+		for i := range cad.Count + lease.MaxQueue {
+			c := request("default", i, fmt.Sprint("u", i), seatOf("cad"))
+			if c.Wait = time.Hour; i < cad.Count {
+				m.setUp(c)
+			} else {
+				mustQueue(m.B, m.book, c)
+			}
+		}
+		return func(round int) { m.apply(lease.CheckIn{Session: manySession(round)}) }
+	}},
 	{"serve-4-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(4)) }},
 	{"serve-64-item-waiters", func(m *lockTimer) func(int) { return m.serve(m.waiters(lease.MaxItems)) }},
 }

@@ -247,7 +247,7 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
 				x.draw = cmp.Or(x.draw, p.Draw)
 				x.linger, x.minCheckout = max(x.linger, p.LingerMin), max(x.minCheckout, p.MinCheckout)
-				x.maxLeaseTime = lowerBound(x.maxLeaseTime, p.MaxLeaseTime)
+				x.maxLeaseTime = StricterBound(x.maxLeaseTime, p.MaxLeaseTime)
 			}
 		}
 		if x.pools > 0 {

@@ -98,22 +98,29 @@ func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bo
 		for _, c := range b.queue.capWaiters[capKey{feature, share}] {
 			room -= c.need
 		}
-		var places []uint32
-		for _, i := range b.poolsByFeature[feature] {
-			l := b.queue.waitlists[i]
-			if l == nil || !b.capped(i, rule) {
-				continue
+		exceeds := func(c claim) bool {
+			if c.aside || c.need <= room {
+				return false
 			}
-			for _, c := range l.claims {
-				if p := b.placeAt(c.place); !c.aside && c.need > room && !served(p) {
-					if other := b.principalOf(p.Session); x.tenant.capShareOf(rule, &other) == share && x.tenant.match.of(other).has(x.tenant.who[rule]) {
-						places = append(places, c.place)
-					}
-				}
+			p := b.placeAt(c.place)
+			return x.tenant.countsUnder(share, b.principalOf(p.Session)) && !served(p)
+		}
+		for _, i := range b.poolsByFeature[feature] {
+			if l := b.queue.waitlists[i]; l != nil && b.capped(i, rule) && slices.ContainsFunc(l.claims, exceeds) {
+				b.markForReviewOf(i)
 			}
 		}
-		b.markForReview(places)
 	}
+}
+
+// countsUnder reports whether a cap counts the seats of a principal.
+func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
+	// Matching is slow when it is done for a whole waitlist, so other users are ruled out by name first.
+	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) &&
+		t.policy.foldFor(r.Vendor, r.Who.Name) != t.policy.foldFor(r.Vendor, who.User) {
+		return false
+	}
+	return t.capShareOf(share.rule, &who) == share && t.match.of(who).has(t.who[share.rule])
 }
 
 // capMayAdmit reports whether it is worth trying a place that waits for a cap.

@@ -2,140 +2,8 @@ package lease
 
 import (
 	"maps"
-	"math"
 	"slices"
 )
-
-// markForService records that seats of a pool may have come free for its waitlist. The marks are
-// part of the state, because a snapshot may be taken before they are served.
-func (b *Book) markForService(pool uint32) {
-	if pool != 0 && b.queue.n > 0 && b.queue.waitlists[pool] != nil && !slices.Contains(b.toServe, pool) {
-		b.toServe = append(b.toServe, pool)
-	}
-}
-
-// markAfterReturn marks a pool to which a seat came back. A cap counts all versions of a feature, so
-// with one the other versions are marked too.
-func (b *Book) markAfterReturn(pool uint32) {
-	b.markForService(pool)
-	if x := b.rulesOf(pool); b.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
-		p := b.pools.At(pool)
-		for _, i := range b.poolsByFeature[p.feature()] {
-			b.markForService(i)
-		}
-	}
-}
-
-// markWaitlistsOf marks the pools for which a place waits.
-func (b *Book) markWaitlistsOf(slot uint32) {
-	for _, pool := range b.queue.poolsOf[slot] {
-		b.markForService(pool)
-	}
-}
-
-// unfitPlaces, among the marked pools, stands for the places that no pool can serve.
-const unfitPlaces = 0
-
-// A mark in toServe is the slot of a pool, with these flags.
-const (
-	// reviewMark: try every place on the waitlist, because licenses or the policy have changed.
-	reviewMark = 1 << 31
-	// resumeMark: continue after Header.ServedTo. Only the first mark has it.
-	resumeMark = 1 << 30
-)
-
-// markForReview marks the waitlists of some places, so that each of them is tried again.
-func (b *Book) markForReview(places []uint32) {
-	if len(places) == 0 {
-		return
-	}
-	marked := map[uint32]bool{}
-	for _, mark := range b.toServe {
-		marked[mark] = true
-	}
-	add := func(mark uint32) {
-		if !marked[mark] {
-			marked[mark], b.toServe = true, append(b.toServe, mark)
-		}
-	}
-	add(unfitPlaces)
-	for _, slot := range places {
-		for _, pool := range b.queue.poolsOf[slot] {
-			add(pool | reviewMark)
-		}
-	}
-}
-
-// serveQueue grants free seats to waiting places, pool by pool in the order in which they were marked.
-// When the work of one command is used up, the next command continues at the same place.
-func (b *Book) serveQueue(index uint64) {
-	if b.legacy() {
-		b.serveQueueV4(index)
-		return
-	}
-	b.updateClaims()
-	for work := serveWork; len(b.toServe) > 0 && work > 0; {
-		mark := b.toServe[0]
-		if b.toServe = b.toServe[1:]; mark == unfitPlaces {
-			b.serveUnfit(index)
-			continue
-		}
-		after := claim{priority: math.MaxInt}
-		if mark&resumeMark != 0 {
-			after, b.ServedTo = claim{priority: b.ServedTo.Priority, ticket: b.ServedTo.Ticket}, Turn{}
-		}
-		pool := mark &^ (reviewMark | resumeMark)
-		for {
-			next, found := b.nextAmongRivals(pool, after, mark&reviewMark != 0)
-			if !found {
-				break
-			}
-			if work <= 0 {
-				b.toServe, b.ServedTo = append([]uint32{mark | resumeMark}, b.toServe...), Turn{after.priority, after.ticket}
-				break
-			}
-			work, after = work-b.workToTry(pool, next.place), next
-			free := b.freeSeats(pool)
-			if b.servePlace(index, next.place); b.freeSeats(pool) > free {
-				// It reused a larger lingering lease. The seats that this freed go to the earliest waiters.
-				after = claim{priority: math.MaxInt}
-			}
-		}
-	}
-}
-
-// workToTry estimates what it costs to plan a place. Overlapping reservations make planning slower.
-func (b *Book) workToTry(pool, place uint32) int {
-	perItem := 1
-	if x := b.rulesOf(pool); x != nil {
-		perItem += len(x.held) / 4
-	}
-	return perItem * len(b.placeAt(place).Items)
-}
-
-// nextAmongRivals is nextToTry for a pool and the pools that compete with it for a reservation. Claims do
-// not protect reserved seats, so only the order of service decides which of their owners gets them.
-func (b *Book) nextAmongRivals(pool uint32, after claim, review bool) (claim, bool) {
-	next, found := b.nextToTry(pool, after, review)
-	if !found {
-		return next, false
-	}
-	for _, i := range append([]uint32{pool}, b.payers(b.pools.At(pool))...) {
-		x := b.rulesOf(i)
-		if x == nil || len(x.reserve) == 0 || x.shortfall() == 0 {
-			continue
-		}
-		for _, rival := range x.pools {
-			if rival == pool {
-				continue
-			}
-			if other, ok := b.nextToTry(rival, after, false); ok && compareClaims(other, next) < 0 {
-				next = other
-			}
-		}
-	}
-	return next, true
-}
 
 // nextToTry returns the next claim on a pool whose place may be served now, or may have to give up its
 // claims. It only saves work: admit decides.
@@ -144,34 +12,44 @@ func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	if l == nil {
 		return claim{}, false
 	}
+	start, found := slices.BinarySearchFunc(l.claims, after, compareClaims)
+	if found {
+		start++
+	}
+	if review && start < len(l.claims) {
+		return l.claims[start], true
+	}
 	kept := b.keptByReservations(pool) + b.booked(pool)
 	free := b.freeSeats(pool) - kept
 	reusable := len(b.compiled.lingering) > 0 || b.pools.At(pool).Share.By != 0
 	unclaimed := free
 	worthTrying := func(x *claim) bool {
-		p, inReach := b.placeAt(x.place), b.inReach(pool, x)
+		p := b.placeAt(x.place)
 		switch {
-		case !x.aside && !inReach:
-			return true
 		case !x.retry:
 			return false
-		case review, p.Booking != "":
+		case p.Booking != "":
 			return true
 		case x.capped && b.capMayAdmit(pool, x):
 			return true
-		case !x.capped && inReach && (unclaimed > 0 || free > 0 && b.queue.holdings[p.Session] != nil):
+		case !x.capped && (unclaimed > 0 || free > 0 && b.queue.holdings[p.Session] != nil) && b.inReach(pool, x):
 			return true
 		}
 		return kept > 0 && b.keepsFor(pool, x.place) || reusable && p.Books == "" && b.reuses(pool, p.Session)
 	}
-	for i := range l.claims {
-		x := &l.claims[i]
-		if compareClaims(*x, after) > 0 && worthTrying(x) {
-			return *x, true
-		}
-		if b.claimCounts(pool, x) {
+	count := func(x *claim) {
+		if unclaimed > 0 && b.claimCounts(pool, x) {
 			unclaimed -= x.need
 		}
+	}
+	for i := 0; i < start && unclaimed > 0; i++ {
+		count(&l.claims[i])
+	}
+	for i := start; i < len(l.claims); i++ {
+		if worthTrying(&l.claims[i]) {
+			return l.claims[i], true
+		}
+		count(&l.claims[i])
 	}
 	return claim{}, false
 }

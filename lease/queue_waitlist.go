@@ -141,8 +141,8 @@ func (b *Book) updateClaims() {
 			b.advanceShortItem(slot)
 			b.enterWaitlists(slot)
 			b.markWaitlistsOf(slot)
-			if b.queue.unfit[slot] && len(b.queue.poolsOf[slot]) == 0 && !slices.Contains(b.toServe, unfitPlaces) {
-				b.toServe = append(b.toServe, unfitPlaces)
+			if b.queue.unfit[slot] && len(b.queue.poolsOf[slot]) == 0 {
+				b.addMark(unfitPlaces)
 			}
 		}
 	}

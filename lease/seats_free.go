@@ -17,7 +17,7 @@ func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	}
 	unbooked := b.unbooked(pool)
 	open := min(free, booked+b.unreservedFor(pool, req.who, unbooked))
-	if b.limitedByPayer(pool) { // waiters claim the payer, which knows what is booked or reserved there
+	if open == 0 || b.limitedByPayer(pool) { // waiters claim the payer, which knows what is booked or reserved there
 		return open
 	}
 	claimed, _ := b.claimsAhead(pool, req)

@@ -65,7 +65,7 @@ func (b *Book) pin(slot uint32, p Pin) {
 			b.markForService(b.payerOf(b.leases.At(slot).Group)) // and its session has a place less on the suite
 		}
 	}
-	if p.Kind != PinOffered && !b.legacy() { // a waiter's deadline may now be impossible to meet
+	if p.Kind != PinOffered && !b.legacy() { // its session no longer counts as a holder that could return it
 		b.markAfterReturn(b.poolAt(slot))
 		b.markAfterReturn(b.payerOf(b.leases.At(slot).Group))
 	}
@@ -93,6 +93,10 @@ func (b *Book) setPin(slot uint32, p *Pin) {
 	b.postPins(charge, -1)
 	*b.pins.Edit(b.gen, slot) = p
 	b.postPins(charge, 1)
+	for _, pool := range [...]uint32{b.poolAt(slot), b.payerOf(charge)} {
+		b.reviewDeadlines(pool, was)
+		b.reviewDeadlines(pool, p)
+	}
 	if was != nil && was.Kind == PinOffered {
 		b.offers--
 	}

@@ -36,6 +36,7 @@ type holding struct {
 	granted lease.Time
 	// usableUntil is when the lease runs out according to the last response to its holder.
 	usableUntil lease.Time
+	grace       time.Duration // the last part of the time until usableUntil
 	// borrowedUntil is when its borrow token expires, or 0 if nobody has a valid token.
 	borrowedUntil lease.Time
 	revoked       bool
@@ -198,12 +199,12 @@ func (a *account) recordCommand(s step) {
 			}
 		}
 	case lease.ReturnEarly:
-		if h := a.find(c.ID); h != nil && h.borrowedUntil > a.now {
+		if h := a.find(c.ID); h != nil && h.borrowedUntil != 0 && h.usableUntil > a.now {
 			h.borrowedUntil = 0
 			a.release(h)
 		}
 	case lease.RevokeBorrow:
-		if h := a.find(c.ID); h != nil && h.borrowedUntil > a.now {
+		if h := a.find(c.ID); h != nil && h.borrowedUntil != 0 && h.usableUntil > a.now {
 			h.revoked = true
 			if c.AtOnce {
 				require(!a.terms[h.product].NoBorrowReclaim, "borrowed lease %v was reclaimed although the license forbids it", h.ID)
@@ -218,8 +219,9 @@ func (a *account) release(h *holding) {
 		return
 	}
 	h.released = true
-	// A lease that has run out, or that was never shown to its holder, owes the vendor nothing.
-	if terms := a.terms[h.product]; h.usableUntil > a.now {
+	// A lease that has run out, or that was never shown to its holder, owes the vendor nothing. One that
+	// shares seats runs out with its TTL, because another session may replace it during its grace period.
+	if terms := a.terms[h.product]; h.usableUntil > a.now && (terms.Share.By == 0 || h.usableUntil.Sub(a.now) > h.grace) {
 		h.chargedUntil = max(a.now.Add(terms.LingerMin), h.granted.Add(terms.MinCheckout))
 	}
 }
@@ -227,13 +229,18 @@ func (a *account) release(h *holding) {
 // recordLease notes what a response told the holder of a lease.
 func (a *account) recordLease(s step, h *holding, l lease.Lease) {
 	if l.State == lease.Active {
-		h.usableUntil = a.now.Add(l.Remaining + l.Grace)
+		h.usableUntil, h.grace = a.now.Add(l.Remaining+l.Grace), l.Grace
 		bound := a.terms[h.product].MaxLeaseTime
 		require(bound == 0 || l.Remaining+l.Grace <= bound, "lease %v lasts %v, but the license allows %v", l.ID, l.Remaining+l.Grace, bound)
 	}
-	if end := a.now.Add(l.Remaining); s.Lent != nil && end > h.borrowedUntil {
+	if s.Lent == nil {
+		return
+	}
+	// A lease that is borrowed for less than its TTL outlasts its borrow token.
+	h.usableUntil, h.grace = a.now.Add(l.Remaining), 0
+	if end := min(h.usableUntil, timeAt(l.Until)); end > h.borrowedUntil {
 		from := max(a.now, h.borrowedUntil)
-		h.borrowedUntil, h.usableUntil = end, end
+		h.borrowedUntil = end
 		a.checkBorrow(h, from)
 	}
 }

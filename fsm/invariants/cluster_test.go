@@ -22,6 +22,8 @@ var launch = lease.CalendarOf(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC))
 
 func dateAt(t lease.Time) lease.Calendar { return launch + lease.Calendar(t/1e6) }
 
+func timeAt(d lease.Calendar) lease.Time { return lease.Time(d-launch) * 1e6 }
+
 // A cluster drives one state machine. It records every command in its account, which checks
 // the invariants that hold in all programs.
 type cluster struct {

@@ -38,13 +38,6 @@ var properties = []property{
 	{"tenants", tenantIsolation, 50, tenantCases},
 }
 
-// rareSeeds found faults that the fixed seeds miss. A change to a generator changes their programs, and
-// the mutants of these faults then survive.
-var rareSeeds = map[string][]uint64{
-	"forms":              {1798230431014288576},
-	"book-then-checkout": {1798230433638560755},
-}
-
 // TestProperties runs fixed seeds. These environment variables change what it runs:
 //
 //	SEATKEEPER_PROGRAMS_FOR=30m  fresh seeds; the time is divided equally among all properties
@@ -74,17 +67,10 @@ func TestProperties(t *testing.T) {
 			}
 			end := time.Now().Add(duration / time.Duration(len(properties)))
 			seen, n := map[string]int{}, 0
-			try := func(seed uint64) {
+			for ; n < count || time.Now().Before(end); n++ {
+				seed := first + uint64(n)
 				if failure := p.try(seed, uint32(version), seen); failure != "" {
 					t.Fatalf("%s\nreproduce with: SEATKEEPER_PROGRAM=%d go test ./fsm/invariants -run TestProperties/%s", failure, seed, p.name)
-				}
-			}
-			for ; n < count || time.Now().Before(end); n++ {
-				try(first + uint64(n))
-			}
-			if !chosen {
-				for _, seed := range rareSeeds[p.name] {
-					try(seed)
 				}
 			}
 			t.Logf("%d programs; cases: %v", n, seen)

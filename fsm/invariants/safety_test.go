@@ -74,7 +74,7 @@ func (a *account) checkBorrow(h *holding, from lease.Time) {
 func (a *account) overLent(p product, borrowed []*holding, lowWater int, from, until lease.Time) (at lease.Time, found bool) {
 	times := []lease.Time{from}
 	for _, e := range a.lines(p) {
-		if t := lease.Time(e.Expiry-launch) * 1e6; e.Expiry != 0 && from < t && t < until {
+		if t := timeAt(e.Expiry); e.Expiry != 0 && from < t && t < until {
 			times = append(times, t)
 		}
 	}

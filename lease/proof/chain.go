@@ -60,7 +60,7 @@ func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat
 		return Seat{}, lease.Terms{}, err
 	}
 	return Seat{Ref: w.Ref, Origin: own.origin, Vendor: l.Vendor, Feature: pool.Feature, Version: pool.Version,
-		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo), MaxLeaseTime: stricter(own.maxLeaseTime, paid.maxLeaseTime)}, own.terms, nil
+		Seats: l.Seats, BoundTo: cmp.Or(own.boundTo, paid.boundTo), MaxLeaseTime: lease.StricterBound(own.maxLeaseTime, paid.maxLeaseTime)}, own.terms, nil
 }
 
 func (w *Want) metBy(s *Statement, l *Lease) error {
@@ -94,11 +94,6 @@ type licensed struct {
 	// maxLeaseTime is the strictest bound of the lines.
 	maxLeaseTime time.Duration
 	lines        []*lease.Entitlement
-}
-
-// stricter returns the lower of two bounds, where 0 means no bound.
-func stricter(a, b time.Duration) time.Duration {
-	return min(cmp.Or(a, b), cmp.Or(b, a))
 }
 
 // pooledTerms omits the terms that servers of earlier releases skip. They put lines into one pool that
@@ -203,7 +198,7 @@ func (c *chain) add(p *Pool) (sum licensed, doubt error) {
 
 func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key string) {
 	sum.seats, sum.terms = min(sum.seats+seatsOf(line), lease.MaxSeatNumber), pooledTerms(line.Terms)
-	sum.maxLeaseTime, sum.lines = stricter(sum.maxLeaseTime, line.MaxLeaseTime), append(sum.lines, line)
+	sum.maxLeaseTime, sum.lines = lease.StricterBound(sum.maxLeaseTime, line.MaxLeaseTime), append(sum.lines, line)
 	if x.Cluster == key {
 		sum.boundTo = key
 	}

@@ -1,6 +1,7 @@
 package main
 
-// ruleFixes each undo one correction of log version 5. The property tests in fsm/invariants must catch them.
+// ruleFixes each undo one correction of log version 5. Most must be caught by the fixed seeds of the
+// property tests in fsm/invariants.
 var ruleFixes = []mutant{
 	// Bookings.
 	{
@@ -30,7 +31,7 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "booked-tokens-claimed", what: "waiters keep a job from its booked tokens",
-		edits: []edit{{"lease/seats_free.go", "if b.limitedByPayer(pool) {", "if false {"}},
+		edits: []edit{{"lease/seats_free.go", "open == 0 || b.limitedByPayer(pool)", "open == 0"}},
 		tests: []test{invariant("jobs")},
 	},
 	{
@@ -191,13 +192,53 @@ var ruleFixes = []mutant{
 	},
 	{
 		name: "queue-rivals", what: "the owners of a reservation are served out of order",
-		edits: []edit{{"lease/queue_serve.go", "ok && compareClaims(other, next) < 0", "ok && false"}},
-		tests: []test{invariant("book-then-checkout")},
+		edits: []edit{{"lease/queue_round.go", "r.include(mark &^ resumeMark)", "if mark == b.toServe[0] { r.include(mark &^ resumeMark) } else { r.later.add(mark) }"}},
+		tests: []test{regression("TestOwnersOfReservedTokensAreServedInOrderAcrossFeatures")},
 	},
 	{
 		name: "queue-freed", what: "seats that a served waiter frees skip earlier waiters",
-		edits: []edit{{"lease/queue_serve.go", "b.freeSeats(pool) > free {", "free < 0 {"}},
-		tests: []test{invariant("forms")},
+		edits: []edit{{"lease/queue_round.go", "b.freeSeats(pool) > free[i]", "b.freeSeats(pool) < free[i] && false"}},
+		tests: []test{regression("TestSeatsThatAWaiterFreesByReuseGoToTheEarliestWaiter")},
+	},
+	{
+		name: "queue-cap-filled", what: "a waiter keeps its claims after its cap has filled",
+		edits: []edit{{"lease/queue_caps.go", "b.markForReviewOf(i)", ""}},
+		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenAnotherRequestFillsItsCap")},
+	},
+	{
+		name: "queue-own-cap", what: "a waiter keeps its claims after its own session has filled its cap",
+		edits: []edit{{"lease/checkout_grant.go", " && slices.Contains(x.Items, p.item)", ""}},
+		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenItsOwnSessionFillsItsCap")},
+	},
+	{
+		name: "queue-cap-turn", what: "a waiter loses its turn at one cap when another fills",
+		edits: []edit{{"lease/admission.go", " || d.cap != 0 && d.cap == b.claimedCap(req)", ""}},
+		tests: []test{regression("TestAWaiterKeepsItsTurnAtOneCapWhenAnotherCapFills")},
+	},
+	{
+		name: "queue-reopened", what: "a reservation that reopens does not serve its owner",
+		edits: []edit{{"lease/post.go", "!x.counting && n < 0 && !b.legacy()", "false"}},
+		tests: []test{regression("TestAReservationThatReopensServesItsOwnerFromAnotherVersion")},
+	},
+	{
+		name: "queue-pinned", what: "a waiter keeps its claims after a borrow has put its seats out of reach",
+		edits: []edit{{"lease/queue_marks.go", "return x.by.at < pin.End", "return false"}},
+		tests: []test{regression("TestAWaiterGivesUpItsClaimsWhenABorrowPutsItsSeatsOutOfReach")},
+	},
+	{
+		name: "queue-unbooked", what: "the end of a booking does not offer its lingering seats",
+		edits: []edit{{"lease/booking.go", "l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy()", "false"}},
+		tests: []test{regression("TestAWaiterReusesItsLingeringSeatOnceTheBookingOfItsTokensEnds")},
+	},
+	{
+		name: "borrow-component", what: "borrowed components exceed the count of their suite",
+		edits: []edit{{"lease/borrow_fit.go", "return min(seats, covered)", "return seats"}},
+		tests: []test{regression("TestBorrowedComponentsFitTheCountOfTheirSuite")},
+	},
+	{
+		name: "borrow-sharer", what: "a sharer borrows seats that no longer fit the license",
+		edits: []edit{{"lease/borrow_fit.go", " || date < u.borrowedUntil {", " || more == 0 {"}},
+		tests: []test{regression("TestASharerCannotBorrowSeatsThatNoLongerFitTheLicense")},
 	},
 	{
 		name: "quota-places", what: "all tenants share one quota of queue entries",
@@ -256,6 +297,12 @@ var ruleFixes = []mutant{
 // invariant selects one property with its fixed seeds.
 func invariant(name string) test {
 	return test{pkg: "fsm/invariants", run: "^TestProperties$/^" + name + "$", want: "reproduce with"}
+}
+
+// regression selects one test of the lease package. It covers a fault that only a long run of the property
+// tests finds.
+func regression(name string) test {
+	return test{pkg: "lease", run: "^" + name + "$", want: "--- FAIL: " + name}
 }
 
 var quotas = test{pkg: "fsm/invariants", run: "^TestQuotasArePerTenant$", want: "one tenant used up"}

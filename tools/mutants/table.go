@@ -178,7 +178,7 @@ var single = []mutant{
 	},
 	{
 		name: "serve", what: "free seats are not offered to the queue",
-		edits: []edit{{"lease/queue_serve.go", "for work := serveWork;", "b.toServe = nil\nfor work := serveWork;"}},
+		edits: []edit{{"lease/queue_round.go", "for work := serveWork;", "b.toServe = nil\nfor work := serveWork;"}},
 		tests: []test{queue},
 	},
 	{

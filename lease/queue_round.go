@@ -1,0 +1,169 @@
+package lease
+
+import (
+	"container/heap"
+	"math"
+	"slices"
+)
+
+// serveQueue grants free seats to the waiters on the marked waitlists. When the work of one command is
+// used up, the next command continues with the same waiter.
+func (b *Book) serveQueue(index uint64) {
+	if b.legacy() {
+		b.serveQueueV4(index)
+		return
+	}
+	b.updateClaims()
+	for work := serveWork; len(b.toServe) > 0 && work > 0; {
+		if at := slices.Index(b.toServe, unfitPlaces); at >= 0 {
+			b.toServe = slices.Delete(slices.Clone(b.toServe), at, at+1)
+			b.serveUnfit(index)
+			continue
+		}
+		work = b.newRound().serve(index, work)
+	}
+}
+
+// A round tries the waiters of all marked waitlists in one order. Pools compete for caps, reservations
+// and payers, so serving them one after another would let a later waiter pass an earlier one.
+type round struct {
+	b     *Book
+	after claim // the waiter that was tried last
+	// marks are the waitlists of this round. later are those that were marked since it began.
+	marks, later markSet
+	// next is the next waiter to try on each waitlist. order sorts them, and may hold outdated entries.
+	next  map[uint32]claim
+	order candidates
+}
+
+func (b *Book) newRound() *round {
+	r := &round{b: b, after: claim{priority: math.MaxInt}, next: map[uint32]claim{}}
+	resumed := b.toServe[0]&resumeMark != 0
+	if resumed {
+		r.after, b.ServedTo = claim{priority: b.ServedTo.Priority, ticket: b.ServedTo.Ticket}, Turn{}
+	}
+	for _, mark := range b.toServe {
+		if resumed && mark&resumeMark == 0 {
+			r.later.add(mark)
+		}
+		r.include(mark &^ resumeMark)
+	}
+	b.toServe = nil
+	return r
+}
+
+// include adds a waitlist to the round, or updates its next waiter.
+func (r *round) include(mark uint32) {
+	r.marks.add(mark)
+	x, found := r.b.nextToTry(mark&^reviewMark, r.after, mark&reviewMark != 0)
+	switch {
+	case !found:
+		delete(r.next, mark)
+	case r.next[mark].ticket != x.ticket:
+		r.next[mark] = x
+		heap.Push(&r.order, candidate{x, mark})
+	}
+}
+
+// serve runs the round until it is complete or the work is used up, and returns the remaining work.
+func (r *round) serve(index uint64, work int) int {
+	b := r.b
+	for len(r.order) > 0 {
+		x := heap.Pop(&r.order).(candidate)
+		if r.next[x.mark].ticket != x.ticket {
+			continue
+		}
+		if p := b.placeAt(x.place); p != nil && p.Ticket == x.ticket && compareClaims(x.claim, r.after) > 0 {
+			if work <= 0 {
+				r.interrupt()
+				return work
+			}
+			work, r.after = work-b.workToTry(x.place), x.claim
+			if freed := r.try(index, x.place); freed { // the earliest waiters get these seats
+				b.toServe = r.marks.list
+				return work
+			}
+		}
+		r.include(x.mark)
+	}
+	b.toServe = r.later.list
+	return work
+}
+
+// try serves one waiter if possible. It reports whether that freed seats, which happens when the waiter
+// reuses a larger lingering lease.
+func (r *round) try(index uint64, place uint32) (freed bool) {
+	b := r.b
+	pools := slices.Clone(b.queue.poolsOf[place])
+	free := make([]int, len(pools))
+	for i, pool := range pools {
+		free[i] = b.freeSeats(pool)
+	}
+	b.servePlace(index, place)
+	for _, mark := range b.toServe {
+		r.later.add(mark)
+		r.include(mark)
+	}
+	b.toServe = nil
+	for i, pool := range pools {
+		freed = freed || b.freeSeats(pool) > free[i]
+	}
+	return freed
+}
+
+// interrupt saves the round in the state.
+func (r *round) interrupt() {
+	for _, mark := range r.marks.list {
+		if _, unfinished := r.next[mark]; unfinished {
+			r.b.toServe = append(r.b.toServe, mark|resumeMark)
+		}
+	}
+	r.b.toServe, r.b.ServedTo = append(r.b.toServe, r.later.list...), Turn{r.after.priority, r.after.ticket}
+}
+
+// workToTry estimates what it costs to plan a waiter's request. Overlapping reservations and
+// thousands of caps make planning slower.
+func (b *Book) workToTry(place uint32) int {
+	perItem := 1
+	for _, pool := range b.queue.poolsOf[place] {
+		if x := b.rulesOf(pool); x != nil {
+			perItem = max(perItem, 1+len(x.held)/4+len(x.rules[RuleMax])/512)
+		}
+	}
+	return perItem * len(b.placeAt(place).Items)
+}
+
+// markSet holds marks in the order in which they were first added.
+type markSet struct {
+	list []uint32
+	has  map[uint32]bool
+}
+
+func (s *markSet) add(mark uint32) {
+	if s.has == nil {
+		s.has = map[uint32]bool{}
+	}
+	if !s.has[mark] {
+		s.has[mark], s.list = true, append(s.list, mark)
+	}
+}
+
+// candidate is the next waiter of one marked waitlist.
+type candidate struct {
+	claim
+	mark uint32
+}
+
+// candidates is a heap in the order of service.
+type candidates []candidate
+
+func (c candidates) Len() int           { return len(c) }
+func (c candidates) Less(i, j int) bool { return compareClaims(c[i].claim, c[j].claim) < 0 }
+func (c candidates) Swap(i, j int)      { c[i], c[j] = c[j], c[i] }
+func (c *candidates) Push(x any)        { *c = append(*c, x.(candidate)) }
+
+func (c *candidates) Pop() any {
+	last := (*c)[len(*c)-1]
+	*c = (*c)[:len(*c)-1]
+	return last
+}
