@@ -5,40 +5,42 @@ import (
 	"slices"
 )
 
-// Every request for seats goes through admit: checkouts, bookings, borrowing and its renewal, the
-// queue, previews, and bookings that move to another pool. The planner (checkout_plan.go) works out
-// what a request would use of each pool, admit decides whether that fits, and post (post.go) counts it.
+// Every request for seats goes through admit. This includes checkouts, bookings, borrowing and its renewal,
+// queued requests, previews, and bookings that move to another pool. The planner (checkout_plan.go) works out
+// what a request would use of each pool, admit decides whether that is allowed, and post (post.go) counts it.
 
-// usage is what one item of a request takes from one pool. An item that costs tokens or a suite seat
-// has a second usage for the pool that pays.
+// usage is what one item of a request takes from one pool. An item that costs license tokens or a suite seat
+// has a second usage, for the pool that pays.
 type usage struct {
 	pool uint32
-	// seats is how many seats are newly charged. booked of them come from the request's booking.
+	// seats is how many free seats the item takes, and booked is how many of those come from the request's
+	// booking.
 	seats, booked int
-	// reused is how many seats are already charged, because they are shared, lingering or held.
+	// reused is how many seats the item gets that are already in use, because they are shared, lingering or
+	// held by the same session.
 	reused int
 	// group is the charge or draw that the item joins or already has, if any.
 	group seatGroup
-	// pays marks the usage of the paying pool, and held that of a lease that the session already has.
+	// pays is true for the usage of the paying pool. held is true if the session already has the lease.
 	pays, held bool
-	// borrowedUntil is the date until which that lease is already borrowed, or 0.
+	// borrowedUntil is the date until which the session's existing lease is borrowed, or 0.
 	borrowedUntil Calendar
 }
 
-// denial is the result of admit. Its Refusal is nil if the usage fits.
+// denial is the result of admit. Its Refusal is nil if the usage is allowed.
 type denial struct {
 	*Refusal
-	// cap is one more than the index of the MAX rule that refuses for now, or 0.
+	// cap is the index plus one of the MAX rule that temporarily refuses the request, or 0.
 	cap uint16
-	// most is how many seats the request could have instead, if it is only short of seats.
+	// most is how many seats the request could get now, if a lack of seats is the only problem.
 	most int
 }
 
-// notFree is the refusal of admit when a pool has too few seats. refuseItem gives it its message.
+// notFree is the refusal that admit returns when a pool has too few free seats. refuseItem replaces it with a
+// detailed message.
 var notFree = refuse(NoSeats, "not enough seats are free")
 
-// admit decides whether a request may have u in addition to what its earlier items use. It changes
-// nothing.
+// admit decides whether a request may have u in addition to what its earlier items use. It changes no state.
 func (b *Book) admit(req *request, u usage, earlier []plan) denial {
 	if !u.held && !req.moves {
 		if r := b.refuseFenced(b.pools.At(u.pool).feature()); r != nil {
@@ -80,14 +82,14 @@ func (b *Book) admit(req *request, u usage, earlier []plan) denial {
 	return d
 }
 
-// admitByPolicy applies EXCLUDE, INCLUDE and MAX rules. Neither INCLUDE nor MAX stops a seat that
-// fills one of the principal's own reservations.
+// admitByPolicy applies the EXCLUDE, INCLUDE and MAX rules. Seats that are reserved for the principal are
+// exempt from INCLUDE and MAX.
 func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan) denial {
 	who := req.who
 	if at := x.firstRule(RuleExclude, who.is); at >= 0 {
 		return denial{Refusal: refuse(Excluded, "feature %s: the policy excludes %s", x.feature, x.tenant.subjectText(at, who.Principal))}
 	}
-	// A booking knows only a part of its job's identity, so the job may still turn out to be included.
+	// A booking specifies only part of its job's principal, so the job may still match an INCLUDE rule later.
 	if x.notIncluded(who.is) && (req.books == nil || !x.mayExempt(who.Principal)) {
 		uses := b.usesUnder(x, u, earlier, func(y *poolRules) bool { return y.notIncluded(who.is) })
 		if b.outsideReservations(req, x, uses) > 0 {
@@ -102,7 +104,8 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 			if d.Refusal != nil && d.Final { // waiting for another cap would not help
 				return d
 			}
-			// A waiter keeps its turn at the cap that it already waits for.
+			// If the request is already waiting for one of the caps, report that cap, so that it keeps its
+			// position.
 			if first.Refusal == nil || d.cap != 0 && d.cap == b.claimedCap(req) {
 				first = d
 			}
@@ -111,7 +114,8 @@ func (b *Book) admitByPolicy(req *request, x *poolRules, u usage, earlier []plan
 	return first
 }
 
-// usesUnder returns u and the earlier usages of the same feature in pools to which a rule applies.
+// usesUnder returns u together with the request's earlier usages of the same feature, limited to pools for
+// which applies returns true.
 func (b *Book) usesUnder(x *poolRules, u usage, earlier []plan, applies func(*poolRules) bool) []usage {
 	uses := []usage{u}
 	for i := range earlier {
@@ -136,8 +140,8 @@ func (b *Book) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refus
 	return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
 }
 
-// admitByCap applies one MAX rule. Held seats, booked seats and earlier requests that wait for the same
-// cap all count against it.
+// admitByCap applies one MAX rule. Seats in use, booked seats and earlier requests that are waiting for the
+// same cap all count toward the limit.
 func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage) denial {
 	t, limit := x.tenant, x.tenant.policy.Rules[rule].Seats
 	counted := req.Booking != "" && t.capCountsBooking(rule, b.bookerOf(req))
@@ -150,7 +154,7 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 	if b.outsideReservations(req, x, uses) == 0 {
 		return denial{}
 	}
-	// The cap counts reserved seats once they are held, so it must count those of this request too.
+	// Reserved seats count toward the cap once they are in use, so include the reserved seats of this request.
 	n := 0
 	for _, u := range uses {
 		n += u.seats
@@ -160,7 +164,7 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 		if r.Final = len(x.reserve) == 0 || x.couldFill(req.who.is, n) < n; r.Final {
 			return denial{Refusal: r}
 		}
-		return denial{cap: rule + 1, Refusal: r} // it fits the principal's reservations once they are free
+		return denial{cap: rule + 1, Refusal: r} // the request will fit once the principal's reserved seats are free
 	}
 	if req.books != nil && !t.capCountsBooking(rule, req.who) {
 		return denial{}
@@ -178,8 +182,8 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 	return denial{}
 }
 
-// outsideReservations returns how many seats of some usages fill no reservation of the principal.
-// Booked and reused seats are counted already, so they are first taken out of the current filling.
+// outsideReservations returns how many seats of the given usages are not covered by the principal's
+// reservations. Booked and reused seats already count toward reservations, so it subtracts them first.
 func (b *Book) outsideReservations(req *request, x *poolRules, uses []usage) int {
 	n, counted := 0, 0
 	for _, u := range uses {

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Alarm is something that an operator should look at. Kind and Subject identify it while it lasts;
-// the numbers in Text may change meanwhile.
+// Alarm is a condition that needs an operator's attention. Kind and Subject identify the alarm for as long as
+// it lasts, while the numbers in Text may change.
 type Alarm struct {
 	Kind string
-	// Subject is a server id, or begins with TENANT/FEATURE; empty means the cluster.
+	// Subject is a server ID or begins with TENANT/FEATURE. It is empty for an alarm about the whole cluster.
 	Subject string
 	Text    string
 }
 
-// The kinds of alarms that follow from the ledger.
+// The kinds of alarms that the ledger raises.
 const (
 	AlarmCalendar    = "calendar"
 	AlarmRestored    = "restored"
@@ -26,7 +26,7 @@ const (
 	AlarmFenceLifted = "fence_lifted"
 )
 
-// AlarmTexts returns the line of each alarm.
+// AlarmTexts returns the Text of each alarm.
 func AlarmTexts(alarms []Alarm) (texts []string) {
 	for _, a := range alarms {
 		texts = append(texts, a.Text)
@@ -34,10 +34,11 @@ func AlarmTexts(alarms []Alarm) (texts []string) {
 	return texts
 }
 
-// Alarms lists the texts of Raised.
+// Alarms returns the texts of the alarms that Raised returns.
 func (b *Book) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenant)) }
 
-// Raised lists the alarms about the cluster, and about the features of a tenant ("" = all).
+// Raised returns the alarms about the cluster and about the features of a tenant. An empty tenant means all
+// tenants.
 func (b *Book) Raised(tenant string) (out []Alarm) {
 	if b.HeldSince != 0 {
 		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock runs ahead of what is believable; licence dates follow cluster time until it is checked"})
@@ -51,7 +52,7 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 		for _, text := range b.oversoldAlarms(i, p, reported) {
 			out = append(out, Alarm{AlarmOverUse, p.Tenant + "/" + p.Feature, text})
 		}
-		if st := &b.state[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= b.Header.Calendar { // else it is renewed
+		if st := &b.state[i]; st.graceEnd != 0 && len(st.ends) > 0 && st.ends[0].At <= b.Header.Calendar { // no alarm if the seats have been renewed
 			out = append(out, Alarm{AlarmGrace, p.Tenant + "/" + p.Feature, st.graceAlarm(p)})
 		}
 	}

@@ -2,37 +2,37 @@ package lease
 
 import "time"
 
-// Instant is one reading of a client's clock: nanoseconds since an arbitrary start,
-// never decreasing, counting the time a machine was suspended. It is not cluster time.
+// Instant is a reading of a client's monotonic clock, in nanoseconds since an arbitrary start. It includes the
+// time during which the machine was suspended. It is unrelated to cluster time.
 type Instant int64
 
 // Add returns t+d.
 func (t Instant) Add(d time.Duration) Instant { return t + Instant(d) }
 
-// Sub returns the span from u to t.
+// Sub returns the duration t-u.
 func (t Instant) Sub(u Instant) time.Duration { return time.Duration(t - u) }
 
-// MarginParts is 1/ρ: leader and client each run their clocks slow by 1/500 = 0.002. Quartz
-// stays below 0.0002 and a slewing NTP daemon below 0.0005; it costs 0.24 s of a lease
-// of two minutes.
+// MarginParts sets the safety margin for clock drift. The leader and the client each slow their clocks by one
+// part in 500 (0.2%). A quartz clock drifts by less than 0.02%, and a slewing NTP daemon by less than 0.05%.
+// The margin costs 0.24 s of a two-minute lease.
 const MarginParts = 500
 
-// Shorten takes the margin off a span, rounding towards the shorter one.
+// Shorten subtracts the clock drift margin from d, rounding the result down.
 func Shorten(d time.Duration) time.Duration { return d - (d+MarginParts-1)/MarginParts }
 
-// Belief is the client's half of the lease protocol: how long a holder may believe in
-// one lease. It ends before the ledger gives the seat away, because it counts from the
-// instant the request was sent, on a clock that runs slow. The zero Belief is Gone.
+// Belief is the client's side of the lease protocol. It tracks how long the client may assume that it holds a
+// lease. That time ends before the cluster can give the seat to someone else, because the client counts from
+// the moment it sent the request and allows for clock drift. The zero Belief is in the state Gone.
 type Belief struct {
 	active, grace Instant
 	confirmed     bool
 	over          bool
 }
 
-// Confirm takes in one answer: the request was sent at sent, and the cluster answered
-// that remaining is left to the deadline and grace follows it. The later end wins, so
-// answers may arrive in any order. An answer with nothing remaining confirms nothing: it
-// does not say how much of the grace has gone. After End it has no effect.
+// Confirm records a response to a request that was sent at the time sent. remaining is the time until the
+// lease's deadline, and grace is the grace period after it. Confirm keeps the later expiry, so responses may
+// arrive in any order. It ignores a response with no time remaining, which does not show how much of the grace
+// period is left. It has no effect after End.
 func (b *Belief) Confirm(sent Instant, remaining, grace time.Duration) {
 	if b.over || remaining <= 0 {
 		return
@@ -46,14 +46,15 @@ func (b *Belief) Confirm(sent Instant, remaining, grace time.Duration) {
 	b.active, b.grace = max(b.active, active), max(b.grace, end)
 }
 
-// End makes the belief Gone permanently: the cluster said so, or the seat was returned.
+// End marks the lease as permanently Gone. Call it when the cluster reports the lease as lost, or when the
+// client releases it.
 func (b *Belief) End() { b.over = true }
 
-// Ended says whether End was called.
+// Ended reports whether End has been called.
 func (b Belief) Ended() bool { return b.over }
 
-// State is what may be believed at now: Active, Expiring (the application may go on),
-// or Gone.
+// State returns the state of the lease at the time now: Active, Expiring (the application may keep working) or
+// Gone.
 func (b Belief) State(now Instant) State {
 	switch {
 	case b.over || !b.confirmed || now >= b.grace:
@@ -64,7 +65,7 @@ func (b Belief) State(now Instant) State {
 	return Expiring
 }
 
-// Remaining is how long the lease may still be used at now, grace included.
+// Remaining returns how much longer the lease may be used at the time now, including the grace period.
 func (b Belief) Remaining(now Instant) time.Duration {
 	if b.State(now) == Gone {
 		return 0
@@ -72,8 +73,8 @@ func (b Belief) Remaining(now Instant) time.Duration {
 	return b.grace.Sub(now)
 }
 
-// NextChange is the next instant at which State changes by the passing of time. ok is
-// false when it is Gone already.
+// NextChange returns the time at which State will change unless the lease is renewed. ok is false if the lease
+// is already Gone.
 func (b Belief) NextChange(now Instant) (at Instant, ok bool) {
 	switch b.State(now) {
 	case Active:

@@ -9,87 +9,92 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// Book is the ledger: all tenants, pools, sessions and leases of one cluster. It is
-// not safe for concurrent use; fsm guards it. Every command costs O(log n) at worst in
-// live leases, apart from license and policy changes (which visit one tenant) and reclaiming what
-// is due (each lease once).
+// Book is the ledger, which holds all tenants, pools, sessions and leases of one cluster. It is not safe for
+// concurrent use, so package fsm guards it with a lock.
+//
+// A command costs at most O(log n) for n live leases. The exceptions are license and policy changes, which
+// recount one tenant, and reclaiming expired leases, which happens once per lease.
 type Book struct {
 	tables
-	// gen owns the pages that may be written; Freeze starts a new one.
+	// gen is the copy-on-write generation. Only table pages of this generation may be modified in place, and
+	// Freeze starts a new generation.
 	gen uint64
 
 	spanUse spanUse
-	// lastRefused is the refusal remembered last, to be shared.
-	lastRefused *sessionMore
+	// lastRefused is the most recently stored refusal. Sessions that get an equal refusal share it.
+	lastRefused *sessionExtra
 
-	// What follows is derived from the tables and rebuilt by reindex.
+	// The remaining fields are derived from the tables, and reindex rebuilds them.
 	sessionSlots, leaseSlots, groupSlots, poolSlots table.Numbers
 	sessionByID                                     table.Index
-	groupByShare                                    table.Index // of shared charges
+	groupByShare                                    table.Index // shared charges by share key
 	leaseByHandle                                   table.Index
-	crowds                                          crowds // of share keys with several charges
+	crowds                                          crowds // for share keys that have several charges
 	poolsByFeature                                  map[featureKey][]uint32
-	drawers                                         map[featureKey][]uint32 // pools by what their seats draw on
+	drawers                                         map[featureKey][]uint32 // pools by the feature that pays for them
 	state                                           []poolState             // by pool slot
-	drawByHolder                                    table.Index             // of suites
-	drawOf                                          map[uint32]uint32       // charge to draw; never iterated
+	drawByHolder                                    table.Index             // draws on suites by their holder
+	drawOf                                          map[uint32]uint32       // charge slot to draw slot; never iterated
 	drawSlots                                       table.Numbers
 	dueLeases                                       table.DueByPool[Time]
-	dueSessions                                     table.Due[Time] // those without a lease
+	dueSessions                                     table.Due[Time] // sessions without a lease
 	liveSessions, liveLeases                        int
 	tenants                                         map[string]*tenantUse
-	unleased, unlicensed                            int                     // sessions that never had a lease; those of tenants without pools
+	unleased, unlicensed                            int                     // sessions that never had a lease: all, and those of unlicensed tenants
 	pinned                                          map[uint32]*pinnedSeats // by pool slot
-	reclaimed                                       map[uint32]bool         // sessions that have not heard of a forced reclaim
+	reclaimed                                       map[uint32]bool         // sessions not yet told that an operator killed a lease
 	fenceEnds                                       map[string]Time         // by tenant, including lifted fences
 	lastFenceEnd                                    Time
 	catalogs                                        map[string]*catalog // by tenant, for those that have pools
 	serials                                         map[vendorSerial]*Licence
 	queue                                           queueState
 	booking                                         bookingState
-	offers                                          int // leases from the queue that were not accepted
-	// nextDate is the earliest nextDate of any catalog. 0 means that none has one.
+	offers                                          int // leases granted from the queue but not yet accepted
+	// nextDate is the next date on which an entitlement of any tenant starts or ends, or 0 if there is none.
 	nextDate Calendar
 
 	events   []Event
 	compiled compiledPolicies
 }
 
-// poolState is what is derived for one pool.
+// poolState holds the derived data of one pool.
 type poolState struct {
 	total   int
-	expiry  Calendar // last end among the valid entitlements, else among the expired; 0 = never
-	zone    int      // of the day that expiry is, as Entitlement.Zone
-	expired bool     // has entitlements, all past
-	early   bool     // has entitlements, none started
+	expiry  Calendar // latest expiry of the valid entitlements, or else of the expired ones; 0 means never
+	zone    int      // UTC offset of expiry; see Entitlement.Zone
+	expired bool     // an entitlement has expired
+	early   bool     // an entitlement is not valid yet
 	seats   table.Numbers
-	// overdraft is how many seats above total a policy may allow: the sum of what the
-	// entitlements valid now say.
+	// overdraft is how many seats beyond total a policy may allow. It is the sum of the overdrafts of the
+	// currently valid entitlements.
 	overdraft int
-	valid     bool           // has an entitlement that counts now
-	inGrace   int            // of total: seats that are past their last day
-	graceEnd  Calendar       // when the first of these end
-	most      int            // with a draw: the largest that one payer could pay
-	packages  []string       // that bring seats now
-	lines     []*Entitlement // that count now, as signed: of a component, its package
+	valid     bool           // an entitlement is currently valid
+	inGrace   int            // seats of total that have expired but are in their grace days
+	graceEnd  Calendar       // when the first of those grace periods ends
+	most      int            // the most seats that a single paying pool can cover
+	packages  []string       // the packages that currently provide seats
+	lines     []*Entitlement // the valid entitlements as signed; for a component, that of its package
 	ends      []End
-	licence   string // the first license that has a line for the pool, valid or not
-	allLines  int    // how many lines it has, valid or not
-	// signed is the sum of the lines that count now, whatever can pay for them. expiring says when they end.
+	licence   string // ID of the first license with a line for this pool, valid or not
+	allLines  int    // number of license lines for this pool, valid or not
+	// signed is the total count of the valid license lines, even if the paying pools cannot cover that many
+	// seats. expiring lists when those lines end.
 	signed   int
 	expiring []expiringSeats
-	// paidOverdraft is how many seats above total the overdraft of a pool with a draw and of its payers
-	// allows. mostOverdrawn is most with that overdraft.
+	// For a feature that costs license tokens or suite seats, paidOverdraft is how many seats beyond total the
+	// overdrafts of this pool and its paying pools allow. mostOverdrawn is like most, but includes the
+	// overdraft.
 	paidOverdraft, mostOverdrawn int
-	// origin and sources are made anew by each recount, because answers share them.
+	// Each recount allocates origin and sources again, because earlier responses still refer to the old values.
 	origin  *Origin
 	sources []Source
-	// siblings is nil for the only pool of a feature; over and heldBack are then 0. See holdBack.
+	// siblings lists all pools of the same feature and vendor. If there is only one, siblings is nil, and over
+	// and heldBack are 0. See holdBack.
 	siblings       *siblings
 	over, heldBack int
 }
 
-// licensed says whether an installed licence has the pool, valid now or not.
+// licensed reports whether an installed license has a line for the pool, whether or not it is currently valid.
 func (st *poolState) licensed() bool { return st.valid || st.expired || st.early }
 
 type featureKey struct{ tenant, feature string }
@@ -98,21 +103,21 @@ func compareFeatures(x, y featureKey) int {
 	return cmp.Or(cmp.Compare(x.tenant, y.tenant), cmp.Compare(x.feature, y.feature))
 }
 
-// NewBook returns an empty ledger at time 0, with the latest rules.
+// NewBook returns an empty ledger at time 0 that uses the rules of the latest log version.
 func NewBook() *Book {
 	b := &Book{gen: 1, spanUse: spanUse{at: map[Profile]uint32{}}}
 	b.LogVersion = LatestLogVersion
-	_ = b.reindex() // of nothing
+	_ = b.reindex() // cannot fail on an empty ledger
 	return b
 }
 
-// Now is the cluster time of the last Advance.
+// Now returns the cluster time of the last call to Advance.
 func (b *Book) Now() Time { return b.Header.Now }
 
-// Calendar is the calendar date the licence dates are judged by.
+// Calendar returns the current date of the license calendar, which decides whether licenses are valid.
 func (b *Book) Calendar() Calendar { return b.Header.Calendar }
 
-// Apply carries out one command at log position index (the raft index of its entry).
+// Apply executes one command. index is the Raft index of the log entry that contains it.
 func (b *Book) Apply(index uint64, cmd Command) Reply {
 	r := b.dispatch(index, cmd)
 	if len(b.toServe) > 0 || len(b.queue.changed) > 0 {
@@ -183,24 +188,24 @@ func (b *Book) dispatch(index uint64, cmd Command) Reply {
 		b.offerClusterKey(c.Seed)
 		return Reply{}
 	}
-	return Reply{Refusal: refuse(Invalid, "unknown command %v", reflect.TypeOf(cmd))} // %T would move each command to the heap
+	return Reply{Refusal: refuse(Invalid, "unknown command %v", reflect.TypeOf(cmd))} // %T would make every command escape to the heap
 }
 
-// Freeze returns a view that does not change. It costs a few words; pages that are written afterward
-// are copied once. It changes nothing that other readers use, but two calls must not run concurrently.
+// Freeze returns an immutable view of the ledger in constant time. Table pages are copied when they are next
+// modified. Freeze may run concurrently with readers, but not with another call to Freeze.
 func (b *Book) Freeze() *Frozen {
 	f := &Frozen{b.tables}
 	b.gen++
 	return f
 }
 
-// Counts returns how many sessions and leases are live.
+// Counts returns the numbers of live sessions and leases.
 func (b *Book) Counts() (sessions, leases int) { return b.liveSessions, b.liveLeases }
 
-// poolAt is the pool of a live lease.
+// poolAt returns the pool of a live lease.
 func (b *Book) poolAt(slot uint32) uint32 { return b.groups.At(b.leases.At(slot).Group).Pool }
 
-// findLease finds the slot of a live lease by id; 0 if there is none.
+// findLease returns the slot of the live lease with the given ID, or 0 if there is none.
 func (b *Book) findLease(id ID) uint32 {
 	slot := uint32(id & maxSlot)
 	if l := b.leases.At(slot); id != 0 && l != nil && !l.free() && l.id(slot) == id {
@@ -209,24 +214,24 @@ func (b *Book) findLease(id ID) uint32 {
 	return 0
 }
 
-// slotBits is how much of a lease id names its slot; the rest counts grants.
+// The low slotBits bits of a lease ID hold its slot, and the remaining bits hold the count of grants.
 const (
 	slotBits = table.SlotBits
 	maxSlot  = table.MaxSlot
 )
 
-// MaxLeases and MaxSessions bound the ledger: the slots that an id can name, less a margin.
+// MaxLeases and MaxSessions bound the size of the ledger. They are safely below the number of slots that an ID
+// can address.
 const (
 	MaxLeases   = 10_000_000
 	MaxSessions = 10_000_000
-	// MaxSeats bounds the seats of one pool, whatever its entitlements add up to: more
-	// could not all be charged to somebody (MaxLeases).
+	// MaxSeats bounds the seats of one pool, even if its entitlements add up to more. It equals MaxLeases.
 	MaxSeats = 10_000_000
-	// MaxSeatNumber is the highest that a seat can have: an overdraft may double the count.
+	// MaxSeatNumber is the highest possible seat number. An overdraft can double the seats of a pool.
 	MaxSeatNumber = 2 * MaxSeats
 )
 
-// reindex rebuilds everything that is derived from the tables. A duplicate key is an error.
+// reindex rebuilds everything that is derived from the tables. It fails if it finds a duplicate key.
 func (b *Book) reindex() error {
 	b.poolsByFeature, b.drawers = map[featureKey][]uint32{}, map[featureKey][]uint32{}
 	b.state, b.compiled, b.catalogs = nil, compiledPolicies{}, map[string]*catalog{}
@@ -276,39 +281,39 @@ func (b *Book) reindex() error {
 	b.indexReclaimed()
 	b.reindexQueue()
 	b.reindexBookings()
-	toServe := b.toServe // rebuilding must not add marks
+	toServe := b.toServe // rebuilding must not mark more waitlists for service
 	b.recount()
 	b.compilePolicies()
-	b.rebuildWaitlists() // what a policy allows above the totals decides where one can wait
+	b.rebuildWaitlists() // the policy's overdraft affects which pools a request can wait for
 	b.toServe = toServe
 	return err
 }
 
-// indexKeys makes sessions findable by their id, shared charges by who shares them, and leases by
-// their handle.
+// indexKeys builds the indexes of sessions by ID, shared charges by share key, and leases by handle.
 func (b *Book) indexKeys() error {
 	b.sessionByID, b.groupByShare = table.NewIndex(), table.NewIndex()
 	sessions := func(yield func(slot uint32) bool) {
 		b.eachSession(func(i uint32, _ *sessionRow) bool { return yield(i) })
 	}
-	if twins := b.sessionByID.Fill(sessions, b.sessionHash, func(x, y uint32) bool { return b.sessions.At(x).ID == b.sessions.At(y).ID }); len(twins) > 0 {
-		return fmt.Errorf("session %s is there twice", b.sessions.At(twins[0]).ID)
+	if duplicates := b.sessionByID.Fill(sessions, b.sessionHash, func(x, y uint32) bool { return b.sessions.At(x).ID == b.sessions.At(y).ID }); len(duplicates) > 0 {
+		return fmt.Errorf("session %s is there twice", b.sessions.At(duplicates[0]).ID)
 	}
 	shared := func(yield func(slot uint32) bool) {
 		b.eachGroup(func(i uint32, g *groupRow) bool { return !g.Shared || b.sharedByDraw(g.Pool) || yield(i) })
 	}
-	twins := b.groupByShare.Fill(shared, b.groupHash, func(x, y uint32) bool { return b.shareKeyAt(x) == b.shareKeyAt(y) })
-	if len(twins) > 0 && !b.corrects(nextSeat) {
-		return fmt.Errorf("charge %d is shared by a principal that shares another one", twins[0])
+	duplicates := b.groupByShare.Fill(shared, b.groupHash, func(x, y uint32) bool { return b.shareKeyAt(x) == b.shareKeyAt(y) })
+	if len(duplicates) > 0 && !b.corrects(nextSeat) {
+		return fmt.Errorf("charge %d is shared by a principal that shares another one", duplicates[0])
 	}
-	for _, twin := range twins {
-		b.addGroup(b.shareKeyAt(twin), seatGroup(twin))
+	for _, duplicate := range duplicates {
+		b.addGroup(b.shareKeyAt(duplicate), seatGroup(duplicate))
 	}
 	b.countAllJobGroups()
 	return b.indexHandles()
 }
 
-// indexPool makes a pool findable by tenant and by feature, lowest version first.
+// indexPool adds a pool to the indexes by tenant and by feature. A feature's pools are sorted by version,
+// lowest first.
 func (b *Book) indexPool(i uint32, p *PoolRecord) {
 	for int(i) >= len(b.state) {
 		b.state = append(b.state, poolState{})
@@ -323,7 +328,7 @@ func (b *Book) indexPool(i uint32, p *PoolRecord) {
 	c.pools = slices.Insert(c.pools, at, i)
 	k := p.feature()
 	list := b.poolsByFeature[k]
-	if b.corrects(suiteSeatsHaveAPlace) {
+	if b.corrects(suitePoolsSortLast) {
 		at, _ := b.searchPools(list, &p.PoolKey)
 		list = slices.Insert(list, at, i)
 	} else {

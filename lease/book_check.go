@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// Check verifies that the ledger is a state the rules allow and that a snapshot of it would load,
-// and returns the first fault. It visits everything: tests and the simulator call it after each
-// command, a node after restoring a snapshot.
+// Check verifies that the ledger is consistent and that a snapshot of it would load. It returns the first
+// problem that it finds. It scans the whole ledger, so only tests and the simulator run it after each command.
+// A node checks its ledger after restoring a snapshot.
 func (b *Book) Check() error {
 	l := Loader{b: b}
 	if l.checkRecords(); l.err != nil {
@@ -19,8 +19,8 @@ func (b *Book) Check() error {
 	return b.checkRules()
 }
 
-// checkIndexes verifies that sessions, leases and shared charges can be found. A ledger that was
-// just indexed does not need it.
+// checkIndexes verifies that every session, lease and shared charge is indexed. It is unnecessary right after
+// reindex.
 func (b *Book) checkIndexes() (err error) {
 	b.eachSession(func(i uint32, s *sessionRow) bool {
 		if b.findSession(s.ID) != i {
@@ -112,7 +112,7 @@ func (b *Book) checkGroups() (err error) {
 			}
 			most = max(most, l.Count)
 			if len(b.members(i)) == 1 {
-				break // there is nobody to agree with
+				break // a single member needs no comparison of share keys
 			}
 			k := b.shareKeyOfLease(g.Pool, m)
 			if n > 0 && k != key {
@@ -183,7 +183,7 @@ func (b *Book) checkSessions() (err error) {
 		if s.ID.IsZero() {
 			return true
 		}
-		pools := map[uint32]ID{} // stays empty for one lease
+		pools := map[uint32]ID{} // stays empty if the session has only one lease
 		n, last := 0, uint32(0)
 		for slot := s.First; slot != 0 && n <= int(s.Leases); slot = b.leases.At(slot).next() {
 			l := b.leases.At(slot)

@@ -40,7 +40,7 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 			t.Fatal("granted")
 		}
 	}
-	if *b.mores.At(1) != *b.mores.At(10) || *b.mores.At(1) == nil {
+	if *b.extras.At(1) != *b.extras.At(10) || *b.extras.At(1) == nil {
 		t.Error("the refusals stand apart")
 	}
 	b.Apply(2, Checkout{Session: SessionRef{ID: SessionID{1, 3}, Seq: 2}, Items: []Item{{Feature: "cam", Count: 1}}})
@@ -49,7 +49,7 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 		if i == 3 {
 			want = "no licence of tenant default has the feature cam"
 		}
-		if got := b.lastAnswer(b.findSession(SessionID{1, i})).Refusal; got == nil || got.Message != want {
+		if got := b.lastResult(b.findSession(SessionID{1, i})).Refusal; got == nil || got.Message != want {
 			t.Errorf("session %d remembers %+v", i, got)
 		}
 	}

@@ -2,8 +2,8 @@ package lease
 
 import "fmt"
 
-// Loader fills an empty Book from a snapshot. Finish builds what is derived. A record
-// that cannot be is remembered and refused there.
+// Loader builds a Book from the records of a snapshot. It remembers the first invalid record, and Finish
+// returns the error.
 type Loader struct {
 	b   *Book
 	err error
@@ -16,10 +16,10 @@ func NewLoader(h Header) *Loader {
 	return &Loader{b: b}
 }
 
-// Licence adds an installed licence; they come in order.
+// Licence adds an installed license. Licenses must be added in sorted order.
 func (l *Loader) Licence(x *Licence) { l.b.licences = append(l.b.licences, x) }
 
-// Session puts a session at its slot.
+// Session adds a session at the given slot.
 func (l *Loader) Session(slot uint32, r SessionRecord) {
 	l.fresh("session", slot, !r.ID.IsZero(), l.b.sessions.Edit(l.b.gen, slot).ID.IsZero())
 	if r.Leases > MaxLeasesPerSession {
@@ -30,7 +30,7 @@ func (l *Loader) Session(slot uint32, r SessionRecord) {
 	}
 }
 
-// Lease puts a lease at its slot.
+// Lease adds a lease at the given slot.
 func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 	to := l.b.leases.Edit(l.b.gen, slot)
 	l.fresh("lease", slot, r.ID>>slotBits != 0, to.free())
@@ -45,7 +45,7 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 	l.b.setRequestedVersion(slot, r.RequestedVersion)
 }
 
-// Group puts a charge at its slot.
+// Group adds a charge at the given slot.
 func (l *Loader) Group(slot uint32, r GroupRecord) {
 	l.fresh("charge", slot, r.Pool != 0, l.b.groups.Edit(l.b.gen, slot).Pool == 0)
 	if r.N > maxMembers {
@@ -57,14 +57,14 @@ func (l *Loader) Group(slot uint32, r GroupRecord) {
 	}
 }
 
-// Pool puts a pool at its slot; its seats follow by Seat.
+// Pool adds a pool at the given slot. Call Seat afterward to add its seats.
 func (l *Loader) Pool(slot uint32, r PoolRecord) {
 	to := l.b.pools.Edit(l.b.gen, slot)
 	l.fresh("pool", slot, r.Feature != "", to.Feature == "")
 	*to = r
 }
 
-// Seat puts a seat into a pool that was given before.
+// Seat adds a seat to a pool that was added earlier.
 func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
 	if p := l.b.pools.At(pool); p == nil || p.Feature == "" {
 		l.fail("seat %d is of no pool", number)
@@ -73,8 +73,8 @@ func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
 	*l.b.pools.Edit(l.b.gen, pool).Seats.Edit(l.b.gen, number) = s
 }
 
-// Finish derives the indexes and checks that the whole is a state the rules could
-// have made; a Book that is not is refused.
+// Finish builds the indexes and returns the Book. It fails if the records do not form a state that the rules
+// could have produced.
 func (l *Loader) Finish() (*Book, error) {
 	if l.checkRecords(); l.err != nil {
 		return nil, l.err
@@ -88,7 +88,7 @@ func (l *Loader) Finish() (*Book, error) {
 	return l.b, nil
 }
 
-// checkRecords requires records that a snapshot may hold.
+// checkRecords verifies that every record is valid in a snapshot.
 func (l *Loader) checkRecords() {
 	for _, check := range []func(){l.checkPools, l.checkSessions, l.checkGroups, l.checkLeases, l.checkLicences, l.checkDraws, l.checkQueue, l.checkBookings} {
 		if l.err == nil {
@@ -109,8 +109,8 @@ func (l *Loader) fresh(what string, slot uint32, used, free bool) {
 	}
 }
 
-// The checks below make it safe to follow the references between records, which reindex
-// and Check do: each record names only records that are there.
+// The following checks verify that records refer only to records that exist, so that reindex and Check can
+// safely follow the references.
 
 func (l *Loader) checkPools() {
 	(&Frozen{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
@@ -124,9 +124,9 @@ func (l *Loader) checkPools() {
 
 func (l *Loader) checkSessions() {
 	l.b.eachSession(func(i uint32, s *sessionRow) bool {
-		span, more := l.b.spanOf(s), l.b.more(i)
+		span, extra := l.b.spanOf(s), l.b.extra(i)
 		if span.Lifespan < 0 || span.Lifespan > MaxLifespan || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.b.Now() ||
-			more.told < 0 || more.told > len(more.lost) || more.done != nil && more.done.Kind > DoneCheckIn {
+			extra.told < 0 || extra.told > len(extra.lost) || extra.done != nil && extra.done.Kind > DoneCheckIn {
 			l.fail("session %d is in an impossible state", i)
 		}
 		return l.err == nil
@@ -161,14 +161,14 @@ func (l *Loader) checkLeases() {
 				l.fail("lease %d has no neighbour %d", i, n)
 			}
 		}
-		if h := l.b.handles.At(i); (h != nil && *h != 0) != l.b.corrects(handlesAreOneSeries) {
+		if h := l.b.handles.At(i); (h != nil && *h != 0) != l.b.corrects(handleSequence) {
 			l.fail("lease %d has no handle, or one that its log version does not have", i)
 		}
 		return l.err == nil
 	})
 }
 
-// checkLicences requires every licence in its place and every entitlement in a pool.
+// checkLicences verifies that the licenses are sorted and that every entitlement has a pool.
 func (l *Loader) checkLicences() {
 	pools := map[PoolKey]bool{}
 	(&Frozen{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {

@@ -7,66 +7,68 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// The records of the ledger. They are exported for one reader, the snapshot codec in
-// fsm; everybody else sees Lease, PoolStatus and the like. Slices in them are never
-// written into, only replaced, because frozen views share them.
+// This file defines the ledger's records. They are exported only for the snapshot codec in package fsm; other
+// callers use views such as Lease and PoolStatus. Frozen views share the slices in these records, so a slice
+// must be replaced instead of modified.
 
-// Header is the part of the ledger that is not in a table.
+// Header is the part of the ledger that is not stored in a table.
 type Header struct {
-	// LogVersion decides which corrected rules hold; see corrections.go.
+	// LogVersion selects the version of the rules; see corrections.go.
 	LogVersion uint32
 	Now        Time
-	// Calendar is the licence calendar; Anchor and AnchorTime are the calendar and
-	// cluster time of its last accepted jump.
+	// Calendar is the current date for license validity. Anchor and AnchorTime are a trusted date and the
+	// cluster time at that date. They are the reference for detecting jumps of the wall clock.
 	Calendar, Anchor Calendar
 	AnchorTime       Time
-	// HeldSince is when a wall clock first ran ahead of what is believable; 0: it does not.
+	// HeldSince is when the wall clock was first seen to be implausibly far ahead, or 0 if it is not ahead.
 	HeldSince Time
-	// FenceUntil forbids checkouts of all features before it. FenceRecords extend it for single features.
+	// FenceUntil blocks checkouts of all features until that time. A FenceRecord extends it for one feature.
 	FenceUntil Time
-	// UnknownSince is when the ledger was last restored without knowing what happened after the backup.
-	// Licenses installed later are fenced from then on. 0 means never.
+	// UnknownSince is when the ledger was last restored without knowing what happened after the backup, or 0 if
+	// that never happened. The fences of licenses that are installed later count from this time.
 	UnknownSince Time
-	// ServedTo is how far the interrupted service of a waitlist has got; see resumeMark.
+	// ServedTo is the last waiter that was tried before serving the queue was interrupted; see resumeMark.
 	ServedTo Turn
-	// Floor is below every token still to be given; High is the highest one given.
+	// All future fencing tokens are greater than Floor. High is the highest fencing token issued so far.
 	Floor, High Token
-	// Grants counts grants ever made; it makes lease ids unique.
+	// Grants counts all grants ever made. It makes lease IDs unique.
 	Grants uint64
-	// Places counts places in the queue ever taken, Bookings bookings ever made.
+	// Places and Bookings count all queue entries and bookings ever created.
 	Places, Bookings uint64
-	// Handles counts how far the series of handles has got.
+	// Handles is the current position in the sequence of handles.
 	Handles uint64
 }
 
-// SessionRecord is one live session, or one closed so lately that a duplicate of one
-// of its requests may still arrive.
+// SessionRecord is a live session, or one that was closed so recently that a duplicate of one of its requests
+// may still arrive.
 type SessionRecord struct {
-	ID          SessionID // zero: the slot is free
+	ID          SessionID // zero if the slot is free
 	Digest      SecretDigest
 	Tenant      string
 	Principal   Principal
 	InstanceID  string
 	Incarnation uint64
-	// Seq is the last numbered request, Last what it came to.
+	// Seq is the last sequence number that the session used, and Last is the result of that request.
 	Seq  uint64
 	Last Done
-	// Renewed is the last heartbeat; it carries the deadlines of all the leases.
+	// Renewed is the time of the last heartbeat. The deadlines of the session's leases are computed from it.
 	Renewed Time
 	Rev     uint64
-	// Lifespan and Grace are the longest of any lease it had: how long it is remembered.
+	// Lifespan and Grace are the longest TTL and grace period of any lease that the session has had. They
+	// decide how long a silent session is kept.
 	Lifespan, Grace time.Duration
-	// First and Last lease slot of its list, and how many there are.
+	// First and Tail are the slots of the session's first and last lease, and Leases is the number of leases.
 	First, Tail uint32
 	Leases      uint32
 	Ephemeral   bool
 	Closed      bool
-	// Lost leases still to be told; the first Told of them were in an answer already.
+	// Lost lists the leases that the session has lost. The first Told of them were already reported to the
+	// client.
 	Lost []Lost
 	Told int
 }
 
-// Done is what a numbered request came to: enough to answer it again.
+// Done is the stored result of a request, from which the ledger responds to duplicates of that request.
 type Done struct {
 	Kind     DoneKind
 	Refusal  *Refusal
@@ -77,10 +79,10 @@ type Done struct {
 	Refused []Refused
 }
 
-// DoneKind returns the kinds of numbered requests apart.
+// DoneKind is the type of request that a Done belongs to.
 type DoneKind uint8
 
-// Kinds of numbered requests.
+// The types of requests that have a sequence number.
 const (
 	DoneNothing DoneKind = iota
 	DoneCheckout
@@ -89,26 +91,28 @@ const (
 
 // LeaseRecord is one live lease.
 type LeaseRecord struct {
-	ID             ID // zero: the slot is free
+	ID             ID // zero if the slot is free
 	Token          Token
 	Session, Group uint32
-	Next, Prev     uint32 // in the session's list
+	Next, Prev     uint32 // neighbors in the session's list of leases
 	Count          uint32
 	Granted        Time
 	Since          Calendar
-	Handle         Handle // 0 before there was a series
-	// Profile is what the policy set when it was granted; zero: the pool's.
+	Handle         Handle // 0 before log version 2
+	// Profile is the TTL and grace period that the policy set at the grant. If it is zero, the pool's profile
+	// applies.
 	Profile          Profile
 	RequestedVersion string
 }
 
-// maxMembers bounds the leases of one charge: those that share it, and one that was replaced.
+// maxMembers bounds the leases of one charge. It allows for the sessions that share the seats, plus one lease
+// whose session was replaced.
 const maxMembers = MaxShareSessions + 1
 
-// GroupRecord is one charge: the seats that one lease, or the leases of one share
-// group, hold together. It charges as many seats as its largest lease asks for.
+// GroupRecord is a charge: the seats that are held by one lease, or by several leases that share them. It has
+// as many seats as its largest lease requested.
 type GroupRecord struct {
-	Pool    uint32 // zero: the slot is free
+	Pool    uint32 // zero if the slot is free
 	Seats   []uint32
 	Members [maxMembers]uint32 // lease slots
 	N       uint8
@@ -117,53 +121,53 @@ type GroupRecord struct {
 
 // PoolRecord is one pool.
 type PoolRecord struct {
-	PoolKey          // Feature empty: the slot is free
+	PoolKey          // Feature is empty if the slot is free
 	Seats            table.Rows[SeatRecord]
 	Charged          uint32
 	Grants, Releases uint64
-	// SeatMillis is the sum of seats × milliseconds of cluster time over all ended leases.
+	// SeatMillis is the total usage of all leases that have ended, in seats × milliseconds of cluster time.
 	SeatMillis uint64
 }
 
 // SeatRecord is one numbered seat.
 type SeatRecord struct {
-	Group uint32 // zero: free
-	Last  Token  // the highest token given for it
+	Group uint32 // zero if the seat is free
+	Last  Token  // the highest fencing token issued for this seat
 }
 
-// tables is everything that a snapshot holds. A copy of it, taken by Freeze, stays as
-// it is while the Book goes on.
+// tables holds everything that goes into a snapshot. Freeze takes a copy that later commands do not affect.
 type tables struct {
 	Header
 	clusterSeed ClusterSeed
-	// owners and mores go by session slot, groupMany by that of a charge.
-	sessions  table.Rows[sessionRow]
-	owners    table.Rows[owner]
-	mores     table.Rows[*sessionMore]
-	spans     table.Rows[Profile]
-	leases    table.Rows[leaseRow]
-	handles   table.Rows[Handle] // by lease slot
-	groups    table.Rows[groupRow]
-	groupMany table.Rows[*manyOf]
-	pools     table.Rows[PoolRecord]
-	pins      table.Rows[*Pin] // by lease slot
-	// keys and overdrawn are of borrowing; the slices are replaced on every change.
+	// owners and extras are indexed by session slot, and largeGroups by charge slot.
+	sessions    table.Rows[sessionRow]
+	owners      table.Rows[owner]
+	extras      table.Rows[*sessionExtra]
+	spans       table.Rows[Profile]
+	leases      table.Rows[leaseRow]
+	handles     table.Rows[Handle] // by lease slot
+	groups      table.Rows[groupRow]
+	largeGroups table.Rows[*largeGroup]
+	pools       table.Rows[PoolRecord]
+	pins        table.Rows[*Pin] // by lease slot
+	// keys are the keys that sign borrow tokens, and overdrawn the borrowed leases that operators reclaimed
+	// early. Every change replaces the slice.
 	keys      []*BorrowKey
 	overdrawn []Overdrawn
-	draws     table.Rows[DrawRecord] // of what few pools cost
+	draws     table.Rows[DrawRecord] // license tokens and suite seats that pay for leases
 	places    table.Rows[*PlaceRecord]
-	// toServe are the pools that are marked for service; snapshots call them stirred.
+	// toServe lists the pools whose waitlists must be served. Snapshots call this field "stirred".
 	toServe []uint32
-	// fences are sorted by tenant and feature; the slice is replaced on every change.
+	// fences is sorted by tenant and feature. Every change replaces the slice.
 	fences       []FenceRecord
 	bookings     table.Rows[*BookingRecord]
 	bookedLeases table.Rows[BookedLease] // by lease slot
-	// licences are sorted by tenant and id; the slice is replaced on every change.
+	// licences is sorted by tenant and ID. Every change replaces the slice.
 	licences []*Licence
-	profiles table.Rows[Profile] // by lease slot, of those that have one of their own
-	// policies are sorted by tenant; the slice is replaced on every change.
+	profiles table.Rows[Profile] // by lease slot, for leases whose profile comes from the policy
+	// policies is sorted by tenant. Every change replaces the slice.
 	policies []*Policy
-	// notes are sorted by tenant and key; the slice is replaced on every change.
+	// notes is sorted by tenant and key. Every change replaces the slice.
 	notes             []*NoteRecord
 	requestedVersions table.Rows[unique.Handle[string]] // by lease slot
 }
@@ -181,17 +185,17 @@ func (t *tables) eachLease(yield func(slot uint32, r *leaseRow) bool) {
 	t.leases.All(func(i uint32, r *leaseRow) bool { return r.free() || yield(i, r) })
 }
 
-// Frozen is an unchanging view of a Book, for a snapshot.
+// Frozen is an immutable view of a Book, used for snapshots and reports.
 type Frozen struct{ t tables }
 
-// Header returns the part that is not in a table.
+// Header returns the part of the ledger that is not stored in a table.
 func (f *Frozen) Header() Header { return f.t.Header }
 
-// Licences returns the installed licences, by tenant and id.
+// Licences returns the installed licenses, sorted by tenant and ID.
 func (f *Frozen) Licences() []*Licence { return f.t.licences }
 
-// Sessions, Leases, Groups and Pools call yield for each used slot in order. A record is
-// good until yield returns; what it refers to may be kept.
+// Sessions calls yield for each session in slot order. As with Leases, Groups and Pools, the record is valid
+// only until yield returns, but the data that it points to may be kept.
 func (f *Frozen) Sessions(yield func(slot uint32, r *SessionRecord) bool) {
 	var x SessionRecord
 	f.t.eachSession(func(i uint32, r *sessionRow) bool {

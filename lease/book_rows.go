@@ -7,21 +7,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// The tables hold compact rows; records are what the snapshot codec sees. What few rows
-// have stands in a table of its own, whose pages exist only where they are used. Rows
-// that most leases have hold no pointers, so the garbage collector skips them.
+// The tables store compact rows, which are converted to records for snapshots. Rarely used fields live in
+// separate tables, whose pages are allocated only where they are needed. The common rows contain no pointers,
+// so the garbage collector does not scan them.
 
-// sessionRow is a SessionRecord as it is kept, without its owner. 96 bytes: see
+// sessionRow is the stored form of a SessionRecord, without the owner. It must stay at 96 bytes; see
 // TestRowsFillTheirPages.
 type sessionRow struct {
-	ID               SessionID // zero: the slot is free
+	ID               SessionID // zero if the slot is free
 	Digest           SecretDigest
 	Incarnation, Seq uint64
 	Renewed          Time
 	Rev              uint64
-	granted          Ref // with doneGranted: the one lease that request Seq was granted
+	granted          Ref // the lease that request Seq was granted, if doneGranted is set
 	First, Tail      uint32
-	span             uint32 // longest lifespan and grace: in spans
+	span             uint32 // index into spans: the session's longest TTL and grace period
 	Leases           uint16
 	flags            sessionFlags
 }
@@ -31,85 +31,87 @@ type sessionFlags uint8
 const (
 	ephemeral sessionFlags = 1 << iota
 	closed
-	// doneGranted: Seq was a checkout that got one lease, as nearly all do. What else a
-	// request can come to stands in sessionMore.
+	// doneGranted means that request Seq was a checkout that got exactly one lease, which is the usual case.
+	// All other results are stored in sessionExtra.
 	doneGranted
 )
 
 func (r *sessionRow) ephemeral() bool { return r.flags&ephemeral != 0 }
 func (r *sessionRow) closed() bool    { return r.flags&closed != 0 }
 
-// sessionMore is what few sessions have. It is replaced, never written into.
-type sessionMore struct {
+// sessionExtra holds the fields that few sessions need. It is immutable, so a change replaces the whole value.
+type sessionExtra struct {
 	done *Done
-	// lost leases are still to be told; the first told of them were in an answer already.
+	// lost lists the leases that the session has lost. The first told of them were already reported to the
+	// client.
 	lost []Lost
 	told int
 }
 
-func (t *tables) more(slot uint32) sessionMore {
-	if m := t.mores.At(slot); m != nil && *m != nil {
+func (t *tables) extra(slot uint32) sessionExtra {
+	if m := t.extras.At(slot); m != nil && *m != nil {
 		return **m
 	}
-	return sessionMore{}
+	return sessionExtra{}
 }
 
-func (b *Book) setMore(slot uint32, x sessionMore) {
+func (b *Book) setExtra(slot uint32, x sessionExtra) {
 	if len(b.reclaimed) > 0 && x.told == len(x.lost) {
 		delete(b.reclaimed, slot)
 	}
 	if x.done != nil || len(x.lost) > 0 {
-		kept := x // only what is remembered goes to the heap
-		*b.mores.Edit(b.gen, slot) = &kept
-	} else if m := b.mores.At(slot); m != nil && *m != nil {
-		*b.mores.Edit(b.gen, slot) = nil
+		kept := x // copy here, so that x escapes to the heap only if it is stored
+		*b.extras.Edit(b.gen, slot) = &kept
+	} else if m := b.extras.At(slot); m != nil && *m != nil {
+		*b.extras.Edit(b.gen, slot) = nil
 	}
 }
 
-// lastAnswer is what the session's last numbered request came to.
-func (t *tables) lastAnswer(slot uint32) Done {
+// lastResult returns the result of the session's last request that had a sequence number.
+func (t *tables) lastResult(slot uint32) Done {
 	if s := t.sessions.At(slot); s.flags&doneGranted != 0 {
 		return Done{Kind: DoneCheckout, Granted: []Ref{s.granted}}
 	}
-	if d := t.more(slot).done; d != nil {
+	if d := t.extra(slot).done; d != nil {
 		return *d
 	}
 	return Done{}
 }
 
-// setLastAnswer remembers what the session's last numbered request came to.
-func (b *Book) setLastAnswer(slot uint32, d Done) {
+// setLastResult stores the result of the session's last request that had a sequence number.
+func (b *Book) setLastResult(slot uint32, d Done) {
 	s := b.sessions.Edit(b.gen, slot)
 	s.granted, s.flags = Ref{}, s.flags&^doneGranted
-	more := b.more(slot)
-	more.done = nil
-	switch alone := len(d.Granted)+len(d.Released)+len(d.Lost)+len(more.lost) == 0; {
+	extra := b.extra(slot)
+	extra.done = nil
+	switch alone := len(d.Granted)+len(d.Released)+len(d.Lost)+len(extra.lost) == 0; {
 	case d.Kind == DoneNothing:
 	case len(d.Granted) == 1 && len(d.Refused) == 0 && d.Kind == DoneCheckout && d.Refusal == nil && len(d.Released)+len(d.Lost) == 0:
 		s.granted, s.flags = d.Granted[0], s.flags|doneGranted
 	case alone && d.Kind == DoneCheckout && d.Refusal != nil:
-		*b.mores.Edit(b.gen, slot) = b.internRefusal(d)
+		*b.extras.Edit(b.gen, slot) = b.internRefusal(d)
 		return
 	default:
-		kept := d // only what is remembered goes to the heap
-		more.done = &kept
+		kept := d // copy here, so that d escapes to the heap only if it is stored
+		extra.done = &kept
 	}
-	b.setMore(slot, more)
+	b.setExtra(slot, extra)
 }
 
-// internRefusal reuses the last refusal if the new one equals it, as those of a flood do.
-func (b *Book) internRefusal(d Done) *sessionMore {
+// internRefusal reuses the last stored refusal if the new one is equal. This saves memory when many identical
+// requests are refused.
+func (b *Book) internRefusal(d Done) *sessionExtra {
 	if last := b.lastRefused; last == nil || *last.done.Refusal != *d.Refusal {
 		kept := d
-		b.lastRefused = &sessionMore{done: &kept}
+		b.lastRefused = &sessionExtra{done: &kept}
 	}
 	return b.lastRefused
 }
 
 func (b *Book) setLost(slot uint32, list []Lost, told int) {
-	more := b.more(slot)
-	more.lost, more.told = list, told
-	b.setMore(slot, more)
+	extra := b.extra(slot)
+	extra.lost, extra.told = list, told
+	b.setExtra(slot, extra)
 }
 
 func (t *tables) owner(slot uint32) owner             { return *t.owners.At(slot) }
@@ -117,16 +119,16 @@ func (t *tables) principalOf(slot uint32) Principal   { return t.owner(slot).pri
 func (t *tables) spanOf(r *sessionRow) (span Profile) { return *t.spans.At(r.span) }
 
 func (t *tables) sessionRecord(slot uint32, r *sessionRow) SessionRecord {
-	own, span, more := t.owner(slot).fields(), t.spanOf(r), t.more(slot)
+	own, span, extra := t.owner(slot).fields(), t.spanOf(r), t.extra(slot)
 	return SessionRecord{
 		ID: r.ID, Digest: r.Digest, Tenant: own[ownerTenant], Principal: t.principalOf(slot), InstanceID: own[ownerInstance],
-		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastAnswer(slot), Renewed: r.Renewed, Rev: r.Rev,
+		Incarnation: r.Incarnation, Seq: r.Seq, Last: t.lastResult(slot), Renewed: r.Renewed, Rev: r.Rev,
 		Lifespan: span.Lifespan, Grace: span.Grace, First: r.First, Tail: r.Tail, Leases: uint32(r.Leases),
-		Ephemeral: r.ephemeral(), Closed: r.closed(), Lost: more.lost, Told: more.told,
+		Ephemeral: r.ephemeral(), Closed: r.closed(), Lost: extra.lost, Told: extra.told,
 	}
 }
 
-// putSession makes a row of a record, at a slot that is free.
+// putSession stores a session record in a free slot.
 func (b *Book) putSession(slot uint32, x *SessionRecord) {
 	r := sessionRow{
 		ID: x.ID, Digest: x.Digest, Incarnation: x.Incarnation, Seq: x.Seq, Renewed: x.Renewed, Rev: x.Rev,
@@ -140,21 +142,21 @@ func (b *Book) putSession(slot uint32, x *SessionRecord) {
 	}
 	*b.sessions.Edit(b.gen, slot) = r
 	*b.owners.Edit(b.gen, slot) = packOwner(x.Tenant, x.Principal, x.InstanceID)
-	b.setLastAnswer(slot, x.Last)
+	b.setLastResult(slot, x.Last)
 	b.setLost(slot, x.Lost, x.Told)
 }
 
-// clearSession frees the slot.
+// clearSession removes the session's data from its slot.
 func (b *Book) clearSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
 	b.releaseSpan(s.span)
 	*s = sessionRow{}
 	*b.owners.Edit(b.gen, slot) = ""
-	b.setMore(slot, sessionMore{})
+	b.setExtra(slot, sessionExtra{})
 }
 
-// spanUse counts the sessions of each span, so that one that none has any more is
-// forgotten. There are about as many spans as profiles in use.
+// spanUse counts the references to each span (a session's longest TTL and grace period), so that unused spans
+// can be freed. There are about as many spans as there are profiles in use.
 type spanUse struct {
 	at      map[Profile]uint32 // never iterated
 	count   []uint32
@@ -184,7 +186,7 @@ func (b *Book) releaseSpan(i uint32) {
 	}
 }
 
-// extendSpan makes the session's span cover a profile.
+// extendSpan raises the session's longest TTL and grace period to at least those of p.
 func (b *Book) extendSpan(s *sessionRow, p Profile) {
 	have := b.spanOf(s)
 	if want := (Profile{max(have.Lifespan, p.Lifespan), max(have.Grace, p.Grace)}); want != have {
@@ -194,13 +196,13 @@ func (b *Book) extendSpan(s *sessionRow, p Profile) {
 	}
 }
 
-// leaseRow is a LeaseRecord as it is kept. The slot in its id is where it stands, so
-// the bits of the slot name the next lease of the session instead. 48 bytes.
+// leaseRow is the stored form of a LeaseRecord and takes 48 bytes. The slot part of the lease ID is implied by
+// the row's position, so those bits store the slot of the session's next lease instead.
 type leaseRow struct {
-	grantAndNext   uint64 // zero: the slot is free
+	grantAndNext   uint64 // zero if the slot is free
 	Token          Token
 	Session, Group uint32
-	Prev           uint32 // in the session's list
+	Prev           uint32 // the session's previous lease
 	Count          uint32
 	Granted        Time
 	Since          Calendar
@@ -234,31 +236,33 @@ func (t *tables) requestedVersion(slot uint32) string {
 	return ""
 }
 
-// setRequestedVersion replaces what an earlier lease has left at the slot.
+// setRequestedVersion stores the version that the client requested. It overwrites any value that an earlier
+// lease left in the slot.
 func (b *Book) setRequestedVersion(slot uint32, version string) {
 	if version != b.requestedVersion(slot) && b.corrects(requestedVersionIsKept) {
 		*b.requestedVersions.Edit(b.gen, slot) = unique.Make(version)
 	}
 }
 
-// groupRow is a GroupRecord as it is kept: nearly all have one member and one seat. 16
-// bytes; the rest stands in manyOf.
+// groupRow is the stored form of a GroupRecord and takes 16 bytes. Nearly all charges have one member and one
+// seat. Larger ones store their members and seats in a largeGroup.
 type groupRow struct {
-	Pool   uint32 // zero: the slot is free
+	Pool   uint32 // zero if the slot is free
 	member [1]uint32
 	seat   [1]uint32
 	Shared bool
-	many   bool // members and seats are in groupMany
+	many   bool // the members and seats are stored in largeGroups
 }
 
-// manyOf is replaced, never written into.
-type manyOf struct{ members, seats []uint32 }
+// largeGroup holds the members and seats of a charge that has more than one of either. It is immutable.
+type largeGroup struct{ members, seats []uint32 }
 
-// members and seats must not be written into, nor kept after the row changes.
+// members returns the lease slots of a charge. The caller must not modify the result of members or seats, or
+// keep it after the charge changes.
 func (t *tables) members(slot uint32) []uint32 {
 	switch g := t.groups.At(slot); {
 	case g.many:
-		return (*t.groupMany.At(slot)).members
+		return (*t.largeGroups.At(slot)).members
 	case g.member[0] == 0:
 		return nil
 	default:
@@ -269,7 +273,7 @@ func (t *tables) members(slot uint32) []uint32 {
 func (t *tables) seats(slot uint32) []uint32 {
 	switch g := t.groups.At(slot); {
 	case g.many:
-		return (*t.groupMany.At(slot)).seats
+		return (*t.largeGroups.At(slot)).seats
 	case g.seat[0] == 0:
 		return nil
 	default:
@@ -277,7 +281,7 @@ func (t *tables) seats(slot uint32) []uint32 {
 	}
 }
 
-// setGroup replaces members and seats; it keeps neither slice.
+// setGroup replaces the members and seats of a charge. It copies both slices.
 func (b *Book) setGroup(slot uint32, members, seats []uint32) {
 	var m, s [1]uint32
 	copy(m[:], members)
@@ -286,9 +290,9 @@ func (b *Book) setGroup(slot uint32, members, seats []uint32) {
 	g := b.groups.Edit(b.gen, slot)
 	switch {
 	case many:
-		*b.groupMany.Edit(b.gen, slot) = &manyOf{slices.Clone(members), slices.Clone(seats)}
+		*b.largeGroups.Edit(b.gen, slot) = &largeGroup{slices.Clone(members), slices.Clone(seats)}
 	case g.many:
-		*b.groupMany.Edit(b.gen, slot) = nil
+		*b.largeGroups.Edit(b.gen, slot) = nil
 	}
 	g.member, g.seat, g.many = m, s, many
 }
@@ -303,7 +307,7 @@ func (b *Book) addMember(slot, member uint32) {
 
 func (b *Book) removeMember(slot, member uint32) {
 	if g := b.groups.Edit(b.gen, slot); !g.many {
-		g.member = [1]uint32{} // it was the only one
+		g.member = [1]uint32{} // it was the only member
 		return
 	}
 	left := slices.DeleteFunc(slices.Clone(b.members(slot)), func(m uint32) bool { return m == member })

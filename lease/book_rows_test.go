@@ -69,13 +69,13 @@ func TestNothingIsLeftOfWhatIsGone(t *testing.T) {
 	b := busy(t)
 	used := func() (n int) {
 		b.owners.All(func(_ uint32, o *owner) bool { n += len(*o); return true })
-		b.mores.All(func(_ uint32, m **sessionMore) bool {
+		b.extras.All(func(_ uint32, m **sessionExtra) bool {
 			if *m != nil {
 				n++
 			}
 			return true
 		})
-		b.groupMany.All(func(_ uint32, m **manyOf) bool {
+		b.largeGroups.All(func(_ uint32, m **largeGroup) bool {
 			if *m != nil {
 				n++
 			}

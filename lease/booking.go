@@ -9,49 +9,50 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A booking keeps seats for a job from now until a fixed time: a scheduler makes it when
-// it decides to start the job, and the job's checkout, which names it, turns the seats
-// into leases. So a seat that was free when the scheduler looked is there when the job
-// starts. Seats of the booking that are not leased count as taken for everybody else.
-// When a lease of the job ends before the booking does, its seats are the booking's
-// again; when the booking ends, what is leased stays leased and the rest is free.
+// A booking holds seats for a job until a fixed time. A scheduler creates it when it decides to start the job,
+// and the job's checkout refers to the booking to turn its seats into leases. This guarantees that seats which
+// the scheduler saw as free are still available when the job starts. Nobody else can use the booked seats in
+// the meantime.
+//
+// If one of the job's leases ends before the booking does, its seats return to the booking. When the booking
+// ends, the job keeps its leases and the unused seats become free.
 
-// Limits of bookings, each with its reason.
+// Limits of bookings.
 const (
-	// MaxBookings is the quota of one tenant, which is enough for every job of a large farm.
+	// MaxBookings is the quota of bookings for one tenant. It is enough for all jobs of a large compute farm.
 	MaxBookings = 10_000
 	// maxClusterBookings bounds the memory that the bookings of all tenants use.
 	maxClusterBookings = 1_000_000
-	// MinBooking and MaxBooking bound how long seats are kept: below a second a change of
-	// leader alone would use it up; what is kept for longer than a week is a reservation.
+	// MinBooking and MaxBooking bound the duration of a booking. A booking of less than a second could expire
+	// during a leader election. To hold seats for more than a week, use a reservation.
 	MinBooking = time.Second
 	MaxBooking = 7 * 24 * time.Hour
 )
 
-// BookingUnknown is the reason when a booking is named that is not there (any more).
+// BookingUnknown is the reason for refusing a request that refers to a booking that does not exist or has
+// ended.
 const BookingUnknown Reason = "booking_unknown"
 
-// MakeBooking books seats of every item or of none. The same booking again is answered
-// again; it is not made longer. Seats that the policy would not let the job have now, by what
-// Only says of it, are refused as they would be to the job.
+// MakeBooking books seats for all of its items or for none. Repeating the command returns the existing booking
+// without extending it. The policy applies to the principal in Only as it would to the job's own checkout.
 type MakeBooking struct {
-	// ID is the scheduler's name for it, one in its tenant.
+	// ID is the scheduler's name for the booking, and must be unique within the tenant.
 	Tenant, ID string
 	Items      []Item
 	For        time.Duration
-	// Only says who may use it: User, Host and Project, where not empty, must agree.
+	// Only restricts who may use the booking. A checkout must match each of User, Host and Project that is set.
 	Only Principal
 	By   string // who asked, for the audit trail
 }
 
-// CancelBooking ends a booking before its time, or its wait.
+// CancelBooking ends a booking early, or removes a waiting booking from the queue.
 type CancelBooking struct {
 	Tenant, ID string
 	By         string
 }
 
-// ExpireBooking ends a booking whose time is over. The leader proposes it; the Book
-// judges it again.
+// ExpireBooking ends a booking that has expired. The leader proposes it, and the ledger checks the expiry again
+// when the command is applied.
 type ExpireBooking struct {
 	Slot   uint32
 	Number uint64
@@ -63,7 +64,8 @@ func (ExpireBooking) isCommand() {}
 
 // BookingRecord is one live booking.
 type BookingRecord struct {
-	// Number counts bookings ever made, from 1; zero: the slot is free.
+	// Number is the booking's position among all bookings ever made, starting at 1. It is zero if the slot is
+	// free.
 	Number     uint64
 	Tenant, ID string
 	Only       Principal
@@ -74,59 +76,59 @@ type BookingRecord struct {
 	Lines      []BookedLine
 }
 
-// BookedLine is one item of a booking: Item.Count seats of a pool, of which the job's
-// leases use some.
+// BookedLine is one item of a booking. It holds Item.Count seats of a pool, and the job's leases have Used of
+// them.
 type BookedLine struct {
 	Item Item
 	Pool uint32
 	Used int
-	// Payer is the pool whose seats are kept too, because the item costs tokens; 0:
-	// it costs none.
+	// Payer is the pool in which the booking also holds the license tokens that the item costs, or 0 if it
+	// costs none.
 	Payer uint32
 }
 
-// digest mixes the state of a line of a booking into a number.
+// digest returns a hash of the line's state.
 func (l *BookedLine) digest(booking uint64) uint64 {
 	where := Ref{ID(booking), Token(l.Pool)<<32 | Token(l.Payer)}.mix()
 	return Ref{ID(where), Token(l.Item.Count)<<32 | Token(l.Used)}.mix()
 }
 
-// BookedLease says which seats of a lease come from a booking. If the line is of the tokens that pay for
-// the lease, Seats counts tokens. Leases that share seats all name the same line, and together they use
-// as much of it as the largest of them.
+// BookedLease records which seats of a lease come from a booking. If the booked line holds the license tokens
+// that pay for the lease, Seats counts tokens. Leases that share seats all refer to the same line, and together
+// they use as much of it as the largest of them.
 type BookedLease struct {
-	Booking     uint32 // slot
-	Number      uint64 // zero: none; of another booking than stands there: it is over
+	Booking     uint32 // the booking's slot
+	Number      uint64 // the booking's number, or 0; if the slot now has another number, the booking has ended
 	Line, Seats uint32
 }
 
-// Booking is a booking as it is shown.
+// Booking describes a booking in responses and listings.
 type Booking struct {
 	Tenant, ID string
 	Lines      []BookedItem
 	Only       Principal
 	By         string
 	Since      Calendar
-	// Remaining is the time to its end.
+	// Remaining is the time until the booking expires.
 	Remaining time.Duration
 }
 
-// BookedItem is one item of a booking as it is shown.
+// BookedItem describes one item of a Booking.
 type BookedItem struct {
-	// Item's Version is that of the pool.
+	// Item.Version is the version of the pool, not the requested version.
 	Item
-	Used int // seats leased by the job now
+	Used int // seats that the job has currently checked out
 }
 
-// bookingState is what is derived of the bookings.
+// bookingState holds the data that is derived from the bookings.
 type bookingState struct {
 	slots table.Numbers
-	byID  map[featureKey]uint32 // tenant and id
+	byID  map[featureKey]uint32 // by tenant and booking ID
 	due   table.Due[Time]
-	kept  map[uint32]int // by pool: seats booked and not leased
+	kept  map[uint32]int // by pool: booked seats that are not checked out
 	// ofTenant holds the slots of each tenant's bookings.
 	ofTenant slotsByTenant
-	// digest is the sum of the digests of all lines.
+	// digest is the sum of the digests of all booked lines.
 	digest uint64
 }
 
@@ -163,7 +165,7 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 	if r := b.bookingsFull(c.Tenant); r != nil {
 		return Reply{Refusal: r}
 	}
-	// It finds its seats as a checkout by somebody new would.
+	// Plan the booking like a checkout from a new session.
 	req := b.newRequest(&Checkout{Tenant: c.Tenant, Session: SessionRef{ID: SessionID{1}}, Principal: c.Only, Items: c.Items}, 0)
 	if !b.legacy() {
 		req.books = &c
@@ -178,7 +180,8 @@ func (b *Book) makeBooking(c MakeBooking) Reply {
 
 func (c MakeBooking) key() featureKey { return featureKey{c.Tenant, c.ID} }
 
-// liveBooking finds a booking; 0: none. It ends one that is over, which must not block its successor.
+// liveBooking returns the slot of a booking, or 0. If the booking has expired, liveBooking ends it, so that its
+// ID can be used again.
 func (b *Book) liveBooking(k featureKey) uint32 {
 	slot := b.booking.byID[k]
 	if slot != 0 && b.bookingAt(slot).Until <= b.Now() {
@@ -188,8 +191,8 @@ func (b *Book) liveBooking(k featureKey) uint32 {
 	return slot
 }
 
-// bookingsFull refuses a booking beyond the tenant's quota. Waiting bookings count, so that each of them
-// can be served.
+// bookingsFull refuses a booking that would exceed the tenant's quota or the cluster's limit. Waiting bookings
+// count too, so that they can always be created once their seats are free.
 func (b *Book) bookingsFull(tenant string) *Refusal {
 	all, limit := len(b.booking.byID)+len(b.queue.ofBooking), maxClusterBookings
 	if b.legacy() {
@@ -212,7 +215,7 @@ func unknownBooking(id string) *Refusal {
 	return refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", id)
 }
 
-// addBooking keeps the seats that were planned.
+// addBooking creates a booking with the planned lines and returns its slot.
 func (b *Book) addBooking(c *MakeBooking, lines []BookedLine) (slot uint32) {
 	slot = b.booking.slots.Take()
 	b.Bookings++
@@ -259,7 +262,7 @@ func checkBooking(c *MakeBooking) *Refusal {
 	return nil
 }
 
-// seatsKeptBy is how many seats of a pool an item of a booking keeps.
+// seatsKeptBy returns how many seats of a pool a booked line holds that the job has not checked out.
 func (b *Book) seatsKeptBy(l *BookedLine, pool uint32) (n int) {
 	left := l.Item.Count - l.Used
 	if l.Pool == pool {
@@ -276,7 +279,7 @@ func (b *Book) sameBooking(slot uint32, c *MakeBooking) bool {
 	return x.Only == c.Only && slices.Equal(x.items(), c.Items)
 }
 
-// items is what was asked for.
+// items returns the items that were requested for the booking.
 func (r *BookingRecord) items() (items []Item) {
 	for _, l := range r.Lines {
 		items = append(items, l.Item)
@@ -284,7 +287,7 @@ func (r *BookingRecord) items() (items []Item) {
 	return items
 }
 
-// indexBooking makes a booking findable and its seats kept.
+// indexBooking adds a booking to the indexes and counts its seats as booked.
 func (b *Book) indexBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	b.booking.byID[featureKey{x.Tenant, x.ID}] = slot
@@ -323,7 +326,7 @@ func (b *Book) expireBooking(c ExpireBooking) Reply {
 	return Reply{}
 }
 
-// endBooking lets go of the seats that are not leased.
+// endBooking removes a booking and frees the seats that its job has not checked out.
 func (b *Book) endBooking(slot uint32) {
 	x := b.bookingAt(slot)
 	delete(b.booking.byID, featureKey{x.Tenant, x.ID})
@@ -336,11 +339,11 @@ func (b *Book) endBooking(slot uint32) {
 		b.markForService(l.Payer)
 		b.markOtherVersions(l.Pool)
 		b.markOtherVersions(l.Payer)
-		if !b.legacy() || len(b.queue.ofBooking) > 0 { // its seats counted toward caps
+		if !b.legacy() || len(b.queue.ofBooking) > 0 { // the booked seats counted toward caps
 			b.markAfterReturn(l.Pool)
 			b.markAfterReturn(l.Payer)
 		}
-		if l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy() { // its lingering seats can now be reused without it
+		if l.Used > 0 && len(b.compiled.lingering) > 0 && !b.legacy() { // its lingering seats can now be reused outside the job
 			b.markForReviewOf(l.Pool)
 		}
 	}
@@ -348,7 +351,7 @@ func (b *Book) endBooking(slot uint32) {
 	b.booking.slots.Put(slot)
 }
 
-// endNextBooking ends the booking that is over longest, if any.
+// endNextBooking ends the booking that expired first, if any has expired, and returns its pools.
 func (b *Book) endNextBooking() (pools []uint32) {
 	slot, ok := b.booking.due.Top(b.Now(), b.bookingDue)
 	if !ok {
@@ -364,7 +367,7 @@ func (b *Book) endNextBooking() (pools []uint32) {
 	return pools
 }
 
-// booked is how many seats of a pool are booked and not leased.
+// booked returns how many seats of a pool are booked but not checked out.
 func (b *Book) booked(pool uint32) int {
 	return b.booking.kept[pool]
 }
@@ -380,15 +383,14 @@ func (b *Book) showBooking(slot uint32) Booking {
 	return x
 }
 
-// ListBookings lists the live bookings of a tenant ("" = all), oldest first, at most
-// limit.
+// ListBookings returns up to limit live bookings of a tenant, oldest first. An empty tenant means all tenants.
 func (b *Book) ListBookings(tenant string, limit int) []Booking {
 	list, _ := b.BookingsAfter(tenant, 0, limit)
 	return list
 }
 
-// BookingsAfter lists as ListBookings does, but only those with higher numbers; last is the highest
-// number listed, 0 if there are no others.
+// BookingsAfter is like ListBookings, but returns only bookings whose number is greater than number. last is
+// the number to pass for the next page, or 0 if there are no more bookings.
 func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Booking, last uint64) {
 	var slots []uint32
 	b.bookings.All(func(i uint32, r **BookingRecord) bool {
@@ -408,15 +410,15 @@ func (b *Book) BookingsAfter(tenant string, number uint64, limit int) (out []Boo
 	return out, last
 }
 
-// BookingsDigest changes whenever a booking begins, ends, is used or moves to another pool.
+// BookingsDigest returns a hash that changes whenever a booking begins, ends, is used or moves to another pool.
 func (b *Book) BookingsDigest() uint64 { return b.booking.digest }
 
-// bookingsOf lists the slots of a tenant's bookings, the oldest first.
+// bookingsOf returns the slots of a tenant's bookings, oldest first.
 func (b *Book) bookingsOf(tenant string) []uint32 {
 	return slices.SortedFunc(maps.Keys(b.booking.ofTenant[tenant]), func(x, y uint32) int {
 		return cmp.Compare(b.bookingAt(x).Number, b.bookingAt(y).Number)
 	})
 }
 
-// BookingCounts says how many bookings there are.
+// BookingCounts returns the number of bookings.
 func (b *Book) BookingCounts() int { return len(b.booking.byID) }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// rebook moves the bookings of all tenants after licenses have changed.
+// rebook calls rebookTenant for every tenant that has bookings.
 func (b *Book) rebook() {
 	if b.legacy() {
 		b.rebookV4()
@@ -17,9 +17,9 @@ func (b *Book) rebook() {
 	}
 }
 
-// rebookTenant moves booked seats out of pools that no longer have them, because a new license may bring
-// the same feature in another pool. The job's leases stay where they are, and their seats return to the
-// booking's new pool.
+// rebookTenant moves a tenant's bookings out of pools that no longer have enough seats. This is needed because
+// a new license may provide the same feature in a different pool. The job's leases stay in the old pool, but
+// when they end, their seats return to the booking in its new pool.
 func (b *Book) rebookTenant(tenant string) {
 	for _, slot := range b.bookingsOf(tenant) {
 		for k, line := range b.bookingAt(slot).Lines {
@@ -48,12 +48,13 @@ func (b *Book) moveLine(slot uint32, k int) {
 	*b.bookings.Edit(b.gen, slot) = &record
 }
 
-// poolForLine chooses the pools for a line of a booking whose seats are currently not counted. If no
-// pool admits a line that has lost its license, the line overbooks one, and so gets the next seats that
-// are freed there.
+// poolForLine chooses a pool and a paying pool for a booked line, whose seats the caller has removed from the
+// counters. If the line's license is gone and no pool admits it, the line overbooks a pool and so gets the next
+// seats that are freed there.
 func (b *Book) poolForLine(r *BookingRecord, line BookedLine) (pool, payer uint32) {
 	pools, _ := b.bookable(r.Tenant, line.Item)
-	// The job's own leases hold back seats in a pool of the same vendor, which they free when they end.
+	// Prefer a pool of the same vendor that is holding back seats for the job's own leases, because those seats
+	// become free when the leases end.
 	rank := func(i uint32) int {
 		switch {
 		case line.Item.Count > b.largestCheckout(i):

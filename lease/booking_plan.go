@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// bookingsFenced refuses a tenant's request while some of its features are fenced after a restore.
+// bookingsFenced refuses a booking request while any of the tenant's features is fenced after a restore.
 func (b *Book) bookingsFenced(tenant string) *Refusal {
 	left := b.FenceLeft(tenant)
 	if left <= 0 {
@@ -17,20 +17,21 @@ func (b *Book) bookingsFenced(tenant string) *Refusal {
 	return r
 }
 
-// planBookingReclaiming is planBooking that reclaims what is due before it refuses seats.
+// planBookingReclaiming is like planBooking, but reclaims expired leases before it refuses the booking for lack
+// of seats.
 func (b *Book) planBookingReclaiming(req *request) (lines []BookedLine, refusal *Refusal) {
 	decided := func() bool {
 		lines, refusal = b.planBooking(req)
 		return refusal == nil || !reclaimHelps(refusal)
 	}
 	if !decided() && !b.reclaimFor(req, decided) {
-		return nil, stillDue()
+		return nil, reclaimBacklog()
 	}
 	return lines, refusal
 }
 
-// planBooking plans a booking like a checkout that shares nothing. With a refusal, lines are those of
-// the items before the refused one.
+// planBooking plans a booking like a checkout that shares no seats. If it returns a refusal, lines holds the
+// items before the refused one.
 func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) {
 	if b.legacy() {
 		return b.planBookingV4(req)
@@ -44,8 +45,8 @@ func (b *Book) planBooking(req *request) (lines []BookedLine, refusal *Refusal) 
 	return lines, refusal
 }
 
-// bookable lists the pools in which an item could ever be booked, lowest version first. Components
-// of suites are left out: a suite's seat belongs to one holder, and a booking has none yet.
+// bookable returns the pools in which an item can be booked, lowest version first. It leaves out the components
+// of suites, because a suite seat belongs to one holder and a booking has no holder yet.
 func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 	pools, r := b.fittingPools(tenant, it)
 	if r != nil {
@@ -65,8 +66,7 @@ func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 	return pools, nil
 }
 
-// mayExempt reports whether a reservation or allow list could turn out to match a job whose
-// principal is only partly known.
+// mayExempt reports whether a RESERVE or INCLUDE rule could match a job whose principal is only partly known.
 func (x *poolRules) mayExempt(known Principal) bool {
 	for _, k := range [...]RuleKind{RuleReserve, RuleInclude} {
 		for _, i := range x.rules[k] {
@@ -78,7 +78,8 @@ func (x *poolRules) mayExempt(known Principal) bool {
 	return false
 }
 
-// mayMatch reports whether a subject depends on a field that a partly known principal lacks.
+// mayMatch reports whether matching the subject depends on a field that is missing from the partly known
+// principal.
 func (s Subject) mayMatch(known Principal) bool {
 	switch s.Type {
 	case Everybody:
@@ -87,7 +88,7 @@ func (s Subject) mayMatch(known Principal) bool {
 		return known.User == ""
 	case SubjectProject:
 		return known.Project == ""
-	case SubjectHost: // its name or its address
+	case SubjectHost: // matches a host name or an IP address
 		return known.Host == "" || strings.ContainsAny(s.Name, ".:*?/")
 	}
 	return true

@@ -23,13 +23,13 @@ func (f *Frozen) BookedLeases(yield func(slot uint32, r BookedLease) bool) {
 	f.t.bookedLeases.All(func(i uint32, x *BookedLease) bool { return x.Number == 0 || yield(i, *x) })
 }
 
-// Booking puts a booking at its slot.
+// Booking adds a booking at the given slot.
 func (l *Loader) Booking(slot uint32, r BookingRecord) {
 	l.fresh("booking", slot, r.Number != 0, l.b.bookingAt(slot) == nil)
 	*l.b.bookings.Edit(l.b.gen, slot) = &r
 }
 
-// BookedLease records what a lease has of a booking.
+// BookedLease records which booked seats the lease at the given slot uses.
 func (l *Loader) BookedLease(slot uint32, r BookedLease) {
 	to := l.b.bookedLeases.Edit(l.b.gen, slot)
 	l.fresh("booked lease", slot, r.Number != 0, to.Number == 0)

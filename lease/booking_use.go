@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// How the leases of a job take seats of its booking and give them back.
+// This file tracks how a job's leases take seats from its booking and return them.
 
-// bookingOf finds the booking that a checkout names, if its principal may use it.
+// bookingOf returns the slot of the booking that a checkout refers to. It refuses the checkout if the booking
+// does not exist or is for another user, host or project.
 func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
 	if req.Booking == "" {
 		return 0, nil
@@ -27,7 +28,7 @@ func (b *Book) bookingOf(req *request) (slot uint32, refusal *Refusal) {
 	return slot, nil
 }
 
-// bookerOf is the principal for whom the booking that a request names was made.
+// bookerOf returns the principal for whom the request's booking was made.
 func (b *Book) bookerOf(req *request) matched {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
@@ -36,8 +37,8 @@ func (b *Book) bookerOf(req *request) matched {
 	return b.match(req.Tenant, b.bookingAt(slot).Only)
 }
 
-// bookedIn returns the line of a request's booking that has unused seats in a pool, with the number that
-// earlier items leave. Seats is 0 if there is none.
+// bookedIn returns the line of the request's booking that has unused seats in a pool. Seats is how many the
+// request's earlier items leave, and is 0 if there is no such line.
 func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 {
@@ -58,7 +59,7 @@ func (b *Book) bookedIn(pool uint32, req *request, earlier []plan) BookedLease {
 	return BookedLease{}
 }
 
-// bookedFor is bookedIn, or else the booked tokens that can pay for seats of the pool.
+// bookedFor is like bookedIn, but falls back to booked license tokens that can pay for seats of the pool.
 func (b *Book) bookedFor(pool uint32, req *request, earlier []plan) BookedLease {
 	if req.Booking == "" {
 		return BookedLease{}
@@ -74,7 +75,7 @@ func (b *Book) bookedFor(pool uint32, req *request, earlier []plan) BookedLease 
 	return line
 }
 
-// bookedFirst puts the pools for which the checkout's booking has seats before others.
+// bookedFirst moves the pools in which the request's booking has seats to the front.
 func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
 	slices.SortStableFunc(pools, func(x, y uint32) int {
 		return int(min(1, b.bookedFor(y, req, nil).Seats)) - int(min(1, b.bookedFor(x, req, nil).Seats))
@@ -82,8 +83,9 @@ func (b *Book) bookedFirst(pools []uint32, req *request) []uint32 {
 	return pools
 }
 
-// planBooked sets p.booked to what the seats that a plan reuses already have of a booking. It returns how
-// much more the plan may take from that line, and whether the line is of tokens.
+// planBooked sets p.booked to the booked seats that the plan's shared or lingering seats already use. It
+// returns how many more seats the plan may take from that booked line, and whether the line holds license
+// tokens.
 func (b *Book) planBooked(p *plan, offered BookedLease) (left int, tokens bool) {
 	switch {
 	case p.group != 0:
@@ -101,8 +103,8 @@ func (b *Book) planBooked(p *plan, offered BookedLease) (left int, tokens bool) 
 	return left, line != nil && b.paysInTokens(line, p.pool)
 }
 
-// takeBooked takes as much of a usage as possible from the plan's booking, and returns how many of its
-// new seats that covers. Seats that replace a lingering lease come from the booking too.
+// takeBooked covers as much of a usage as possible from the plan's booking, and returns how many of the usage's
+// new seats are covered. Seats that replace a lingering lease also come from the booking.
 func (p *plan) takeBooked(left int, u usage) int {
 	have := int(p.booked.Seats)
 	if p.taken = min(left, u.seats); p.group == 0 {
@@ -112,12 +114,13 @@ func (p *plan) takeBooked(left int, u usage) int {
 	return min(p.taken, u.seats)
 }
 
-// paysInTokens reports whether a line has booked the tokens that a pool's seats cost, not the seats.
+// paysInTokens reports whether a booked line holds the license tokens that pay for a pool's seats, rather than
+// the seats themselves.
 func (b *Book) paysInTokens(line *BookedLine, pool uint32) bool {
 	return line.Item.Feature != b.pools.At(pool).Feature
 }
 
-// bookedPayerOf is the pool in which a plan's booking keeps its tokens, or 0.
+// bookedPayerOf returns the pool in which a plan's booking holds its license tokens, or 0.
 func (b *Book) bookedPayerOf(p *plan) uint32 {
 	switch line := b.bookedLine(p.booked); {
 	case line == nil:
@@ -137,7 +140,7 @@ func (b *Book) bookedLine(x BookedLease) *BookedLine {
 	return nil
 }
 
-// bookedLease is what a lease has of a booking, even one that has ended.
+// bookedLease returns the booked seats that a lease uses, even if the booking has ended.
 func (b *Book) bookedLease(slot uint32) BookedLease {
 	if x := b.bookedLeases.At(slot); x != nil {
 		return *x
@@ -145,7 +148,7 @@ func (b *Book) bookedLease(slot uint32) BookedLease {
 	return BookedLease{}
 }
 
-// bookedOfCharge is what the leases of a charge have of a booking together.
+// bookedOfCharge returns the booked seats that the leases of a charge use together.
 func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
 	for _, slot := range b.members(charge) {
 		if x := b.bookedLease(slot); x.Seats > largest.Seats {
@@ -155,13 +158,13 @@ func (b *Book) bookedOfCharge(charge uint32) (largest BookedLease) {
 	return largest
 }
 
-// useBooked records that a lease, which is about to join a charge, has seats of a booking.
+// useBooked records that a lease uses booked seats. Call it before adding the lease to its charge.
 func (b *Book) useBooked(lease, charge uint32, x BookedLease) {
 	*b.bookedLeases.Edit(b.gen, lease) = x
 	b.moveBooked(x, max(0, int(x.Seats)-int(b.bookedOfCharge(charge).Seats)))
 }
 
-// returnBooked gives a booking the seats that a lease has freed by leaving its charge.
+// returnBooked returns seats to their booking after a lease has left its charge.
 func (b *Book) returnBooked(lease, charge uint32) {
 	x := b.bookedLease(lease)
 	if x.Number == 0 {
@@ -169,7 +172,7 @@ func (b *Book) returnBooked(lease, charge uint32) {
 	}
 	*b.bookedLeases.Edit(b.gen, lease) = BookedLease{}
 	b.moveBooked(x, -max(0, int(x.Seats)-int(b.bookedOfCharge(charge).Seats)))
-	if line := b.bookedLine(x); line != nil && !b.legacy() { // the line may have moved to other pools
+	if line := b.bookedLine(x); line != nil && !b.legacy() { // the booking may have moved to another pool
 		b.markForService(line.Pool)
 	}
 }
@@ -180,7 +183,7 @@ func (b *Book) moveBooked(x BookedLease, n int) {
 		return
 	}
 	own := *r
-	own.Lines = slices.Clone(r.Lines) // replaced, never written into
+	own.Lines = slices.Clone(r.Lines) // frozen views share the old slice
 	l := &own.Lines[x.Line]
 	b.postBookedLine(r, l, -1)
 	l.Used += n
@@ -188,7 +191,7 @@ func (b *Book) moveBooked(x BookedLease, n int) {
 	*b.bookings.Edit(b.gen, x.Booking) = &own
 }
 
-// bookedPart is what a lease has of a booking that has not ended.
+// bookedPart is like bookedLease, but returns the zero value if the booking has ended.
 func (b *Book) bookedPart(lease uint32) BookedLease {
 	if x := b.bookedLease(lease); b.bookedLine(x) != nil {
 		return x
@@ -196,8 +199,9 @@ func (b *Book) bookedPart(lease uint32) BookedLease {
 	return BookedLease{}
 }
 
-// LeasesToTakeBack lists the leases on the seats of a booking that wait for their holder's heartbeat
-// and that the policy lets be killed. When the job is over, they are those of killed programs.
+// LeasesToTakeBack returns the leases on a booking's seats that depend on heartbeats and that the policy allows
+// an operator to kill. If such leases remain after the job has finished, their processes were killed before
+// they could check in.
 func (b *Book) LeasesToTakeBack(tenant, booking string) (refs []Ref) {
 	own := b.booking.byID[featureKey{cmp.Or(tenant, DefaultTenant), booking}]
 	if own == 0 {

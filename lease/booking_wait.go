@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// A booking that finds no seats may wait in the queue. Its place is like any other, but it is found
-// by the booking's id, so a scheduler has nothing to remember. The ledger opens a session for it,
-// which has no secret and ends with the place.
+// A booking can wait in the queue if no seats are free. Its queue entry is an ordinary one, except that it is
+// looked up by booking ID, so the scheduler does not have to store anything. The ledger opens a session for the
+// entry. Nobody has the secret of that session, and it ends with the entry.
 
-// MaxBookingWait is how long the place of a booking is kept after it was last asked for: as long as
-// a session of the default profile outlives its client.
+// MaxBookingWait is how long a waiting booking stays in the queue after the scheduler last asked for it. It
+// equals the default TTL plus grace period.
 const MaxBookingWait = 4 * time.Minute
 
-// HoldBooking makes sure that a booking is there until For from now: it makes the booking, or sets
-// the end of the one that exists. Without Items it makes none, and means the booking or the place
-// that has the ID.
+// HoldBooking creates a booking that lasts for the duration For, or sets an existing booking to expire after
+// that duration. Without Items it creates nothing, and only extends the booking or queue entry with the given
+// ID.
 type HoldBooking struct {
 	MakeBooking
-	// Wait asks for a place in the queue where there are no seats, kept so long from now, at most
-	// MaxBookingWait. With Items and without Wait, the booking's place is given up.
+	// Wait is how long the booking waits in the queue if no seats are free, at most MaxBookingWait. A command
+	// that has Items but no Wait removes the booking from the queue.
 	Wait time.Duration
 }
 
@@ -38,7 +38,7 @@ func (b *Book) holdBooking(c HoldBooking) Reply {
 			if c.Wait == 0 && !b.legacy() {
 				c.Wait = MaxBookingWait
 			}
-		default: // a restore empties the queue, which cancels nothing
+		default: // a restore empties the queue, so during a fence the scheduler should retry
 			return Reply{Refusal: cmp.Or(b.bookingsFenced(c.Tenant), unknownBooking(c.ID))}
 		}
 	}
@@ -71,7 +71,7 @@ func checkHold(c *HoldBooking) *Refusal {
 	if c.Wait < 0 {
 		return refuse(Invalid, "a wait of %v is not possible", c.Wait)
 	}
-	for i, it := range c.Items { // planning would notice only when the seats come
+	for i, it := range c.Items { // planning would find a duplicate only once seats are free
 		if slices.ContainsFunc(c.Items[:i], func(x Item) bool { return x.Feature == it.Feature }) {
 			return refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
 		}
@@ -79,7 +79,7 @@ func checkHold(c *HoldBooking) *Refusal {
 	return nil
 }
 
-// bookOrWait answers a request for a booking that is not there. place is where it waits, or 0.
+// bookOrWait handles a request for a booking that does not exist yet. place is the booking's queue entry, or 0.
 func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 	if place != 0 {
 		if asked := b.bookingAskedBy(place, c.For); asked.Only != c.Only || !slices.Equal(asked.Items, c.Items) {
@@ -98,7 +98,7 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 	}
 	why := b.whyBookingWaits(&req, len(lines), refusal)
 	switch {
-	case why.Reason == Overloaded: // not decided yet
+	case why.Reason == Overloaded: // neither granted nor denied; the caller retries
 	case c.Wait > 0 && reclaimHelps(why.Refusal):
 		return b.takePlace(&req, why)
 	default:
@@ -108,14 +108,15 @@ func (b *Book) bookOrWait(c *HoldBooking, place uint32) Reply {
 	return Reply{Refusal: why.Refusal}
 }
 
-// bookingAskedBy is the booking for which a place waits, to last for span.
+// bookingAskedBy returns the booking that a queue entry is waiting for, with span as its duration.
 func (b *Book) bookingAskedBy(place uint32, span time.Duration) MakeBooking {
 	p := b.placeAt(place)
 	owner := b.owner(p.Session)
 	return MakeBooking{Tenant: owner.tenant(), ID: p.Books, Items: p.Items, For: span, Only: owner.principal(), By: p.By}
 }
 
-// bookingRequest prepares a booking for planning, at its place in the queue if it has one.
+// bookingRequest prepares a booking for planning. If the booking has a queue entry, the request uses its
+// position in the queue.
 func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
 	checkout, session := Checkout{Tenant: c.Tenant, Principal: c.Only, Items: c.Items, Ephemeral: true}, uint32(0)
 	if place != 0 {
@@ -129,7 +130,8 @@ func (b *Book) bookingRequest(c *MakeBooking, place uint32) request {
 	return req
 }
 
-// unusedSessionID derives the id of a booking's session. Clients choose their ids, so one may be taken.
+// unusedSessionID derives a session ID for a waiting booking. Clients choose their own IDs, so it must skip any
+// that are already in use.
 func (b *Book) unusedSessionID(k featureKey) SessionID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%s\n%d", k.tenant, k.feature, b.Places))
 	for b.findSession(SessionID(sum[:])) != 0 {
@@ -138,21 +140,21 @@ func (b *Book) unusedSessionID(k featureKey) SessionID {
 	return SessionID(sum[:])
 }
 
-// whyBookingWaits is whyWaits for a booking whose item short was refused.
-func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) hindrance {
+// whyBookingWaits is whyWaits for a booking. short is the index of the refused item.
+func (b *Book) whyBookingWaits(req *request, short int, refusal *Refusal) waitReason {
 	if b.legacy() {
 		short, refusal = b.decidingBookingRefusalV4(req, short, refusal)
 	}
 	if b.legacy() || refusal.Reason == Overloaded {
-		return hindrance{denial{Refusal: refusal}, short}
+		return waitReason{denial{Refusal: refusal}, short}
 	}
 	plans, refusal := b.planCheckout(req, nil)
 	_, why := b.whyWaits(req, plans, refusal)
 	return why
 }
 
-// serveBooking is servePlace for the place of a booking. The scheduler may be gone, so the booking
-// lasts only as long as the place would have, until it is asked for again.
+// serveBooking is servePlace for a waiting booking. The scheduler may have stopped, so the new booking expires
+// when the queue entry would have, unless the scheduler extends it.
 func (b *Book) serveBooking(place uint32) bool {
 	c := b.bookingAskedBy(place, b.placeDue(place).Sub(b.Now()))
 	req := b.bookingRequest(&c, place)
@@ -165,7 +167,7 @@ func (b *Book) serveBooking(place uint32) bool {
 	return true
 }
 
-// endBookingPlace ends the place of a booking, if there is one, and its session.
+// endBookingPlace removes a booking's queue entry and its session. It does nothing if place is 0.
 func (b *Book) endBookingPlace(place uint32, reason Reason) {
 	if place != 0 {
 		session := b.placeAt(place).Session
@@ -174,7 +176,7 @@ func (b *Book) endBookingPlace(place uint32, reason Reason) {
 	}
 }
 
-// cancelWaitingBooking gives up a place, and shows what it would have booked.
+// cancelWaitingBooking removes a waiting booking from the queue and returns what it would have booked.
 func (b *Book) cancelWaitingBooking(place uint32) Reply {
 	c := b.bookingAskedBy(place, 0)
 	shown := Booking{Tenant: c.Tenant, ID: c.ID, Only: c.Only, By: c.By, Since: b.placeAt(place).JoinedDate}
@@ -185,7 +187,7 @@ func (b *Book) cancelWaitingBooking(place uint32) Reply {
 	return Reply{Booking: &shown}
 }
 
-// bookingKeyOf names the booking for which a place waits.
+// bookingKeyOf returns the tenant and ID of the booking that a queue entry is waiting for.
 func (b *Book) bookingKeyOf(p *PlaceRecord) featureKey {
 	return featureKey{b.owner(p.Session).tenant(), p.Books}
 }

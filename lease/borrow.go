@@ -5,26 +5,26 @@ import (
 	"time"
 )
 
-// Borrowing turns a seat into a lease that its holder may use offline until a date. The seat stays
-// charged for as long as the holder may use it. Only the holder returns it early, or an operator who
-// accepts an overdraft.
+// Borrowing creates a lease that its holder may use offline until a fixed date. The seat stays in use for that
+// whole period. It is freed earlier only if the holder returns it, or if an operator reclaims it and accepts
+// that it may be used twice.
 
 // Limits of a borrowed lease.
 const (
-	// DefaultBorrow is what a licence means that lets seats be borrowed and names no hours:
-	// FlexNet's BORROW.
+	// DefaultBorrow is the longest borrow period if a license allows borrowing without giving a number of
+	// hours. It matches the default of FlexNet's BORROW keyword.
 	DefaultBorrow = 168 * time.Hour
-	// MinBorrow is the shortest: below it the way to the cluster takes most of the term.
+	// MinBorrow is the shortest borrow period. Network latency would use up most of a shorter one.
 	MinBorrow = time.Second
-	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their term
-	// ends. Each raises an alarm.
+	// MaxOverdrawn limits how many borrowed leases of one tenant can be reclaimed before their borrow period
+	// ends. Each of them raises an alarm.
 	MaxOverdrawn = 1000
 )
 
-// Borrow takes seats as Checkout does, and fixes their end at now + For, whatever becomes
-// of the session. A seat that the session holds already is borrowed as it is. The holder
-// gets a token for it (Reply.Lent), bound to the instance id, or else to user and host;
-// one of host and instance id must be named.
+// Borrow takes seats as Checkout does, but the lease lasts for the duration For regardless of what happens to
+// the session. If the session already holds the seats, its existing lease becomes a borrowed one. The holder
+// gets a borrow token (see Reply.Lent) that is bound to the instance ID, or else to the user and host. The
+// request must therefore include a host or an instance ID.
 type Borrow struct {
 	Tenant     string
 	Session    SessionRef
@@ -32,22 +32,22 @@ type Borrow struct {
 	InstanceID string
 	Item       Item
 	For        time.Duration
-	// Ephemeral is as in Checkout.
+	// Ephemeral has the same meaning as in Checkout.
 	Ephemeral bool
 }
 
-// RenewBorrow moves the end of a borrowed lease to now + For, if that is later.
+// RenewBorrow extends a borrowed lease so that it lasts at least for the duration For from now.
 type RenewBorrow struct {
 	Ref
 	For time.Duration
 }
 
-// ReturnEarly gives a borrowed lease back. The proposer has verified the holder's token.
+// ReturnEarly releases a borrowed lease. The node that proposes it must have verified the borrow token.
 type ReturnEarly struct{ Ref }
 
-// RevokeBorrow forbids the use of a borrowed lease. Its holder may be offline and not
-// know: the seats stay charged until the lease's end (quarantine), unless AtOnce frees
-// them: then two may use them until that end, which is recorded as an overdraft.
+// RevokeBorrow revokes a borrowed lease. The holder may be offline and unaware of this, so the seats stay in
+// use until the borrow period ends (quarantine). AtOnce frees the seats immediately instead. They may then be
+// used twice until the period ends, which is recorded as an overdraft.
 type RevokeBorrow struct {
 	Tenant string
 	ID     ID
@@ -60,15 +60,15 @@ func (RenewBorrow) isCommand()  {}
 func (ReturnEarly) isCommand()  {}
 func (RevokeBorrow) isCommand() {}
 
-// Lent is what a token says that its lease does not show.
+// Lent holds the fields of a borrow token that are not part of the Lease.
 type Lent struct {
-	// Kid names the key to sign with.
+	// Kid is the ID of the key that must sign the borrow token.
 	Kid             string
 	Vendor, Licence string
 	Issued          Calendar
 }
 
-// Overdrawn is seats that an operator freed while their borrower may still use them.
+// Overdrawn describes borrowed seats that an operator has freed although the borrower may still be using them.
 type Overdrawn struct {
 	Ref
 	Tenant, Feature, Version string
@@ -81,7 +81,7 @@ type Overdrawn struct {
 
 func (b *Book) borrow(index uint64, c Borrow) Reply {
 	if slot := b.findSession(c.Session.ID); slot != 0 {
-		c.InstanceID = b.owner(slot).instance() // as the token will say
+		c.InstanceID = b.owner(slot).instance() // the borrow token is bound to the session's instance ID
 	}
 	switch {
 	case c.For < MinBorrow:
@@ -104,9 +104,9 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	return r
 }
 
-// lend fixes the end of a borrowed lease. It is never earlier than the end that its holder was given
-// before.
-func (b *Book) lend(slot uint32, held bool, term time.Duration) {
+// pinBorrowed pins a lease to the end of its borrow period. That end is never earlier than one that the holder was
+// promised before.
+func (b *Book) pinBorrowed(slot uint32, held bool, term time.Duration) {
 	p := Pin{Kind: PinBorrowed, End: b.Now().Add(term), Until: b.Calendar() + Calendar(term.Milliseconds())}
 	switch was := b.pinAt(slot); {
 	case was != nil:
@@ -117,20 +117,20 @@ func (b *Book) lend(slot uint32, held bool, term time.Duration) {
 	b.pin(slot, p)
 }
 
-// lent says what goes into a token for the lease, and remembers how long its key must be
-// known.
+// lent returns the data for the lease's borrow token. It also records that the signing key must be kept until
+// that token expires.
 func (b *Book) lent(slot uint32) *Lent {
 	g := b.groups.At(b.leases.At(slot).Group)
 	key := b.signingKeyUntil(b.pinAt(slot).Until)
 	return &Lent{Kid: key.Kid, Vendor: b.pools.At(g.Pool).Vendor, Licence: b.licenceOf(g.Pool), Issued: b.Calendar()}
 }
 
-// licenceOf names the license that gives the pool its seats, also through a package. Of several, it
-// names the first by id.
+// licenceOf returns the ID of the license that provides the pool's seats, directly or through a package. If
+// there are several, it returns the lowest ID.
 func (b *Book) licenceOf(pool uint32) string { return b.state[pool].licence }
 
-// milderBorrowRefusal returns the refusal that is easier to overcome: by waiting, else by asking for
-// less time.
+// milderBorrowRefusal returns the refusal that is easier for the caller to resolve. It prefers one that waiting
+// resolves, and then one that a shorter borrow period resolves.
 func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	order := []Reason{Invalid, BorrowOff, BorrowTooLong, BorrowNoneLeft}
 	if r == nil || slices.Index(order, s.Reason) > slices.Index(order, r.Reason) {
@@ -139,7 +139,7 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 	return r
 }
 
-// borrowedLease finds a borrowed lease by what its holder's token says.
+// borrowedLease returns the slot of the borrowed lease that r refers to, or a refusal if there is none.
 func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 	slot := b.borrowedSlot(r)
 	if slot == 0 {
@@ -148,7 +148,8 @@ func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 	return slot, nil
 }
 
-// borrowedSlot is the slot of a borrowed lease; 0: it is none. Every check-in asks.
+// borrowedSlot returns the slot of a borrowed lease, or 0. It builds no message, because every check-in calls
+// it.
 func (b *Book) borrowedSlot(r Ref) uint32 {
 	slot := b.findLease(r.ID)
 	if slot == 0 || b.leases.At(slot).Token != r.Token || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed {
@@ -183,7 +184,7 @@ func (b *Book) renewBorrow(c RenewBorrow) Reply {
 	if refusal != nil {
 		return Reply{Refusal: refusal}
 	}
-	b.lend(slot, true, c.For)
+	b.pinBorrowed(slot, true, c.For)
 	return Reply{Leases: []Lease{b.showLease(slot)}, Lent: b.lent(slot)}
 }
 
@@ -207,7 +208,7 @@ func (b *Book) revokeBorrow(c RevokeBorrow) Reply {
 	return Reply{Leases: []Lease{b.showLease(slot)}}
 }
 
-// quarantine forbids the use of a borrowed lease; its seats stay charged until its end.
+// quarantine revokes a borrowed lease but keeps its seats in use until the borrow period ends.
 func (b *Book) quarantine(slot uint32) {
 	p := *b.pinAt(slot)
 	if p.Revoked {
@@ -247,8 +248,8 @@ func (b *Book) overdraw(slot uint32, by string) Reply {
 	return r
 }
 
-// Overdrawn lists the seats of a tenant ("" = all) that were taken from borrowers at once
-// and that these may still use.
+// Overdrawn returns the borrowed seats of a tenant that were freed early and that their borrowers may still be
+// using. An empty tenant means all tenants.
 func (b *Book) Overdrawn(tenant string) (out []Overdrawn) {
 	for _, o := range b.overdrawn {
 		if o.End > b.Now() && (tenant == "" || tenant == o.Tenant) {

@@ -10,7 +10,7 @@ func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	p := b.pools.At(u.pool)
 	hours, lowWater, refusal := b.borrowAllowed(u.pool, req.who, u.pays)
 	longest := time.Duration(p.BorrowHours) * time.Hour
-	if u.pays { // the license line of the borrowed feature decides
+	if u.pays { // only the borrowed feature's license line limits the period
 		longest = MaxBorrowHours * time.Hour
 	}
 	if hours > 0 {
@@ -31,7 +31,8 @@ func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	if r := b.refuseBorrowWithin(req, u, []uint32{u.pool}, 0); r != nil {
 		return r
 	}
-	// Seats that were borrowed under an earlier license count against the pools that replace it.
+	// Seats that were borrowed under an earlier license also count against the pools of the license that
+	// replaced it.
 	if k := b.state[u.pool].siblings; k != nil {
 		if r := b.refuseBorrowWithin(req, u, k.pools, 0); r != nil {
 			return r
@@ -46,12 +47,12 @@ func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	return b.refuseBorrowWithin(req, u, pools, lowWater.Seats)
 }
 
-// refuseBorrowWithin checks that at every date of the requested term, the borrowed seats of some pools
-// fit the seats that are licensed then, less those that must stay available online.
+// refuseBorrowWithin checks that the borrowed seats of the given pools never exceed their licensed seats during
+// the requested borrow period. online is how many seats must remain available for online use.
 func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online int) *Refusal {
 	now, want, feature := b.Calendar(), u.seats+u.reused, b.pools.At(u.pool).Feature
-	// The result can change only where a license line expires or where an earlier borrowing of the same
-	// seats does.
+	// The result can change only on dates when a license line expires or an earlier borrow period for the same
+	// seats ends, so only those dates are checked.
 	already := b.pinnedSteps(u.group, borrowedUntil)
 	dates := []Calendar{now, u.borrowedUntil}
 	for _, step := range already {
@@ -86,8 +87,8 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 	return nil
 }
 
-// lendableAt is licensedAt for any pool. The lines of a suite's component are uncounted, so the suite's
-// own lines give its count.
+// lendableAt is like licensedAt, but also works for the component of a suite. A component has no count of its
+// own, so its seats are limited by the suite's license lines.
 func (b *Book) lendableAt(pool uint32, date Calendar, payable bool) int {
 	seats := b.state[pool].licensedAt(date, payable)
 	if p := b.pools.At(pool); p.Draw.Suite {
@@ -107,14 +108,14 @@ func (b *Book) someExpireBy(pools []uint32, date Calendar) bool {
 	})
 }
 
-// expiringSeats is a date at which lines of a pool expire or are superseded, with the seats of all
-// lines that have ended by then.
+// expiringSeats is a date on which license lines of a pool expire or are superseded. seats is the total count
+// of all lines that have ended by that date.
 type expiringSeats struct {
 	end   Calendar
 	seats int
 }
 
-// addTerm counts a line that is valid now. end is 0 if it never ends.
+// addTerm counts a license line that is currently valid. end is 0 if the line never expires.
 func (st *poolState) addTerm(e *Entitlement, end Calendar) {
 	seats := e.Count
 	if e.Uncounted {
@@ -125,7 +126,7 @@ func (st *poolState) addTerm(e *Entitlement, end Calendar) {
 	}
 }
 
-// sortTerms orders the lines by their end and accumulates their seats.
+// sortTerms sorts st.expiring by date and turns its seat counts into running totals.
 func (st *poolState) sortTerms() {
 	slices.SortFunc(st.expiring, func(x, y expiringSeats) int { return int(x.end - y.end) })
 	for i := 1; i < len(st.expiring); i++ {
@@ -133,9 +134,9 @@ func (st *poolState) sortTerms() {
 	}
 }
 
-// licensedAt returns how many of today's seats are still licensed at a date. Grace days and lines that
-// start later do not count, because a borrow token cannot prove them. With payable, the result is also
-// limited to what the paying pools can cover today.
+// licensedAt returns how many of today's seats are still licensed on a date. Grace days and lines that start
+// later do not count, because a borrow token cannot prove them. If payable is true, the result is also limited
+// to what the paying pools can cover today.
 func (st *poolState) licensedAt(date Calendar, payable bool) int {
 	seats := st.signed
 	if ended, _ := slices.BinarySearchFunc(st.expiring, date+1, func(x expiringSeats, d Calendar) int { return int(x.end - d) }); ended > 0 {
@@ -147,7 +148,7 @@ func (st *poolState) licensedAt(date Calendar, payable bool) int {
 	return min(seats, MaxSeats)
 }
 
-// lastEnd is when the last expiring line of the pool ends.
+// lastEnd returns the latest expiry among the pool's license lines, or 0 if none of them expires.
 func (st *poolState) lastEnd() Calendar {
 	if len(st.expiring) == 0 {
 		return 0
@@ -155,7 +156,7 @@ func (st *poolState) lastEnd() Calendar {
 	return st.expiring[len(st.expiring)-1].end
 }
 
-// endOfLine returns when a line expires or is superseded, or 0 if neither happens.
+// endOfLine returns when a license line expires or is superseded, or 0 if neither happens.
 func endOfLine(x *Licence, e *Entitlement, superseding map[vendorFeature][]term) Calendar {
 	end := e.Expiry
 	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {

@@ -2,51 +2,51 @@ package lease
 
 import "slices"
 
-// The keys that sign tokens are part of the state, so they survive leaders, restarts and restores.
-// They arrive in a command, because the rules use no randomness. The last key of the list signs, if
-// it has its private half.
+// The keys that sign borrow tokens are part of the replicated state, so they survive leader changes, restarts
+// and restores. They are generated outside the ledger and arrive in a command, because the ledger must be
+// deterministic. The last key in the list is the signing key, provided that it has a private key.
 
-// MaxBorrowKeys bounds the keys that are kept because tokens they signed are still valid:
-// a rotation each week, and the longest borrowing of some months.
+// MaxBorrowKeys bounds the keys that are kept because borrow tokens that they signed are still valid. It allows
+// for weekly rotation with borrow periods of several months.
 const MaxBorrowKeys = 32
 
-// BorrowKey is a key that signs tokens, or signed some that are still valid.
+// BorrowKey is the current signing key for borrow tokens, or an older key whose tokens are still valid.
 type BorrowKey struct {
 	Kid    string
 	Public [32]byte
-	// Seed is the private half; zero in a key that signs no more.
+	// Seed is the private key. It is zero once the key has been rotated out.
 	Seed    [32]byte
 	Created Calendar
-	// Last is when the last token that it signed expires.
+	// Last is the latest expiry of any borrow token that the key has signed.
 	Last Calendar
 }
 
-// String keeps the private half out of whatever prints a key.
+// String omits the private key, so that it cannot leak into logs.
 func (k BorrowKey) String() string { return "borrow key " + k.Kid }
 
-// GoString does so for %#v.
+// GoString omits the private key from %#v output.
 func (k BorrowKey) GoString() string { return k.String() }
 
-// RotateBorrowKey makes a new key the one that signs. The one before is kept, without its
-// private half, until the last token it signed has expired.
+// RotateBorrowKey installs a new signing key for borrow tokens. The previous public key is kept until the last
+// token that it signed has expired.
 type RotateBorrowKey struct {
 	Kid          string
 	Public, Seed [32]byte
-	// IfNone: only the first key is wanted; one that is there stays.
+	// IfNone installs the key only if the cluster has no signing key yet.
 	IfNone bool
 	By     string // who asked, for the audit trail
 }
 
 func (RotateBorrowKey) isCommand() {}
 
-// String keeps the private half out of whatever prints the command.
+// String omits the private key, so that it cannot leak into logs.
 func (c RotateBorrowKey) String() string { return "new borrow key " + c.Kid }
 
-// GoString does so for %#v.
+// GoString omits the private key from %#v output.
 func (c RotateBorrowKey) GoString() string { return c.String() }
 
-// signingKey is the key that signs; nil before there is one. The last key may be one of the ledger that
-// a backup without keys has replaced: it only verifies.
+// signingKey returns the key that signs borrow tokens, or nil if there is none. After restoring a backup that
+// has no keys, the last key in the list may be a public key from the replaced ledger, which can only verify.
 func (t *tables) signingKey() *BorrowKey {
 	if n := len(t.keys); n > 0 && t.keys[n-1].Seed != [32]byte{} {
 		return t.keys[n-1]
@@ -54,7 +54,7 @@ func (t *tables) signingKey() *BorrowKey {
 	return nil
 }
 
-// signingKeyUntil returns the signing key, and keeps it verifiable until a date.
+// signingKeyUntil returns the signing key, and records that its public key must be kept until the given date.
 func (b *Book) signingKeyUntil(until Calendar) *BorrowKey {
 	key := b.signingKey()
 	if until > key.Last {
@@ -91,8 +91,7 @@ func (b *Book) rotateBorrowKey(c RotateBorrowKey) Reply {
 	return Reply{}
 }
 
-// BorrowKeys lists the keys by which a token can be verified, the one that signs last,
-// without private halves.
+// BorrowKeys returns the public keys that can verify borrow tokens. The current signing key comes last.
 func (b *Book) BorrowKeys() []BorrowKey {
 	var out []BorrowKey
 	for _, k := range b.keys {
@@ -104,8 +103,8 @@ func (b *Book) BorrowKeys() []BorrowKey {
 	return out
 }
 
-// BorrowSeed gives the private half of the key that signs, if it has this id. It is for
-// signing only: not to be logged or kept.
+// BorrowSeed returns the private key of the current signing key if its ID is kid. Use it only for signing, and
+// do not log or store it.
 func (b *Book) BorrowSeed(kid string) (seed [32]byte, ok bool) {
 	if k := b.signingKey(); k != nil && k.Kid == kid {
 		return k.Seed, true
@@ -113,13 +112,13 @@ func (b *Book) BorrowSeed(kid string) (seed [32]byte, ok bool) {
 	return seed, false
 }
 
-// BorrowKeys gives the keys of a frozen ledger, with the private half of the last.
+// BorrowKeys returns all keys for borrow tokens, including the private key of the current signing key.
 func (f *Frozen) BorrowKeys() []*BorrowKey { return f.t.keys }
 
-// Overdrawn gives the overdrawn seats of a frozen ledger.
+// Overdrawn returns the borrowed seats that operators have freed early.
 func (f *Frozen) Overdrawn() []Overdrawn { return f.t.overdrawn }
 
-// BorrowKey adds a key; the one that signs comes last.
+// BorrowKey adds a key for borrow tokens. The signing key must be added last.
 func (l *Loader) BorrowKey(k BorrowKey) {
 	if k.Kid == "" || slices.ContainsFunc(l.b.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid || x.Seed != [32]byte{} }) {
 		l.fail("borrow key %q is empty, comes twice or after the one that signs", k.Kid)
@@ -127,7 +126,7 @@ func (l *Loader) BorrowKey(k BorrowKey) {
 	l.b.keys = append(l.b.keys, &k)
 }
 
-// Overdrawn adds seats that were taken from a borrower at once.
+// Overdrawn adds a record of borrowed seats that an operator freed early.
 func (l *Loader) Overdrawn(o Overdrawn) {
 	if o.Feature == "" || o.Count < 1 || o.End < 0 {
 		l.fail("overdrawn lease %d is not whole", o.ID)
@@ -135,9 +134,9 @@ func (l *Loader) Overdrawn(o Overdrawn) {
 	l.b.overdrawn = append(l.b.overdrawn, o)
 }
 
-// keepKeys takes over what the ledger that is replaced knows of keys and overdrawn seats.
-// If it is a later state of the same cluster it knows better; if not, its tokens can at
-// least still be verified.
+// keepKeys carries the borrow keys over from old, the ledger that a restore replaces. If known is true, old is
+// a later state of the same cluster, so its keys and overdrawn seats replace those of the backup. Otherwise
+// only its public keys are added, so that its borrow tokens can still be verified.
 func (b *Book) keepKeys(old *Book, known bool) {
 	if known {
 		b.keys, b.overdrawn = old.keys, old.overdrawn
@@ -154,5 +153,5 @@ func (b *Book) keepKeys(old *Book, known bool) {
 	b.keys = append(kept, b.keys...)
 }
 
-// CanSign says whether there is a key that signs.
+// CanSign reports whether the cluster has a key for signing borrow tokens.
 func (b *Book) CanSign() bool { return b.signingKey() != nil }

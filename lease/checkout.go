@@ -7,19 +7,19 @@ import (
 	"unicode/utf8"
 )
 
-// A checkout has three steps: find and check its session (session.go), plan where the seats of each
-// item come from (checkout_plan.go), and grant what was planned (checkout_grant.go). Planning
-// changes nothing, so a request gets all its items or none.
+// A checkout has three steps. It finds and authenticates the session (session.go), plans where the seats of
+// each item come from (checkout_plan.go), and grants the planned seats (checkout_grant.go). Planning changes no
+// state, so a request gets either all of its items or none.
 
-// request is a checkout with what every step needs to know about who asks.
+// request is a checkout together with the information about the caller that all steps need.
 type request struct {
 	Checkout
-	slot uint32      // of its session; 0: there is none yet
-	row  *sessionRow // of its session; nil: there is none yet
+	slot uint32      // the session's slot, or 0 if the session does not exist yet
+	row  *sessionRow // the session's row, or nil if the session does not exist yet
 	who  matched
-	// books is the booking that it is made for; nil for a checkout.
+	// books is the booking that the request creates, or nil for an ordinary checkout.
 	books *MakeBooking
-	// moves marks a booking that moves to another pool. It is not held up by the queue or a fence.
+	// moves is true if an existing booking is moving to another pool. The queue and fences do not block it.
 	moves bool
 }
 
@@ -64,7 +64,7 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 	case refusal != nil && c.Wait > 0 && (queueHelps(refusal) || b.mayWaitForCap(&req, plans)):
 		return b.enqueue(&req, plans, refusal)
 	case !reclaimedAll:
-		return Reply{Refusal: stillDue()}
+		return Reply{Refusal: reclaimBacklog()}
 	case refusal != nil:
 		b.yieldPlace(&req)
 		return b.deny(&req, plans, refusal)
@@ -72,7 +72,7 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 	return b.grantAll(index, &req, plans)
 }
 
-// grantAll carries out the plans of a checkout and remembers the answer.
+// grantAll carries out the plans of a checkout and stores the result for duplicate requests.
 func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) {
 	slot := req.slot
 	if slot == 0 {
@@ -86,7 +86,7 @@ func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) 
 	var granted []Ref
 	for i := range plans {
 		p := &plans[i]
-		if p.refusal != nil { // of a partial checkout
+		if p.refusal != nil { // only in a partial checkout
 			reply.Refused = append(reply.Refused, Refused{p.item, p.refusal})
 			continue
 		}
@@ -97,7 +97,7 @@ func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) 
 			b.acceptOffer(lease)
 		}
 		if req.borrow > 0 {
-			b.lend(lease, p.held != 0, req.borrow)
+			b.pinBorrowed(lease, p.held != 0, req.borrow)
 		}
 		reply.Leases = append(reply.Leases, b.showLease(lease))
 		granted = append(granted, reply.Leases[len(reply.Leases)-1].Ref)
@@ -105,12 +105,12 @@ func (b *Book) grantAll(index uint64, req *request, plans []plan) (reply Reply) 
 	if place := b.placeFor(slot, req); place != 0 {
 		b.endPlace(place, "")
 	}
-	b.rememberAnswer(slot, req.Session.Seq, Done{Kind: DoneCheckout, Granted: granted, Refused: reply.Refused})
+	b.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Granted: granted, Refused: reply.Refused})
 	reply.Session = b.sessionInfo(s)
 	return reply
 }
 
-// normalize fills what is left out and refuses what can never be granted.
+// normalize fills in the defaults of a checkout and validates its fields.
 func normalize(c *Checkout) *Refusal {
 	if c.Tenant == "" {
 		c.Tenant = DefaultTenant
@@ -159,8 +159,8 @@ func checkItem(it Item) *Refusal {
 	return nil
 }
 
-// sessionOfCheckout finds and checks the session of a checkout; slot 0 means that the checkout may
-// open it. replay is true if the request was answered before.
+// sessionOfCheckout finds and authenticates the session of a checkout. It returns slot 0 if the checkout may
+// open a new session. replay is true if the request is a duplicate.
 func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
 	if b.findSession(c.Session.ID) == 0 {
 		if c.Session.Seq > 1 {
@@ -181,10 +181,10 @@ func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal
 	return slot, replay, refusal
 }
 
-// sameItems reports whether a repeated checkout asks for what the session's last request was granted.
-// Leases that have ended since then are compared as far as they are remembered.
+// sameItems reports whether a duplicate checkout requests the same items that the session's last request was
+// granted. For a lease that has ended since then, it can compare at most the feature name.
 func (b *Book) sameItems(session uint32, items []Item) bool {
-	last := b.lastAnswer(session)
+	last := b.lastResult(session)
 	if last.Refusal != nil {
 		return true
 	}
@@ -193,7 +193,7 @@ func (b *Book) sameItems(session uint32, items []Item) bool {
 	}
 	for _, ref := range last.Granted {
 		matches := func(Item) bool { return true }
-		lost := b.more(session).lost
+		lost := b.extra(session).lost
 		if slot := b.findLease(ref.ID); slot != 0 {
 			p := b.pools.At(b.poolAt(slot))
 			matches = func(it Item) bool {
@@ -209,10 +209,10 @@ func (b *Book) sameItems(session uint32, items []Item) bool {
 	return true
 }
 
-// replayCheckout answers the last numbered checkout a second time: the same leases, with the time
-// that remains now. One that has ended since is reported as lost.
+// replayCheckout responds to a duplicate checkout with the same leases and their current remaining time. It
+// reports leases that have ended in the meantime as lost.
 func (b *Book) replayCheckout(slot uint32) Reply {
-	last := b.lastAnswer(slot)
+	last := b.lastResult(slot)
 	if last.Refusal != nil {
 		return Reply{Refusal: last.Refusal, Replayed: true}
 	}
@@ -224,7 +224,7 @@ func (b *Book) replayCheckout(slot uint32) Reply {
 			continue
 		}
 		lost := Lost{Ref: ref}
-		for _, x := range b.more(slot).lost {
+		for _, x := range b.extra(slot).lost {
 			if x.ID == ref.ID {
 				lost = x.told()
 			}
@@ -234,7 +234,8 @@ func (b *Book) replayCheckout(slot uint32) Reply {
 	return r
 }
 
-// checkName refuses a name that is empty, long, not UTF-8 or has control characters.
+// checkName refuses a name that is too long, is not valid UTF-8 or contains control characters. It also refuses
+// an empty name unless empty is true.
 func checkName(what, s string, empty bool) *Refusal {
 	switch {
 	case s == "" && !empty:

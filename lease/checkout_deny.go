@@ -2,9 +2,9 @@ package lease
 
 import "fmt"
 
-// deny answers a refusal. A numbered request is remembered as refused, so that a late
-// duplicate of it takes nothing the client does not know of, unless the client asked
-// to go on trying with it (Tentative).
+// deny responds to a refused checkout. If the request has a sequence number, the refusal is stored, so that a
+// late duplicate cannot take a seat without the client's knowledge. A temporary refusal is not stored if the
+// client will retry the request (Tentative or Wait).
 func (b *Book) deny(req *request, plans []plan, refusal *Refusal) Reply {
 	if (req.Tentative || req.Wait > 0) && !refusal.Final {
 		return Reply{Refusal: refusal}
@@ -21,16 +21,16 @@ func (b *Book) deny(req *request, plans []plan, refusal *Refusal) Reply {
 			}
 			slot = b.openSession(req)
 		}
-		b.rememberAnswer(slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: refusal})
+		b.storeResult(slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: refusal})
 	}
 	b.recordDenials(req, plans, refusal)
 	return Reply{Refusal: refusal}
 }
 
-// recordDenials emits a Denied event for each item that a partial checkout does not get, or for the
-// item that made a whole checkout fail.
+// recordDenials emits a Denied event for each item that a partial checkout did not get, or for the item that
+// made a whole checkout fail.
 func (b *Book) recordDenials(req *request, plans []plan, refusal *Refusal) {
-	item := req.Items[0] // of a refusal that is meant for the whole request
+	item := req.Items[0] // used if the refusal is not about a particular item
 	recorded := false
 	for _, p := range plans {
 		switch {
@@ -49,7 +49,7 @@ func (b *Book) recordDenials(req *request, plans []plan, refusal *Refusal) {
 
 // recordDenial emits one Denied event.
 func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
-	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingIsNoDenial) {
+	if refusal.Reason == BookingUnknown && b.corrects(unknownBookingNotRecorded) {
 		return
 	}
 	b.events = append(b.events, Event{
@@ -59,7 +59,7 @@ func (b *Book) recordDenial(req *request, item Item, refusal *Refusal) {
 	})
 }
 
-// vendorOf is the vendor of the feature's first pool; "" if the tenant has none.
+// vendorOf returns the vendor of the feature's first pool, or "" if the tenant does not have the feature.
 func (b *Book) vendorOf(tenant, feature string) string {
 	if pools := b.poolsByFeature[featureKey{tenant, feature}]; len(pools) > 0 {
 		return b.pools.At(pools[0]).Vendor
@@ -67,8 +67,8 @@ func (b *Book) vendorOf(tenant, feature string) string {
 	return ""
 }
 
-// refusalIfAllRefused gives the refusal of a partial checkout that gets none of its items: that of
-// the first one that may succeed later, else of the first.
+// refusalIfAllRefused returns a refusal if a partial checkout gets none of its items. It picks the first
+// temporary refusal, or the first refusal if all are final.
 func refusalIfAllRefused(plans []plan) *Refusal {
 	var first *Refusal
 	for i := range plans {
@@ -82,7 +82,7 @@ func refusalIfAllRefused(plans []plan) *Refusal {
 	return first
 }
 
-// preferTemporary returns the refusal that waiting may lift, else the first.
+// preferTemporary returns next if only next is temporary or old is nil. Otherwise it returns old.
 func preferTemporary(old, next *Refusal) *Refusal {
 	if old == nil || next != nil && old.Final && !next.Final {
 		return next
@@ -90,7 +90,7 @@ func preferTemporary(old, next *Refusal) *Refusal {
 	return old
 }
 
-// usageText says for a refusal how full the pools are, and what pays for them.
+// usageText describes, for a refusal message, how full the pools and their paying pools are.
 func (b *Book) usageText(pools []uint32) string {
 	used, total, booked, waiting := 0, 0, 0, 0
 	paid := ""
@@ -122,7 +122,8 @@ func (b *Book) usageText(pools []uint32) string {
 	return fmt.Sprintf("%d of %d in use%s", used, total, paid)
 }
 
-// heldBackText says for a refusal how many seats are held back.
+// heldBackText describes, for a refusal message, how many seats are held back for leases from an earlier
+// license.
 func (b *Book) heldBackText(pools []uint32) string {
 	n := 0
 	for _, i := range pools {

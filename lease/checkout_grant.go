@@ -2,9 +2,9 @@ package lease
 
 import "slices"
 
-// grant makes the lease that a plan promised.
+// grant creates the lease that a plan describes and returns its slot.
 func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 {
-	if p.lingers != 0 && p.group == 0 { // its seats are charged anew
+	if p.lingers != 0 && p.group == 0 { // free the lingering seats, so that the new lease can take them
 		b.release(p.lingers, ReleasedLingerOver)
 	}
 	for _, slot := range b.leasesOn(p.draw.takesOver) {
@@ -49,7 +49,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 		b.setProfile(slot, p.pool, who)
 	}
 	if s.Leases == 0 {
-		b.dueSessions.Remove(session) // its leases keep it alive
+		b.dueSessions.Remove(session) // a session with leases does not expire
 	}
 	b.link(s, slot, l)
 	b.pools.Edit(b.gen, p.pool).Grants++
@@ -60,17 +60,17 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 		b.reindexGroup(b.groupOf(slot))
 	}
 	b.events = append(b.events, b.leaseEvent(Granted, slot))
-	// Booked seats may fill a reservation, which then keeps fewer free ones; and a waiting session
-	// may be able to share the new seats.
+	// A grant can unblock waiters in two ways. Booked seats may fill a reservation, which then holds back fewer
+	// free seats. A waiting session may also be able to share the new seats.
 	if b.queue.n > 0 && (p.booked.Seats != 0 || p.seats > 0 && b.groups.At(charge).Shared) {
 		b.markForService(p.pool)
 		b.markForService(b.payerOf(charge))
 	}
-	if p.lingers != 0 && p.group != 0 { // its seats are those of the group that was joined
+	if p.lingers != 0 && p.group != 0 { // the new lease has joined the charge, so the seats stay in use
 		b.release(p.lingers, ReleasedLingerOver)
 	}
 	if p.replaces != 0 {
-		b.makeWay(p.replaces)
+		b.evictSharer(p.replaces)
 	}
 	if who.is != nil {
 		own := func(x *PlaceRecord) bool { return x.Session == session && slices.Contains(x.Items, p.item) }
@@ -81,7 +81,7 @@ func (b *Book) grant(index uint64, session uint32, who matched, p *plan) uint32 
 	return slot
 }
 
-// chargeSeats adds n seats, the lowest free ones, to a group.
+// chargeSeats adds the n lowest-numbered free seats to a charge.
 func (b *Book) chargeSeats(charge uint32, n int) {
 	if n == 0 {
 		return
@@ -99,9 +99,9 @@ func (b *Book) chargeSeats(charge uint32, n int) {
 	b.updateHeldBack(g.Pool)
 }
 
-// issueToken returns the fencing token of a new lease on the first n seats of a charge, and stores
-// it on them and on the seats that pay for them. It is the raft index, or one more than any of these
-// seats had, if that is higher.
+// issueToken returns the fencing token for a new lease on the first n seats of a charge. The token is the Raft
+// index, raised if necessary to exceed every earlier token of those seats. It is stored on the seats and on the
+// seats that pay for them.
 func (b *Book) issueToken(index uint64, charge uint32, n uint32) Token {
 	used := [2]struct {
 		pool  uint32
@@ -136,7 +136,7 @@ func (b *Book) link(s *sessionRow, slot uint32, l *leaseRow) {
 	s.Leases++
 }
 
-// leaseEvent describes what happens to a lease.
+// leaseEvent returns an event of the given kind for a lease.
 func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 	l := b.leases.At(slot)
 	s := b.sessions.At(l.Session)
@@ -148,7 +148,7 @@ func (b *Book) leaseEvent(k EventKind, slot uint32) Event {
 	}
 }
 
-// showLease makes the copy of a lease that answers carry.
+// showLease returns the description of a lease that responses contain.
 func (b *Book) showLease(slot uint32) Lease {
 	l := b.leases.At(slot)
 	p := b.pools.At(b.groups.At(l.Group).Pool)
@@ -186,8 +186,8 @@ func (b *Book) showLease(slot uint32) Lease {
 	return x
 }
 
-// overdrawn reports whether one of these seats is above the licensed count. The lowest free seat is
-// always granted first, so the numbers show it.
+// overdrawn reports whether one of the seats is beyond the licensed count. The lowest free seat is always
+// granted first, so it is enough to compare seat numbers.
 func (st *poolState) overdrawn(seats []uint32) bool {
 	return st.total > 0 && slices.Max(seats) > uint32(st.total)
 }

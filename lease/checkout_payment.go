@@ -1,18 +1,18 @@
 package lease
 
-// drawPlan is what an item takes from the pool that pays for it.
+// drawPlan describes the license tokens or suite seats that an item takes from its paying pool.
 type drawPlan struct {
-	pool  uint32 // 0: nothing
-	slot  uint32 // the shared draw on a suite that it joins; 0: grant finds or starts the draw
-	want  int    // how large the draw must be
-	extra int    // seats to be charged
-	// takesOver is a draw on a suite whose lingering leases end before the item is granted. freed is the
-	// lease in the item's pool that ends with them, for this item or an earlier one.
+	pool  uint32 // the paying pool, or 0 if the item costs nothing
+	slot  uint32 // the shared suite draw to join; if 0, grant finds or creates the draw
+	want  int    // the number of seats that the draw needs in total
+	extra int    // the number of free seats to add to the draw
+	// takesOver is a suite draw whose lingering leases end before the item is granted. freed is the lingering
+	// lease in the item's own pool that ends this way, whether for this item or for an earlier one.
 	takesOver, freed uint32
 }
 
-// planPayment chooses the pool of tokens or suite seats that pays for a plan, and admits the payment.
-// left is what remains of the line of the plan's booking.
+// planPayment chooses the pool of license tokens or suite seats that pays for a plan, and checks the payment
+// with admit. left is how many seats or tokens the plan may still take from its booking.
 func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) denial {
 	x := b.pools.At(p.pool)
 	pay := func(payer, draw uint32, have int) denial {
@@ -48,7 +48,7 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 			return denial{Refusal: refusal}
 		}
 		if have := b.covered(found.group.draw(), payers[i], earlier); have > 0 {
-			if b.shares(x.Share.By, req.who.Principal) { // a session's own draw may end with the lease that it reuses
+			if b.shares(x.Share.By, req.who.Principal) { // an unshared draw may end together with the reused lease
 				p.draw.slot, p.replaces = found.group.draw(), found.replaces
 			}
 			return pay(payers[i], found.group.draw(), have)
@@ -70,8 +70,8 @@ func (b *Book) planPayment(p *plan, req *request, left int, earlier []plan) deni
 	return best
 }
 
-// reusedDraw returns the draw that pays for the seats that a plan reuses, or 0. A suite's draw that
-// the session has or shares is found by findDrawFor instead.
+// reusedDraw returns the draw that pays for the seats that a plan reuses, or 0. For a suite draw that the
+// session already has or can share, use findDrawFor instead.
 func (b *Book) reusedDraw(p *plan) uint32 {
 	switch {
 	case b.pools.At(p.pool).Draw.Suite:

@@ -4,33 +4,34 @@ import (
 	"slices"
 )
 
-// plan is what one item of a checkout comes to before anything is changed.
+// plan describes how one item of a checkout would be granted. Building it changes no state.
 type plan struct {
 	item     Item
 	pool     uint32
-	held     uint32 // the session's own lease slot, if it holds the pool already
-	group    uint32 // the share group it joins, if any
-	alone    bool   // it shares with nobody, whatever the licence says
-	seats    int    // seats to be charged anew
-	lingers  uint32 // a lingering lease of the principal's, which it takes up
-	replaces uint32 // a lease of the session that makes way for it on the seats that it joins
+	held     uint32 // the session's existing lease for this item, if any
+	group    uint32 // the charge whose seats the item shares, if any
+	alone    bool   // do not share the seats, even if the license allows it
+	seats    int    // the number of free seats to take
+	lingers  uint32 // the principal's lingering lease that the item reuses, if any
+	replaces uint32 // the lease of another session that the item displaces from a shared seat, if any
 	draw     drawPlan
 	booked   BookedLease
-	// taken is how many seats or tokens it takes from the line of its booking.
+	// taken is how many seats or license tokens the item takes from its booking.
 	taken int
-	// uses is what admit accepted: the usage of pool, and that of the pool that pays.
+	// uses holds the usages that admit accepted, first for pool and then for the paying pool.
 	uses    [2]usage
 	refusal *Refusal
-	cap     uint16 // as in denial
+	cap     uint16 // see denial.cap
 }
 
-// planCheckout decides where the seats of each item would come from, for a checkout or a booking. It
-// stops at the first refusal. The plans are written into buffer if they fit.
+// planCheckout decides where the seats of each item of a checkout or booking would come from. It stops at the
+// first refusal unless the checkout is partial. It stores the plans in buffer if they fit.
 func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	if b.legacy() {
 		return b.planCheckoutV4(req, buffer)
 	}
-	// A fence comes before other refusals, because what the request names may only be missing from the backup.
+	// Check for fences first. After a restore, a feature or booking may be unknown only because the backup
+	// predates it.
 	for _, it := range req.Items {
 		if r := b.refuseFenced(featureKey{req.Tenant, it.Feature}); r != nil {
 			return nil, r
@@ -65,7 +66,7 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 	return plans, nil
 }
 
-// planItem plans one item after some earlier ones. A refused plan uses nothing.
+// planItem plans one item, taking the request's earlier items into account. A refused plan uses no seats.
 func (b *Book) planItem(req *request, it Item, earlier []plan) plan {
 	if b.legacy() {
 		return b.planItemV4(req, it, earlier)
@@ -91,7 +92,7 @@ func plannedIn(earlier []plan, pool uint32) bool {
 	return false
 }
 
-// planHeld answers an item with the lease that the session already has.
+// planHeld plans an item for which the session already has a lease.
 func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
@@ -104,7 +105,7 @@ func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	return p
 }
 
-// admitHeld decides whether a live lease may be borrowed, or borrowed for longer.
+// admitHeld decides whether a live lease may be borrowed, or its borrow period extended.
 func (b *Book) admitHeld(req *request, slot uint32) *Refusal {
 	l, pool := b.leases.At(slot), b.poolAt(slot)
 	var until Calendar
@@ -135,7 +136,7 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 	for _, pool := range pools {
 		p := plan{item: it, pool: pool}
 		with := earlier
-		if plannedIn(earlier, pool) { // planItem refuses it as a duplicate if it would fit here alone
+		if plannedIn(earlier, pool) { // if the item fits here on its own, planItem refuses it as a duplicate
 			with = nil
 		}
 		d := b.planInPool(&p, req, with)
@@ -154,7 +155,7 @@ func (b *Book) choosePool(req *request, it Item, earlier []plan) plan {
 	return refused
 }
 
-// planInPool works out what an item would use of p.pool and of the pool that pays, and admits both.
+// planInPool works out what an item would use of p.pool and of the paying pool, and checks both with admit.
 func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 	line := b.bookedFor(p.pool, req, earlier)
 	if req.books == nil {
@@ -163,7 +164,8 @@ func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 		}
 	}
 	d := b.admitPlan(p, req, line, earlier)
-	// If the tokens behind a shared seat cannot grow, another pool may pay for a new seat.
+	// If the license token pool behind a shared seat cannot pay for more seats, try a separate seat, which
+	// another token pool may pay for.
 	if x := b.pools.At(p.pool); d.Refusal != nil && p.group != 0 && p.lingers == 0 && p.draw.pool != 0 && !x.Draw.Suite && (p.replaces == 0 || x.Share.Total == 0) {
 		alone := plan{item: p.item, pool: p.pool}
 		if b.admitPlan(&alone, req, line, earlier).Refusal == nil {
@@ -174,7 +176,8 @@ func (b *Book) planInPool(p *plan, req *request, earlier []plan) denial {
 	return d
 }
 
-// admitPlan completes a plan whose reused seats are decided. line is what the request's booking offers.
+// admitPlan completes a plan after its reused seats have been chosen. line is what the request's booking has
+// available for the item.
 func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan) denial {
 	own := usage{pool: p.pool, group: seatGroup(p.group), reused: min(p.item.Count, b.reusedSeats(p))}
 	own.seats = p.item.Count - own.reused
@@ -187,8 +190,9 @@ func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan
 	if b.pools.At(p.pool).Draw.Of == "" || d.Refusal != nil && d.Final {
 		return d
 	}
-	// A rule of the paying pool decides before a lack of seats, as the pool's own rules do. Otherwise a
-	// request that waits for a cap on tokens would claim seats.
+	// A policy refusal in the paying pool takes precedence over a lack of seats, as one in the item's own pool
+	// does. Otherwise a request that is waiting for a cap on license tokens would block free seats in the
+	// queue.
 	paid := b.planPayment(p, req, left, earlier)
 	if d.Refusal == nil || paid.Refusal != nil && (paid.Final || d.Reason == NoSeats && paid.Reason != NoSeats) {
 		return paid
@@ -196,12 +200,12 @@ func (b *Book) admitPlan(p *plan, req *request, line BookedLease, earlier []plan
 	return d
 }
 
-// obstacles are the reasons why the pools that were tried cannot serve an item.
+// obstacles collects the reasons why the pools that were tried cannot serve an item.
 type obstacles struct {
 	policy, borrowing, sharing *Refusal
-	full                       bool   // some pool simply lacks seats
+	full                       bool   // at least one pool has too few free seats
 	most                       int    // the largest count that some pool could serve
-	cap                        uint16 // of the policy refusal
+	cap                        uint16 // see denial.cap; belongs to the policy refusal
 }
 
 func (met *obstacles) add(d denial) {
@@ -220,7 +224,7 @@ func (met *obstacles) add(d denial) {
 	}
 }
 
-// refuseItem chooses the refusal of an item that none of its pools can serve.
+// refuseItem chooses the refusal for an item that none of its pools can serve.
 func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles) *Refusal {
 	switch {
 	case met.policy != nil && !met.full && met.sharing == nil:
@@ -237,7 +241,7 @@ func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles)
 	return refuse(NoSeats, "feature %s: no free seat (%s); try again later, or wait", it.Feature, b.usageText(pools))
 }
 
-// heldBy finds the session's lease that answers the item; 0 if there is none.
+// heldBy returns the slot of the session's lease for an item, or 0 if it has none.
 func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
 	if s == nil {
 		return 0
@@ -251,7 +255,8 @@ func (b *Book) heldBy(s *sessionRow, it Item) (held uint32) {
 	return held
 }
 
-// fittingPools lists the pools that could ever grant the item, lowest version first.
+// fittingPools returns the pools that are licensed for the item's feature and version, lowest version first. It
+// returns a refusal if no pool could grant the item even with all seats free.
 func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	all := b.poolsByFeature[featureKey{tenant, it.Feature}]
 	var fit []uint32
@@ -260,7 +265,7 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	for _, i := range all {
 		st := &b.state[i]
 		if !st.licensed() || b.pools.At(i).Suite {
-			continue // its licence was removed; only what is still checked out keeps it
+			continue // suite seats cannot be checked out directly, and an unlicensed pool only tracks old leases
 		}
 		if v := b.pools.At(i).Version; CompareVersions(v, it.Version) < 0 {
 			highest = v
@@ -290,8 +295,8 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	return nil, refuse(NoFeature, "no licence of tenant %s has the feature %s", tenant, it.Feature)
 }
 
-// refuseKnownName explains why a name that the licences do have cannot be checked out: it is a
-// package, or nothing pays for it. Otherwise it returns nil.
+// refuseKnownName explains why a name that appears in a license cannot be checked out. Either the name is a
+// package or suite, or the license tokens that it costs are not licensed. It returns nil in all other cases.
 func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal {
 	if parts := b.componentsOf(tenant, feature); parts != "" {
 		return refuse(NoFeature, "%s is a package; check out what it consists of: %s", feature, parts)
@@ -304,7 +309,7 @@ func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal 
 	return nil
 }
 
-// largestCheckout is the most seats that one checkout can get of the pool.
+// largestCheckout returns the most seats that one checkout can get from the pool.
 func (b *Book) largestCheckout(i uint32) int {
 	st := &b.state[i]
 	switch {
@@ -318,6 +323,6 @@ func (b *Book) largestCheckout(i uint32) int {
 	return b.seatsOf(i)
 }
 
-// MaxUncounted bounds one checkout of an uncounted feature. Its seats are numbered like
-// others, so that what is in use can be shown, and must not fill the ledger.
+// MaxUncounted bounds the seats in one checkout of an uncounted feature. The ledger numbers those seats like
+// any others so that it can report usage, and without a bound they could exhaust its memory.
 const MaxUncounted = 10_000

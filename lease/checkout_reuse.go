@@ -2,9 +2,9 @@ package lease
 
 import "slices"
 
-// planReuse finds seats that are already charged and that an item can use: seats that it shares, or
-// seats that linger for its principal. booked says that the request's booking has seats for the item.
-// It refuses if the principal has as many sessions as the license allows.
+// planReuse looks for seats that an item can get although they are in use: seats that it can share, or seats
+// that linger for its principal. booked is true if the request's booking has seats for the item. It returns a
+// refusal if the principal has reached the license's session limit.
 func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Refusal {
 	x, who := b.pools.At(p.pool), req.who.Principal
 	shares := b.shares(x.Share.By, who)
@@ -27,14 +27,15 @@ func (b *Book) planReuse(p *plan, req *request, booked bool, earlier []plan) *Re
 			return refusal
 		}
 	}
-	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // it ends, and the job gets a charge of its own
+	if p.group == 0 && lingers != 0 && b.lingerSeats(lingers) > 0 { // the lingering lease ends, and the job gets its own charge
 		p.lingers = lingers
 	}
 	return nil
 }
 
-// planSharing finds the charge that an item joins, if any. The processes of a job share among themselves
-// first, and use the job's booked seats before any other seat. Nobody else can join booked seats.
+// planSharing finds the charge whose seats an item can share, if any. The processes of a job share with each
+// other first, and use the job's booked seats before any others. Sessions outside the job cannot share booked
+// seats.
 func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
 	who := req.who.Principal
 	key := shareKeyOf(p.pool, b.pools.At(p.pool).Share.By, who)
@@ -50,8 +51,8 @@ func (b *Book) planSharing(p *plan, req *request, booked bool) *Refusal {
 	return refusal
 }
 
-// lingeringFor returns a lingering lease of a pool that a request reuses, or 0. Seats that return to a
-// booking can be reused only by its job, which prefers them.
+// lingeringFor returns a lingering lease in a pool that the request can reuse, or 0. Lingering seats that
+// belong to a booking can be reused only by that booking's job, which prefers them to others.
 func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return 0
@@ -71,8 +72,8 @@ func (b *Book) lingeringFor(pool uint32, req *request) (found uint32) {
 	return found
 }
 
-// planSuiteLingering is planReuse for a component of a suite whose seats are not shared. A session
-// without a seat of the suite takes over one that only lingers for its principal.
+// planSuiteLingering is planReuse for a component of a suite whose seats are not shared. If the session has no
+// suite seat yet, it takes over one that is only lingering for the same principal.
 func (b *Book) planSuiteLingering(p *plan, req *request, earlier []plan) {
 	if len(b.compiled.lingering) == 0 || req.who.Principal == (Principal{}) {
 		return
@@ -111,7 +112,7 @@ func (b *Book) leasesOn(draw uint32) (slots []uint32) {
 	return slots
 }
 
-// lingeringOn returns a lingering lease of a pool that a draw pays for, or 0.
+// lingeringOn returns a lingering lease in the given pool that a draw pays for, or 0.
 func (b *Book) lingeringOn(draw, pool uint32) uint32 {
 	for _, slot := range b.leasesOn(draw) {
 		if b.poolAt(slot) == pool && b.lingers(slot) {
@@ -121,7 +122,7 @@ func (b *Book) lingeringOn(draw, pool uint32) uint32 {
 	return 0
 }
 
-// reusedSeats is how many charged seats of its pool a plan has found.
+// reusedSeats returns how many shared or lingering seats a plan has found in its pool.
 func (b *Book) reusedSeats(p *plan) int {
 	switch {
 	case p.group != 0:

@@ -2,69 +2,68 @@ package lease
 
 import "time"
 
-// Command is one request to the Book. Commands are values: all that was decided
-// outside (identity, digests, verified licences) is in them.
+// Command is one request to the ledger. A command is self-contained: it includes everything that was determined
+// outside the ledger, such as the caller's identity, secret digests and verified licenses.
 type Command interface{ isCommand() }
 
-// SessionRef names a session and shows the right to act for it.
+// SessionRef identifies a session and proves that the caller may act for it.
 type SessionRef struct {
 	ID     SessionID
 	Digest SecretDigest
-	// Incarnation counts the process runs of the session, from 1; 0 means "the
-	// current one" (plain curl). A higher one fences all lower ones.
+	// Incarnation counts the processes that have run this session, starting at 1. A higher incarnation locks
+	// out all lower ones. 0 means the current incarnation, which suits simple clients such as curl.
 	Incarnation uint64
-	// Seq numbers the requests of one incarnation that change something; the same
-	// number again is the same request (one effect, same answer). 0 means "not
-	// numbered": such a request is never taken for an earlier one.
+	// Seq is the sequence number of a checkout or check-in within one incarnation. A request that repeats the
+	// last number is a duplicate, so it has no further effect and gets the same response. 0 turns off this
+	// duplicate detection.
 	Seq uint64
 }
 
-// Item is one line of a checkout: Count seats of Feature at Version or later.
+// Item is one part of a checkout. It requests Count seats of Feature that are licensed for Version or later.
 type Item struct {
 	Feature, Version string
 	Count            int
 }
 
-// Checkout takes seats for every item or for none. It opens the session if it does
-// not exist and Seq is at most 1; a later Seq proves that it once existed, and is
-// answered session_unknown.
+// Checkout requests seats for all of its items, and gets either all or none. If the session does not exist and
+// Seq is at most 1, Checkout opens it. A higher Seq shows that the session existed earlier, so the request is
+// refused with session_unknown.
 type Checkout struct {
 	Tenant     string
 	Session    SessionRef
 	Principal  Principal
 	InstanceID string
 	Items      []Item
-	// Ephemeral marks a session whose id the server minted for this one request: no
-	// duplicate of it can arrive, so nothing of it is kept after it is closed.
+	// Ephemeral is true if the server generated the session ID for this one request. No duplicate can arrive in
+	// that case, so the ledger forgets the session as soon as it is closed.
 	Ephemeral bool
-	// Tentative says that the same request will be tried again when seats come free: a
-	// refusal that is not final leaves its Seq unused.
+	// Tentative is true if the client will retry this request when seats become free. A temporary refusal then
+	// does not use up the sequence number.
 	Tentative bool
-	// Wait asks for a place in the queue where there are no seats, with its deadline so
-	// far from now, at most MaxWait. It implies Tentative. The session's place for the same
-	// items is kept; without Wait it is given up, whatever the answer.
+	// Wait is how long the request waits in the queue if no seats are free, at most MaxWait. It implies
+	// Tentative. If the session already has a queue entry for the same items, a request with Wait keeps that
+	// entry, and a request without Wait gives it up whether or not it succeeds.
 	Wait time.Duration
-	// Booking names the booking whose seats to use.
+	// Booking is the ID of the booking whose seats the checkout uses.
 	Booking string
-	// Partial takes the items that can be had, if any can. It does not wait.
+	// Partial grants the items that are available instead of all or none. It cannot be combined with Wait.
 	Partial bool
-	// borrow is how long the seats are wanted offline: set by Borrow only.
+	// borrow is the requested borrow period. Only the Borrow command sets it.
 	borrow time.Duration
 }
 
-// Renew is the heartbeat: it extends every lease of the session. With a higher
-// incarnation it resumes the session for a new process run. Held, if given, is what
-// the client believes it holds; what it no longer holds is answered in Reply.Lost.
+// Renew is a heartbeat, which extends every lease of the session. With a higher incarnation, it also hands the
+// session over to a new process. Held optionally lists the leases that the client thinks it holds, and
+// Reply.Lost reports those that have ended.
 type Renew struct {
 	Session SessionRef
 	Held    []Ref
-	// Idle is how long nobody has worked with the program; 0: it does not say.
+	// Idle is how long the user has not interacted with the application, or 0 if the client does not report it.
 	Idle time.Duration
 }
 
-// CheckIn gives leases back; with no Refs all of them. A Ref without a token is
-// matched by id alone (plain curl). Close also ends the session. Reason 0 means
-// ReleasedNormal.
+// CheckIn releases the leases in Refs, or all leases of the session if Refs is empty. A Ref without a fencing
+// token is matched by its ID alone. Close also closes the session. A zero Reason means ReleasedNormal.
 type CheckIn struct {
 	Session SessionRef
 	Refs    []Ref
@@ -72,51 +71,50 @@ type CheckIn struct {
 	Reason  Release
 }
 
-// Expire reclaims a lease whose grace has run out. The leader proposes it; the Book
-// judges it again, so one that is early or meant for an older state has no effect.
+// Expire reclaims a lease whose grace period is over. The leader proposes it, and the ledger checks it again
+// when it is applied, so an early or outdated Expire has no effect.
 type Expire struct {
 	Ref
-	// Rev is the revision the proposer saw; every renewal makes it grow.
+	// Rev is the session revision that the leader saw. Every renewal increases the revision.
 	Rev uint64
 }
 
-// ExpireSession forgets a session that has no lease left and has not been heard of
-// for its longest lifespan and grace.
+// ExpireSession removes a session that has no leases and has been silent for its longest TTL and grace period.
 type ExpireSession struct {
 	ID  SessionID
 	Rev uint64
 }
 
-// Kill takes leases back at once, by the operator's word. Their holders learn of it
-// at their next heartbeat; until then only the fencing token protects a resource.
+// Kill revokes leases immediately at an operator's request. Their holders find out at their next heartbeat.
+// Until then, only the fencing token protects a resource from them.
 type Kill struct {
 	Refs []Ref
 	By   string // who asked, for the audit trail
 }
 
-// InstallLicence adds a verified licence, or with Replace puts it in the place of
-// the installed one with the same id, in one step.
+// InstallLicence adds a verified license. With Replace, it atomically replaces the installed license that has
+// the same ID.
 type InstallLicence struct {
 	Licence Licence
 	Replace bool
 	By      string // who asked, for the audit trail
 }
 
-// RemoveLicence takes a licence away. Seats in use beyond what is left stay until
-// they are returned. Vendors choose the ids of their files alone: Vendor says whose it is, and may be
-// empty if only one has a licence of this id.
+// RemoveLicence uninstalls a license. If more seats are in use than remain licensed, their leases stay valid
+// until they are released. Two vendors may choose the same license ID, and Vendor is required only in that
+// case.
 type RemoveLicence struct {
 	Tenant, ID, Vendor string
 	By                 string // who asked, for the audit trail
 }
 
-// Fence forbids checkouts until every lease that may have been granted after the
-// backup just restored has run out, and lifts all future fencing tokens above all
-// that were given then.
+// Fence blocks checkouts after a restore, until every lease that may have been granted since the backup has
+// expired. It also raises all future fencing tokens above those of such leases.
 type Fence struct{}
 
-// Tick is proposed to let cluster time pass. Agreed is the date on which the wall clocks of a
-// majority of nodes agree, if the calendar holds a jump: then it is believed at once.
+// Tick advances cluster time when there are no other commands. If the license calendar is holding back a jump
+// of the wall clock, Agreed is the date on which a quorum of nodes agrees, and the calendar accepts it
+// immediately.
 type Tick struct{ Agreed Calendar }
 
 func (Checkout) isCommand()       {}
@@ -130,8 +128,8 @@ func (RemoveLicence) isCommand()  {}
 func (Fence) isCommand()          {}
 func (Tick) isCommand()           {}
 
-// Foreign makes a command of what embeds it: it goes through the log like others, and is not for the
-// ledger.
+// Foreign is embedded by other packages to define their own commands. Such commands go through the Raft log,
+// but the ledger does not apply them.
 type Foreign struct{}
 
 func (Foreign) isCommand() {}

@@ -1,60 +1,64 @@
 package lease
 
-// A rule that was wrong in a release is corrected by log version: nodes are upgraded one after
-// another, and until all of them know the new rule they have to give the same wrong answer. The
-// version rises by an entry of the log, so all go over at one place.
+// A bug in a released rule is fixed under a new log version. During a rolling upgrade, all nodes must keep
+// producing the old result, even a wrong one, until every node supports the new rule. A log entry then raises
+// the version, so all nodes switch at the same point in the log.
 
-// Corrected rules, by the log version from which they hold.
+// Each constant names a corrected rule. Its value is the first log version in which the correction applies.
 const (
-	// suiteSeatsHaveAPlace: the seats of a suite come after other pools that agree in all else.
-	// Before, their place depended on which pool was there first, which no snapshot says.
-	suiteSeatsHaveAPlace = 2
-	// suitesAreNoFeature: a rule that reserves seats of a name means the feature, and the suite
-	// only where no seats of the feature could fill it. Before, seats of the suite were kept for
-	// those who asked for the feature, and did not serve them.
-	suitesAreNoFeature = 2
-	// handlesAreOneSeries: leases and places in the queue have their handles from one series.
-	// Before, the handle of a lease was its slot, which is given out anew at once.
-	handlesAreOneSeries = 2
-	// nextSeat: a session whose shared seat is full replaces a silent one or begins the next seat.
-	// Before, it was refused.
+	// suitePoolsSortLast sorts a suite's pool after pools that are otherwise equal. Earlier, the order
+	// depended on which pool was created first, which snapshots do not record.
+	suitePoolsSortLast = 2
+	// reserveFeatureBeforeSuite applies when a feature and a suite have the same name. A RESERVE rule for that name
+	// reserves seats of the feature, and reserves suite seats only if the feature has none that match. Earlier,
+	// it could hold suite seats, which were useless to users who requested the feature.
+	reserveFeatureBeforeSuite = 2
+	// handleSequence numbers leases and queue entries from one sequence of handles. Earlier, a lease's
+	// handle was its slot, which is reused immediately.
+	handleSequence = 2
+	// nextSeat lets a session whose shared seat is full replace a silent session or take another seat. Earlier,
+	// the session was refused.
 	nextSeat = 2
-	// lingeringStaysBooked: a booked seat that lingers is taken up by its job alone, as a booked seat.
-	// Before, the booking got it back although it was leased again, and kept a seat too many.
+	// lingeringStaysBooked lets only the booking's job reuse a booked seat that is lingering, and the seat
+	// stays booked. Earlier, the seat returned to the booking even though it was leased again, so the booking
+	// held one seat too many.
 	lingeringStaysBooked = 4
-	// rulesSelectLines: a rule reaches the components of a package and lines by their attributes, and
-	// its feature may have a colon. Before, it reached pools by their key alone.
+	// rulesSelectLines lets a policy rule apply to the components of a package, select license lines by
+	// attribute, and name a feature that contains a colon. Earlier, rules were matched only against the
+	// PoolKey.
 	rulesSelectLines = 4
-	// hostStandsForDisplay: sessions without a display share by their host. Before, they did not share.
-	hostStandsForDisplay = 4
-	// unknownBookingIsNoDenial: programs inherit the name of a booking that their job may not have, and
-	// ask again without it. Before, the first answer was recorded as a denial.
-	unknownBookingIsNoDenial = 4
-	// requestedVersionIsKept: a lease has the version that was asked for. Before, only its pool's.
+	// displayDefaultsToHost lets sessions without a display share seats by host instead. Earlier, they did not
+	// share.
+	displayDefaultsToHost = 4
+	// unknownBookingNotRecorded stops recording a booking_unknown refusal as a denial. A process can inherit the
+	// name of a booking that its job never made, and it then retries without the booking.
+	unknownBookingNotRecorded = 4
+	// requestedVersionIsKept stores the version that the client requested with each lease. Earlier, only the
+	// pool's version was known.
 	requestedVersionIsKept = 4
-	// oneAdmissionPath: every command uses admit, post and end. The rules that these replace are in the
-	// legacy files.
+	// oneAdmissionPath makes every command use admit, post and end. The rules that these functions replace are
+	// in the legacy_*.go files.
 	oneAdmissionPath = 5
 )
 
-// LatestLogVersion is the highest for which there are rules. A new ledger has it.
+// LatestLogVersion is the highest log version that this package implements. A new ledger uses it.
 const LatestLogVersion = 5
 
-// corrects says whether a corrected rule holds.
+// corrects reports whether a corrected rule applies at the ledger's log version.
 func (b *Book) corrects(rule uint32) bool { return b.LogVersion >= rule }
 
 // legacy reports whether the rules of log versions 1 to 4 apply.
 func (b *Book) legacy() bool { return !b.corrects(oneAdmissionPath) }
 
-// SetLogVersion switches to the rules of another log version. It rebuilds what is derived, as
-// loading a snapshot does, and marks the queue for service under the new rules.
+// SetLogVersion switches to the rules of another log version. It rebuilds all derived data, as loading a
+// snapshot does, and marks all waiters to be tried again under the new rules.
 func (b *Book) SetLogVersion(v uint32) error {
 	if v == b.LogVersion {
 		return nil
 	}
-	named := b.corrects(handlesAreOneSeries)
-	if b.LogVersion = v; !named && b.corrects(handlesAreOneSeries) {
-		b.numberAll()
+	named := b.corrects(handleSequence)
+	if b.LogVersion = v; !named && b.corrects(handleSequence) {
+		b.assignAllHandles()
 	}
 	if err := b.reindex(); err != nil {
 		return err

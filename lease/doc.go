@@ -1,24 +1,40 @@
-// Package lease holds the rules of Seatkeeper: who may hold which seat, for how
-// long, and what happens when nobody renews it.
+// Package lease implements Seatkeeper's licensing rules: who may hold which seat, for how long, and what
+// happens when a lease is not renewed. Its main type is [Book], the ledger, which is the state that Raft
+// replicates.
 //
-// Its words: a tenant has entitlements, which add up to pools of numbered seats.
-// A session (one process run of a client) checks seats out and gets a lease; the
-// lease carries a fencing token and lives for one lifespan per heartbeat of its
-// session, then for one grace (expiring: the seat is still charged), then it is
-// reclaimed. Sessions of one masked principal may form a share group, which is
-// charged once.
+// # Terms
 //
-// Files are named by subject: book (the tables, loading and checking them), checkout, session,
-// release, seats (which are free, oversold, lingering, pinned, reclaimed), share, draw, queue,
-// booking, borrow, licence, policy, query, restore, fence. Start with checkout.go and admission.go.
-// The legacy files hold the rules of log versions 1 to 4.
+//   - A tenant installs licenses. Each license has entitlements (license lines), and these add up to pools of
+//     numbered seats.
+//   - A session is one run of a client process. Its principal is the user, host and project for which it runs.
+//   - A checkout gives a session a lease, which carries a fencing token. Each heartbeat of the session extends
+//     the lease by one TTL ([Profile].Lifespan). If the TTL passes, the seats stay in use for a grace period
+//     and are then reclaimed.
+//   - A charge ([GroupRecord]) holds the seats of one lease, or of several leases that share seats. "Charged"
+//     in an identifier means "in use".
+//   - A draw ([DrawRecord]) holds the license tokens or suite seats that pay for a charge. They come from a
+//     second pool, the paying pool.
+//   - A pinned lease ([Pin]) ends at a fixed time that heartbeats do not extend. Borrowed and lingering leases
+//     are pinned.
+//   - A queue entry ([Place]) is a request that waits for seats. It has a claim on the waitlist of each pool
+//     that could serve it.
+//   - A booking holds seats for a job that a scheduler is about to start.
+//   - A slot is the index of a row in one of the ledger's tables. Slot 0 means "none".
 //
-// Its one rule: the package is a pure function of its input. It imports only the standard library
-// and its own folders, starts no goroutine, reads no clock, writes no log and never lets a map's
-// order reach a result. Every Book that is given the same commands at the same times is the same
-// Book, byte for byte in a snapshot.
+// # Files
 //
-// Its clock assumption: Time is given to it (Book.Advance), never decreases and never runs faster
-// than real time while leases are renewed under it. Calendar dates matter for licence dates only and
-// come with the same call.
+// File names begin with their subject: book (the tables, and how they are loaded and checked), checkout,
+// session, release, seats (free, oversold, lingering, pinned and reclaimed seats), share, draw, queue, booking,
+// borrow, licence, policy, query, restore and fence. Start with checkout.go and admission.go. The legacy_*.go
+// files hold the rules of log versions 1 to 4.
+//
+// # Determinism
+//
+// The package is a pure function of its input. It imports only the standard library and its own subpackages. It
+// starts no goroutines, reads no clock, writes no log and never lets map iteration order affect a result.
+// Ledgers that apply the same commands at the same times therefore produce identical snapshots.
+//
+// The caller supplies the time through [Book.Advance]. That time must never decrease, and it must not run
+// faster than real time while leases are being renewed. The same call supplies the calendar date, which decides
+// when licenses start and expire.
 package lease

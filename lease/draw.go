@@ -8,24 +8,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A draw is what charges of one pool take from another: the tokens that a feature costs,
-// or the seat of a suite that covers its components. Its seats are charged like any
-// others, so a pool needs not know what they pay for.
+// A draw is the payment that leases in one pool take from another pool. It consists of the license tokens that
+// a feature costs, or the suite seats that cover a suite's components. A draw's seats count as in use like any
+// others, so the paying pool does not need to know what they pay for.
 
-// DrawRecord is one draw.
+// DrawRecord is a draw: the license tokens or suite seats that pay for one or more charges.
 type DrawRecord struct {
-	Pool    uint32 // whose seats; zero: the slot is free
+	Pool    uint32 // the paying pool; zero if the slot is free
 	Seats   []uint32
-	Charges []uint32 // slots of the charges it pays for: one, or all of a suite's holder
+	Charges []uint32 // the charges that it pays for: one for license tokens, or all of a holder's for a suite
 }
 
-// drawMark in SeatRecord.Group says that the rest is the slot of a draw, not of a charge.
+// drawMark is set in SeatRecord.Group if the remaining bits are the slot of a draw instead of a charge.
 const drawMark = 1 << 31
 
-// cost is how many seats of the payer n seats of the feature cost.
+// cost returns how many license tokens or suite seats pay for n seats of the feature.
 func (d *Draw) cost(n int) int { return (n*d.Cost + d.Per - 1) / d.Per }
 
-// payers are the licensed pools that may pay for a seat of p, in the order they are asked.
+// payers returns the licensed pools that can pay for a seat of p, in the order in which they are tried.
 func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	for _, i := range b.poolsByFeature[featureKey{p.Tenant, p.Draw.Of}] {
 		if b.state[i].valid && p.paidBy(b.pools.At(i)) {
@@ -35,8 +35,8 @@ func (b *Book) payers(p *PoolRecord) (pools []uint32) {
 	return pools
 }
 
-// paidBy reports whether q has the seats that p draws on. A component is paid only by the suite
-// that brought it, whose key differs from its own in just what Entitlement.part changes.
+// paidBy reports whether pool q can pay for seats of p. A component can be paid for only by the suite that it
+// came from. That suite's key equals the component's, except for the fields that Entitlement.part changes.
 func (p *PoolRecord) paidBy(q *PoolRecord) bool {
 	if !p.Draw.Suite {
 		return q.Tenant == p.Tenant && q.Vendor == p.Vendor && q.Feature == p.Draw.Of && q.Draw.Of == "" && !q.Suite
@@ -47,10 +47,11 @@ func (p *PoolRecord) paidBy(q *PoolRecord) bool {
 	return q.PoolKey == suite
 }
 
-// holderKey is whose seat of a suite it is: a share group's, or one session's.
+// holderKey identifies the holder of a suite seat, which is either one session or a group of sessions that
+// share it.
 type holderKey struct {
 	share   shareKey
-	session uint32 // 0: the share group's
+	session uint32 // 0 if the seat is shared
 }
 
 func (b *Book) holderKeyOf(pool, session uint32, who Principal) holderKey {
@@ -79,18 +80,17 @@ func (b *Book) holderHash(k holderKey) uint64 {
 
 func (b *Book) drawHash(slot uint32) uint64 { return b.holderHash(b.holderKeyAt(slot)) }
 
-// findDraw gives the slot of the holder's draw on a suite; 0: none.
+// findDraw returns the slot of the holder's draw on a suite, or 0 if it has none.
 func (b *Book) findDraw(k holderKey) uint32 {
 	return b.drawByHolder.Find(b.holderHash(k), func(slot uint32) bool { return b.holderKeyAt(slot) == k })
 }
 
-// eachDraw visits the used slots in order.
+// eachDraw visits the draws in slot order.
 func (t *tables) eachDraw(yield func(slot uint32, d *DrawRecord) bool) {
 	t.draws.All(func(i uint32, d *DrawRecord) bool { return d.Pool == 0 || yield(i, d) })
 }
 
-// covered is how many seats of a suite the holder has, or will have by what was planned
-// before.
+// covered returns how many suite seats the holder has, including those planned for the request's earlier items.
 func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
 	if slot != 0 {
 		have = len(b.draws.At(slot).Seats)
@@ -103,8 +103,8 @@ func (b *Book) covered(slot, pool uint32, earlier []plan) (have int) {
 	return have
 }
 
-// coveredFirst moves to the front a pool in which the holder's seat of a suite covers the item
-// already, so that it costs nothing.
+// coveredFirst looks for a pool in which the holder's suite seat already covers the item, so that the item
+// costs nothing extra. It moves that pool to the front.
 func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []plan) []uint32 {
 	at := slices.IndexFunc(pools, func(i uint32) bool {
 		p := b.pools.At(i)
@@ -121,8 +121,8 @@ func (b *Book) coveredFirst(pools []uint32, it Item, req *request, earlier []pla
 	return pools
 }
 
-// payForCharge starts, joins or enlarges the draw that pays for a charge, which has its new member
-// already.
+// payForCharge creates, joins or enlarges the draw that pays for a charge. The caller must already have added
+// the new lease to the charge.
 func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) {
 	suite := b.pools.At(b.groups.At(charge).Pool).Draw.Suite
 	slot := b.drawOf[charge]
@@ -147,19 +147,19 @@ func (b *Book) payForCharge(charge, session uint32, who matched, plan drawPlan) 
 	}
 }
 
-// drawToJoin is the draw on a suite that a new charge of a session joins; 0: it begins one.
+// drawToJoin returns the suite draw that a session's new charge joins, or 0 if the charge needs a new draw.
 func (b *Book) drawToJoin(session uint32, plan drawPlan) uint32 {
 	who := b.principalOf(session)
 	switch {
 	case plan.slot != 0:
 		return plan.slot
 	case b.corrects(nextSeat) && b.shares(b.pools.At(plan.pool).Share.By, who):
-		return b.drawHeld(plan.pool, session) // that an item before began
+		return b.drawHeld(plan.pool, session) // an earlier item of the request may have created it
 	}
 	return b.findDraw(b.holderKeyOf(plan.pool, session, who))
 }
 
-// indexDraw makes a draw on a suite findable by its holder.
+// indexDraw adds a suite draw to the index by holder.
 func (b *Book) indexDraw(slot uint32) {
 	if k := b.holderKeyAt(slot); k.session != 0 {
 		b.drawByHolder.Add(b.holderHash(k), slot, b.drawHash)
@@ -168,9 +168,9 @@ func (b *Book) indexDraw(slot uint32) {
 	}
 }
 
-// shrinkDraw shrinks the draw behind a charge to what is still needed, and ends it with its last
-// charge. The caller has subtracted the draw with postDraw and removed the session's lease from the
-// charge, but has not freed the lease's seats.
+// shrinkDraw shrinks the draw that pays for a charge to the size that is still needed, and removes the draw if
+// it has no charges left. The caller must have subtracted the draw with postDraw and removed the lease from the
+// charge, but must not have freed the lease's seats yet.
 func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	slot := b.drawOf[charge]
 	if slot == 0 {
@@ -196,7 +196,7 @@ func (b *Book) shrinkDraw(charge, session uint32, who matched) {
 	}
 }
 
-// need is how many seats the members of a charge ask for.
+// need returns the number of seats that a charge needs, which is the count of its largest lease.
 func (b *Book) need(charge uint32) (n int) {
 	for _, m := range b.members(charge) {
 		n = max(n, int(b.leases.At(m).Count))
@@ -204,7 +204,7 @@ func (b *Book) need(charge uint32) (n int) {
 	return n
 }
 
-// drawNeed is how large a draw must be.
+// drawNeed returns the number of seats that a draw needs to pay for its charges.
 func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	for _, g := range d.Charges {
 		n = max(n, b.pools.At(b.groups.At(g).Pool).Draw.cost(b.need(g)))
@@ -212,7 +212,7 @@ func (b *Book) drawNeed(d *DrawRecord) (n int) {
 	return n
 }
 
-// fitDraw charges or frees seats until the draw is as large as it must be.
+// fitDraw takes or frees seats until the draw has exactly as many as it needs.
 func (b *Book) fitDraw(slot uint32) {
 	d := b.draws.Edit(b.gen, slot)
 	p := b.pools.Edit(b.gen, d.Pool)
@@ -236,7 +236,7 @@ func (b *Book) fitDraw(slot uint32) {
 	b.updateHeldBack(d.Pool)
 }
 
-// indexDraws rebuilds what is derived from the draws.
+// indexDraws rebuilds the indexes of draws.
 func (b *Book) indexDraws() {
 	b.drawByHolder, b.drawOf = table.NewIndex(), map[uint32]uint32{}
 	b.drawSlots = table.Numbers{}
@@ -252,8 +252,8 @@ func (b *Book) indexDraws() {
 	})
 }
 
-// uncounted says whether nothing counts the seats of a pool: neither its licence nor that
-// of what pays for it.
+// uncounted reports whether a pool has unlimited seats. If another pool pays for its seats, that pool must be
+// unlimited too.
 func (b *Book) uncounted(p *PoolRecord) bool {
 	if !p.Uncounted || p.Draw.Of == "" {
 		return p.Uncounted
@@ -266,7 +266,7 @@ func (b *Book) uncounted(p *PoolRecord) bool {
 	return false
 }
 
-// payerOf is the pool whose seats pay for a charge; 0: none.
+// payerOf returns the pool that pays for a charge, or 0 if the charge costs nothing.
 func (b *Book) payerOf(charge uint32) uint32 {
 	if slot := b.drawOf[charge]; slot != 0 {
 		return b.draws.At(slot).Pool
@@ -283,7 +283,7 @@ func (b *Book) showDraw(slot uint32) *Drawn {
 	return &Drawn{ID: slot, Feature: payer.Feature, Version: payer.Version, Seats: len(d.Seats)}
 }
 
-// costOf is how many tokens or suite seats a lease costs, or 0.
+// costOf returns how many license tokens or suite seats a lease costs, or 0.
 func (b *Book) costOf(slot uint32) int {
 	if d := &b.pools.At(b.poolAt(slot)).Draw; d.Of != "" {
 		return d.cost(int(b.leases.At(slot).Count))

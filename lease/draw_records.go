@@ -2,8 +2,7 @@ package lease
 
 import "fmt"
 
-// checkDraws verifies that each charge is paid for, by seats that are its own or its
-// holder's.
+// checkDraws verifies that every charge with a cost is paid for, and that a suite seat covers only one holder.
 func (b *Book) checkDraws() (err error) {
 	paid := 0
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
@@ -63,7 +62,7 @@ func (b *Book) checkDraws() (err error) {
 // Draws calls yield for each draw in slot order.
 func (f *Frozen) Draws(yield func(slot uint32, d *DrawRecord) bool) { f.t.eachDraw(yield) }
 
-// Draw puts a draw at its slot; the pools, charges and leases may come before or after.
+// Draw adds a draw at the given slot. Pools, charges and leases may be added before or after it.
 func (l *Loader) Draw(slot uint32, d DrawRecord) {
 	to := l.b.draws.Edit(l.b.gen, slot)
 	l.fresh("draw", slot, d.Pool != 0, to.Pool == 0)
@@ -74,7 +73,7 @@ func (l *Loader) Draw(slot uint32, d DrawRecord) {
 	*to = d
 }
 
-// checkDraws makes it safe to follow the references of draws.
+// checkDraws verifies that every draw refers only to pools and charges that exist.
 func (l *Loader) checkDraws() {
 	seen := map[uint32]bool{}
 	l.b.eachDraw(func(i uint32, d *DrawRecord) bool {
@@ -92,7 +91,7 @@ func (l *Loader) checkDraws() {
 	})
 }
 
-// possible says whether a licence could have made the draw.
+// possible reports whether a valid license could contain d.
 func (d *Draw) possible() bool {
 	if d.Of == "" {
 		return *d == Draw{}

@@ -1,8 +1,8 @@
 package lease
 
-// profileOf is how long a lease lives without a heartbeat: what the policy set when it was
-// granted, else its pool's. It stays as it is for as long as the lease lives: a policy
-// applied later must not end it earlier than its holder was told.
+// profileOf returns the TTL and grace period of a lease. They come from the policy at the time of the grant, or
+// else from the pool. They never change, because a later policy must not end a lease earlier than its holder
+// was promised.
 func (b *Book) profileOf(slot uint32) Profile {
 	if p := b.profiles.At(slot); p != nil && p.Lifespan > 0 {
 		return *p
@@ -10,12 +10,12 @@ func (b *Book) profileOf(slot uint32) Profile {
 	return b.pools.At(b.groups.At(b.leases.At(slot).Group).Pool).Profile
 }
 
-// deadlineOf is when a lease turns expiring.
+// deadlineOf returns when the TTL of a lease runs out and its grace period begins.
 func (b *Book) deadlineOf(slot uint32) Time {
 	return b.sessions.At(b.leases.At(slot).Session).Renewed.Add(b.profileOf(slot).Lifespan)
 }
 
-// leaseDue is when a lease may be reclaimed.
+// leaseDue returns when a lease expires and may be reclaimed.
 func (b *Book) leaseDue(slot uint32) Time {
 	if p := b.pinAt(slot); p != nil {
 		return p.End
@@ -23,22 +23,24 @@ func (b *Book) leaseDue(slot uint32) Time {
 	return b.deadlineOf(slot).Add(b.profileOf(slot).Grace)
 }
 
-// sessionDue is when a session without leases may be forgotten.
+// sessionDue returns when a session without leases may be removed.
 func (b *Book) sessionDue(slot uint32) Time {
 	s := b.sessions.At(slot)
 	span := b.spanOf(s)
 	return s.Renewed.Add(span.Lifespan).Add(span.Grace)
 }
 
-// How many keys of a due index are corrected at once. An entry has at most as many commands, and
-// under 1,000 a second are enough for a million leases.
+// These constants bound how many outdated keys of an expiry index are corrected in one step. correctStep equals
+// the most commands that a log entry can hold. Fewer than 1,000 corrections per second keep up with a million
+// leases.
 const (
 	correctStep = 512
-	// dueStep bounds how long DueStep keeps the ledger from other work: some milliseconds.
+	// dueStep keeps each call to DueStep, which blocks other work on the ledger, down to a few milliseconds.
 	dueStep = 2048
 )
 
-// Due returns up to limit commands (Expire, then ExpireSession) whose time has come.
+// Due returns up to limit commands that remove expired leases, sessions, queue entries and bookings, in that
+// order.
 func (b *Book) Due(limit int) []Command {
 	for {
 		if due, done := b.DueStep(limit); done {
@@ -47,8 +49,8 @@ func (b *Book) Due(limit int) []Command {
 	}
 }
 
-// DueStep does what Due does, in short steps. If done is false it stopped early, with its
-// indexes in order a bit further than before, and shall be asked again.
+// DueStep is like Due, but does a bounded amount of work. If done is false, it has corrected only part of the
+// expiry indexes, and the caller should call it again.
 func (b *Book) DueStep(limit int) (due []Command, done bool) {
 	leases, done := b.dueLeases.DueBy(b.Now(), limit, dueStep, b.leaseDue)
 	for _, slot := range leases {
@@ -69,7 +71,7 @@ func (b *Book) DueStep(limit int) (due []Command, done bool) {
 	return b.dueOthers(due, limit)
 }
 
-// dueOthers adds what else is due: places in the queue, bookings.
+// dueOthers appends the commands for expired queue entries and bookings.
 func (b *Book) dueOthers(due []Command, limit int) ([]Command, bool) {
 	places, done := b.queue.due.DueBy(b.Now(), limit-len(due), dueStep, b.placeDue)
 	for _, slot := range places {

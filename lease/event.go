@@ -2,7 +2,7 @@ package lease
 
 import "slices"
 
-// EventKind tells events apart.
+// EventKind is the type of an Event.
 type EventKind uint8
 
 // Kinds of events.
@@ -10,8 +10,8 @@ const (
 	Granted EventKind = iota + 1
 	Ended
 	Denied
-	// Queued is a request that begins to wait in the queue, Dequeued one that leaves it,
-	// with seats (a Granted follows in the same entry) or without.
+	// Queued means that a request joined the wait queue, and Dequeued that it left. If it left because it got
+	// its seats, the same log entry also has a Granted event.
 	Queued
 	Dequeued
 )
@@ -32,11 +32,11 @@ func (k EventKind) String() string {
 	return "unknown"
 }
 
-// Event is something that happened to a lease or, if denied, did not. Every Granted is
-// followed by exactly one Ended for the same lease.
+// Event records a grant, a release, a denial or a change of the wait queue. Every Granted event is followed by
+// exactly one Ended event for the same lease.
 type Event struct {
 	Kind EventKind
-	// At and Date are when; Start and StartDate when the lease was granted (Ended).
+	// At and Date are the time of the event. In an Ended event, Start and StartDate are the time of the grant.
 	At, Start        Time
 	Date, StartDate  Calendar
 	Lease            Ref
@@ -45,28 +45,28 @@ type Event struct {
 	Count            int
 	Session          SessionID
 	Principal        Principal
-	Release          Release // Ended
-	Reason           Reason  // Denied; Dequeued without seats
-	// Final says that asking again cannot help as things stand (Denied).
+	Release          Release // set in Ended events
+	Reason           Reason  // set in Denied events, and in Dequeued events if the request got no seats
+	// Final is true in a Denied event if retrying cannot help.
 	Final bool
-	// Vendor signed the seats; of a Denied it is the one whose seats were asked for, if
-	// there is one.
+	// Vendor is the vendor that signed the license. In a Denied event it is the vendor of the requested
+	// feature, or empty if the feature is unknown.
 	Vendor string
-	// Charge names what the lease charges (Granted, Ended): leases of one pool with the same
-	// charge at one instant share their seats. It is given to others later.
+	// Charge identifies the seats of the lease in Granted and Ended events. Leases of one pool that have the
+	// same Charge at the same time share their seats. The number is reused later.
 	Charge uint32
-	// Ticket is that of the place (Queued, Dequeued).
+	// Ticket identifies the queue entry in Queued and Dequeued events.
 	Ticket uint64
 }
 
-// Happened is how many events TakeEvents would return.
+// Happened returns the number of events that TakeEvents would return.
 func (b *Book) Happened() int { return len(b.events) }
 
-// keptEvents is the largest buffer that is kept from one TakeEvents to the next, some 300 KB: two
-// events for each command of a full entry.
+// keptEvents is the capacity of the largest event buffer that TakeEvents keeps for reuse (about 300 KB). It
+// allows two events for each command of a full log entry.
 const keptEvents = 1024
 
-// TakeEvents returns what happened since the last call, in order. The slice is the caller's.
+// TakeEvents returns the events since the last call, in order. The caller owns the slice.
 func (b *Book) TakeEvents() []Event {
 	if len(b.events) == 0 {
 		return nil
@@ -76,12 +76,12 @@ func (b *Book) TakeEvents() []Event {
 		b.events = nil
 		return taken
 	}
-	clear(b.events) // or it would keep their strings
+	clear(b.events) // let the garbage collector free their strings
 	b.events = b.events[:0]
 	return taken
 }
 
-// SwapEvents is TakeEvents without a copy: the Book goes on in the memory of used.
+// SwapEvents is like TakeEvents but avoids the copy. The argument becomes the ledger's next event buffer.
 func (b *Book) SwapEvents(used []Event) (taken []Event) {
 	taken, b.events = b.events, used[:0]
 	return taken

@@ -9,27 +9,29 @@ import (
 	"time"
 )
 
-// A restored ledger does not know the leases that were granted after the backup. Each feature is
-// therefore fenced: it grants nothing until the longest lease that it could have granted has expired.
+// A restored ledger does not know about leases that were granted after the backup. Each feature is therefore
+// fenced, which means that it grants no seats until the longest possible lease of that feature has expired.
 
-// unknownFence is the shortest fence when nothing is known about the time after the backup, which may
-// have brought other licenses.
+// unknownFence is the minimum fence if the state after the backup is unknown. The lost cluster may have had
+// licenses that the backup does not contain.
 var unknownFence = DefaultProfile.Lifespan + DefaultProfile.Grace
 
 // FenceRecord is the fence of one feature.
 type FenceRecord struct {
-	// Tenant and Feature are empty in the record of a lifted Header.FenceUntil.
+	// Tenant and Feature are empty in the record that is stored when the cluster-wide fence (Header.FenceUntil)
+	// is lifted.
 	Tenant, Feature string
 	Until           Time
-	// Lifted: an administrator ended the fence early. The record remains for the alarm.
+	// Lifted is true if an administrator ended the fence early. The record is kept so that an alarm can report
+	// it.
 	Lifted bool
 	By     string
 }
 
 func (f FenceRecord) key() featureKey { return featureKey{f.Tenant, f.Feature} }
 
-// LiftFence ends the fences of a feature, of a tenant if Feature is empty, or of the cluster if both are
-// empty. A seat may then be used twice until the fence would have ended.
+// LiftFence ends the fences of a feature, of a tenant if Feature is empty, or of the cluster if both are empty.
+// A seat may then be used twice until the time at which the fence would have ended.
 type LiftFence struct {
 	Tenant, Feature string
 	By              string // who asked, for the audit trail
@@ -53,8 +55,8 @@ func (b *Book) fenceOf(k featureKey) Time {
 	}
 }
 
-// payerFenceOf returns the earliest time at which some pool of a feature is no longer held up by the
-// fence of its payer.
+// payerFenceOf returns the earliest time at which at least one pool of a feature is no longer blocked by the
+// fence of the feature that pays for it.
 func (b *Book) payerFenceOf(k featureKey) (end Time) {
 	for n, i := range b.serving(k) {
 		payer := b.pools.At(i).Draw.Of
@@ -68,7 +70,7 @@ func (b *Book) payerFenceOf(k featureKey) (end Time) {
 	return end
 }
 
-// refuseFenced refuses a feature until its fence has ended.
+// refuseFenced refuses a request for a feature that is still fenced.
 func (b *Book) refuseFenced(k featureKey) *Refusal {
 	if len(b.fences) == 0 && b.FenceUntil <= b.Now() {
 		return nil
@@ -83,7 +85,8 @@ func (b *Book) refuseFenced(k featureKey) *Refusal {
 	return r
 }
 
-// FenceLeft is how long the longest fence of a tenant ("" = all) still lasts. It is 0 if there is none.
+// FenceLeft returns the remaining time of a tenant's longest fence, or 0 if it has none. An empty tenant means
+// all tenants.
 func (b *Book) FenceLeft(tenant string) time.Duration {
 	end := b.FenceUntil
 	if tenant != "" && b.liftedAll(tenant) {
@@ -97,7 +100,7 @@ func (b *Book) FenceLeft(tenant string) time.Duration {
 	return max(0, end.Sub(b.Now()))
 }
 
-// liftedAll reports whether the tenant has features, and none of them is fenced any longer.
+// liftedAll reports whether the tenant has fence records, but none of its features is still fenced.
 func (b *Book) liftedAll(tenant string) bool {
 	if len(b.fencesOf(tenant)) == 0 {
 		return false
@@ -105,7 +108,7 @@ func (b *Book) liftedAll(tenant string) bool {
 	return !slices.ContainsFunc(b.featuresOf(tenant), func(k featureKey) bool { return b.fenceOf(k) > b.Now() })
 }
 
-// featuresOf lists the features of a tenant ("" = all) in no particular order.
+// featuresOf returns the features of a tenant in no particular order. An empty tenant means all tenants.
 func (b *Book) featuresOf(tenant string) (list []featureKey) {
 	for k := range b.poolsByFeature {
 		if tenant == "" || k.tenant == tenant {
@@ -124,12 +127,12 @@ func (b *Book) fencesOf(tenant string) []FenceRecord {
 	return b.fences[from:to]
 }
 
-// mayHaveLostLeases reports whether a session may believe in leases that a restore has lost.
+// mayHaveLostLeases reports whether a session's client may still be using leases that were lost in a restore.
 func (b *Book) mayHaveLostLeases(session uint32) bool {
 	return b.Now() < b.FenceUntil || len(b.fences) > 0 && b.Now() < max(b.fenceEnds[""], b.fenceEnds[b.owner(session).tenant()])
 }
 
-// setFences adds or replaces some fences, and drops those that have ended.
+// setFences adds or replaces the given fences, and removes those that have expired.
 func (b *Book) setFences(changed []FenceRecord) {
 	all := map[featureKey]FenceRecord{}
 	for _, f := range slices.Concat(b.fences, changed) {
@@ -148,10 +151,11 @@ func (b *Book) indexFences() {
 	}
 }
 
-// leaseTimes says how long the lost leases of each feature can still be in use.
+// leaseTimes maps each feature to how long leases that were lost in a restore may still be in use.
 type leaseTimes map[featureKey]time.Duration
 
-// cover extends the time of a pool's feature, and of the feature that pays for it.
+// cover raises the time of a pool's feature, and of the feature that pays for it, to at least the profile's TTL
+// plus grace period.
 func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 	for _, k := range [...]featureKey{p.feature(), {p.Tenant, p.Draw.Of}} {
 		if k.feature != "" {
@@ -160,8 +164,8 @@ func (t leaseTimes) cover(p *PoolRecord, profile Profile) {
 	}
 }
 
-// coverLedger covers every lease that the licenses and policies of a ledger allow, the leases that it
-// has under earlier policies, and what is left of its own fences.
+// coverLedger raises the times to cover every lease that b's licenses and policies allow. It also covers b's
+// live leases from earlier policies and the remaining time of b's own fences.
 func (t leaseTimes) coverLedger(b *Book) {
 	(&Frozen{b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		t.cover(p, p.Profile)
@@ -197,8 +201,8 @@ func (b *Book) startFences(times leaseTimes, minimum time.Duration) {
 	b.setFences(fences)
 }
 
-// fenceNewPools fences the pools that a license adds after a restore of unknown age. The lost cluster may
-// have granted leases under the same license.
+// fenceNewPools fences the pools that a license adds after a restore in which the later state was unknown. The
+// lost cluster may have granted leases under the same license.
 func (b *Book) fenceNewPools(pools []uint32) {
 	if b.UnknownSince == 0 {
 		return
@@ -242,7 +246,8 @@ func (b *Book) liftFence(c LiftFence) Reply {
 	return Reply{}
 }
 
-// fencedFeatures lists the features that a LiftFence means. A feature comes with those that pay for it.
+// fencedFeatures returns the features that a LiftFence applies to. If it names a feature, the result includes
+// the features that pay for it.
 func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
 	if c.Feature != "" {
 		times := leaseTimes{}
@@ -261,10 +266,11 @@ func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
 	return list
 }
 
-// fenceAlarms reports the fences of a tenant ("" = all), and those that were lifted early.
+// fenceAlarms returns the alarms for a tenant's active fences and for those that were lifted early. An empty
+// tenant means all tenants.
 func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
 	var fenced []string
-	lifted := map[string]FenceRecord{} // the longest of each tenant
+	lifted := map[string]FenceRecord{} // the longest lifted fence of each tenant
 	for _, f := range b.fences {
 		switch {
 		case f.Until <= b.Now(), tenant != "" && f.Tenant != "" && f.Tenant != tenant:
@@ -296,10 +302,10 @@ func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
 	return list
 }
 
-// Fences returns the fences of single features, by tenant and feature.
+// Fences returns the fences of individual features, sorted by tenant and feature.
 func (f *Frozen) Fences() []FenceRecord { return f.t.fences }
 
-// Fence adds the fence of a feature. Fences must come in order.
+// Fence adds the fence of a feature. Fences must be added in sorted order.
 func (l *Loader) Fence(f FenceRecord) {
 	if n := len(l.b.fences); n > 0 && compareFeatures(l.b.fences[n-1].key(), f.key()) >= 0 {
 		l.fail("the fence of feature %q is out of order", f.Feature)

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// These queries let the API tell a caller what to expect. They change nothing.
+// These read-only queries let the API tell a caller how long seats will stay in use.
 
-// LingerAfterKill returns how long the license would keep the seats of a lease in use if an operator
-// killed it now. It is 0 for a borrowed lease, which stays in use until its term ends.
+// LingerAfterKill returns how long the license would keep the seats of a lease in use if an operator killed it
+// now. It returns 0 for a borrowed lease, which stays in use until its borrow period ends.
 func (b *Book) LingerAfterKill(id ID) time.Duration {
 	slot := b.findLease(id)
 	if slot == 0 || b.legacy() {
@@ -20,8 +20,8 @@ func (b *Book) LingerAfterKill(id ID) time.Duration {
 	return max(0, b.pinAfter(slot, killed, matched{}).End.Sub(b.Now()))
 }
 
-// BookingWait returns the time until all leases on the seats of a checkout's booking have expired,
-// unless they are renewed. It is 0 if the booking could not serve the checkout even then.
+// BookingWait returns the time until all leases on the seats of a checkout's booking expire, assuming that none
+// is renewed. It returns 0 if the booking could not serve the checkout even then.
 func (b *Book) BookingWait(c Checkout) time.Duration {
 	if c.Booking == "" || b.legacy() {
 		return 0
@@ -44,7 +44,8 @@ func (b *Book) BookingWait(c Checkout) time.Duration {
 	return end.Sub(b.Now())
 }
 
-// bookingCovers reports whether a booking has all seats of an item, or the tokens that pay for them.
+// bookingCovers reports whether a booking is large enough for an item, either in seats or in the license tokens
+// that pay for them.
 func (b *Book) bookingCovers(r *BookingRecord, it Item) bool {
 	pools, _ := b.fittingPools(r.Tenant, it)
 	for _, l := range r.Lines {

@@ -7,24 +7,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// A handle is a short number by which people name a lease or a place in the queue. Both have
-// theirs from one series, which runs up and begins again late: a number read off a list means the
-// same thing or nothing, never somebody else's seat.
+// A handle is a short number that people use to refer to a lease or a queue entry. Both take their handles from
+// one increasing sequence, which wraps around only after a long time. A handle copied from a listing therefore
+// refers to the same lease or to nothing, and never to someone else's seat.
 
 const (
 	firstHandle = 101
-	// lastHandle is where the series begins again: at a hundred checkouts a second a number comes
-	// back after more than a day.
+	// lastHandle is where the sequence wraps around. At 100 checkouts per second, that takes more than a day.
 	lastHandle = 9_999_999
-	// handlesPerUse keeps the series so many times as long as there are leases and places.
+	// handlesPerUse is the minimum number of handles in the sequence per live lease or queue entry.
 	handlesPerUse = 4
-	// farHandle bounds the steps over numbers that are in use.
-	farHandle = 1 << 10
+	// maxHandleStep is the largest step that nextHandle takes to skip handles that are in use.
+	maxHandleStep = 1 << 10
 )
 
-// nextHandle returns the next number of the series that is not in use.
+// nextHandle returns the next unused handle in the sequence.
 func (b *Book) nextHandle() Handle {
-	if !b.corrects(handlesAreOneSeries) {
+	if !b.corrects(handleSequence) {
 		return 0
 	}
 	last := uint64(lastHandle)
@@ -32,9 +31,9 @@ func (b *Book) nextHandle() Handle {
 		last = 10*last + 9
 	}
 	length := last - firstHandle + 1
-	// What is held for long may have a million numbers in a row. Steps that double get past them
-	// soon, and as they are powers of two and the length is odd, they reach every number.
-	for step := uint64(1); ; step = min(2*step, farHandle) {
+	// Long-lived leases may occupy a million consecutive handles, so the step doubles to get past them quickly.
+	// The steps are powers of two and the length of the sequence is odd, so the loop can reach every handle.
+	for step := uint64(1); ; step = min(2*step, maxHandleStep) {
 		b.Handles += step
 		if h := Handle(firstHandle + (b.Handles-1)%length); b.leaseNamed(h) == 0 && b.queue.named[h] == 0 {
 			return h
@@ -42,16 +41,16 @@ func (b *Book) nextHandle() Handle {
 	}
 }
 
-// numberAll gives all leases and places their handles when the series begins. It begins above the
-// numbers that listings showed until then: the slots of leases and the tickets of places.
-func (b *Book) numberAll() {
+// assignAllHandles assigns handles to all leases and queue entries when the cluster upgrades to log version 2. The
+// sequence starts above the numbers that listings showed until then, which were lease slots and queue tickets.
+func (b *Book) assignAllHandles() {
 	shown := uint64(firstHandle - 1)
 	b.eachLease(func(slot uint32, _ *leaseRow) bool {
 		shown = max(shown, uint64(slot))
 		return true
 	})
 	b.places.All(func(_ uint32, p **PlaceRecord) bool {
-		if *p != nil && (*p).Ticket <= lastHandle { // the series does not come to others for long
+		if *p != nil && (*p).Ticket <= lastHandle { // the sequence will not reach higher tickets for a long time
 			shown = max(shown, (*p).Ticket)
 		}
 		return true
@@ -91,39 +90,39 @@ func (b *Book) freeHandle(slot uint32) {
 	}
 }
 
-// indexHandles makes leases findable by their handles.
+// indexHandles builds the index of leases by handle.
 func (b *Book) indexHandles() error {
 	b.leaseByHandle = table.NewIndex()
-	if !b.corrects(handlesAreOneSeries) {
+	if !b.corrects(handleSequence) {
 		return nil
 	}
 	leases := func(yield func(slot uint32) bool) {
 		b.eachLease(func(i uint32, _ *leaseRow) bool { return yield(i) })
 	}
-	if twins := b.leaseByHandle.Fill(leases, b.handleHash, func(x, y uint32) bool { return b.handleOf(x) == b.handleOf(y) }); len(twins) > 0 {
-		return fmt.Errorf("handle %d is that of two leases", b.handleOf(twins[0]))
+	if duplicates := b.leaseByHandle.Fill(leases, b.handleHash, func(x, y uint32) bool { return b.handleOf(x) == b.handleOf(y) }); len(duplicates) > 0 {
+		return fmt.Errorf("handle %d is that of two leases", b.handleOf(duplicates[0]))
 	}
 	return nil
 }
 
-// name makes a place findable by its handle, if it has one.
+// name adds a queue entry to the index by handle, if it has a handle.
 func (q *queueState) name(h Handle, place uint32) {
 	if h != 0 {
 		q.named[h] = place
 	}
 }
 
-// handleOf is the handle of a live lease.
+// handleOf returns the handle of a live lease.
 func (b *Book) handleOf(slot uint32) Handle {
-	if !b.corrects(handlesAreOneSeries) {
+	if !b.corrects(handleSequence) {
 		return Handle(slot)
 	}
 	return *b.handles.At(slot)
 }
 
-// leaseNamed finds the lease with a handle; 0 if there is none.
+// leaseNamed returns the slot of the lease with the given handle, or 0 if there is none.
 func (b *Book) leaseNamed(h Handle) uint32 {
-	if !b.corrects(handlesAreOneSeries) {
+	if !b.corrects(handleSequence) {
 		if l := b.leases.At(uint32(h)); l == nil || l.free() {
 			return 0
 		}
@@ -136,7 +135,7 @@ func (b *Book) handleHash(slot uint32) uint64 { return b.hashOf(*b.handles.At(sl
 
 func (b *Book) hashOf(h Handle) uint64 { return maphash.Comparable(b.leaseByHandle.Seed(), h) }
 
-// PlaceNamed gives the place in the queue of a tenant ("" = any) with a handle.
+// PlaceNamed returns the tenant's queue entry with the given handle. An empty tenant matches any tenant.
 func (b *Book) PlaceNamed(tenant string, h Handle) (Place, bool) {
 	slot := b.queue.named[h]
 	if slot == 0 || b.placeAt(slot).Cancelled || tenant != "" && tenant != b.owner(b.placeAt(slot).Session).tenant() {

@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// cause is why a lease ends before it is due.
+// cause is the reason why a lease ends before it expires.
 type cause uint8
 
 const (
 	checkedIn        cause = iota
-	returned               // the holder of its borrow token returned it
+	returned               // the holder of the borrow token returned it
 	idled                  // the policy's idle timeout passed
-	killed                 // by an operator
-	reclaimedOffline       // an operator reclaimed a borrowed lease before its term ended
+	killed                 // an operator killed it
+	reclaimedOffline       // an operator reclaimed a borrowed lease before its borrow period ended
 )
 
-// end stops the use of a lease. Every command that ends a lease before it is due calls it, so that the
-// same terms apply to all: a borrowed seat stays in use for its offline holder, and the license's linger
-// and minimum checkout times keep the seats in use for a while. Otherwise the seats are freed at once.
+// end ends a lease before it expires. Every command that does so calls end, so that the same license terms
+// apply to all of them. A borrowed seat stays in use for its offline holder, and the linger and minimum
+// checkout times keep seats in use for a while. In all other cases the seats are freed immediately.
 func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	l, pin := b.leases.At(slot), b.pinAt(slot)
 	out := Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
@@ -43,13 +43,13 @@ func (b *Book) end(slot uint32, c cause, why Release, who matched) Released {
 	return out
 }
 
-// pinAfter returns the pin that keeps the seats of a lease in use if it ends now.
+// pinAfter returns the pin that would keep the seats of a lease in use if the lease ended now.
 func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 	kept := Pin{Kind: PinLingering, End: b.chargedUntil(slot, c, who)}
 	switch pin := b.pinAt(slot); {
-	case pin != nil && pin.Kind == PinOffered: // nobody has used it
+	case pin != nil && pin.Kind == PinOffered: // the client never used the seats
 		kept.End = 0
-	case pin != nil && pin.Kind != PinBorrowed: // it has ended before
+	case pin != nil && pin.Kind != PinBorrowed: // the lease has already ended once
 		kept = Pin{Kind: pin.Kind, End: min(kept.End, pin.End)}
 	case c == killed, c == reclaimedOffline:
 		kept.Kind = PinKilled
@@ -57,7 +57,8 @@ func (b *Book) pinAfter(slot uint32, c cause, who matched) Pin {
 	return kept
 }
 
-// termsOf returns the vendor's terms for a lease: those of its pool, tightened by those of its payer.
+// termsOf returns the vendor's terms for a lease. If another pool pays for the lease, the stricter of the two
+// pools' terms apply.
 func (b *Book) termsOf(slot uint32) Terms {
 	t := b.pools.At(b.poolAt(slot)).Terms
 	if payer := b.payerOf(b.leases.At(slot).Group); payer != 0 && !b.legacy() {
@@ -72,8 +73,8 @@ func (b *Book) termsOf(slot uint32) Terms {
 // StricterBound returns the lower of two bounds on lease time, where 0 means no bound.
 func StricterBound(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// chargedUntil returns how long the seats of a lease stay in use if it ends now. The license's terms
-// always apply. Those of the policy apply only to a check-in.
+// chargedUntil returns the time until which the seats of a lease would stay in use if it ended now. The
+// license's linger and minimum checkout times always apply, and the policy's apply only to a check-in.
 func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
 	terms := b.termsOf(slot)
 	linger, least := terms.LingerMin, terms.MinCheckout
@@ -88,8 +89,8 @@ func (b *Book) chargedUntil(slot uint32, c cause, who matched) Time {
 	return max(b.Now().Add(linger), b.leases.At(slot).Granted.Add(least))
 }
 
-// reclaim ends a lease for an operator. The reply lists it as released, or as a lease if its seats stay
-// in use.
+// reclaim ends a lease at an operator's request. It adds the lease to r.Released, or to r.Leases if its seats
+// stay in use.
 func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
 	l := *b.leases.At(slot)
 	running := b.pinAt(slot) == nil && !b.legacy()
@@ -102,41 +103,42 @@ func (b *Book) reclaim(slot uint32, c cause, r *Reply) {
 		r.Leases = append(r.Leases, b.showLease(slot))
 	}
 	if running && (alone || !freed) {
-		more := b.more(l.Session)
-		lost := slices.Clone(more.lost)
+		extra := b.extra(l.Session)
+		lost := slices.Clone(extra.lost)
 		lost[len(lost)-1].Count, lost[len(lost)-1].Until = out.Count, due
-		b.setLost(l.Session, lost, more.told)
+		b.setLost(l.Session, lost, extra.told)
 		b.reclaimed[l.Session] = true
 	}
 }
 
 func (b *Book) matchHolder(slot uint32) matched { return b.matchSession(b.leases.At(slot).Session) }
 
-// told is a lost lease once its holder has heard of it and has stopped.
+// told returns x as it is reported to the client, without the fields that track an unaware holder.
 func (x Lost) told() Lost { return Lost{Ref: x.Ref, Feature: x.Feature, Reason: x.Reason} }
 
-// unaware lists the reclaimed leases that a session has not been told about.
-func (more sessionMore) unaware() []Lost {
-	return slices.DeleteFunc(slices.Clone(more.lost[more.told:]), func(x Lost) bool { return x.Count == 0 })
+// unaware lists the leases that an operator reclaimed and that the session has not been told about.
+func (extra sessionExtra) unaware() []Lost {
+	return slices.DeleteFunc(slices.Clone(extra.lost[extra.told:]), func(x Lost) bool { return x.Count == 0 })
 }
 
 func (b *Book) indexReclaimed() {
 	b.reclaimed = map[uint32]bool{}
-	b.mores.All(func(session uint32, more **sessionMore) bool {
-		if *more != nil && len((*more).unaware()) > 0 {
+	b.extras.All(func(session uint32, extra **sessionExtra) bool {
+		if *extra != nil && len((*extra).unaware()) > 0 {
 			b.reclaimed[session] = true
 		}
 		return true
 	})
 }
 
-// reclaimAlarms warns when reclaimed seats were granted again while their old holders may still be
-// running. A holder stops when its next heartbeat tells it, or when its lease would have expired.
+// reclaimAlarms raises an alarm if reclaimed seats were granted again while their previous holders may still be
+// running. A holder stops when it learns of the loss at its next heartbeat, or when its lease would have
+// expired.
 func (b *Book) reclaimAlarms(tenant string) (list []Alarm) {
 	running := map[featureKey]int{}
 	for session := range b.reclaimed {
 		owner := b.owner(session).tenant()
-		for _, x := range b.more(session).unaware() {
+		for _, x := range b.extra(session).unaware() {
 			if (tenant == "" || tenant == owner) && x.Until > b.Now() && b.findLease(x.ID) == 0 {
 				running[featureKey{owner, x.Feature}] += x.Count
 			}
@@ -151,7 +153,7 @@ func (b *Book) reclaimAlarms(tenant string) (list []Alarm) {
 	return list
 }
 
-// uncharged is how many more seats of a feature its licenses could cover now.
+// uncharged returns how many more seats of a feature its licenses could cover now.
 func (b *Book) uncharged(k featureKey) (seats int) {
 	for _, i := range b.serving(k) {
 		free := b.freeSeats(i)

@@ -2,9 +2,10 @@ package lease
 
 import "slices"
 
-// How log versions 1 to 4 plan bookings. Booked seats count toward neither caps nor reservations.
+// This file plans bookings for log versions 1 to 4, in which booked seats do not count toward caps or
+// reservations.
 
-// planBookingV4 finds the seats of each item in one pool. With a refusal, lines are those of the items
+// planBookingV4 finds a pool with enough seats for each item. If it returns a refusal, lines holds the items
 // before the refused one.
 func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal) {
 	if r := b.bookingsFenced(req.Tenant); r != nil {
@@ -48,7 +49,7 @@ func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal
 // and which pool would pay for them.
 func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (_, payer uint32, ok bool) {
 	if slices.ContainsFunc(before, func(l BookedLine) bool { return l.Pool == pool }) {
-		return pool, 0, n <= b.available(pool, req) // named twice, which planBookingV4 refuses
+		return pool, 0, n <= b.available(pool, req) // a duplicate item, which planBookingV4 refuses
 	}
 	fits := func(i uint32, n int) bool {
 		for k := range before {
@@ -71,8 +72,9 @@ func (b *Book) bookFrom(req *request, pool uint32, n int, before []BookedLine) (
 	return 0, 0, false
 }
 
-// jobForbidden returns why the policy would refuse the last of these items to the booking's job. It
-// returns nil also where that depends on what is not yet known of the job.
+// jobForbidden returns the refusal that the policy would give the booking's job for the last of these lines. It
+// returns nil if the policy allows the line, or if the result depends on details of the job that are not known
+// yet.
 func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	last := len(lines) - 1
 	for _, pool := range [...]uint32{lines[last].Pool, lines[last].Payer} {
@@ -100,8 +102,8 @@ func (b *Book) jobForbidden(who matched, lines []BookedLine) *Refusal {
 	return nil
 }
 
-// cappedWithBookings refuses an item for now if a cap would stop its job once the other booked jobs
-// under that cap have taken their seats. It looks at all bookings, but only where a cap applies.
+// cappedWithBookings temporarily refuses an item if its job would exceed a cap once the other booked jobs under
+// that cap have checked out their seats. It scans all bookings, but only if a cap applies.
 func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	for _, pool := range [...]uint32{line.Pool, line.Payer} {
 		x := b.rulesOf(pool)
@@ -124,8 +126,8 @@ func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 	return nil
 }
 
-// bookedUnderCap counts the seats of a feature that are booked, not leased, and known to count
-// under a cap together with those of a principal.
+// bookedUnderCap counts the booked seats of a feature that are not checked out and that count toward the same
+// cap as the seats of the given principal.
 func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (seats int) {
 	for _, pool := range b.poolsByFeature[feature] {
 		x := b.rulesOf(pool)
@@ -150,23 +152,23 @@ func (b *Book) bookedUnderCap(feature featureKey, rule uint16, with Principal) (
 	return seats
 }
 
-// rebookV4 moves what bookings keep in pools that no valid licence has any more to pools that
-// serve the same items, if they have seats beyond what is kept for others. It is called when
-// licences change, and when a date makes a line begin or end: the new file, or next year's,
-// may bring the seats in another pool. What the job has leased stays where it is.
+// rebookV4 moves booked seats out of pools that no longer have a valid license, into pools that can serve the
+// same items and have enough unreserved seats. It runs when licenses change and when a license line starts or
+// expires, because the new license may provide the seats in a different pool. Seats that the job has checked
+// out stay where they are.
 func (b *Book) rebookV4() {
 	var slots []uint32
 	b.bookings.All(func(slot uint32, r **BookingRecord) bool {
-		if *r != nil && slices.ContainsFunc((*r).Lines, b.lostItsPool) {
+		if *r != nil && slices.ContainsFunc((*r).Lines, b.needsNewPool) {
 			slots = append(slots, slot)
 		}
 		return true
 	})
 	for _, slot := range slots {
 		own := *b.bookingAt(slot)
-		own.Lines = slices.Clone(own.Lines) // replaced, never written into
+		own.Lines = slices.Clone(own.Lines) // frozen views share the old slice
 		for k := range own.Lines {
-			if b.lostItsPool(own.Lines[k]) {
+			if b.needsNewPool(own.Lines[k]) {
 				b.rebookItem(&own, k)
 			}
 		}
@@ -174,13 +176,13 @@ func (b *Book) rebookV4() {
 	}
 }
 
-// lostItsPool reports whether an unused item of a booking has lost the licence of its pool or of its
-// payer.
-func (b *Book) lostItsPool(l BookedLine) bool {
+// needsNewPool reports whether a booked line is unused and its pool or paying pool no longer has a valid
+// license.
+func (b *Book) needsNewPool(l BookedLine) bool {
 	return l.Used == 0 && (!b.state[l.Pool].valid || l.Payer != 0 && !b.state[l.Payer].valid)
 }
 
-// rebookItem finds another pool for an item of a booking; without one it stays as it is.
+// rebookItem moves a booked line to another pool. If no pool has room, the line stays where it is.
 func (b *Book) rebookItem(r *BookingRecord, k int) {
 	l := &r.Lines[k]
 	fit, _ := b.bookable(r.Tenant, l.Item)
@@ -207,8 +209,9 @@ func (b *Book) rebookItem(r *BookingRecord, k int) {
 	b.postBookedLine(r, l, 1)
 }
 
-// decidingBookingRefusalV4 is decidingRefusalV4 for a booking whose item short lacks seats: it returns
-// what free seats would not lift, with its item if it is final.
+// decidingBookingRefusalV4 is decidingRefusalV4 for a booking whose item at index short lacks seats. It looks
+// for a refusal that free seats would not resolve. If that refusal is final, it also returns the index of its
+// item.
 func (b *Book) decidingBookingRefusalV4(req *request, short int, decides *Refusal) (int, *Refusal) {
 	if !queueHelps(decides) {
 		return short, decides
@@ -223,7 +226,7 @@ func (b *Book) decidingBookingRefusalV4(req *request, short int, decides *Refusa
 	return short, decides
 }
 
-// refuseDespiteSeats returns why an item could not be booked even if its seats were free.
+// refuseDespiteSeats returns a refusal if an item could not be booked even if its seats were free.
 func (b *Book) refuseDespiteSeats(req *request, it Item) *Refusal {
 	pools, refusal := b.bookable(req.Tenant, it)
 	for _, pool := range pools {

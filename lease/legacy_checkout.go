@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// How log versions 1 to 4 plan a checkout. The legacy files must not change behavior: a cluster runs
-// these rules during a rolling upgrade, and whenever it replays an old log.
+// This file plans checkouts for log versions 1 to 4. The behavior of the legacy_*.go files must not change,
+// because a cluster runs these rules during a rolling upgrade and whenever it replays an old log.
 
-// planCheckoutV4 decides for each item where its seats would come from. The first refusal ends it.
-// The plans are written into buffer if they fit.
+// planCheckoutV4 decides where the seats of each item would come from. It stops at the first refusal unless the
+// checkout is partial. It stores the plans in buffer if they fit.
 func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
 		r := refuse(Overloaded, "the cluster was restored from a backup, or recovered without its majority; checkouts resume in %v", left.Round(time.Second))
@@ -34,7 +34,7 @@ func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 		if len(plans) > 0 {
 			b.forbidTogetherV4(req.who, plans, &p)
 		}
-		if p.refusal != nil { // nothing is taken for it, so it covers and delays nobody
+		if p.refusal != nil { // a refused item takes no seats, so it must not affect later items
 			p.seats, p.draw, p.booked = 0, drawPlan{}, BookedLease{}
 		}
 		plans = append(plans, p)
@@ -62,8 +62,8 @@ func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	return plans, nil
 }
 
-// planItemV4 chooses a pool for an item: the one that the session holds already, else the first that
-// fits and has seats in addition to those that earlier items of the request take.
+// planItemV4 chooses a pool for an item. It uses the session's existing lease if there is one. Otherwise it
+// picks the first matching pool that has enough seats left after the request's earlier items.
 func (b *Book) planItemV4(req *request, it Item, earlier []plan) plan {
 	if req.row != nil {
 		if held := b.heldBy(req.row, it); held != 0 {
@@ -97,7 +97,7 @@ func (b *Book) planItemV4(req *request, it Item, earlier []plan) plan {
 	return last
 }
 
-// planHeldV4 answers an item with the lease that the session has for it.
+// planHeldV4 plans an item for which the session already has a lease.
 func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 	l := b.leases.At(held)
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
@@ -105,12 +105,12 @@ func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 	case int(l.Count) != it.Count:
 		p.refusal = refuse(Invalid, "the session holds %d of %s already (lease %d); check it in before asking for %d", l.Count, it.Feature, l.id(held), it.Count)
 	case req.borrow > 0:
-		p.refusal = b.borrowRefusalV4(p.pool, req, it.Count-b.lentOf(l.Group))
+		p.refusal = b.borrowRefusalV4(p.pool, req, it.Count-b.borrowedInCharge(l.Group))
 	}
 	return p
 }
 
-// planInPoolV4 plans an item in one pool. If that fails it adds the reason to met; the plan is empty
+// planInPoolV4 plans an item in one pool. If that fails, it adds the reason to met. The returned plan is empty
 // if the request may not borrow from the pool.
 func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, met *obstacles) (p plan, ok bool) {
 	who, record := req.who, b.pools.At(pool)
@@ -131,7 +131,7 @@ func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, 
 	if req.borrow > 0 {
 		more := it.Count
 		if p.group != 0 {
-			more -= b.lentOf(p.group)
+			more -= b.borrowedInCharge(p.group)
 		}
 		if r := b.borrowRefusalV4(pool, req, more); r != nil {
 			met.borrowing = milderBorrowRefusal(met.borrowing, r)
@@ -177,7 +177,7 @@ func (b *Book) planInPoolV4(req *request, it Item, pool uint32, earlier []plan, 
 	return p, false
 }
 
-// plannedBefore is how many seats of a pool the items planned before take.
+// plannedBefore returns how many seats of a pool the request's earlier items take, including payments.
 func plannedBefore(earlier []plan, pool uint32) int {
 	n := drawnBefore(earlier, pool)
 	for i := range earlier {
@@ -188,7 +188,7 @@ func plannedBefore(earlier []plan, pool uint32) int {
 	return n
 }
 
-// drawnBefore is how many they take as payment alone.
+// drawnBefore returns how many seats of a pool the request's earlier items take as payment.
 func drawnBefore(earlier []plan, pool uint32) (n int) {
 	for i := range earlier {
 		if earlier[i].draw.pool == pool {
@@ -198,7 +198,7 @@ func drawnBefore(earlier []plan, pool uint32) (n int) {
 	return n
 }
 
-// bookedBefore is how many of these a booking keeps for them.
+// bookedBefore returns how many license tokens of a pool a booking holds for the request's earlier items.
 func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
 	for k := range earlier {
 		if kept, tokens := b.bookedPayer(earlier[k].booked); kept == pool && earlier[k].refusal == nil {
@@ -208,8 +208,8 @@ func (b *Book) bookedBefore(earlier []plan, pool uint32) (n int) {
 	return n
 }
 
-// planSharingV4 decides which charge an item joins; with none it begins the next seat. It refuses if
-// the principal has too many sessions.
+// planSharingV4 chooses the charge whose seats an item shares. If there is none, the item takes its own seats.
+// It returns a refusal if the principal has too many sessions.
 func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	share := b.pools.At(p.pool).Share
 	switch {
@@ -218,7 +218,7 @@ func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 	case b.sharedByDraw(p.pool):
 		return b.planSuiteSharing(p, req.slot, req.who.Principal, earlier)
 	case p.lingers != 0 && b.groups.At(b.leases.At(p.lingers).Group).Shared:
-		p.group = b.leases.At(p.lingers).Group // whose place it takes up again
+		p.group = b.leases.At(p.lingers).Group // the item replaces its own lingering lease
 		return nil
 	}
 	x, refusal := b.findOpening(shareKeyOf(p.pool, share.By, req.who.Principal), req.who.Principal)
@@ -226,26 +226,26 @@ func (b *Book) planSharingV4(p *plan, req *request, earlier []plan) *Refusal {
 		try := *p
 		try.seats = p.item.Count - len(b.seats(p.group))
 		if try.seats > 0 && b.planDrawV4(&try, req, earlier) != nil {
-			p.group, p.replaces = 0, 0 // what pays for that charge has too few seats; another pool may pay for the next
+			p.group, p.replaces = 0, 0 // that charge's paying pool is too small; another may pay for a separate seat
 		}
 	}
 	return refusal
 }
 
-// planSharingV1 is planSharingV4 before nextSeat, when a share key had one charge.
+// planSharingV1 is planSharingV4 for log version 1, in which a share key has only one charge.
 func (b *Book) planSharingV1(p *plan, who Principal) *Refusal {
 	share := b.pools.At(p.pool).Share
 	p.group = b.findGroup(shareKeyOf(p.pool, share.By, who))
 	if p.group != 0 && len(b.members(p.group)) >= share.MaxSessions {
-		if p.lingers = b.lingererIn(p.group); p.lingers == 0 {
-			return onlyShared
+		if p.lingers = b.lingeringMember(p.group); p.lingers == 0 {
+			return sharedSeatFull
 		}
 	}
 	return nil
 }
 
-// drawFullV1 reports whether a draw has as many other sessions as may share it, by the rule before
-// nextSeat. Lingering leases do not count.
+// drawFullV1 reports whether a draw is already shared by the maximum number of other sessions, under the rules
+// of log version 1. Lingering leases do not count.
 func (b *Book) drawFullV1(slot, session uint32) bool {
 	d := b.draws.At(slot)
 	rule := b.pools.At(d.Pool).Share
@@ -267,8 +267,8 @@ func (b *Book) drawFullV1(slot, session uint32) bool {
 	return len(sessions) >= rule.MaxSessions
 }
 
-// lingeringForV4 returns a lingering lease of the pool that the principal gets back by asking; 0:
-// none. Leases that draw on another pool are left out, because each pays its own priceV4.
+// lingeringForV4 returns a lingering lease in the pool that the principal can reuse, or 0. Leases that cost
+// license tokens or suite seats are never reused, because each of them pays separately.
 func (b *Book) lingeringForV4(pool uint32, who Principal) uint32 {
 	if len(b.compiled.lingering) == 0 || who == (Principal{}) || b.pools.At(pool).Draw.Of != "" {
 		return 0
@@ -279,7 +279,7 @@ func (b *Book) lingeringForV4(pool uint32, who Principal) uint32 {
 	return 0
 }
 
-// planDrawV4 decides what pays for a plan; it says why nothing can.
+// planDrawV4 chooses the pool that pays for a plan. It returns a refusal if no pool can pay.
 func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	x := b.pools.At(p.pool)
 	p.draw = drawPlan{}
@@ -297,7 +297,7 @@ func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	}
 	payers := b.payers(x)
 	if kept, _ := b.bookedPayer(p.booked); kept != 0 {
-		payers = []uint32{kept} // what the booking gets back is what it gave
+		payers = []uint32{kept} // pay from the pool in which the booking holds its tokens
 	}
 	if x.Draw.Suite {
 		for _, i := range payers {
@@ -326,7 +326,7 @@ func (b *Book) planDrawV4(p *plan, req *request, earlier []plan) *Refusal {
 	return refusal
 }
 
-// drawFromV4 plans to let a draw on pool i grow from have seats to want.
+// drawFromV4 plans to grow a draw on pool i from have seats to want seats.
 func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earlier []plan) *Refusal {
 	p.draw = drawPlan{pool: i, want: want, extra: max(0, want-have)}
 	if p.draw.extra == 0 {
@@ -336,7 +336,7 @@ func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earli
 	if r := b.forbidsV4(i, req.who, n, 0); r != nil {
 		return r
 	}
-	// Tokens that are booked by themselves pay for nothing.
+	// In these log versions, license tokens that were booked directly cannot pay for other features.
 	own := b.bookedBefore(earlier, i)
 	if kept, tokens := b.bookedPayer(p.booked); kept == i {
 		own += tokens
@@ -356,14 +356,14 @@ func (b *Book) drawFromV4(p *plan, i uint32, want, have int, req *request, earli
 	return notFree
 }
 
-// bookedPayer is the pool that keeps the tokens for what a checkout takes of a booking, and
-// how many; 0: the checkout takes nothing of one, or that costs no tokens.
+// bookedPayer returns the pool and the number of license tokens that a booking holds for the seats in x. It
+// returns 0 if x has no booked seats or they cost no tokens.
 func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	if x.Seats == 0 {
 		return 0, 0
 	}
 	l := &b.bookingAt(x.Booking).Lines[x.Line]
-	if l.Payer == 0 || !b.state[l.Payer].valid { // what was kept is gone with its licence
+	if l.Payer == 0 || !b.state[l.Payer].valid { // the booked tokens ended with their license
 		return 0, 0
 	}
 	after := *l
@@ -371,8 +371,9 @@ func (b *Book) bookedPayer(x BookedLease) (pool uint32, tokens int) {
 	return l.Payer, b.seatsKeptBy(l, l.Payer) - b.seatsKeptBy(&after, l.Payer)
 }
 
-// planBookedLingering chooses anew which of the principal's lingering leases a plan takes up. The
-// seats of a booked one return to its booking, so only that job may have it, and it comes first.
+// planBookedLingering chooses which of the principal's lingering leases a plan reuses, taking bookings into
+// account. The seats of a booked lease return to its booking, so only that booking's job may reuse it, and the
+// job prefers it to others.
 func (b *Book) planBookedLingering(p *plan, req *request) {
 	own, _ := b.bookingOf(req)
 	p.lingers = 0
@@ -388,5 +389,6 @@ func (b *Book) planBookedLingering(p *plan, req *request) {
 	}
 }
 
-// onlyShared is the refusal of the rules before nextSeat. refuseItem gives it its message.
-var onlyShared = refuse(SessionsExceeded, "as many sessions as may share it do")
+// sharedSeatFull is the refusal for a full shared seat in log version 1. refuseItem replaces it with a detailed
+// message.
+var sharedSeatFull = refuse(SessionsExceeded, "as many sessions as may share it do")

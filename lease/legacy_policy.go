@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// How log versions 1 to 4 apply the policy and the borrowing limits to a request.
+// This file applies the policy and the borrowing limits for log versions 1 to 4.
 
-// forbidsV4 returns why the policy does not let a principal charge n more seats of a pool, or nil.
-// charged is how many lingering or shared seats it would use with them. EXCLUDE comes first. Neither
-// MAX nor INCLUDE stops a seat that is reserved for the principal.
+// forbidsV4 returns a refusal if the policy does not let a principal take n more seats of a pool. charged is
+// how many lingering or shared seats the principal would use in addition. EXCLUDE rules are checked first, and
+// seats that are reserved for the principal are exempt from MAX and INCLUDE rules.
 func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	x := b.rulesOf(pool)
 	if x == nil {
@@ -35,8 +35,8 @@ func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	return nil
 }
 
-// fillsOwn says whether each of n seats more, and of those that are charged and used again,
-// fills a reservation for the principal.
+// fillsOwn reports whether the principal's reservations cover all of the n new seats and all of the charged
+// seats that it reuses.
 func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 	if len(x.rules[RuleReserve]) == 0 || n+charged == 0 {
 		return false
@@ -48,7 +48,7 @@ func (x *poolRules) fillsOwn(is *subjects, n, charged int) bool {
 	return x.shortWith(c, -charged)-x.shortWith(c, n) == n+charged
 }
 
-// capped says which of these caps n seats more would break.
+// capped returns a refusal if n more seats would exceed one of the given caps.
 func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	for _, i := range caps {
 		if !who.is.has(x.tenant.who[i]) {
@@ -67,8 +67,8 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 	return nil
 }
 
-// forbidTogetherV4 refuses a plan that the policy forbidsV4 together with what earlier items take of the
-// same feature, as seats or as payment.
+// forbidTogetherV4 refuses a plan if the policy forbids it in combination with the seats of the same feature
+// that earlier items take, directly or as payment.
 func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
 	if p.refusal != nil || p.held != 0 || p.seats == 0 {
 		return
@@ -85,14 +85,14 @@ func (b *Book) forbidTogetherV4(who matched, before []plan, p *plan) {
 	p.refusal = b.forbidsWithV4(newSeats{p.pool, p.seats}, who, others)
 }
 
-// forbidsWithV4 returns why the policy forbidsV4 seats together with others of the same feature, or nil.
-// Each rule counts the pools that it applies to.
+// forbidsWithV4 returns a refusal if the policy forbids the seats t in combination with other seats of the same
+// feature. Each rule counts only the pools that it applies to.
 func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusal {
 	x := b.rulesOf(t.pool)
 	if x == nil || len(others) == 0 {
 		return nil
 	}
-	// beyond is how many of the seats that a rule counts fill no reservation of the principal.
+	// beyond returns how many of the seats that a rule counts are not covered by the principal's reservations.
 	beyond := func(counts func(*poolRules) bool) (n int) {
 		held := maps.Clone(x.held)
 		for _, o := range append(others, t) {
@@ -119,7 +119,8 @@ func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusa
 	return nil
 }
 
-// checkNamesV3 refuses a colon in the name of a feature, as was the rule before rulesSelectLines.
+// checkNamesV3 refuses a policy in which a feature name contains a colon. It has no effect from log version 4
+// on.
 func (b *Book) checkNamesV3(p *Policy) *Refusal {
 	for i := range p.Rules {
 		if s := splitAtFirstColon(p.Rules[i].Feature); s.keyed && s.value == "" && !b.corrects(rulesSelectLines) {
@@ -129,8 +130,7 @@ func (b *Book) checkNamesV3(p *Policy) *Refusal {
 	return nil
 }
 
-// borrowRefusalV4 says why a request may not borrow n more seats of the pool; nil if it may,
-// or does not want to borrow.
+// borrowRefusalV4 returns a refusal if a request may not borrow n more seats of the pool.
 func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	p, st := b.pools.At(pool), &b.state[pool]
 	hours, home, refusal := b.borrowAllowed(pool, req.who, false)
@@ -143,7 +143,7 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
 	case most == 0:
 		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
-	case !st.valid: // of what was borrowed or is held from before
+	case !st.valid: // the lease was granted before its license ended
 		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
@@ -153,7 +153,7 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 		return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", p.Feature, st.expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:
 		seats, lent := b.lendableV4(pool, req.who, home)
-		if lent+n <= seats && b.lentSeats(pool)+n <= st.total {
+		if lent+n <= seats && b.borrowedInPool(pool)+n <= st.total {
 			return nil
 		}
 		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, %d may be at a time)", p.Feature, lent, max(0, seats))
@@ -161,37 +161,38 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	return nil
 }
 
-// lendableV4 returns how many seats may be borrowed at a time and how many are, over all pools that
-// the low-water rule applies to.
+// lendableV4 returns how many seats may be borrowed at once and how many are currently borrowed. It counts all
+// pools that the borrow_low_water rule applies to.
 func (b *Book) lendableV4(pool uint32, who matched, lowWater *Rule) (most, lent int) {
 	if lowWater == nil {
-		return b.state[pool].total, b.lentSeats(pool)
+		return b.state[pool].total, b.borrowedInPool(pool)
 	}
 	p := b.pools.At(pool)
 	for _, i := range b.poolsByFeature[p.feature()] {
 		if x := b.rulesOf(i); i == pool || x.setting(RuleBorrowLow, who.is) == lowWater {
-			most, lent = most+b.state[i].total, lent+b.lentSeats(i)
+			most, lent = most+b.state[i].total, lent+b.borrowedInPool(i)
 		}
 	}
 	return most - lowWater.Seats, lent
 }
 
-// newSeats is seats of a pool that are to be charged anew.
+// newSeats is a number of free seats that a request would take from a pool.
 type newSeats struct {
 	pool uint32
 	n    int
 }
 
-// lentSeats is how many seats of a pool are borrowed, without those that pay for borrowed seats.
-func (b *Book) lentSeats(pool uint32) int {
+// borrowedInPool returns how many seats of a pool are borrowed, not counting those that pay for borrowed seats of
+// other pools.
+func (b *Book) borrowedInPool(pool uint32) int {
 	if p := b.pinned[pool]; p != nil {
 		return p.borrowedCharges
 	}
 	return 0
 }
 
-// lentOf is how many seats of a charge are borrowed. A shared seat counts once.
-func (b *Book) lentOf(charge uint32) (n int) {
+// borrowedInCharge returns how many seats of a charge are borrowed. A shared seat counts once.
+func (b *Book) borrowedInCharge(charge uint32) (n int) {
 	for _, slot := range b.members(charge) {
 		if p := b.pinAt(slot); p != nil && p.Kind == PinBorrowed {
 			n = max(n, int(b.leases.At(slot).Count))

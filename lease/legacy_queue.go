@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// How log versions 1 to 4 serve the queue.
+// This file serves the wait queue for log versions 1 to 4.
 
 const (
-	// serveTries bounds how many places of one waitlist a command tries in vain. The others are tried
-	// when their clients next ask.
+	// serveTries bounds the unsuccessful attempts that one command makes on one waitlist. The remaining entries
+	// are tried when their clients repeat their requests.
 	serveTries  = 64
 	serveWorkV4 = serveTries * MaxItems
 )
@@ -28,8 +28,8 @@ func (b *Book) markAllForService() {
 	b.toServe = all
 }
 
-// serveQueueV4 grants free seats to waiting places. Pools that one command does not get to stay
-// marked; each command starts with a different pool, so none starves.
+// serveQueueV4 grants free seats to waiting requests. Pools that one command does not reach stay marked for the
+// next. The first pool rotates with the log index, so that none starves.
 func (b *Book) serveQueueV4(index uint64) {
 	b.updateClaims()
 	for left := serveWorkV4; len(b.toServe) > 0 && left > 0 && b.Now() >= b.FenceUntil; {
@@ -46,8 +46,8 @@ func (b *Book) serveQueueV4(index uint64) {
 	}
 }
 
-// serveWaitlistV4 serves a waitlist from its head until no free seat is left, then only places that
-// need none. It returns what is left of work; see serveWorkV4.
+// serveWaitlistV4 serves a waitlist in order until no free seat is left, and then serves only entries that need
+// no free seat. It returns the remaining work budget; see serveWorkV4.
 func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	last := claim{priority: math.MaxInt}
 	for tries := 0; tries < serveTries; {
@@ -86,8 +86,8 @@ func (b *Book) serveWaitlistV4(index uint64, pool uint32, work int) int {
 	return work
 }
 
-// claimsAheadV4 is how many seats of the pool are claimed by those whom the checkout must not delay:
-// all before its own place, or all that a newcomer of its priority would stand behind.
+// claimsAheadV4 returns how many seats of the pool are claimed by waiters that the checkout must not delay.
+// These are the waiters ahead of its queue entry, or ahead of where a new entry with its priority would go.
 func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	b.updateClaims()
 	l := b.queue.waitlists[pool]
@@ -116,9 +116,9 @@ func (b *Book) claimsAheadV4(pool uint32, req *request) (seats, places int) {
 	return seats, places
 }
 
-// decidingRefusalV4 plans the items behind the one at which planning stopped for lack of seats. A
-// final refusal among them is reported now and not when the first seats come, and its plan is the
-// last one returned. One that seats do not lift, such as a cap, makes the place yield.
+// decidingRefusalV4 plans the items after the first one that lacked seats. If one of them has a final refusal,
+// the caller can report it now instead of when seats are freed, and its plan is the last one returned. A
+// refusal that free seats would not resolve, such as a cap, lets other requests overtake this one.
 func (b *Book) decidingRefusalV4(req *request, plans []plan, first *Refusal) ([]plan, *Refusal) {
 	decides, all := first, plans
 	if !queueHelps(first) {

@@ -2,9 +2,9 @@ package lease
 
 import "time"
 
-// How log versions 1 to 4 end leases and fence checkouts after a restore.
+// This file ends leases and fences checkouts after a restore for log versions 1 to 4.
 
-// endV4 applies linger and minimum checkout times to a check-in only.
+// endV4 ends a lease. In these log versions, the linger and minimum checkout times apply only to a check-in.
 func (b *Book) endV4(slot uint32, c cause, why Release, who matched) Released {
 	end := b.chargedUntil(slot, c, who)
 	if c != checkedIn || end <= b.Now() || b.pinAt(slot) != nil {
@@ -15,9 +15,9 @@ func (b *Book) endV4(slot uint32, c cause, why Release, who matched) Released {
 	return Released{Ref: Ref{l.id(slot), l.Token}, Feature: b.pools.At(b.poolAt(slot)).Feature, Count: int(l.Count), Reason: why}
 }
 
-// longestTerm is the longest time that a lease of the ledger may be held or believed in
-// after its last heartbeat. A pool stays for as long as it has a lease.
-func (b *Book) longestTerm() (longest time.Duration) {
+// longestLeaseTime returns the longest time for which any lease may be in use after its last heartbeat. Checking the
+// pools is enough, because a pool exists for as long as it has leases.
+func (b *Book) longestLeaseTime() (longest time.Duration) {
 	longest = b.longestProfile()
 	b.pools.All(func(_ uint32, p *PoolRecord) bool {
 		longest = max(longest, p.Profile.Lifespan+p.Profile.Grace)
@@ -26,8 +26,8 @@ func (b *Book) longestTerm() (longest time.Duration) {
 	return longest
 }
 
-// longestProfile is the longest lifespan and grace that a policy sets, or that a live lease
-// has of a policy that was replaced since.
+// longestProfile returns the longest TTL plus grace period that a policy sets, or that a live lease got from an
+// earlier policy.
 func (b *Book) longestProfile() (longest time.Duration) {
 	for _, p := range b.policies {
 		for i := range p.Rules {

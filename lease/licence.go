@@ -7,10 +7,10 @@ import (
 	"unicode"
 )
 
-// MaxLicences bounds the installed license files, whose list every change copies.
+// MaxLicences bounds the number of installed licenses, because every license change copies the list.
 const MaxLicences = 10_000
 
-// Check refuses an entitlement that the ledger cannot count.
+// Check returns a refusal if the entitlement is invalid.
 func (e Entitlement) Check() *Refusal {
 	if r := checkName("feature name", e.Feature, false); r != nil {
 		return r
@@ -98,7 +98,8 @@ func (b *Book) checkLicence(x *Licence) *Refusal {
 	return nil
 }
 
-// vendorSerial identifies an entitlement. A serial is counted once in the cluster, whatever the tenant.
+// vendorSerial identifies an entitlement. A serial may be installed only once in the cluster, across all
+// tenants.
 type vendorSerial struct{ vendor, serial string }
 
 func (b *Book) indexSerials() {
@@ -120,8 +121,8 @@ func (b *Book) removeSerials(x *Licence) {
 	}
 }
 
-// checkSerials refuses a serial that counts already: in the file itself, or in another
-// licence of the vendor.
+// checkSerials refuses a license that repeats a serial, either within the same file or from another license of
+// the same vendor.
 func (b *Book) checkSerials(x *Licence) *Refusal {
 	seen := map[string]bool{}
 	for i := range x.Entitlements {
@@ -162,7 +163,8 @@ func (b *Book) removeLicence(c RemoveLicence) Reply {
 	return Reply{}
 }
 
-// findLicence finds the installed licence that a file would replace: that of the same vendor and id.
+// findLicence finds the installed license that x would replace, which is the one with the same tenant, vendor
+// and ID.
 func (t *tables) findLicence(x *Licence) (int, bool) {
 	return slices.BinarySearchFunc(t.licences, x, compareLicences)
 }

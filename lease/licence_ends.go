@@ -6,42 +6,43 @@ import (
 )
 
 const (
-	// RenewalOverlapDays is how long before the end of a line its renewal may begin. Files do not
-	// say what renews what; a line that began earlier counts as a purchase of its own.
+	// RenewalOverlapDays is how many days before a license line expires its renewal may start. License files do
+	// not say which line renews which, so a line that starts earlier counts as a separate purchase.
 	RenewalOverlapDays = 60
-	// maxEnds bounds the dates shown for one pool: later ones move up as time passes.
+	// maxEnds bounds the expiry dates that are reported for one pool. Later dates appear as earlier ones pass.
 	maxEnds = 8
 )
 
-// End is a date at which a pool loses seats that no other line renews.
+// End is a date on which seats of a pool expire without being renewed by another license line.
 type End struct {
 	Seats int
-	// At is the first instant after their last day, which is a day of Zone.
+	// At is the moment at which the seats expire. It is the end of their last day in the time zone Zone.
 	At   Calendar
 	Zone int
-	// GraceEnd is until when they can still be used after At; 0: they have no days of grace.
+	// GraceEnd is when the grace days after At end, or 0 if there are none.
 	GraceEnd Calendar
 }
 
-// term is what the lines of one pool with the same dates have in common.
+// term groups the license lines of one pool that have the same dates.
 type term struct {
 	pool          uint32
 	start, issued Calendar
-	end, graceEnd Calendar // 0: never
+	end, graceEnd Calendar // 0 means never
 	zone          int
 	standing      Standing
 }
 
 func (t *term) begins() Calendar { return cmp.Or(t.start, t.issued) }
 
-// termSeats are the seats of a term; spare of them have not renewed others yet.
+// termSeats counts the seats of a term. spare is how many of them have not yet been counted as the renewal of
+// another term.
 type termSeats struct {
 	term
 	key          *PoolKey
 	seats, spare int
 }
 
-// continues reports whether t serves the programs of old when that ends, without a gap.
+// continues reports whether t takes over without a gap when old expires, and covers the same versions.
 func (t *termSeats) continues(old *termSeats) bool {
 	return t.start <= old.graceEnd && (t.end == 0 || t.end > old.end) && t.serves(old)
 }
@@ -54,13 +55,13 @@ func (t *termSeats) newerThan(old *termSeats) bool {
 	return t.start > old.start || t.issued > old.issued || !old.serves(t)
 }
 
-// countEnds derives the Ends of a tenant's pools. It is the one rule for every warning of license dates.
-// lines has the term and seats of each line, in the order of the licenses.
+// countEnds computes the expiry dates (End) of a tenant's pools. All license expiry warnings are based on them.
+// lines holds the term and seats of each license line, in the order of the licenses.
 func (b *Book) countEnds(lines []termSeats) {
 	byFeature, known := map[[2]string][]*termSeats{}, map[term]*termSeats{}
 	for i := range lines {
 		line := &lines[i]
-		if st := &b.state[line.pool]; st.allLines == 1 && len(b.poolsByFeature[line.key.feature()]) == 1 { // nothing can renew it
+		if st := &b.state[line.pool]; st.allLines == 1 && len(b.poolsByFeature[line.key.feature()]) == 1 { // no other line can renew it
 			if line.end != 0 && line.standing != Superseded {
 				st.addEnd(line, line.seats)
 			}
@@ -72,31 +73,34 @@ func (b *Book) countEnds(lines []termSeats) {
 			known[line.term], byFeature[k] = line, append(byFeature[k], line)
 		}
 	}
-	for _, terms := range byFeature { // each has its own pools, so the order does not matter
+	for _, terms := range byFeature { // each feature has its own pools, so the map order does not matter
 		slices.SortStableFunc(terms, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.begins(), y.begins()), CompareVersions(x.key.Version, y.key.Version))
 		})
 		uncounted := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return !t.key.Uncounted })
 		begun := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.standing == NotYet || t.standing == Superseded })
-		slices.Reverse(begun) // the newest is the likeliest to serve
+		slices.Reverse(begun) // the newest line is the most likely match
 		ending := slices.DeleteFunc(slices.Clone(terms), func(t *termSeats) bool { return t.end == 0 })
 		slices.SortStableFunc(ending, func(x, y *termSeats) int {
 			return cmp.Or(cmp.Compare(x.end, y.end), CompareVersions(y.key.Version, x.key.Version))
 		})
 		for _, old := range ending {
-			// Each end is later than the last, so a line that begins too early for it renews no more.
+			// ending is sorted by date, so a line that starts too early to renew old cannot renew any later
+			// term either.
 			for len(terms) > 0 && (terms[0].spare == 0 || terms[0].begins() < old.end-RenewalOverlapDays*msPerDay) {
 				terms = terms[1:]
 			}
-			// Lines that are over take their renewals too, or these would count a second time.
-			if seats := takeRenewals(old, terms); seats > 0 && !outlasted(old, uncounted) && missed(old, begun) {
+			// Expired lines must use up their renewals too. Otherwise those renewals would count for a second
+			// line.
+			if seats := takeRenewals(old, terms); seats > 0 && !replacedByUncounted(old, uncounted) && shouldReport(old, begun) {
 				b.state[old.pool].addEnd(old, seats)
 			}
 		}
 	}
 }
 
-// takeRenewals uses up the seats that renew those of old, and returns how many are left without.
+// takeRenewals matches the seats of old with spare seats of newer terms, and returns how many of old's seats
+// are not renewed.
 func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	left = old.seats
 	for _, t := range recent {
@@ -110,15 +114,17 @@ func takeRenewals(old *termSeats, recent []*termSeats) (left int) {
 	return left
 }
 
-// outlasted reports whether an uncounted line of any age goes on serving, at no new cost.
-func outlasted(old *termSeats, uncounted []*termSeats) bool {
+// replacedByUncounted reports whether an uncounted license line of any age continues to provide the feature after old
+// expires, at no additional cost.
+func replacedByUncounted(old *termSeats, uncounted []*termSeats) bool {
 	return slices.ContainsFunc(uncounted, func(t *termSeats) bool {
 		return t.continues(old) && (t.key.Draw.Of == "" || t.key.Draw.Of == old.key.Draw.Of)
 	})
 }
 
-// missed reports whether an end still matters: it is to come, or it was the last of its feature.
-func missed(old *termSeats, begun []*termSeats) bool {
+// shouldReport reports whether the expiry of old should be reported. That is the case if it lies in the future, or if
+// no later license line has replaced it.
+func shouldReport(old *termSeats, begun []*termSeats) bool {
 	if old.standing != Expired {
 		return old.standing != Superseded
 	}
@@ -128,7 +134,7 @@ func missed(old *termSeats, begun []*termSeats) bool {
 func (st *poolState) addEnd(t *termSeats, seats int) {
 	most := MaxSeats
 	if t.standing == Valid || t.standing == InGrace {
-		most = cmp.Or(st.total, most) // what pays for the seats may bound them
+		most = cmp.Or(st.total, most) // the paying pools may limit the seats
 	}
 	end := End{Seats: min(seats, most), At: t.end, Zone: t.zone}
 	if t.graceEnd > t.end {
@@ -143,7 +149,7 @@ func (st *poolState) addEnd(t *termSeats, seats int) {
 	}
 }
 
-// termOf returns the dates of an entitlement, which all its lines share. The pool is left 0.
+// termOf returns the dates of an entitlement, which all of its lines share. It leaves the pool field 0.
 func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeature][]term) term {
 	t := term{start: e.Start, issued: x.issued(e), end: e.Expiry, graceEnd: e.GraceEnd(), zone: e.Zone, standing: s}
 	for _, s := range superseding[vendorFeature{x.Tenant, x.Vendor, e.Feature}] {
@@ -154,7 +160,8 @@ func termOf(x *Licence, e *Entitlement, s Standing, superseding map[vendorFeatur
 	return t
 }
 
-// supersedingTerms lists for each feature the dates of the lines that supersede it, now or later.
+// supersedingTerms returns, for each feature, the dates of the license lines that supersede it now or in the
+// future.
 func supersedingTerms(licences []*Licence) map[vendorFeature][]term {
 	terms := map[vendorFeature][]term{}
 	for _, x := range licences {

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// What an installed licence comes to: each entitlement is one line of seats, a package one
-// for each of its components. Lines are derived, never stored; every pool is that of some
-// line, or holds what is still checked out.
+// An installed license expands to lines. A plain entitlement is one line, and a package has one line for each
+// component. Lines are derived and never stored. Every pool either belongs to a line or still has seats checked
+// out.
 
-// eachLine calls visit for each line of a licence in order. pkg is the package that brings it; the
-// line is good until visit returns.
+// eachLine calls visit for each line of a license, in order. pkg is the package that the line comes from, if
+// any. The line is valid only until visit returns.
 func (x *Licence) eachLine(visit func(line *Entitlement, pkg string)) {
 	for i := range x.Entitlements {
 		x.Entitlements[i].eachLine(visit)
@@ -27,14 +27,14 @@ func (e *Entitlement) eachLine(visit func(line *Entitlement, pkg string)) {
 		seats.Suite = true
 		visit(&seats, "")
 	}
-	var part Entitlement // visit makes it escape, so all components use one
+	var part Entitlement // escapes to the heap, so all components share one variable
 	for _, c := range e.Package.Components {
 		part = e.part(c)
 		visit(&part, e.Feature)
 	}
 }
 
-// part is the line of one component of a package. It has the terms of its package.
+// part returns the line for one component of a package. The line inherits the package's terms.
 func (e *Entitlement) part(c Component) Entitlement {
 	p := *e
 	p.Feature, p.Package = c.Feature, Package{}
@@ -50,10 +50,10 @@ func (e *Entitlement) part(c Component) Entitlement {
 	return p
 }
 
-// Standing says whether an entitlement counts.
+// Standing is the validity status of an entitlement.
 type Standing uint8
 
-// An entitlement counts while it is valid or in grace.
+// An entitlement provides seats while it is Valid or InGrace.
 const (
 	Valid Standing = iota
 	InGrace
@@ -66,8 +66,8 @@ func (s Standing) String() string {
 	return [...]string{"valid", "grace", "expired", "not_started", "superseded"}[s]
 }
 
-// StandingAt judges the dates of an entitlement alone: whether another one supersedes it,
-// the ledger knows (Book.Standings).
+// StandingAt returns the status of an entitlement based only on its dates. Book.Standings also considers
+// whether another entitlement supersedes it.
 func (e *Entitlement) StandingAt(now Calendar) Standing {
 	switch {
 	case e.Expiry != 0 && now >= e.GraceEnd():
@@ -80,7 +80,7 @@ func (e *Entitlement) StandingAt(now Calendar) Standing {
 	return Valid
 }
 
-// GraceEnd is the first instant after Expiry and the days of grace; 0 if it never ends.
+// GraceEnd returns when the grace days after Expiry end, or 0 if the entitlement never expires.
 func (e *Entitlement) GraceEnd() Calendar {
 	if e.Expiry == 0 {
 		return 0
@@ -90,7 +90,7 @@ func (e *Entitlement) GraceEnd() Calendar {
 
 const msPerDay = 24 * 60 * 60 * 1000
 
-// issued is when a line was issued: as it says itself, else with its licence.
+// issued returns the issue date of an entitlement, which defaults to that of its license.
 func (x *Licence) issued(e *Entitlement) Calendar {
 	if e.Issued != 0 {
 		return e.Issued
@@ -100,8 +100,9 @@ func (x *Licence) issued(e *Entitlement) Calendar {
 
 type vendorFeature struct{ tenant, vendor, feature string }
 
-// superseded returns for each feature the date of issue before which its lines do not count. A line
-// supersedes others from its start until its licence is removed, also after its own end.
+// superseded returns a cutoff date for each superseded feature. Lines that were issued before the cutoff do not
+// count. A line supersedes others from its start date until its license is removed, even after it has expired
+// itself.
 func superseded(licences []*Licence, now Calendar) map[vendorFeature]Calendar {
 	before := map[vendorFeature]Calendar{}
 	for _, x := range licences {
@@ -126,8 +127,8 @@ func standing(x *Licence, e *Entitlement, before map[vendorFeature]Calendar, now
 	return e.StandingAt(now)
 }
 
-// Standings returns how each entitlement of the installed licence with the tenant, vendor and id of l
-// stands now, in its order; nil if there is none.
+// Standings returns the current status of each entitlement of the installed license that has the tenant, vendor
+// and ID of l. It returns nil if no such license is installed.
 func (b *Book) Standings(l *Licence) []Standing {
 	at, found := b.findLicence(l)
 	if !found {
@@ -144,7 +145,7 @@ func (x *Licence) standings(before map[vendorFeature]Calendar, now Calendar) []S
 	return out
 }
 
-// checkTerms refuses terms and packages that mean nothing or are beyond the limits.
+// checkTerms refuses an entitlement whose terms or package definition are invalid or exceed a limit.
 func (e *Entitlement) checkTerms() *Refusal {
 	bad := func(format string, args ...any) *Refusal {
 		return refuse(Invalid, "feature %s: "+format, append([]any{e.Feature}, args...)...)

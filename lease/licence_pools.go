@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// PoolKey is what the seats of a pool have in common. Entitlements that agree in all of it
-// add up to one pool.
+// PoolKey holds the properties that all seats of a pool have in common. Entitlements with equal keys add up to
+// one pool.
 type PoolKey struct {
 	Tenant, Vendor, Feature, Version string
 	Profile                          Profile
@@ -16,17 +16,17 @@ type PoolKey struct {
 	Terms
 }
 
-// poolKey is that of the pool that an entitlement's seats are in.
+// poolKey returns the key of the pool that an entitlement's seats belong to.
 func (x *Licence) poolKey(e *Entitlement) PoolKey {
 	return PoolKey{Tenant: x.Tenant, Vendor: x.Vendor, Feature: e.Feature, Version: e.Version, Profile: e.Profile, Share: e.Share, Terms: e.Terms}
 }
 
-// feature is where the pool is found.
+// feature returns the pool's key in Book.poolsByFeature.
 func (k *PoolKey) feature() featureKey { return featureKey{k.Tenant, k.Feature} }
 
-// compare orders the pools of a feature: the lowest version that fits is used first, so that
-// newer seats stay for those who need them, and of one version those that cost nothing
-// elsewhere: tokens and seats of a suite serve others too. No two pools are equal to it.
+// compare defines the order in which the pools of a feature are used. The lowest matching version comes first,
+// which leaves newer seats for requests that need them. Within a version, pools that cost no license tokens or
+// suite seats come first, because other features need those too. Different pools never compare as equal.
 func (k *PoolKey) compare(o *PoolKey) int {
 	return cmp.Or(k.compareWithoutSuite(o), compareBool(k.Suite, o.Suite))
 }
@@ -37,11 +37,11 @@ func (k *PoolKey) compareWithoutSuite(o *PoolKey) int {
 		cmp.Compare(k.Share.By, o.Share.By), cmp.Compare(k.Share.MaxSessions, o.Share.MaxSessions), cmp.Compare(k.Share.Total, o.Share.Total), compareTerms(&k.Terms, &o.Terms))
 }
 
-// findPool finds the pool with the key; 0 if there is none.
+// findPool returns the slot of the pool with the given key, or 0 if there is none.
 func (b *Book) findPool(k PoolKey) uint32 {
-	const short = 8 // a list up to this length is faster to scan than to bisect
+	const short = 8 // up to this length, a linear scan is faster than a binary search
 	list := b.poolsByFeature[k.feature()]
-	if len(list) > short && b.corrects(suiteSeatsHaveAPlace) {
+	if len(list) > short && b.corrects(suitePoolsSortLast) {
 		at, _ := b.searchPools(list, &k)
 		list = list[at:min(at+1, len(list))]
 	}
@@ -58,7 +58,7 @@ func (b *Book) searchPools(list []uint32, k *PoolKey) (at int, found bool) {
 	return slices.BinarySearchFunc(list, 0, func(i uint32, _ int) int { return b.pools.At(i).compare(k) })
 }
 
-// ensurePool makes the pool with the key where there is none; it says whether it did.
+// ensurePool creates the pool with the given key if it does not exist, and reports whether it did so.
 func (b *Book) ensurePool(k PoolKey) (added bool) {
 	if b.findPool(k) != 0 {
 		return false
@@ -70,11 +70,11 @@ func (b *Book) ensurePool(k PoolKey) (added bool) {
 	return true
 }
 
-// maxVersionLen is generous: FlexNet allows ten characters.
+// maxVersionLen is twice the ten characters that FlexNet allows in a version.
 const maxVersionLen = 20
 
-// CheckVersion accepts a decimal version: digits with at most one dot ("2026.0"). The
-// empty version means any.
+// CheckVersion verifies that v is a decimal number such as "2026.0". It also accepts the empty string, which
+// means any version.
 func CheckVersion(v string) error {
 	if v == "" {
 		return nil
@@ -90,8 +90,8 @@ func digits(s string) bool {
 	return strings.IndexFunc(s, func(r rune) bool { return r < '0' || r > '9' }) < 0
 }
 
-// CompareVersions compares two valid versions as decimals: 1.10 is 1.1, before 1.9.
-// The empty version comes first.
+// CompareVersions compares two valid versions as decimal numbers, so 1.10 equals 1.1 and is lower than 1.9. The
+// empty version is the lowest.
 func CompareVersions(a, b string) int {
 	aw, af, _ := strings.Cut(a, ".")
 	bw, bf, _ := strings.Cut(b, ".")
@@ -105,8 +105,9 @@ func CompareVersions(a, b string) int {
 	return cmp.Compare(strings.TrimRight(af, "0"), strings.TrimRight(bf, "0"))
 }
 
-// SplitItem takes FEATURE[:VERSION] apart. A name may have colons, so only digits and dots after the last
-// one are a version; "tool:2:" is any version of "tool:2".
+// SplitItem splits FEATURE[:VERSION]. A feature name may contain colons, so the text after the last colon is a
+// version only if it consists of digits and dots. For example, "tool:2:" means any version of the feature
+// "tool:2".
 func SplitItem(s string) (feature, version string) {
 	if at := strings.LastIndexByte(s, ':'); at == 0 || at > 0 && digits(strings.ReplaceAll(s[at+1:], ".", "")) {
 		return s[:at], s[at+1:]

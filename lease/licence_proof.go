@@ -5,33 +5,34 @@ import (
 	"slices"
 )
 
-// Origin says whose seats a pool has. Its seats are not told apart, so of several licences it names
-// the one that ends last. Once the last licence of a pool is removed or superseded, only Variant is left.
+// Origin describes the license that provides a pool's seats. The seats of a pool are interchangeable, so if
+// several licenses provide them, Origin names the one that expires last. After the pool's last license is
+// removed or superseded, only Variant is set.
 type Origin struct {
 	Licence string
-	// Customer is the licence's tenant where it names no customer.
+	// Customer defaults to the license's tenant if the license names no customer.
 	Customer string
 	Variant  string
-	// End is the first instant after the last day, without days of grace; 0: never.
+	// End is when the license line expires, not counting grace days. 0 means never.
 	End Calendar
 }
 
-// Include takes one more line of a licence into account.
+// Include updates o to describe the given license line if o is empty or the line expires later.
 func (o *Origin) Include(x *Licence, line *Entitlement) {
 	if o.Licence == "" || o.End != 0 && (line.Expiry == 0 || line.Expiry > o.End) {
 		*o = Origin{Licence: x.ID, Customer: cmp.Or(x.Customer, x.Tenant), Variant: line.Variant, End: line.Expiry}
 	}
 }
 
-// Source is an entitlement that gives a pool seats now. Installed licences are never written into,
-// so it may be kept.
+// Source is an entitlement that currently provides seats to a pool. Installed licenses are immutable, so
+// callers may keep a Source.
 type Source struct {
 	Licence *Licence
 	Serial  string
 }
 
-// addSource remembers where the seats of a line come from. One that has expired is still the origin
-// of seats that are held from before.
+// addSource records that a license line provides seats to the pool. An expired line is not a source, but it can
+// still be the Origin of leases that were granted before it expired.
 func (st *poolState) addSource(x *Licence, line *Entitlement, s Standing) {
 	if s == NotYet || s == Superseded {
 		return
@@ -42,29 +43,29 @@ func (st *poolState) addSource(x *Licence, line *Entitlement, s Standing) {
 	}
 }
 
-// Backing is what licenses the seats that a lease takes of one pool.
+// Backing describes the licenses behind the seats that a lease uses in one pool.
 type Backing struct {
 	Feature, Version string
 	Sources          []Source
-	// Highest is the highest number among these seats.
+	// Highest is the highest seat number that the lease uses.
 	Highest int
-	// LeftOver says that the sources have no such number: the seat was taken when there were more.
-	// InUse is how many seats of the pool are charged.
+	// LeftOver is true if Highest exceeds the licensed seats, which means that the seat was granted when more
+	// seats were licensed. InUse is the number of seats in use in the pool.
 	LeftOver bool
 	InUse    int
-	// Borrowed is set for a borrowed lease. It counts the pool's borrowed seats now and at each later
-	// date within the lease's term at which a license line ends.
+	// Borrowed is set for a borrowed lease. It counts the pool's borrowed seats now, and on each date within
+	// the borrow period on which a license line expires.
 	Borrowed []BorrowedSeats
 }
 
-// BorrowedSeats is how many seats of a pool are still borrowed at a date.
+// BorrowedSeats is the number of seats of a pool that are still borrowed on a date.
 type BorrowedSeats struct {
 	At    Calendar
 	Seats int
 }
 
-// Backings lists the pool of a lease and then, if there is one, the pool of tokens or of the suite that
-// pays for it. A lease that has ended has none.
+// Backings returns the Backing for a lease's own pool, followed by the one for the license tokens or suite
+// seats that pay for it, if any. It returns nil if the lease has ended.
 func (b *Book) Backings(ref Ref) []Backing {
 	slot := b.findLease(ref.ID)
 	if slot == 0 || b.leases.At(slot).Token != ref.Token {
@@ -98,42 +99,44 @@ func (b *Book) borrowedDuring(pool uint32, pin *Pin) []BorrowedSeats {
 	return list
 }
 
-// Lines lists what the licence grants, one line for each pool: a package has one for each component,
-// a suite one more for its own seats.
+// Lines returns the expanded lines of the license. A package has one line for each component, and a suite has
+// an additional line for its own seats.
 func (x *Licence) Lines() (lines []Entitlement) {
 	x.eachLine(func(line *Entitlement, _ string) { lines = append(lines, *line) })
 	return lines
 }
 
-// ClusterSeed is the private half of the cluster key, whose public half vendors sign licences for.
-// It is part of the state, so it survives nodes and is in backups. Zero means that there is none yet.
+// ClusterSeed is the cluster's private key. Vendors bind licenses to the matching public key. The seed is part
+// of the replicated state, so it survives the replacement of nodes and is included in backups. It is zero until
+// the key has been generated.
 type ClusterSeed [32]byte
 
-// String keeps the seed out of whatever prints it.
+// String omits the private key, so that it cannot leak into logs.
 func (ClusterSeed) String() string { return "cluster key" }
 
-// GoString does so for %#v.
+// GoString omits the private key from %#v output.
 func (s ClusterSeed) GoString() string { return s.String() }
 
-// SetClusterKey gives the cluster its key, which is made outside because the rules know no chance.
-// A key that is there stays: licences may be bound to it.
+// SetClusterKey sets the cluster key, which is generated outside the ledger because the ledger must be
+// deterministic. It never replaces an existing key, because licenses may be bound to that key.
 type SetClusterKey struct{ Seed ClusterSeed }
 
 func (SetClusterKey) isCommand() {}
 
-// offerClusterKey makes seed the key of a ledger that has none.
+// offerClusterKey sets the cluster key unless the ledger already has one.
 func (b *Book) offerClusterKey(seed ClusterSeed) {
 	if b.clusterSeed == (ClusterSeed{}) {
 		b.clusterSeed = seed
 	}
 }
 
-// ClusterSeed is for signing only; ok is false while the cluster has no key.
+// ClusterSeed returns the cluster's private key, which must be used only for signing. ok is false if the
+// cluster has no key yet.
 func (b *Book) ClusterSeed() (seed ClusterSeed, ok bool) {
 	return b.clusterSeed, b.clusterSeed != ClusterSeed{}
 }
 
-// ClusterSeed gives the key of a frozen ledger.
+// ClusterSeed returns the cluster's private key. ok is false if the cluster has no key yet.
 func (f *Frozen) ClusterSeed() (seed ClusterSeed, ok bool) {
 	return f.t.clusterSeed, f.t.clusterSeed != ClusterSeed{}
 }
@@ -146,5 +149,6 @@ func (l *Loader) ClusterSeed(seed ClusterSeed) {
 	l.b.clusterSeed = seed
 }
 
-// Generation counts how often the fencing tokens were lifted: it rises with each restore and recovery.
+// Generation returns a number that increases with each restore or recovery, because each of them raises the
+// minimum fencing token.
 func (b *Book) Generation() uint64 { return uint64(b.Floor) / generation }

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Limits of the expanded size of licenses and policies. The other limits bound the lines of a file, the
-// components of a package and the rules of a policy, but not their products. A node checks these limits
-// before it proposes a change, and from log version 5 the ledger checks them too.
+// Limits on the expanded size of licenses and policies. Other limits bound the lines of a file, the components
+// of a package and the rules of a policy separately, but not the product of those numbers. A node checks these
+// limits before it proposes a change, and from log version 5 the ledger checks them too.
 const (
 	// MaxLicenceLines bounds the lines of one license, counting each component of a package as a line.
 	// Installing the license may create a pool for each.
@@ -15,12 +15,12 @@ const (
 	// MaxTenantLines bounds the lines of all licenses of a tenant, counted in the same way. Every change
 	// of one of these licenses visits them all.
 	MaxTenantLines = 30_000
-	// MaxPolicyReach bounds the sum, over the rules of a policy, of the lines that have the rule's feature
-	// or belong to its package. Rules for all features are compiled once, so they do not count.
+	// MaxPolicyReach bounds the number of pairs of a policy rule and a license line that the rule names,
+	// directly or through a package. Rules for all features are compiled only once, so they do not count.
 	MaxPolicyReach = 1_000_000
 )
 
-// MirrorProjectPrefix begins the name of the project for which a mirror reserves seats.
+// MirrorProjectPrefix is the prefix of the project names under which mirrors reserve seats.
 const MirrorProjectPrefix = "mirror:"
 
 func (r *Rule) ofMirror() bool {
@@ -30,8 +30,8 @@ func (r *Rule) ofMirror() bool {
 // reservationCount counts the reservations of one feature.
 type reservationCount struct{ site, mirrors int }
 
-// add counts a reservation and reports whether it is within its limit. The legacy rules have no separate
-// limit for mirrors.
+// add counts a reservation and reports whether the count is still within its limit. Before log version 5,
+// mirrors have no separate limit.
 func (n *reservationCount) add(r *Rule, legacy bool) bool {
 	if r.ofMirror() && !legacy {
 		n.mirrors++
@@ -41,7 +41,7 @@ func (n *reservationCount) add(r *Rule, legacy bool) bool {
 	return n.site <= MaxReservations
 }
 
-// expandedLines is how many times eachLine calls its visitor.
+// expandedLines returns the number of lines that eachLine visits.
 func (e *Entitlement) expandedLines() int {
 	if e.Package.Suite {
 		return len(e.Package.Components) + 1
@@ -58,13 +58,15 @@ func countLines(licences ...*Licence) (n int) {
 	return n
 }
 
-// ExpandedLines is the number of lines that MaxLicenceLines bounds.
+// ExpandedLines returns the number of lines in the license, counting each component of a package.
+// MaxLicenceLines limits it.
 func (x *Licence) ExpandedLines() int { return countLines(x) }
 
-// policySize is the expanded size of a policy with some licenses.
+// policySize is the expanded size of a policy for a given set of licenses.
 type policySize struct {
 	reach int
-	// most has the highest counts of any feature, and the first feature by name that has each.
+	// most holds the highest reservation counts of any feature. siteFeature and mirrorFeature name the features
+	// that have them, and ties go to the first name in sorted order.
 	most                       reservationCount
 	siteFeature, mirrorFeature string
 }
@@ -115,8 +117,8 @@ func sizeOfPolicy(p *Policy, licences []*Licence) (size policySize) {
 	return size
 }
 
-// refuse returns a refusal if the size exceeds both a limit and the tolerated size. With the legacy rules,
-// surplus reservations are ignored instead.
+// refuse returns a refusal if the size exceeds both a limit and the tolerated size. Before log version 5,
+// excess reservations are ignored instead of refused.
 func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 	switch {
 	case s.reach > max(MaxPolicyReach, tolerated.reach):
@@ -131,7 +133,8 @@ func (s policySize) refuse(tolerated policySize, legacy bool) *Refusal {
 }
 
 // checkPolicySize refuses a policy that is too large for its tenant's licenses. A policy from an earlier
-// release may exceed the limits, and mirrors must still be able to change their reservations in it.
+// release may already exceed the limits, so a change that affects only the reservations of mirrors is still
+// accepted.
 func (t *tables) checkPolicySize(p *Policy) *Refusal {
 	legacy := t.LogVersion < oneAdmissionPath
 	size := sizeOfPolicy(p, t.licencesOf(p.Tenant))

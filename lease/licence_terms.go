@@ -5,51 +5,50 @@ import (
 	"time"
 )
 
-// Terms are what a licence says of a feature beyond how many seats there are. They belong
-// to the pool key: entitlements that differ in them are kept in pools of their own, so
-// every seat of a pool has the same terms. All zero means what a licence means that says
-// nothing.
+// Terms are the conditions that a license sets for a feature, other than the number of seats. They are part of
+// the PoolKey, so entitlements with different terms go into separate pools and all seats of a pool have the
+// same terms. The zero value holds the defaults.
 type Terms struct {
-	// Suite marks the seats of a suite: only its components charge them.
+	// Suite is true for the pool of a suite's own seats, which are used only to pay for its components.
 	Suite bool
-	// Uncounted: there is no number of seats to run out of. Each use is still a lease.
+	// Uncounted is true if the number of seats is unlimited. Each use still needs a lease.
 	Uncounted bool
-	// BorrowHours is the longest a seat may be borrowed; 0: it may not be borrowed.
+	// BorrowHours is the longest borrow period. 0 forbids borrowing.
 	BorrowHours int
-	// LingerMin is the least time a seat stays charged after its check-in, IdleFloor the
-	// least idle time before an idle seat may be taken back, MinCheckout the least time a
-	// checkout is charged for. No policy may go below them.
+	// LingerMin is the minimum time that a seat stays in use after its check-in. IdleFloor is the minimum idle
+	// time before a seat may be reclaimed. MinCheckout is the minimum time that a seat stays in use after its
+	// checkout. A policy cannot set shorter times.
 	LingerMin, IdleFloor, MinCheckout time.Duration
 	// MaxLeaseTime bounds the sum of a lease's TTL and grace period, whatever the policy sets. 0 means no
 	// bound.
 	MaxLeaseTime time.Duration
-	// NoBorrowReclaim forbids operators to free a borrowed seat before its term ends.
+	// NoBorrowReclaim forbids operators to free a borrowed seat before its borrow period ends.
 	NoBorrowReclaim bool
-	// Variant keeps entitlements apart that the vendor wants apart though all else agrees
-	// (FlexNet's VENDOR_STRING, PLATFORMS and the like). Nothing else looks at it.
+	// Variant lets a vendor put otherwise equal entitlements into separate pools, as FlexNet does for
+	// VENDOR_STRING, PLATFORMS and similar keywords.
 	Variant string
-	// Draw says which other pool pays for a seat; the zero Draw: none.
+	// Draw specifies the license tokens or suite that pay for a seat. It is zero if seats cost nothing.
 	Draw Draw
 }
 
-// Draw makes a feature charge another pool: Per seats of the feature cost Cost seats of
-// Of, a feature of the same tenant and vendor.
+// Draw makes a feature consume seats of another pool. Every Per seats of the feature cost Cost seats of the
+// feature named Of, which belongs to the same tenant and vendor.
 //
-// For tokens (Suite false) each charge draws its own: with Cost 5 and Per 1 a checkout of
-// two seats takes ten of the token pool. For suites one draw covers all the components
-// that one session, or one share group, holds: it is as large as its largest component
-// asks for.
+// With license tokens (Suite is false), each checkout pays separately unless it shares a seat. For example,
+// with Cost 5 and Per 1, a checkout of two seats takes ten tokens. With a suite, one payment covers all
+// components that a session, or a group of sharing sessions, holds. Its size is set by the largest component.
 type Draw struct {
 	Of        string
 	Cost, Per int
 	Suite     bool
-	// Version is that of the suite; the tokens of any version serve.
+	// Version is the version of the suite. It is empty for license tokens, because tokens of any version can
+	// pay.
 	Version string
 }
 
-// Package makes an entitlement a bundle: it has no seats under its own name but gives
-// Count seats to each component (times Component.Count). With Suite the components draw
-// on Count seats of the suite. No components: it is not a package.
+// Package turns an entitlement into a bundle of features. The entitlement has no seats under its own name, and
+// gives each component Count × Component.Count seats instead. If Suite is true, the components share Count
+// seats of the suite. An entitlement without components is not a package.
 type Package struct {
 	Suite      bool
 	Components []Component
@@ -57,34 +56,37 @@ type Package struct {
 
 // Component is one feature of a package.
 type Component struct {
-	// Version is empty where it is the package's.
+	// Version is empty if the component has the package's version.
 	Feature, Version string
-	// Count is how many seats of the feature one seat of the package brings, from 1.
+	// Count is how many seats of the feature one seat of the package provides. It is at least 1.
 	Count int
 }
 
-// Limits of what a licence may say.
+// Limits of the terms in a license.
 const (
-	// MaxBorrowHours is a year: longer than that it is a licence of its own.
+	// MaxBorrowHours is one year. Longer offline use calls for a separate license.
 	MaxBorrowHours = 366 * 24
-	// MaxFloor bounds LingerMin, IdleFloor and MinCheckout: a week, beyond which a seat is simply lost.
+	// MaxFloor bounds LingerMin, IdleFloor and MinCheckout. With more than a week, a seat would effectively be
+	// lost.
 	MaxFloor = 7 * 24 * time.Hour
-	// MaxGraceDays bounds the days of use after expiry: beyond a quarter it is no oversight.
+	// MaxGraceDays bounds the grace days after a license expires. Three months are enough to notice a missed
+	// renewal.
 	MaxGraceDays = 92
-	// MaxCost bounds what one seat costs in tokens: a charge numbers each of them.
+	// MaxCost bounds the license tokens that one seat costs, because the ledger tracks each token individually.
 	MaxCost = 10_000
-	// MaxComponents bounds a package, so that installing one is short.
+	// MaxComponents bounds the components of a package, so that installing it is fast.
 	MaxComponents = 1024
-	// MaxAttributes bounds the attributes of one entitlement: rules are compared with each.
+	// MaxAttributes bounds the attributes of one entitlement, because policy rules are compared with each of
+	// them.
 	MaxAttributes = 32
-	// MaxSupersedes bounds the features that one entitlement replaces: each recount visits them.
+	// MaxSupersedes bounds the features that one entitlement supersedes, because every recount visits them.
 	MaxSupersedes = 64
-	// MaxZone is the widest offset of a time zone from UTC, in minutes.
+	// MaxZone is the largest offset of a time zone from UTC, in minutes.
 	MaxZone = 14 * 60
 )
 
-// compareTerms orders the pools of a feature that differ in their terms alone, but for Suite:
-// what needs no seat first.
+// compareTerms orders pools of a feature that differ only in their terms, with uncounted pools first. It
+// ignores the Suite field.
 func compareTerms(t, u *Terms) int {
 	return cmp.Or(
 		compareBool(u.Uncounted, t.Uncounted), cmp.Compare(t.Draw.Of, u.Draw.Of), cmp.Compare(t.Draw.Version, u.Draw.Version),
@@ -94,7 +96,7 @@ func compareTerms(t, u *Terms) int {
 		cmp.Compare(t.MaxLeaseTime, u.MaxLeaseTime), compareBool(t.NoBorrowReclaim, u.NoBorrowReclaim))
 }
 
-// compareBool puts false first.
+// compareBool orders false before true.
 func compareBool(x, y bool) int {
 	switch {
 	case x == y:

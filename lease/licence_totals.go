@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// recount derives the totals of all tenants. Only loading and restoring need it.
+// recount recomputes the seat totals of all tenants. It is needed only when loading a snapshot or restoring a
+// backup.
 func (b *Book) recount() {
 	for _, tenant := range b.tenantsMatching("") {
 		b.recountTenant(tenant)
@@ -17,12 +18,12 @@ func (b *Book) recount() {
 	b.rebuildWaitlists()
 }
 
-// licencesChanged brings a tenant up to date after one of its licenses was installed or removed.
+// licencesChanged updates a tenant's derived data after one of its licenses was installed or removed.
 func (b *Book) licencesChanged(tenant string) {
 	c := b.catalogs[tenant]
 	before := c.nextDate
 	b.recountTenant(tenant)
-	if before != 0 && before == b.nextDate && before != c.nextDate { // another tenant may have the next date now
+	if before != 0 && before == b.nextDate && before != c.nextDate { // the next date may now be another tenant's
 		b.findNextDate()
 	}
 	b.nextDate = earlierDate(b.nextDate, c.nextDate)
@@ -35,7 +36,7 @@ func (b *Book) licencesChanged(tenant string) {
 	}
 }
 
-// recountDueTenants recounts the tenants of which an entitlement has started or ended.
+// recountDueTenants recounts the tenants that have an entitlement that just started or ended.
 func (b *Book) recountDueTenants() {
 	var due []string
 	for tenant, c := range b.catalogs {
@@ -72,7 +73,7 @@ func (b *Book) adjustToTotals(tenants ...string) {
 	}
 }
 
-// earlierDate returns the earlier of two dates, of which 0 means never.
+// earlierDate returns the earlier of two dates, where 0 means never.
 func earlierDate(x, y Calendar) Calendar {
 	if x == 0 || y != 0 && y < x {
 		return y
@@ -80,7 +81,7 @@ func earlierDate(x, y Calendar) Calendar {
 	return x
 }
 
-// recountTenant derives a tenant's totals and everything in its compiled policy that depends on them.
+// recountTenant recomputes a tenant's seat totals and the parts of its compiled policy that depend on them.
 func (b *Book) recountTenant(tenant string) {
 	b.countTotals(tenant)
 	if t := b.compiled.tenants[tenant]; t != nil && b.rulesDependOnLines(t) {
@@ -91,9 +92,9 @@ func (b *Book) recountTenant(tenant string) {
 	b.groupSiblings(tenant)
 }
 
-// countTotals derives the totals of a tenant's pools from the entitlements that are valid now, and when
-// they next change. A pool may have more seats in use than its new total. Those stay in use until they
-// are returned, and none is granted meanwhile.
+// countTotals computes the totals of a tenant's pools from the currently valid entitlements, and the date on
+// which they next change. If a pool has more seats in use than its new total, the existing leases stay valid,
+// and the pool grants no seats until enough have been released.
 func (b *Book) countTotals(tenant string) {
 	c, licences, now := b.catalogs[tenant], b.licencesOf(tenant), b.Header.Calendar
 	origins := make([]Origin, len(c.pools))
@@ -115,7 +116,7 @@ func (b *Book) countTotals(tenant string) {
 			if len(e.Package.Components) > 0 {
 				c.packages[e.Feature] = e
 			}
-			stands := standing(x, e, c.superseded, now) // a package's components have its standing
+			stands := standing(x, e, c.superseded, now) // the components of a package have the same status
 			end, t := endOfLine(x, e, superseding), termOf(x, e, stands, superseding)
 			e.eachLine(func(line *Entitlement, pkg string) {
 				t.pool = b.findPool(x.poolKey(line))
@@ -142,11 +143,11 @@ func (b *Book) countTotals(tenant string) {
 	b.countEnds(terms)
 }
 
-// add counts one line.
+// add adds one license line to the pool's totals.
 func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 	switch s {
 	case Expired:
-		if st.expired = true; !st.valid && e.Expiry > st.expiry { // shown until another line is valid
+		if st.expired = true; !st.valid && e.Expiry > st.expiry { // report this expiry unless another line is valid
 			st.expiry, st.zone = e.Expiry, e.Zone
 		}
 		return
@@ -177,7 +178,8 @@ func (st *poolState) add(e *Entitlement, pkg string, s Standing) {
 	}
 }
 
-// boundByPayers limits the total of a pool with a draw to what its payers can pay for.
+// boundByPayers limits a pool's total to the number of seats that its license tokens or suite seats can pay
+// for.
 func (b *Book) boundByPayers(pool uint32) {
 	p, st := b.pools.At(pool), &b.state[pool]
 	if p.Draw.Of == "" || !st.valid {
@@ -191,7 +193,8 @@ func (b *Book) boundByPayers(pool uint32) {
 	st.total, st.most = min(st.total, sum), min(most, MaxCount*p.Draw.Per/p.Draw.Cost)
 }
 
-// countPaidOverdraft derives how far the overdraft of its payers lets a pool with a draw exceed its total.
+// countPaidOverdraft computes how many seats beyond its total a pool can grant, given the overdraft of the
+// pools that pay for it.
 func (b *Book) countPaidOverdraft(pool uint32, p *PoolRecord) {
 	st := &b.state[pool]
 	sum, most := 0, 0
@@ -216,8 +219,8 @@ func (b *Book) componentsOf(tenant, name string) string {
 	return strings.Join(parts, ", ")
 }
 
-// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking.
-// From then on, the floor covers the fencing tokens of their seats.
+// dropUnusedPools removes the pools of a tenant that have no entitlement, no seat in use and no booking. That
+// discards the last fencing token of each of their seats, so it raises Floor to keep future tokens higher.
 func (b *Book) dropUnusedPools(tenant string) {
 	drop := map[uint32]bool{}
 	for _, i := range b.poolsOf(tenant) {
@@ -264,7 +267,7 @@ func (b *Book) dropUnusedPools(tenant string) {
 	b.groupSiblings(tenant)
 }
 
-// graceAlarm warns of seats that are there by grace alone.
+// graceAlarm returns the alarm text for seats whose license has expired but is still in its grace days.
 func (st *poolState) graceAlarm(p *PoolRecord) string {
 	what := fmt.Sprintf("%d seats are", st.inGrace)
 	if p.Uncounted {

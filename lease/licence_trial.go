@@ -1,8 +1,8 @@
 package lease
 
-// TryLicence returns the pools that the tenant's licenses would make with x installed, in place of one
-// with its id, and the standings of its lines. It installs x in a ledger that has only the licenses, so
-// it refuses what InstallLicence would. b does not change.
+// TryLicence previews the installation of x, which replaces any installed license with the same ID. It returns
+// the tenant's resulting pools and the status of x's entitlements. It installs x in a temporary ledger that
+// contains only the licenses, so it refuses the same licenses as InstallLicence and does not change b.
 func (b *Book) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
 	if r := b.checkLicenceSize(&x); r != nil {
 		return nil, nil, r

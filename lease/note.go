@@ -7,26 +7,27 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of notes. They are in every snapshot, so all together stay below 40 MiB.
+// Limits of notes. Every snapshot contains all notes, and these limits keep their total size below 40 MiB.
 const (
 	MaxNoteKey  = 256
 	MaxNoteText = 2048
-	// MaxNotes is for one tenant, MaxAllNotes for all but the cluster's own: tenants cannot crowd
-	// those out.
+	// MaxNotes is the limit for one tenant. MaxAllNotes is the overall limit, from which the cluster's own
+	// notes are exempt so that tenants cannot block them.
 	MaxNotes    = 1024
 	MaxAllNotes = 12 * MaxNotes
-	// MaxNoteTime outlasts a licence that is renewed each year.
+	// MaxNoteTime is longer than a year, so that a note can last as long as an annual license.
 	MaxNoteTime = 400 * 24 * time.Hour
 )
 
-// Note is a small text that all nodes have to agree on and that no rule reads: a finding that was
-// put aside, a notice that was sent.
+// Note is a short text that the cluster replicates for other components and that has no effect on licensing.
+// For example, a note can record that a warning was silenced or that a notification was sent.
 type Note struct {
-	// Tenant is "" for the cluster's own.
+	// Tenant is empty for a note that belongs to the cluster itself.
 	Tenant, Key, Text, Author string
 }
 
-// SetNote stores a note in place of the one with its tenant and key. With Keep 0 it removes that one.
+// SetNote stores a note for the duration Keep, replacing any note with the same tenant and key. If Keep is 0,
+// it removes that note.
 type SetNote struct {
 	Note
 	Keep time.Duration
@@ -34,7 +35,7 @@ type SetNote struct {
 
 func (SetNote) isCommand() {}
 
-// NoteRecord is a note and the time at which it is forgotten.
+// NoteRecord is a note and the time at which it expires.
 type NoteRecord struct {
 	Note
 	Until Time
@@ -44,7 +45,7 @@ func compareNotes(x *NoteRecord, y Note) int {
 	return cmp.Or(cmp.Compare(x.Tenant, y.Tenant), cmp.Compare(x.Key, y.Key))
 }
 
-// Check refuses a note that is beyond the limits.
+// Check refuses a note that exceeds the limits.
 func (c SetNote) Check() *Refusal {
 	switch {
 	case c.Key == "" || len(c.Key) > MaxNoteKey:
@@ -59,7 +60,7 @@ func (c SetNote) Check() *Refusal {
 	return checkName("tenant", c.Tenant, true)
 }
 
-// setNote also drops the notes whose time is over, which readers pass over until then.
+// setNote applies a SetNote command. It also removes expired notes, which readers skip until then.
 func (b *Book) setNote(c SetNote) Reply {
 	if refusal := c.Check(); refusal != nil {
 		return Reply{Refusal: refusal}
@@ -84,7 +85,7 @@ func (b *Book) setNote(c SetNote) Reply {
 	return Reply{}
 }
 
-// Notes lists the notes of a tenant by key.
+// Notes returns the notes of a tenant, sorted by key.
 func (b *Book) Notes(tenant string) (list []NoteRecord) {
 	from, _ := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant}, compareNotes)
 	for _, n := range b.notes[from:] {
@@ -98,7 +99,7 @@ func (b *Book) Notes(tenant string) (list []NoteRecord) {
 	return list
 }
 
-// Note finds one note.
+// Note returns the tenant's note with the given key.
 func (b *Book) Note(tenant, key string) (Note, bool) {
 	at, found := slices.BinarySearchFunc(b.notes, Note{Tenant: tenant, Key: key}, compareNotes)
 	if !found || b.notes[at].Until <= b.Now() {
@@ -107,7 +108,8 @@ func (b *Book) Note(tenant, key string) (Note, bool) {
 	return b.notes[at].Note, true
 }
 
-// moveNotes keeps the time that each note has left when the ledger takes over another cluster's clock.
+// moveNotes shifts the expiry of all notes when a restore changes the cluster time, so that each keeps its
+// remaining time.
 func (b *Book) moveNotes(by Time) {
 	b.notes = slices.Clone(b.notes)
 	for i, n := range b.notes {
@@ -115,10 +117,10 @@ func (b *Book) moveNotes(by Time) {
 	}
 }
 
-// Notes returns all notes, by tenant and key.
+// Notes returns all notes, sorted by tenant and key.
 func (f *Frozen) Notes() []*NoteRecord { return f.t.notes }
 
-// Note adds a note; they come in order.
+// Note adds a note. Notes must be added in sorted order.
 func (l *Loader) Note(n NoteRecord) {
 	if last := len(l.b.notes) - 1; last >= 0 && compareNotes(l.b.notes[last], n.Note) >= 0 {
 		l.fail("note %q is out of order", n.Key)

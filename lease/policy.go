@@ -7,64 +7,64 @@ import (
 	"time"
 )
 
-// Policy is the rules of one tenant about who may use how much. It is put in place as a
-// whole by ApplyPolicy. Where rules meet, the order is EXCLUDE, RESERVE, MAX, INCLUDE, as
-// FlexNet's options file has it: who is excluded gets nothing; a seat reserved for
-// somebody is neither stopped by a cap nor by an allow list of others.
+// Policy holds a tenant's rules about who may use how many seats. ApplyPolicy replaces it as a whole. As in a
+// FlexNet options file, rules take precedence in the order EXCLUDE, RESERVE, MAX, INCLUDE. An excluded user
+// therefore gets nothing, and MAX and INCLUDE rules do not keep users from their reserved seats.
 type Policy struct {
 	Tenant string
-	// Version counts the policies of the tenant from 1; the ledger sets it.
+	// Version numbers the tenant's policies, starting at 1. The ledger sets it.
 	Version uint64
-	// FoldCase makes names of users, hosts, groups and so on equal whatever their case
-	// (GROUPCASEINSENSITIVE ON). Features are always told apart by case.
+	// FoldCase makes the names of users, hosts, groups and other subjects case-insensitive, like FlexNet's
+	// GROUPCASEINSENSITIVE ON. Feature names are always case-sensitive.
 	FoldCase bool
-	// FoldCaseOf does so for the subjects and members in the rules and groups of these vendors only.
+	// FoldCaseOf lists vendors for whose rules and groups the subjects and members are case-insensitive.
 	FoldCaseOf []string
 	Groups     []PolicyGroup
 	Rules      []Rule
 }
 
-// PolicyGroup is a set of users or, with Hosts, of hosts.
+// PolicyGroup is a set of users, or a set of hosts if Hosts is true.
 type PolicyGroup struct {
 	Name  string
 	Hosts bool
-	// Members are names, in which * stands for any characters and ? for one. Members of
-	// a host group may also be addresses: 10.1.2.3, 10.1.*, or a network 10.1.0.0/16.
+	// Members are names, in which * matches any sequence of characters and ? matches one character. A host
+	// group can also contain IP addresses, such as 10.1.2.3, 10.1.* or 10.1.0.0/16.
 	Members []string
-	// Priority moves requests of members ahead in the queue; 0 is everybody's.
+	// Priority moves the members' requests ahead in the wait queue. The default is 0.
 	Priority int
-	// Vendor is the vendor whose options file defines the group, if any. Every rule may name it.
+	// Vendor is the vendor whose options file defines the group, if any. Rules for any vendor may refer to the
+	// group.
 	Vendor string
 }
 
-// RuleKind says what a rule does.
+// RuleKind is the type of a policy rule.
 type RuleKind uint8
 
-// Kinds of rules. What a rule needs other than its kind stands in brackets.
+// The kinds of rules. The brackets list the fields of Rule that each kind needs.
 const (
-	RuleInclude       RuleKind = iota + 1 // [who] only those that some include names may use the feature
-	RuleExclude                           // [who] may not use the feature
-	RuleMax                               // [who, Seats] together hold at most so many seats
-	RuleReserve                           // [who, feature, Seats] so many seats are kept for them
-	RuleProfile                           // [Time, Grace] lifespan and grace of leases
-	RuleLinger                            // [Time] a seat stays charged so long after its check-in
-	RuleMinCheckout                       // [Time] a seat stays charged at least so long after its checkout
-	RuleIdleTimeout                       // [Time] a lease whose client was idle so long is taken back
-	RuleMinKill                           // [Time] an operator may take a lease back only after so long
-	RuleMaxOverdraft                      // [Seats] of what the licence grants as overdraft, so many may be used
-	RuleSoftLimit                         // [Seats] more in use raises an alarm, and nothing else
-	RuleIncludeBorrow                     // [who] only those that some include names may borrow
-	RuleExcludeBorrow                     // [who] may not borrow
-	RuleMaxBorrow                         // [Seats: hours] the longest time a seat may be borrowed
-	RuleBorrowLow                         // [Seats] so many seats must stay at home
+	RuleInclude       RuleKind = iota + 1 // [Who] only principals that match an include rule may use the feature
+	RuleExclude                           // [Who] matching principals may not use the feature
+	RuleMax                               // [Who, Feature, Seats] caps the total seats of the matching principals
+	RuleReserve                           // [Who, Feature, Seats] reserves seats for the matching principals
+	RuleProfile                           // [Time, Grace] sets the TTL and grace period of leases
+	RuleLinger                            // [Time] keeps a seat in use for this long after its check-in
+	RuleMinCheckout                       // [Time] keeps a seat in use for at least this long after its checkout
+	RuleIdleTimeout                       // [Time] reclaims a lease after its client has been idle for this long
+	RuleMinKill                           // [Time] forbids killing a lease until this long after its checkout
+	RuleMaxOverdraft                      // [Feature, Seats] allows this many seats of the licensed overdraft
+	RuleSoftLimit                         // [Feature, Seats] raises an alarm if more seats are in use
+	RuleIncludeBorrow                     // [Who] only principals that match such a rule may borrow
+	RuleExcludeBorrow                     // [Who] matching principals may not borrow
+	RuleMaxBorrow                         // [Seats] limits the borrow period; Seats is a number of hours
+	RuleBorrowLow                         // [Feature, Seats] this many seats cannot be borrowed
 	lastRuleKind      = RuleBorrowLow
 )
 
-// ruleForm is what a rule of a kind must and may have.
+// ruleForm describes which fields a kind of rule requires or allows.
 type ruleForm struct {
 	name                      string
-	who, feature, seats, span bool // needed; seats and span are refused where they mean nothing
-	whoToo                    bool // allowed, not needed
+	who, feature, seats, span bool // required fields; seats and span are forbidden unless required
+	whoOptional               bool // Who is optional
 }
 
 var ruleForms = [lastRuleKind + 1]ruleForm{
@@ -72,16 +72,16 @@ var ruleForms = [lastRuleKind + 1]ruleForm{
 	RuleExclude:       {name: "exclude", who: true},
 	RuleMax:           {name: "max", who: true, feature: true, seats: true},
 	RuleReserve:       {name: "reserve", who: true, feature: true, seats: true},
-	RuleProfile:       {name: "profile", span: true, whoToo: true},
-	RuleLinger:        {name: "linger", span: true, whoToo: true},
-	RuleMinCheckout:   {name: "min_checkout", span: true, whoToo: true},
-	RuleIdleTimeout:   {name: "idle_timeout", span: true, whoToo: true},
-	RuleMinKill:       {name: "min_kill", span: true, whoToo: true},
+	RuleProfile:       {name: "profile", span: true, whoOptional: true},
+	RuleLinger:        {name: "linger", span: true, whoOptional: true},
+	RuleMinCheckout:   {name: "min_checkout", span: true, whoOptional: true},
+	RuleIdleTimeout:   {name: "idle_timeout", span: true, whoOptional: true},
+	RuleMinKill:       {name: "min_kill", span: true, whoOptional: true},
 	RuleMaxOverdraft:  {name: "max_overdraft", feature: true, seats: true},
 	RuleSoftLimit:     {name: "soft_limit", feature: true, seats: true},
 	RuleIncludeBorrow: {name: "include_borrow", who: true},
 	RuleExcludeBorrow: {name: "exclude_borrow", who: true},
-	RuleMaxBorrow:     {name: "max_borrow_hours", seats: true, whoToo: true},
+	RuleMaxBorrow:     {name: "max_borrow_hours", seats: true, whoOptional: true},
 	RuleBorrowLow:     {name: "borrow_low_water", feature: true, seats: true},
 }
 
@@ -92,7 +92,7 @@ func (k RuleKind) String() string {
 	return fmt.Sprintf("rule_%d", uint8(k))
 }
 
-// RuleKindOf gives the kind with the name; ok says whether there is one.
+// RuleKindOf returns the rule kind with the given name. ok is false if the name is unknown.
 func RuleKindOf(name string) (k RuleKind, ok bool) {
 	for k := RuleKind(1); k <= lastRuleKind; k++ {
 		if ruleForms[k].name == name {
@@ -102,17 +102,17 @@ func RuleKindOf(name string) (k RuleKind, ok bool) {
 	return 0, false
 }
 
-// SubjectType says which part of a principal a rule looks at.
+// SubjectType selects the field of a principal that a rule matches.
 type SubjectType uint8
 
-// Types of subjects, in the order and with the names of FlexNet's options file.
+// The subject types. Their order and names follow FlexNet's options file.
 const (
 	Everybody SubjectType = iota
 	SubjectUser
-	SubjectHost     // its name, or its address
+	SubjectHost     // a host name or IP address
 	SubjectDisplay  // FlexNet's DISPLAY
-	SubjectInternet // an address, with wildcards or as a network
-	SubjectProject  // what the client has as LM_PROJECT
+	SubjectInternet // an IP address, an address with wildcards, or a network
+	SubjectProject  // the client's LM_PROJECT
 	SubjectGroup
 	SubjectHostGroup
 	lastSubject = SubjectHostGroup
@@ -127,7 +127,7 @@ func (t SubjectType) String() string {
 	return fmt.Sprintf("subject_%d", uint8(t))
 }
 
-// SubjectTypeOf gives the type with the name; ok says whether there is one.
+// SubjectTypeOf returns the subject type with the given name. ok is false if the name is unknown.
 func SubjectTypeOf(name string) (t SubjectType, ok bool) {
 	for i, n := range subjectNames {
 		if i > 0 && n == name {
@@ -137,10 +137,10 @@ func SubjectTypeOf(name string) (t SubjectType, ok bool) {
 	return 0, false
 }
 
-// Subject names whom a rule is about. The zero Subject is everybody.
+// Subject specifies the users, hosts or projects that a rule applies to. The zero Subject matches everybody.
 type Subject struct {
 	Type SubjectType
-	// Name is that of a group, else a name or address as in PolicyGroup.Members.
+	// Name is a group name, or a name or address in the syntax of PolicyGroup.Members.
 	Name string
 }
 
@@ -154,48 +154,49 @@ func (s Subject) String() string {
 // Rule is one rule of a policy.
 type Rule struct {
 	Kind RuleKind
-	// Feature is the name of a feature or package, or NAME:KEY=VALUE for the pools of those licence
-	// lines only in which KEY has that value; empty means every feature.
+	// Feature is the name of a feature or package, or empty for all features. The form NAME:KEY=VALUE limits
+	// the rule to the pools of license lines in which KEY has that value.
 	Feature string
 	Who     Subject
 	Seats   int
 	Time    time.Duration
-	Grace   time.Duration // of RuleProfile
+	Grace   time.Duration // used only by RuleProfile
 	// Vendor limits the rule to the features of one vendor.
 	Vendor string
 	// Per makes a RuleMax count each user (SubjectUser) or host (SubjectHost) separately.
 	Per SubjectType
 }
 
-// Limits of a policy, so that a request is judged in microseconds and the whole fits one
+// Limits of a policy. They ensure that evaluating a request takes microseconds and that the policy fits in one
 // log entry.
 const (
 	MaxPolicyRules  = 4096
 	MaxPolicyGroups = 1024
-	// MaxPolicyBytes bounds all names of a policy together: an entry has 512 KiB.
+	// MaxPolicyBytes bounds the total length of all names in a policy, because a log entry holds at most 512
+	// KiB.
 	MaxPolicyBytes = 256 << 10
-	// MaxPolicyPatterns bounds the members with wildcards and the networks: a request may have
-	// to be compared with each pattern.
+	// MaxPolicyPatterns bounds the number of wildcard names and networks, because a request may have to be
+	// compared with each of them.
 	MaxPolicyPatterns = 2048
 	// MaxReservations bounds the reservations of one feature, including those of its packages, because a
 	// checkout may have to go through all of them.
 	MaxReservations = 256
-	// MaxMirrorReservations bounds those that mirrors have in addition. They are counted separately, so
-	// that a site's policy cannot keep a mirror from closing a pool.
+	// MaxMirrorReservations bounds the additional reservations that mirrors make for one feature. They are
+	// counted separately, so that a large site policy cannot prevent a mirror from reserving seats.
 	MaxMirrorReservations = 64
-	// MaxLinger bounds linger and the least checkout time: a month, beyond which a seat is simply lost.
+	// MaxLinger bounds a policy's linger and minimum checkout times. With more than a month, a seat would
+	// effectively be lost.
 	MaxLinger = 30 * 24 * time.Hour
-	// MinIdleTimeout is the floor of an idle timeout where the vendor sets none, as in FlexNet.
+	// MinIdleTimeout is the minimum idle timeout if the vendor sets none. It matches FlexNet's.
 	MinIdleTimeout = 15 * time.Minute
-	// MaxPolicyTime bounds every other time of a policy: a month too.
+	// MaxPolicyTime bounds all other durations in a policy.
 	MaxPolicyTime = 30 * 24 * time.Hour
-	// MaxPriority bounds a group's priority in either direction: places are compared by it.
+	// MaxPriority bounds the absolute value of a group's priority in the wait queue.
 	MaxPriority = 1000
 )
 
-// Check refuses a policy that could not be obeyed whatever the licences are: the first
-// thing that is wrong, in the order of the policy. What depends on licences is for
-// Book.ExplainPolicy.
+// Check validates the policy on its own and returns the first problem. Book.ExplainPolicy also checks the
+// policy against the installed licenses.
 func (p *Policy) Check() *Refusal {
 	if found := p.Faults(); len(found) > 0 {
 		return refuse(Invalid, "%s", found[0].Message)
@@ -203,14 +204,14 @@ func (p *Policy) Check() *Refusal {
 	return nil
 }
 
-// PolicyFault is one thing that is wrong with a policy.
+// PolicyFault is one validation error in a policy.
 type PolicyFault struct {
-	// Rule and Group are the index of what is wrong; -1: it is not a rule, not a group.
+	// Rule and Group are the index of the invalid rule or group. Each is -1 if it does not apply.
 	Rule, Group int
 	Message     string
 }
 
-// Faults lists what Check refuses.
+// Faults returns all validation errors in the policy. Check returns only the first.
 func (p *Policy) Faults() (list []PolicyFault) {
 	add := func(rule, group int, format string, args ...any) {
 		list = append(list, PolicyFault{rule, group, fmt.Sprintf(format, args...)})
@@ -287,7 +288,7 @@ func (p *Policy) size() (n int) {
 	return n
 }
 
-// fold makes names that shall be equal the same.
+// fold converts a name to lower case if the policy is case-insensitive.
 func (p *Policy) fold(name string) string {
 	if p.FoldCase {
 		return strings.ToLower(name)
@@ -302,7 +303,7 @@ func (g *PolicyGroup) subjectType() SubjectType {
 	return SubjectGroup
 }
 
-// checkRule says what is wrong with a rule; "" means nothing.
+// checkRule returns a description of the rule's first problem, or "" if the rule is valid.
 func (p *Policy) checkRule(r *Rule, groups map[Subject]bool) string {
 	if r.Kind < 1 || r.Kind > lastRuleKind {
 		return fmt.Sprintf("rule of unknown kind %d", r.Kind)
@@ -342,7 +343,7 @@ func (p *Policy) checkWho(r *Rule, form *ruleForm, groups map[Subject]bool) stri
 		return fmt.Sprintf("%s: who is meant is missing; name a user, host, display, internet, project, group or host_group", r.Kind)
 	case r.Who.Type == Everybody:
 		return ""
-	case !form.who && !form.whoToo:
+	case !form.who && !form.whoOptional:
 		return fmt.Sprintf("%s is for everybody; it cannot be for %s only", r.Kind, r.Who)
 	}
 	if refusal := checkName(r.Who.Type.String()+" name", r.Who.Name, false); refusal != nil {

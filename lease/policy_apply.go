@@ -6,14 +6,15 @@ import (
 	"slices"
 )
 
-// AnyVersion in ApplyPolicy means: whatever policy is in place.
+// AnyVersion as ApplyPolicy.Expected replaces the active policy regardless of its version.
 const AnyVersion = ^uint64(0)
 
-// ApplyPolicy puts a policy in the place of the tenant's, in one step or not at all. A
-// policy that says what is said already changes nothing and keeps its version.
+// ApplyPolicy atomically replaces a tenant's policy. If the new policy equals the active one, nothing changes
+// and the version stays the same.
 type ApplyPolicy struct {
 	Policy Policy
-	// Expected is the version in place that the sender saw (0: none), or AnyVersion.
+	// Expected is the version of the active policy as the sender last saw it (0 if there was none), or
+	// AnyVersion.
 	Expected uint64
 	By       string // who asked, for the audit trail
 }
@@ -62,7 +63,7 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 	b.policies = list
 	b.compilePolicy(&p)
 	b.groupSiblings(p.Tenant)
-	// The overdraft that the policy allows decides where a request can wait.
+	// The policy's overdraft affects which pools a request can wait for, so the waitlists must be rebuilt.
 	if b.legacy() {
 		b.rebuildWaitlists()
 	} else {
@@ -71,15 +72,16 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 	return Reply{PolicyVersion: p.Version}
 }
 
-// MaxPolicies bounds the tenants with a policy, each of which is compiled in memory.
+// MaxPolicies bounds the number of tenants that have a policy, because each policy is compiled and kept in
+// memory.
 const MaxPolicies = 1000
 
 func (t *tables) findPolicy(tenant string) (int, bool) {
 	return slices.BinarySearchFunc(t.policies, tenant, func(p *Policy, tenant string) int { return cmp.Compare(p.Tenant, tenant) })
 }
 
-// Policy gives the policy in place for a tenant ("" = the default one). Without one,
-// Version is 0. What it refers to must not be changed.
+// Policy returns the active policy of a tenant, or of the default tenant if tenant is empty. Its Version is 0
+// if the tenant has no policy. The caller must not modify its slices.
 func (b *Book) Policy(tenant string) Policy {
 	if tenant == "" {
 		tenant = DefaultTenant
@@ -90,10 +92,10 @@ func (b *Book) Policy(tenant string) Policy {
 	return Policy{Tenant: tenant}
 }
 
-// Policies gives the policies by tenant.
+// Policies returns all policies, sorted by tenant.
 func (f *Frozen) Policies() []*Policy { return f.t.policies }
 
-// Policy adds a policy; they come in order.
+// Policy adds a policy. Policies must be added in the order of their tenants.
 func (l *Loader) Policy(p *Policy) {
 	if n := len(l.b.policies); n > 0 && l.b.policies[n-1].Tenant >= p.Tenant {
 		l.fail("the policy of tenant %q is out of order", p.Tenant)

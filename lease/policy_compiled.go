@@ -6,34 +6,35 @@ import (
 	"slices"
 )
 
-// compiledPolicies is the policies made ready to judge requests: derived when a policy is applied
-// and when pools come, go or change their totals, never saved.
+// compiledPolicies holds the policies in a form that is fast to evaluate. It is rebuilt when a policy is
+// applied and when pools are added, removed or resized. It is not part of snapshots.
 type compiledPolicies struct {
 	tenants map[string]*tenantRules
-	pools   []*poolRules // by pool slot; nil: no rule is about the pool
-	// lingering are the leases that linger, by who may reuse them.
+	pools   []*poolRules // by pool slot; nil if no rule applies to the pool
+	// lingering indexes the lingering leases by the pool and principal that may reuse them.
 	lingering map[lingerKey][]uint32
-	// stale are the reservations that settleReservations must recompute.
+	// stale lists the reservations that settleReservations must recompute.
 	stale []*reservations
 }
 
-// tenantRules is one policy, compiled.
+// tenantRules is the compiled policy of one tenant.
 type tenantRules struct {
 	policy    *Policy
 	match     *matcher
 	who       []uint16                    // by rule: the number of its subject
 	selectors []selector                  // by rule
 	named     map[string][]uint16         // rules by the feature or package that they name
-	packages  map[string]*packageFeatures // those that rules name
+	packages  map[string]*packageFeatures // the packages that rules name
 	reserves  map[string][]uint16         // RESERVE rules by the features that they may apply to
-	every     []uint16                    // rules about every feature
-	underCaps map[string]map[capShare]int // held seats, by feature
+	every     []uint16                    // rules that apply to all features
+	underCaps map[string]map[capShare]int // by feature: the seats that count toward each cap
 	reserved  map[reservedName]*reservations
-	// priorities are the groups that have one.
+	// priorities lists the groups that have a queue priority.
 	priorities []groupPriority
 }
 
-// capShare is what one cap counts together: all that it names, or one user or host of them.
+// capShare identifies one counter of a MAX rule. A rule has a single counter, or one for each user or host if
+// Rule.Per is set.
 type capShare struct {
 	rule uint16
 	name string
@@ -55,13 +56,13 @@ type groupPriority struct {
 	priority int
 }
 
-// poolRules is what the tenant's policy says about one pool.
+// poolRules holds the policy rules that apply to one pool.
 type poolRules struct {
 	tenant    *tenantRules
 	feature   string
 	rules     *ruleLists       // shared by pools to which the same rules apply
-	overdraft int              // seats that may be used above the total
-	keeps     class            // the reservations that its seats can fill
+	overdraft int              // seats that may be used beyond the total
+	keeps     class            // the reservations that this pool's seats can fill
 	underCaps map[capShare]int // shared by the pools of the feature that have caps
 	*reservations
 }
@@ -90,7 +91,7 @@ func (b *Book) compileTenant(p *Policy) *tenantRules {
 	return t
 }
 
-// compilePolicies compiles the policies of all tenants. Only loading and checking need it.
+// compilePolicies compiles the policies of all tenants. It is needed only when loading or checking a ledger.
 func (b *Book) compilePolicies() {
 	b.compiled = compiledPolicies{}
 	b.reindexLingering()
@@ -100,9 +101,9 @@ func (b *Book) compilePolicies() {
 	}
 }
 
-// compilePolicy compiles the policy of one tenant and counts who holds what under it. It visits the
-// tenant's pools and bookings, and the charges of pools that have caps or reservations. The caller must
-// call groupSiblings, because the overdraft may have changed.
+// compilePolicy compiles the policy of one tenant and recounts the seats under its caps and reservations. It
+// visits the tenant's pools and bookings, and the charges of pools that have caps or reservations. The caller
+// must then call groupSiblings, because the overdraft may have changed.
 func (b *Book) compilePolicy(p *Policy) {
 	if b.compiled.tenants == nil {
 		b.compiled.tenants = map[string]*tenantRules{}
@@ -120,7 +121,7 @@ func (b *Book) compilePolicy(p *Policy) {
 	}
 	if counted {
 		b.eachDrawOf(p.Tenant, func(draw uint32) { b.postDraw(draw, 1, matched{}) })
-		for slot := range b.booking.ofTenant[p.Tenant] { // sums do not depend on the order
+		for slot := range b.booking.ofTenant[p.Tenant] { // the map order does not affect the sums
 			r := b.bookingAt(slot)
 			for k := range r.Lines {
 				b.postBooker(r, &r.Lines[k], 1)
@@ -130,8 +131,8 @@ func (b *Book) compilePolicy(p *Policy) {
 	t.setRecounting(false)
 }
 
-// setRecounting begins or ends a recount of the tenant's charges. Unfilled reservations are derived once
-// at its end, and not after each charge.
+// setRecounting begins or ends a recount of the tenant's seats. During a recount, the unfilled reservations are
+// computed once at the end instead of after each charge.
 func (t *tenantRules) setRecounting(on bool) {
 	for _, x := range t.reserved {
 		if x.counting = on; !on && len(x.held) > 0 {
@@ -155,10 +156,10 @@ func (b *Book) compilePools(tenant string) {
 			b.compiled.pools[i] = c.compile(i)
 		}
 	}
-	b.shareOut(t)
+	b.sizeReservations(t)
 }
 
-// rulesOf gives what a policy says about a pool; nil: nothing.
+// rulesOf returns the policy rules that apply to a pool, or nil if there are none.
 func (b *Book) rulesOf(pool uint32) *poolRules {
 	if int(pool) >= len(b.compiled.pools) {
 		return nil
@@ -166,8 +167,8 @@ func (b *Book) rulesOf(pool uint32) *poolRules {
 	return b.compiled.pools[pool]
 }
 
-// rulesForSession returns the rules about a pool and, if there are any, the subjects that the
-// principal of a session matches.
+// rulesForSession returns the rules that apply to a pool and the subjects that the session's principal matches.
+// Both are nil if no rule applies to the pool.
 func (b *Book) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
 	x := b.rulesOf(pool)
 	if x == nil {
@@ -176,7 +177,7 @@ func (b *Book) rulesForSession(pool, session uint32) (*poolRules, *subjects) {
 	return x, x.tenant.match.of(b.principalOf(session))
 }
 
-// setting gives the rule of the kind that counts for a principal; nil: none.
+// setting returns the rule of kind k that has the highest precedence for a principal, or nil if none matches.
 func (x *poolRules) setting(k RuleKind, is *subjects) *Rule {
 	if x == nil {
 		return nil
@@ -189,7 +190,7 @@ func (x *poolRules) setting(k RuleKind, is *subjects) *Rule {
 	return nil
 }
 
-// firstRule gives the first rule of the kind that names the principal; -1: none.
+// firstRule returns the index of the first rule of kind k that matches the principal, or -1 if none does.
 func (x *poolRules) firstRule(k RuleKind, is *subjects) int {
 	for _, i := range x.rules[k] {
 		if is.has(x.tenant.who[i]) {
@@ -199,11 +200,11 @@ func (x *poolRules) firstRule(k RuleKind, is *subjects) int {
 	return -1
 }
 
-// matched is a principal with the subjects of its tenant's policy that it matches. Matching may
-// compare many patterns, so a command does it once and passes the result on.
+// matched is a principal together with the policy subjects that it matches. Matching may compare many patterns,
+// so a command does it once and passes the result along.
 type matched struct {
 	Principal
-	is *subjects // nil: the tenant has no policy
+	is *subjects // nil if the tenant has no policy
 }
 
 func (b *Book) match(tenant string, who Principal) matched {
@@ -218,8 +219,8 @@ func (b *Book) matchSession(session uint32) matched {
 	return b.match(own.tenant(), own.principal())
 }
 
-// holderOfCharge returns the principal that a charge counts for: that of its first member. That
-// is usually the principal of the command, which is not matched again.
+// holderOfCharge returns the principal whose caps and reservations a charge counts toward, which is that of its
+// first lease. This is usually the command's own principal, who, and then it is not matched again.
 func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched {
 	first := b.principalOf(b.leases.At(b.members(charge)[0]).Session)
 	if who.is != nil && first == who.Principal {
@@ -228,8 +229,8 @@ func (b *Book) holderOfCharge(x *poolRules, charge uint32, who matched) matched 
 	return matched{first, x.tenant.match.of(first)}
 }
 
-// priority is how far ahead in the queue a principal's requests go: the highest of its
-// groups, 0 for everybody else.
+// priority returns the queue priority of a principal. It is the highest priority among the principal's groups,
+// or 0 if none of them has one.
 func (b *Book) priority(tenant string, who matched) int {
 	t := b.compiled.tenants[tenant]
 	if t == nil || len(t.priorities) == 0 {
@@ -244,10 +245,10 @@ func (b *Book) priority(tenant string, who matched) int {
 	return most
 }
 
-// borrowAllowed returns the policy's limits on borrowing from a pool: the longest term in hours (0 if
-// there is no limit) and the rule that keeps seats available online (nil if there is none). For a pool
-// that only pays for the borrowed feature, rules that apply to all features are left out, so that they
-// cannot override a rule for that feature.
+// borrowAllowed returns the policy's limits on borrowing from a pool. maxHours is the longest borrow period, or
+// 0 for no limit. lowWater is the rule that keeps seats available for online use, or nil. If the pool only pays
+// for the borrowed feature, rules for all features are skipped, so that they cannot override a rule for that
+// feature.
 func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int, lowWater *Rule, refusal *Refusal) {
 	x := b.rulesOf(pool)
 	if x == nil {
@@ -272,7 +273,7 @@ func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int,
 	return maxHours, lowWater, nil
 }
 
-// nameOf names a principal in a message.
+// nameOf describes a principal in a message.
 func nameOf(who Principal) string {
 	switch {
 	case who.User == "" && who.Host == "":
@@ -283,11 +284,10 @@ func nameOf(who Principal) string {
 	return who.User + "@" + who.Host
 }
 
-// checkPolicies compiles the policies anew, counts from the charges alone who holds what
-// under them, and wants the counters that requests are judged by to say the same: caps,
-// reservations by class of holder, what of them is not filled, and who lingers.
+// checkPolicies compiles the policies from scratch and compares the result with the incrementally updated
+// counters. It covers caps, reservations and the index of lingering leases.
 func (b *Book) checkPolicies() error {
-	fresh := *b // tables are read only; what is derived is made anew
+	fresh := *b // the copy only reads the tables and rebuilds the derived data
 	fresh.compilePolicies()
 	was, is := &b.compiled, &fresh.compiled
 	if len(was.tenants) != len(is.tenants) {

@@ -4,12 +4,13 @@ import (
 	"slices"
 )
 
-// notIncluded reports whether the pool has an allow list that leaves these subjects out.
+// notIncluded reports whether the pool has INCLUDE rules and none of them matches these subjects.
 func (x *poolRules) notIncluded(is *subjects) bool {
 	return len(x.rules[RuleInclude]) > 0 && x.firstRule(RuleInclude, is) < 0
 }
 
-// couldFill is how many of n seats would fill reservations for the principal if nobody held any.
+// couldFill returns how many of n seats would be covered by the principal's reservations if no reserved seats
+// were in use.
 func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 	for r, left := range fill(x.want, map[class]int{x.classOf(is): n}) {
 		own += x.want[r] - left
@@ -17,7 +18,7 @@ func (x *poolRules) couldFill(is *subjects, n int) (own int) {
 	return own
 }
 
-// subjectText names the subject of a rule in a message to a principal.
+// subjectText describes the subject of a rule in a message to the principal who.
 func (t *tenantRules) subjectText(rule int, who Principal) string {
 	if per := t.policy.Rules[rule].Per; per != Everybody {
 		return "each " + per.String()
@@ -29,8 +30,9 @@ func (t *tenantRules) subjectText(rule int, who Principal) string {
 	return s.String()
 }
 
-// refuseReserved returns a refusal if a pool has n free seats and reservations keep them from the
-// principal, else nil. booked of the n seats come from the request's booking.
+// refuseReserved returns a refusal if a pool has n free seats but the principal cannot get them because they
+// are reserved for others. Otherwise it returns nil. booked is how many of the n seats come from the request's
+// booking.
 func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int) *Refusal {
 	free := b.freeSeats(pool)
 	if !b.legacy() {
@@ -42,20 +44,19 @@ func (b *Book) refuseReserved(pool uint32, who matched, n, booked, available int
 	}
 	x := b.rulesOf(pool)
 	if available > 0 {
-		return refuse(ReservedForOthers, "feature %s: %d free seats are needed, %d can be had (%d reserved for others: %s); ask for fewer, or wait", x.feature, n, available, others, x.forWhom())
+		return refuse(ReservedForOthers, "feature %s: %d free seats are needed, %d can be had (%d reserved for others: %s); ask for fewer, or wait", x.feature, n, available, others, x.reservedForText())
 	}
-	return refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later, or wait", x.feature, free, x.forWhom())
+	return refuse(ReservedForOthers, "feature %s: the free seats (%d) are reserved for others (%s); try again later, or wait", x.feature, free, x.reservedForText())
 }
 
-// Reservation is what of a reservation is not filled.
+// Reservation describes the unused part of a reservation.
 type Reservation struct {
 	For Subject
-	// Seats are kept for them now, of Of reserved.
+	// Seats is how many free seats are currently held for the subject, and Of is the size of the reservation.
 	Seats, Of int
 }
 
-// reserved lists the reservations that free seats of a pool are kept for, in the order of the
-// policy.
+// reserved returns the reservations that are holding free seats of a pool, in policy order.
 func (b *Book) reserved(pool uint32) (list []Reservation) {
 	left := b.keptByReservations(pool)
 	if left == 0 {
@@ -74,8 +75,8 @@ func (b *Book) reserved(pool uint32) (list []Reservation) {
 	return list
 }
 
-// forWhom names the subjects of unfilled reservations, the first few.
-func (x *poolRules) forWhom() (names string) {
+// reservedForText lists the subjects of the first few unfilled reservations, for use in a message.
+func (x *poolRules) reservedForText() (names string) {
 	const shown = 3
 	var list []string
 	for n := range x.keeps.each {

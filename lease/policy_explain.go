@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Explain says in plain words what a rule means.
+// Explain describes a rule in plain English.
 func (r *Rule) Explain() string {
 	feature := "every feature"
 	if r.Feature != "" {
@@ -85,28 +85,29 @@ func seatsText(n int) string {
 	return fmt.Sprintf("%d seats", n)
 }
 
-// Severity says how bad a finding is.
+// Severity is the severity of a Finding.
 type Severity string
 
 // Severities of findings.
 const (
 	FindingOK      Severity = "ok"
-	FindingWarning Severity = "warning" // it can be applied, and is perhaps not what was meant
-	FindingError   Severity = "error"   // the policy is refused for it
+	FindingWarning Severity = "warning" // the policy can be applied, but may not do what was intended
+	FindingError   Severity = "error"   // the policy cannot be applied
 )
 
-// Finding is what there is to say about one rule or group of a policy.
+// Finding is the result of checking one rule or group of a policy.
 type Finding struct {
-	// Rule and Group are the index of what it is about; -1: not a rule, not a group.
+	// Rule and Group are the index of the rule or group. Each is -1 if it does not apply.
 	Rule, Group int
 	Severity    Severity
-	// Means is what it says in plain words, Now what it would come to as things stand.
+	// Means describes the rule or group in plain English. Now describes its effect on the current licenses and
+	// leases.
 	Means, Now string
 }
 
-// ExplainPolicy says what each group and rule of a policy means, and what it would come to
-// now, with the licences installed and the leases held. Errors are what ApplyPolicy
-// refuses. It looks at every lease once, so a server calls Frozen.ExplainPolicy instead.
+// ExplainPolicy describes each group and rule of a policy, and its effect on the current licenses and leases.
+// ApplyPolicy would refuse a policy that has a finding of severity FindingError. ExplainPolicy scans all
+// leases, so a server should call Frozen.ExplainPolicy instead, which needs no lock.
 func (b *Book) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
@@ -132,9 +133,9 @@ func (b *Book) ExplainPolicy(p Policy) []Finding {
 		switch f := &list[i]; {
 		case f.Severity == FindingError:
 		case f.Group >= 0:
-			f.Severity, f.Now = e.judgeGroup(&p.Groups[f.Group])
+			f.Severity, f.Now = e.evaluateGroup(&p.Groups[f.Group])
 		default:
-			f.Severity, f.Now = e.judgeRule(f.Rule)
+			f.Severity, f.Now = e.evaluateRule(f.Rule)
 		}
 	}
 	return list
@@ -146,19 +147,20 @@ type explainer struct {
 	p       *Policy
 	t       *tenantRules
 	used    map[string]bool             // groups that a rule names
-	wanted  map[[3]string]int           // seats reserved so far, by feature as the rule names it
-	above   map[string]reservationCount // reservations so far, by feature
+	wanted  map[[3]string]int           // seats reserved by earlier rules, keyed by feature, selector and vendor
+	above   map[string]reservationCount // number of earlier reservations, by feature
 	reached map[reachKey]reachList
-	held    map[ruleFeature]int // by those that a rule names; with Rule.Per by the one with most
+	held    map[ruleFeature]int // seats held by the rule's subject; with Rule.Per, by its largest user or host
 }
 
-// ruleFeature is a rule and one feature that it reaches; "" for a rule about every feature.
+// ruleFeature is a rule and one feature that it applies to. The feature is "" for a rule that applies to all
+// features.
 type ruleFeature struct {
 	rule    uint16
 	feature string
 }
 
-func (e *explainer) judgeGroup(g *PolicyGroup) (Severity, string) {
+func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 	kind := SubjectGroup
 	if g.Hosts {
 		kind = SubjectHostGroup
@@ -172,7 +174,7 @@ func (e *explainer) judgeGroup(g *PolicyGroup) (Severity, string) {
 	return FindingOK, ""
 }
 
-// count finds out what those that the rules are about hold now.
+// count counts the seats that the subject of each rule currently holds.
 func (e *explainer) count() {
 	e.t, e.held = e.b.compileTenant(e.p), map[ruleFeature]int{}
 	e.wanted, e.above, e.reached = map[[3]string]int{}, map[string]reservationCount{}, map[reachKey]reachList{}
@@ -208,21 +210,21 @@ func (e *explainer) count() {
 	})
 }
 
-// reach adds up the licensed pools of one feature that a rule reaches.
+// reach holds the totals of the licensed pools of one feature that a rule applies to.
 type reach struct {
 	feature                          string
 	pools, total, overdraft, charged int
-	otherLines                       int           // in these pools, which the rule does not name
-	idleFloor                        time.Duration // the highest
+	otherLines                       int           // license lines in these pools that the rule does not select
+	idleFloor                        time.Duration // the highest of these pools
 	linger, minCheckout              time.Duration // the highest that the vendor signed
 	maxLeaseTime                     time.Duration // the lowest that the vendor signed, or 0
-	draw                             Draw          // of one of these pools that another pool pays for
+	draw                             Draw          // the cost of a seat, if another pool pays for any of these pools
 }
 
 // reachKey is the part of a rule that decides to which pools it applies.
 type reachKey struct {
-	feature, vendor string
-	judgedOnSuite   bool
+	feature, vendor     string
+	appliesToSuiteSeats bool
 }
 
 type reachList struct {
@@ -230,10 +232,11 @@ type reachList struct {
 	licensed bool
 }
 
-// reachOf lists what a rule reaches, by feature; licensed says that a licence has the name at all.
+// reachOf returns the totals for each feature that a rule applies to. licensed reports whether any license
+// contains the name in the rule.
 func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 	r := &e.p.Rules[rule]
-	key := reachKey{r.Feature, r.Vendor, r.Kind.judgedOnSuite()}
+	key := reachKey{r.Feature, r.Vendor, r.Kind.appliesToSuiteSeats()}
 	if known, found := e.reached[key]; found {
 		return known.features, known.licensed
 	}
@@ -242,7 +245,7 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 		for _, i := range e.b.poolsByFeature[featureKey{e.p.Tenant, name}] {
 			p, st := e.b.pools.At(i), &e.b.state[i]
 			licensed = licensed || st.licensed()
-			if reached, others := e.b.reaches(e.t, uint16(rule), i); reached && st.licensed() {
+			if reached, others := e.b.ruleApplies(e.t, uint16(rule), i); reached && st.licensed() {
 				x.pools, x.otherLines, x.idleFloor = x.pools+1, x.otherLines+others, max(x.idleFloor, idleFloor(p))
 				x.total, x.overdraft, x.charged = x.total+st.total, x.overdraft+st.overdraft, x.charged+int(p.Charged)
 				x.draw = cmp.Or(x.draw, p.Draw)
@@ -258,10 +261,10 @@ func (e *explainer) reachOf(rule int) (list []reach, licensed bool) {
 	return list, licensed
 }
 
-func (e *explainer) judgeRule(i int) (Severity, string) {
+func (e *explainer) evaluateRule(i int) (Severity, string) {
 	r := &e.p.Rules[i]
 	if e.t == nil {
-		return FindingOK, "" // something else is wrong with the policy: nothing was counted
+		return FindingOK, "" // the policy has an error elsewhere, so nothing was counted
 	}
 	if r.Feature == "" {
 		if held := e.held[ruleFeature{uint16(i), ""}]; r.Kind == RuleExclude && held > 0 {
@@ -281,7 +284,7 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 	}
 	worst, text := FindingOK, ""
 	for n, x := range list {
-		severity, now := e.judgeFeature(i, x, n == 0)
+		severity, now := e.evaluateFeature(i, x, n == 0)
 		if x.otherLines > 0 && severity == FindingOK {
 			severity, now = FindingWarning, fmt.Sprintf("it also reaches %d other licence line(s) in the same pool: give them another variant, as license import --options does", x.otherLines)
 		}
@@ -298,9 +301,9 @@ func (e *explainer) judgeRule(i int) (Severity, string) {
 	return worst, text
 }
 
-// judgeFeature evaluates a rule for one feature. Without describe, it may leave out the text of a finding
-// that is OK.
-func (e *explainer) judgeFeature(i int, x reach, describe bool) (Severity, string) {
+// evaluateFeature evaluates a rule for one feature. If describe is false, it may omit the text of a finding that
+// is OK.
+func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, string) {
 	r, name, held := &e.p.Rules[i], x.feature, e.held[ruleFeature{uint16(i), x.feature}]
 	total, overdraft, charged := x.total, x.overdraft, x.charged
 	switch r.Kind {
@@ -376,7 +379,7 @@ func (e *explainer) judgeFeature(i int, x reach, describe bool) (Severity, strin
 	return FindingOK, ""
 }
 
-// Explain says what each group and rule means, without a ledger to compare it with.
+// Explain describes each group and rule of the policy, without reference to any licenses or leases.
 func (p *Policy) Explain() []Finding {
 	faults := map[[2]int]string{}
 	var list []Finding
@@ -404,7 +407,7 @@ func (p *Policy) Explain() []Finding {
 	return list
 }
 
-// Explain says in plain words what a group is.
+// Explain describes a group in plain English.
 func (g *PolicyGroup) Explain() string {
 	kind := "group"
 	if g.Hosts {

@@ -7,32 +7,33 @@ import (
 	"strings"
 )
 
-// maxSubjects bounds the different subjects of a policy: every rule and group may bring one.
+// maxSubjects bounds the distinct subjects of a policy. Each rule and each group can add one.
 const maxSubjects = MaxPolicyRules + MaxPolicyGroups + 1
 
-// subjects is a set of subjects of one policy: those that a principal is.
+// subjects is a bit set of the policy subjects that a principal matches.
 type subjects [(maxSubjects + 63) / 64]uint64
 
 func (s *subjects) add(n uint16)      { s[n/64] |= 1 << (n % 64) }
 func (s *subjects) has(n uint16) bool { return s[n/64]>>(n%64)&1 != 0 }
 
-// everybody is the number of the subject that each principal is.
+// everybody is the number of the subject that matches every principal.
 const everybody = 0
 
-// matcher returns which subjects a principal is. Names and networks are looked up; of the
-// names with wildcards only those are compared that have a pair of letters in common with it.
+// matcher finds the subjects that a principal matches. It looks up plain names and networks in maps. It
+// compares a wildcard pattern only if the pattern has a pair of adjacent characters in common with the
+// principal's name.
 type matcher struct {
 	number  map[subjectKey]uint16
 	indexes []*nameIndex
 }
 
-// nameIndex holds the names that are compared with regard to case, or those without.
+// nameIndex holds either the case-sensitive or the case-insensitive names of a policy.
 type nameIndex struct {
 	fold    bool
-	plain   [lastSubject + 1]map[string][]uint16 // by type of a plain subject, folded name
-	globs   [lastSubject + 1]*globs              // by type too
-	nets    map[netip.Prefix][]uint16            // an address is a network of one
-	lengths []int                                // of their prefixes
+	plain   [lastSubject + 1]map[string][]uint16 // names without wildcards, by subject type
+	globs   [lastSubject + 1]*globs              // names with wildcards, by subject type
+	nets    map[netip.Prefix][]uint16            // a single address is stored as a full-length prefix
+	lengths []int                                // the prefix lengths that occur in nets
 }
 
 type globFor struct {
@@ -41,10 +42,11 @@ type globFor struct {
 	subject uint16
 }
 
-// isPattern says whether a name must be compared with each request.
+// isPattern reports whether a name contains a wildcard or is a network.
 func isPattern(name string) bool { return strings.ContainsAny(name, "*?/") }
 
-// subjectKey identifies a subject: one name may be compared with and without regard to case.
+// subjectKey identifies a subject. The same name can appear in both a case-sensitive and a case-insensitive
+// rule, and these are different subjects.
 type subjectKey struct {
 	Subject
 	folded bool
@@ -79,13 +81,13 @@ func newMatcher(p *Policy) *matcher {
 		}
 		n := m.numberOf(p.keyOf(Subject{t, g.Name}, g.Vendor))
 		for _, name := range g.Members {
-			m.index(p.foldsFor(g.Vendor)).learn(member, p.foldFor(g.Vendor, name), n)
+			m.index(p.foldsFor(g.Vendor)).addName(member, p.foldFor(g.Vendor, name), n)
 		}
 	}
 	for i := range p.Rules {
 		who := p.keyOf(p.Rules[i].Who, p.Rules[i].Vendor)
 		if _, known := m.number[who]; !known {
-			m.index(who.folded).learn(who.Type, who.Name, m.numberOf(who))
+			m.index(who.folded).addName(who.Type, who.Name, m.numberOf(who))
 		}
 	}
 	return m
@@ -110,14 +112,14 @@ func (m *matcher) numberOf(s subjectKey) uint16 {
 	return n
 }
 
-// subjectOf gives the number of a rule's subject.
+// subjectOf returns the number of a rule's subject.
 func (m *matcher) subjectOf(p *Policy, r *Rule) uint16 { return m.number[p.keyOf(r.Who, r.Vendor)] }
 
-// learn makes a name of the type stand for a subject.
-func (m *nameIndex) learn(t SubjectType, name string, subject uint16) {
+// addName records that a name of type t matches the given subject.
+func (m *nameIndex) addName(t SubjectType, name string, subject uint16) {
 	address := t == SubjectHost || t == SubjectInternet
 	if network, err := netip.ParsePrefix(name); err == nil && address {
-		m.learnNet(network.Masked(), subject)
+		m.addNetwork(network.Masked(), subject)
 		return
 	}
 	if strings.ContainsAny(name, "*?") {
@@ -128,7 +130,7 @@ func (m *nameIndex) learn(t SubjectType, name string, subject uint16) {
 		return
 	}
 	if a, err := netip.ParseAddr(name); err == nil && address {
-		m.learnNet(netip.PrefixFrom(a, a.BitLen()), subject)
+		m.addNetwork(netip.PrefixFrom(a, a.BitLen()), subject)
 	}
 	if m.plain[t] == nil {
 		m.plain[t] = map[string][]uint16{}
@@ -138,7 +140,7 @@ func (m *nameIndex) learn(t SubjectType, name string, subject uint16) {
 	}
 }
 
-func (m *nameIndex) learnNet(network netip.Prefix, subject uint16) {
+func (m *nameIndex) addNetwork(network netip.Prefix, subject uint16) {
 	if m.nets == nil {
 		m.nets = map[netip.Prefix][]uint16{}
 	}
@@ -148,7 +150,7 @@ func (m *nameIndex) learnNet(network netip.Prefix, subject uint16) {
 	}
 }
 
-// of returns which subjects the principal is.
+// of returns the subjects that the principal matches.
 func (m *matcher) of(who Principal) *subjects {
 	var set subjects
 	set.add(everybody)
@@ -158,7 +160,7 @@ func (m *matcher) of(who Principal) *subjects {
 	return &set
 }
 
-// collect adds the subjects whose names the principal has.
+// collect adds the subjects in this index that the principal matches to set.
 func (m *nameIndex) collect(who *Principal, set *subjects) {
 	var text [lastSubject + 1]string
 	text[SubjectUser], text[SubjectHost], text[SubjectDisplay] = who.User, who.Host, who.Display
@@ -189,7 +191,7 @@ func (m *nameIndex) collect(who *Principal, set *subjects) {
 	}
 }
 
-// compare adds the subjects with a pattern that a text has. No pattern means an empty one.
+// compare adds the subjects whose wildcard pattern matches text to set. An empty text matches no pattern.
 func (m *nameIndex) compare(t SubjectType, text string, set *subjects) {
 	if text == "" || m.globs[t] == nil {
 		return
@@ -204,15 +206,16 @@ func (m *nameIndex) compare(t SubjectType, text string, set *subjects) {
 	}
 }
 
-// pairs is the set of adjacent letters in a text, hashed into 128 bits. A text can match a pattern
-// only if it has all the pattern's pairs. So few patterns are compared, which keeps short the entry
-// that applies a new policy to all leases.
+// pairs is the set of adjacent character pairs in a text, hashed into 128 bits. A text can match a pattern only
+// if it contains all of the pattern's pairs. This filter rules out most patterns, which makes it fast to apply
+// a new policy to all existing leases.
 type pairs [2]uint64
 
-// noPair is in every set: patterns without a pair of letters stand there.
+// noPair is a member of every pairs set. Patterns that have no pair of literal characters are indexed under it.
 const noPair = 0
 
-// globs indexes patterns by one of their pairs, the one with the fewest patterns so far.
+// globs indexes each pattern under one of its character pairs. It picks the pair that has the fewest patterns
+// so far.
 type globs [128][]globFor
 
 func (x *globs) add(g globFor) {
@@ -249,8 +252,8 @@ func (p *pairs) each(yield func(n int) bool) {
 
 func (p *pairs) in(text *pairs) bool { return p[0]&^text[0]|p[1]&^text[1] == 0 }
 
-// glob says whether the whole text has the pattern: * is any characters, ? is one. It
-// takes at most len(pattern)·len(text) steps.
+// glob reports whether the whole text matches the pattern, in which * matches any sequence of characters and ?
+// matches one. It takes at most len(pattern)·len(text) steps.
 func glob(pattern, text string) bool {
 	p, t, star, mark := 0, 0, -1, 0
 	for t < len(text) {

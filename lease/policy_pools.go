@@ -48,7 +48,7 @@ func (c *poolCompiler) compile(pool uint32) *poolRules {
 	b, t, p := c.b, c.t, c.b.pools.At(pool)
 	var own ruleSet
 	for _, i := range t.named[p.Feature] {
-		if reached, _ := b.reaches(t, i, pool); reached {
+		if reached, _ := b.ruleApplies(t, i, pool); reached {
 			own.add(i)
 		}
 	}
@@ -69,7 +69,7 @@ func (c *poolCompiler) compile(pool uint32) *poolRules {
 		}
 		x.underCaps = t.underCaps[p.Feature]
 	}
-	x.reservations = t.reservationsOf(reservedName{p.Feature, b.corrects(suitesAreNoFeature) && p.Suite})
+	x.reservations = t.reservationsOf(reservedName{p.Feature, b.corrects(reserveFeatureBeforeSuite) && p.Suite})
 	for n, i := range x.reserve {
 		if own.has(i) || inherited.has(i) {
 			x.keeps.add(n)
@@ -93,14 +93,14 @@ func (c *poolCompiler) rulesOfVendor(vendor string) *ruleSet {
 	return set
 }
 
-// rulesOfPackage returns the rules that a package line passes on to its components.
+// rulesOfPackage returns the rules for a package that also apply to the components of the given license line.
 func (c *poolCompiler) rulesOfPackage(vendor string, line *Entitlement) *ruleSet {
 	set := c.byLine[vendorLine{vendor, line}]
 	if set == nil {
 		set = new(ruleSet)
 		for _, i := range c.t.named[line.Feature] {
 			r := &c.t.policy.Rules[i]
-			if (r.Vendor == "" || r.Vendor == vendor) && !(line.Package.Suite && r.Kind.judgedOnSuite()) && c.t.selectors[i].selectsLine(vendor, line, line.Feature) {
+			if (r.Vendor == "" || r.Vendor == vendor) && !(line.Package.Suite && r.Kind.appliesToSuiteSeats()) && c.t.selectors[i].selectsLine(vendor, line, line.Feature) {
 				set.add(i)
 			}
 		}
@@ -146,7 +146,8 @@ func (r *Rule) generality() (n int) {
 	return n
 }
 
-// join puts the rules that name a feature before those that it inherits. Either may be nil.
+// join concatenates the rules that name a feature and the rules that it inherits, in that order. Either list
+// may be nil.
 func (c *poolCompiler) join(own, inherited *ruleLists) *ruleLists {
 	if own == nil || inherited == nil {
 		return cmp.Or(own, inherited)

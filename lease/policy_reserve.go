@@ -7,14 +7,15 @@ import (
 	"slices"
 )
 
-// Reservations. A feature has some, each for somebody and of so many seats of the pools that
-// its rule means. Who holds seats is counted by class: the set of the reservations that such
-// a seat may fill, by its pool and its holder. How far the reservations are filled follows
-// from these counts alone: the most that can be filled if each seat fills at most one. So a
-// reservation shrinks as it fills and grows as seats come back, nothing is saved of it, and a
-// restored ledger gives the same. What is not filled is kept for those it is for.
+// A reservation holds a number of seats for a subject, in the pools that its rule applies to. The seats in use
+// are counted by class, which is the set of reservations that a seat could fill, given its pool and its holder.
+// These counts alone determine how far the reservations are filled: each seat fills at most one reservation,
+// and as many as possible are filled. The unfilled part of a reservation holds free seats for its subject.
+//
+// Because the result is derived, snapshots store nothing about it, and a restored ledger computes the same
+// result.
 
-// class is a set of reservations of one feature.
+// class is a bit set of the reservations of one feature.
 type class [(MaxReservations + MaxMirrorReservations) / 64]uint64
 
 func (c *class) add(n int)      { c[n/64] |= 1 << (n % 64) }
@@ -28,7 +29,7 @@ func (c *class) size() (n int) {
 	return n
 }
 
-// and is what is in both.
+// and returns the intersection of two sets.
 func (c class) and(o class) *class {
 	for i := range c {
 		c[i] &= o[i]
@@ -47,26 +48,27 @@ func (c *class) each(yield func(r int) bool) {
 	}
 }
 
-// reservedName is what seats are reserved of: a feature, or a suite that has the name.
+// reservedName identifies the feature or suite whose seats are reserved. A feature and a suite can have the
+// same name.
 type reservedName struct {
 	name  string
 	suite bool
 }
 
-// reservations is those of one feature or suite and what is held under them.
+// reservations holds the reservations of one feature or suite, and counts the seats that fill them.
 type reservations struct {
-	reserve  []uint16      // their rules, in the order of the policy
-	pools    []uint32      // that rules are about, in the order in which they keep seats
-	alike    bool          // each of these can fill every reservation that any can
-	want     []int         // seats, by reservation; never more than there are
-	held     map[class]int // charged seats that may fill a reservation
-	unfilled []int         // by reservation
-	short    int           // their sum
+	reserve  []uint16      // the RESERVE rules, in policy order
+	pools    []uint32      // the pools that have rules, in the order in which they provide reserved seats
+	alike    bool          // all of these pools can fill the same reservations
+	want     []int         // the size of each reservation, limited to the seats that exist
+	held     map[class]int // seats in use that can fill a reservation
+	unfilled []int         // the unfilled seats of each reservation
+	short    int           // the sum of unfilled
 	stale    bool          // unfilled and short are outdated; see settled
 	counting bool          // a recount is under way; see setRecounting
 }
 
-// reservationsOf gives those of a feature or suite, which all its pools have in common.
+// reservationsOf returns the reservations of a feature or suite, which all of its pools share.
 func (t *tenantRules) reservationsOf(of reservedName) *reservations {
 	x := t.reserved[of]
 	if x == nil {
@@ -77,7 +79,7 @@ func (t *tenantRules) reservationsOf(of reservedName) *reservations {
 	return x
 }
 
-// classOf gives the reservations that a seat of the pool fills for the principal.
+// classOf returns the reservations that a seat of the pool can fill when the principal holds it.
 func (x *poolRules) classOf(is *subjects) (c class) {
 	for n := range x.keeps.each {
 		if is.has(x.tenant.who[x.reserve[n]]) {
@@ -87,7 +89,7 @@ func (x *poolRules) classOf(is *subjects) (c class) {
 	return c
 }
 
-// recountUnfilled derives what is unfilled.
+// recountUnfilled recomputes unfilled and short.
 func (x *reservations) recountUnfilled() {
 	x.unfilled = fill(x.want, x.held)
 	x.short, x.stale = 0, false
@@ -105,10 +107,10 @@ func (x *reservations) settled() *reservations {
 	return x
 }
 
-// shortfall is how many reserved seats are not filled.
+// shortfall returns the total number of reserved seats that are not filled.
 func (x *reservations) shortfall() int { return x.settled().short }
 
-// shortOf is what would be unfilled if these seats were held.
+// shortOf returns what the shortfall would be if the seats in held were in use.
 func (x *reservations) shortOf(held map[class]int) (short int) {
 	for _, left := range fill(x.want, held) {
 		short += left
@@ -116,15 +118,15 @@ func (x *reservations) shortOf(held map[class]int) (short int) {
 	return short
 }
 
-// shortWith is what would be unfilled if holders of class c held n seats more.
+// shortWith returns what the shortfall would be if n more seats of class c were in use.
 func (x *reservations) shortWith(c class, n int) int {
 	more := maps.Clone(x.held)
 	more[c] += n
 	return x.shortOf(more)
 }
 
-// fill deals the held seats out to the reservations: as many are filled as can be, and
-// which of them depends on the counts alone. It gives what is left unfilled.
+// fill assigns the seats in use to reservations so that as many reserved seats as possible are filled. It
+// returns the unfilled seats of each reservation. The result depends only on the counts.
 func fill(want []int, held map[class]int) []int {
 	f := filling{left: slices.Clone(want), list: make([]share, 0, len(held))}
 	for c, n := range held {
@@ -135,7 +137,7 @@ func fill(want []int, held map[class]int) []int {
 	if len(f.list) == 0 {
 		return f.left
 	}
-	slices.SortFunc(f.list, func(x, y share) int { // those with the least choice first
+	slices.SortFunc(f.list, func(x, y share) int { // classes with the fewest reservations first
 		if x.choice != y.choice {
 			return cmp.Compare(x.choice, y.choice)
 		}
@@ -147,7 +149,7 @@ func fill(want []int, held map[class]int) []int {
 			open.add(r)
 		}
 	}
-	// First directly: each class fills what is open to it.
+	// Start with a greedy pass, in which each class fills its reservations that still have room.
 	var direct []credit
 	spare := false
 	for s := range f.list {
@@ -170,8 +172,9 @@ func fill(want []int, held map[class]int) []int {
 	if !spare || open.empty() || len(f.list) == 1 {
 		return f.left
 	}
-	// Then along augmenting paths. A failed search has visited a closed set, which no later search
-	// can leave either; so all failed searches together visit each reservation once.
+	// Then improve the result along augmenting paths. A failed search has visited a set of reservations from
+	// which no later search can succeed either. Skipping that set means that all failed searches together visit
+	// each reservation only once.
 	f.credits = make([][]credit, len(want))
 	for _, c := range direct {
 		f.credit(c.share, c.reservation, c.seats)
@@ -191,24 +194,24 @@ func fill(want []int, held map[class]int) []int {
 	return f.left
 }
 
-// filling is what fill works on.
+// filling is the working state of fill.
 type filling struct {
-	left    []int      // by reservation
+	left    []int      // the unfilled seats of each reservation
 	credits [][]credit // by reservation, in the order of share.rank
 	list    []share
 	ranked  int
 }
 
-// share is the seats of one class of holders.
+// share holds the seats of one class while fill assigns them.
 type share struct {
 	class
 	choice, left int
-	// rank orders the shares by when they first filled a reservation, from 1. It decides which
-	// reservations stay unfilled, so changing it changes the results of log entries.
+	// rank numbers the shares, starting at 1, in the order in which they first filled a reservation. It decides
+	// which reservations stay unfilled, so changing it would change the results of existing log entries.
 	rank int
 }
 
-// credit says how many seats of a share fill a reservation.
+// credit records how many seats of a share fill a reservation.
 type credit struct{ share, reservation, seats int }
 
 func (f *filling) credit(s, r, n int) {
@@ -223,8 +226,8 @@ func (f *filling) credit(s, r, n int) {
 	f.credits[r][at].seats += n
 }
 
-// place finds a place for some of n seats of a class: it may take that of another class which
-// can fill something else (augmenting paths).
+// place assigns up to n seats of share s to reservations and returns how many it assigned. It may displace the
+// seats of another share if those can fill a different reservation (an augmenting path).
 func (f *filling) place(s, n int, seen *class) int {
 	for r := range f.list[s].each {
 		if seen.has(r) {
@@ -249,8 +252,8 @@ func (f *filling) place(s, n int, seen *class) int {
 	return 0
 }
 
-// shareOut decides how many seats each reservation of a tenant gets, and each pool above its total.
-func (b *Book) shareOut(t *tenantRules) {
+// sizeReservations computes the effective size of each of a tenant's reservations and the overdraft of each pool.
+func (b *Book) sizeReservations(t *tenantRules) {
 	all := b.poolsOf(t.policy.Tenant)
 	done, used := make(map[string]bool, len(t.reserved)), make(map[*reservations]bool, len(t.reserved))
 	for _, i := range all {
@@ -262,28 +265,28 @@ func (b *Book) shareOut(t *tenantRules) {
 			continue
 		}
 		done[x.feature] = true
-		pools := b.mostUseful(b.pools.At(i).feature())
+		pools := b.reservationOrder(b.pools.At(i).feature())
 		features, suites := pools, pools[len(pools):]
-		if at := slices.IndexFunc(pools, func(i uint32) bool { return b.pools.At(i).Suite }); at >= 0 && b.corrects(suitesAreNoFeature) {
+		if at := slices.IndexFunc(pools, func(i uint32) bool { return b.pools.At(i).Suite }); at >= 0 && b.corrects(reserveFeatureBeforeSuite) {
 			features, suites = pools[:at], pools[at:]
 		}
-		b.shareOutSeats(suites, b.shareOutSeats(features, class{}))
-		b.dealOverdraft(pools)
+		b.sizeReservationsIn(suites, b.sizeReservationsIn(features, class{}))
+		b.distributeOverdraft(pools)
 	}
 	if len(used) < len(t.reserved) { // a feature has lost its last pool
 		maps.DeleteFunc(t.reserved, func(_ reservedName, x *reservations) bool { return !used[x] })
 	}
 }
 
-// mostUseful lists the pools of a feature that rules are about, those first whose seats serve
-// most requests: a high version serves those who ask for a lower one as well. What is paid for
-// in another pool comes after them, because it may be had only while that has seats, and last a
-// suite's seats, which serve nobody who asks for the feature.
-func (b *Book) mostUseful(k featureKey) []uint32 {
+// reservationOrder returns the pools of a feature that have rules, in the order in which they provide reserved seats.
+// Higher versions come first, because they can also serve requests for lower versions. Pools that cost license
+// tokens or suite seats come next, because their seats are available only while the paying pool has some. A
+// suite's own pool comes last, because it cannot serve requests for the feature.
+func (b *Book) reservationOrder(k featureKey) []uint32 {
 	list := slices.DeleteFunc(slices.Clone(b.poolsByFeature[k]), func(i uint32) bool { return b.rulesOf(i) == nil })
 	slices.SortStableFunc(list, func(i, j uint32) int {
 		p, q := b.pools.At(i), b.pools.At(j)
-		if b.corrects(suitesAreNoFeature) && p.Suite != q.Suite {
+		if b.corrects(reserveFeatureBeforeSuite) && p.Suite != q.Suite {
 			return compareBool(p.Suite, q.Suite)
 		}
 		return cmp.Or(compareBool(p.Draw.Of != "", q.Draw.Of != ""), CompareVersions(q.Version, p.Version))
@@ -291,9 +294,9 @@ func (b *Book) mostUseful(k featureKey) []uint32 {
 	return list
 }
 
-// shareOutSeats decides how many seats of these pools each reservation gets. Reservations in met
-// have seats elsewhere and get none. It returns met and those that these pools can fill.
-func (b *Book) shareOutSeats(pools []uint32, met class) class {
+// sizeReservationsIn computes how many seats of these pools each reservation gets. The reservations in met already
+// have seats in other pools and get none. It returns met plus the reservations that these pools can fill.
+func (b *Book) sizeReservationsIn(pools []uint32, met class) class {
 	if len(pools) == 0 {
 		return met
 	}
@@ -329,8 +332,8 @@ func (x *reservations) hasOtherPools(pool uint32) bool {
 	return len(x.pools) > 1 || len(x.pools) == 1 && x.pools[0] != pool
 }
 
-// markOtherVersions marks the feature's other pools when the free seats of one have changed: a
-// reservation may now be filled, or keep its seats elsewhere.
+// markOtherVersions marks the waitlists of a feature's other pools for service after the free seats of one pool
+// have changed. A reservation may now be filled, or may hold its seats in a different pool.
 func (b *Book) markOtherVersions(pool uint32) {
 	x := b.rulesOf(pool)
 	if x == nil || b.queue.n == 0 || !x.hasOtherPools(pool) || x.shortfall() == 0 {
@@ -343,8 +346,8 @@ func (b *Book) markOtherVersions(pool uint32) {
 	}
 }
 
-// wantedByReservations is how many seats of a pool the reservations would keep: those that are not
-// filled and that no more useful pool has free.
+// wantedByReservations returns how many seats of a pool the unfilled reservations need, after they have taken
+// the free seats of the pools that come earlier in reservationOrder.
 func (b *Book) wantedByReservations(pool uint32) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
@@ -363,8 +366,8 @@ func (b *Book) wantedByReservations(pool uint32) int {
 	return short - x.shortOf(seats)
 }
 
-// fillersBefore counts what may fill reservations before the free seats of a pool do: what is held,
-// and what is free of more useful ones.
+// fillersBefore counts the seats that fill reservations before any free seat of the given pool does. These are
+// the seats in use and the free seats of the pools that come earlier in reservationOrder.
 func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools[:slices.Index(x.pools, pool)] {
@@ -373,14 +376,14 @@ func (b *Book) fillersBefore(x *poolRules, pool uint32) map[class]int {
 	return seats
 }
 
-// keptByReservations is how many of the pool's free seats are kept by reservations; what is charged
-// already cannot be kept (a policy or licence may have come later).
+// keptByReservations returns how many free seats of a pool are held for reservations. This can be fewer than
+// the reservations need, for example if others took the seats before the policy was applied.
 func (b *Book) keptByReservations(pool uint32) int {
 	return min(b.wantedByReservations(pool), b.unbooked(pool))
 }
 
-// unreservedFor is how many of n free seats a principal may charge: those that no reservation keeps,
-// and those that fill its own.
+// unreservedFor returns how many of n free seats a principal may take. It may take the unreserved seats and
+// those that are reserved for it.
 func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	x := b.rulesOf(pool)
 	if x == nil || x.shortfall() == 0 {
@@ -391,7 +394,8 @@ func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	if own == 0 || x.alike {
 		return room
 	}
-	// It may not fill its own reservation with seats that others can have in no other pool.
+	// The principal must not fill its own reservation with seats that other reservations can get only from this
+	// pool.
 	seats := maps.Clone(x.held)
 	for _, i := range x.pools {
 		if i != pool {
@@ -404,7 +408,7 @@ func (b *Book) unreservedFor(pool uint32, who matched, n int) int {
 	return min(room, n-(x.shortOf(mine)-x.shortOf(seats)))
 }
 
-// ownReserved is how many of n seats would fill reservations for the principal.
+// ownReserved returns how many of n more seats would fill the principal's reservations.
 func (b *Book) ownReserved(x *poolRules, who matched, n int) int {
 	if n <= 0 || x.shortfall() == 0 {
 		return 0

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// Which pools a rule reaches. A rule names licence lines, but the seats of a pool are not told apart,
-// so it reaches every pool to which such a line gives seats now.
+// This file decides which pools a policy rule applies to. A rule selects license lines, but the seats of a pool
+// are interchangeable, so the rule applies to every pool that currently gets seats from a selected line.
 
-// selector is Rule.Feature taken apart.
+// selector is the parsed form of Rule.Feature.
 type selector struct {
 	name, key, value string
 	keyed            bool
 }
 
-// SplitSelector takes NAME or NAME:KEY=VALUE apart. A name may have colons. keyed says that more than a
-// name is meant, also by the mistakes cad:2026.0 and cad:VERSION, whose value is empty.
+// SplitSelector parses NAME or NAME:KEY=VALUE. A name may contain colons. keyed reports whether s is more than
+// a plain name. It is also true for the common mistakes "cad:2026.0" and "cad:VERSION", which have an empty
+// value.
 func SplitSelector(s string) (name, key, value string, keyed bool) {
 	x := selectorOf(s)
 	return x.name, x.key, x.value, x.keyed
@@ -41,10 +42,12 @@ func splitAtFirstColon(s string) selector {
 	return selector{name, strings.ToUpper(key), value, keyed}
 }
 
-// needsLines reports whether the key of a pool may be too little to decide.
+// needsLines reports whether matching the selector may require a pool's license lines, and not only its
+// PoolKey.
 func (s selector) needsLines() bool { return s.keyed && s.key != "VERSION" && s.key != "VENDOR" }
 
-// matchesTerms compares KEY=VALUE with what all lines of a pool have in common.
+// matchesTerms matches KEY=VALUE against the vendor, version and variant, which all lines of a pool have in
+// common.
 func (s selector) matchesTerms(vendor, version, variant string) bool {
 	switch {
 	case !s.keyed:
@@ -57,7 +60,7 @@ func (s selector) matchesTerms(vendor, version, variant string) bool {
 	return variantHas(variant, s.key+"="+s.value)
 }
 
-// matchesAttribute compares KEY=VALUE with what a single line has.
+// matchesAttribute matches KEY=VALUE against the attributes or expiry date of one license line.
 func (s selector) matchesAttribute(line *Entitlement) bool {
 	switch {
 	case s.key != "EXPDATE":
@@ -69,23 +72,24 @@ func (s selector) matchesAttribute(line *Entitlement) bool {
 	return strings.EqualFold(strings.TrimPrefix(s.value, "0"), lastDay.Format("2-Jan-2006"))
 }
 
-// selectsLine reports whether the selector means the seats of a feature that a line gives: by the
-// line's own name, which may be a package's, or by the feature's name and an attribute.
+// selectsLine reports whether the selector matches the seats that a license line provides for a feature. The
+// selector can name the line itself, which may be a package, or it can name the feature and an attribute of the
+// line.
 func (s selector) selectsLine(vendor string, line *Entitlement, feature string) bool {
 	return s.name == line.Feature && s.matchesTerms(vendor, line.Version, line.Variant) ||
 		(s.name == line.Feature || s.name == feature) && s.matchesAttribute(line)
 }
 
-// Selects reports whether the rule names a vendor's licence line, or one of its components with an
-// attribute of the line.
+// Selects reports whether the rule selects a vendor's license line. This includes a rule that names a component
+// of the line together with one of the line's attributes.
 func (r *Rule) Selects(vendor string, line *Entitlement) bool {
 	s := selectorOf(r.Feature)
 	return s.selectsLine(vendor, line, line.Feature) ||
 		slices.ContainsFunc(line.Package.Components, func(c Component) bool { return s.selectsLine(vendor, line, c.Feature) })
 }
 
-// variantHas says whether a term stands in a variant, which has them in a row: HOSTID=any
-// VENDOR_STRING=site A.
+// variantHas reports whether a variant contains a KEY=VALUE term. The terms of a variant are separated by
+// spaces, and values may contain spaces too, as in "HOSTID=any VENDOR_STRING=site A".
 func variantHas(variant, term string) bool {
 	for rest := variant; ; {
 		before, after, found := strings.Cut(rest, term)
@@ -93,26 +97,26 @@ func variantHas(variant, term string) bool {
 			return false
 		}
 		next, _, keyed := strings.Cut(strings.TrimPrefix(after, " "), "=")
-		if (before == "" || strings.HasSuffix(before, " ")) && (after == "" || after[0] == ' ' && keyed && next != "" && !strings.ContainsFunc(next, notOfKey)) {
+		if (before == "" || strings.HasSuffix(before, " ")) && (after == "" || after[0] == ' ' && keyed && next != "" && !strings.ContainsFunc(next, invalidKeyRune)) {
 			return true
 		}
 		rest = after
 	}
 }
 
-func notOfKey(r rune) bool { return (r < 'A' || r > 'Z') && r != '_' }
+func invalidKeyRune(r rune) bool { return (r < 'A' || r > 'Z') && r != '_' }
 
-// judgedOnSuite reports whether a rule for a suite is judged on the suite's own seats, which its
-// components pay with. Other rules pass on to the components.
-func (k RuleKind) judgedOnSuite() bool {
+// appliesToSuiteSeats reports whether a rule of this kind that names a suite applies to the suite's own seats. Rules
+// of other kinds apply to the suite's components.
+func (k RuleKind) appliesToSuiteSeats() bool {
 	return k == RuleInclude || k == RuleMax || k == RuleReserve || k == RuleMaxOverdraft || k == RuleSoftLimit
 }
 
-// packageFeatures lists the features to which a rule for a package may apply, sorted and including the
-// package's own name. All rules for the package share these lists.
+// packageFeatures lists the features that a rule for a package may apply to. The lists are sorted and include
+// the package's own name. All rules for the package share them.
 type packageFeatures struct {
 	all           []string
-	outsideSuites []string // for the kinds of rules that are judged on a suite's own seats
+	outsideSuites []string // without the components of suites; see RuleKind.appliesToSuiteSeats
 }
 
 // featuresOf returns the features to which a rule may apply. The caller must not change the slice.
@@ -121,15 +125,15 @@ func (t *tenantRules) featuresOf(rule int) []string {
 	switch pkg := t.packages[name]; {
 	case pkg == nil:
 		return []string{name}
-	case t.policy.Rules[rule].Kind.judgedOnSuite():
+	case t.policy.Rules[rule].Kind.appliesToSuiteSeats():
 		return pkg.outsideSuites
 	default:
 		return pkg.all
 	}
 }
 
-// indexRules indexes the rules by the name that they select. Its cost is the sum of the rules and the
-// components of packages, not their product.
+// indexRules indexes the rules by the name that they select. It takes time proportional to the number of rules
+// plus the number of package components, not to their product.
 func (b *Book) indexRules(t *tenantRules) {
 	split := selectorOf
 	if !b.corrects(rulesSelectLines) {
@@ -151,7 +155,7 @@ func (b *Book) indexRules(t *tenantRules) {
 	b.indexReservations(t)
 }
 
-// packagesIn returns the features of the wanted packages by the package's name.
+// packagesIn returns the features of each package for which wanted returns true, keyed by package name.
 func packagesIn(licences []*Licence, wanted func(name string) bool) map[string]*packageFeatures {
 	packages := map[string]*packageFeatures{}
 	for _, x := range licences {
@@ -180,8 +184,8 @@ func packagesIn(licences []*Licence, wanted func(name string) bool) map[string]*
 	return packages
 }
 
-// indexReservations finds the reservations that count for each feature. The components of a package
-// share its list unless they have other reservations too.
+// indexReservations finds the RESERVE rules that apply to each feature. The components of a package share one
+// list, unless they have other reservations too.
 func (b *Book) indexReservations(t *tenantRules) {
 	t.reserves = map[string][]uint16{}
 	for _, rules := range t.named { // each list ends up sorted, so the order does not matter
@@ -206,8 +210,8 @@ func (b *Book) indexReservations(t *tenantRules) {
 	}
 }
 
-// countedReservations cuts a feature's sorted reservations to those that count. Only a policy that was
-// applied before log version 5 can have more.
+// countedReservations drops the RESERVE rules that exceed a feature's limit from a sorted list. Only a policy
+// that was applied before log version 5 can exceed the limit.
 func (b *Book) countedReservations(t *tenantRules, rules []uint16) []uint16 {
 	var n reservationCount
 	return slices.DeleteFunc(rules, func(i uint16) bool { return !n.add(&t.policy.Rules[i], b.legacy()) })
@@ -221,15 +225,16 @@ func (b *Book) rulesDependOnLines(t *tenantRules) bool {
 		slices.ContainsFunc(t.selectors, func(s selector) bool { return s.needsLines() || packages[s.name] != nil }))
 }
 
-// reaches reports whether a rule applies to a pool, and to how many lines of it that it does not name.
-func (b *Book) reaches(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
+// ruleApplies reports whether a rule applies to a pool. otherLines counts the license lines in the pool that the
+// rule does not select.
+func (b *Book) ruleApplies(t *tenantRules, rule uint16, pool uint32) (reached bool, otherLines int) {
 	r, s, p := &t.policy.Rules[rule], t.selectors[rule], b.pools.At(pool)
 	switch {
 	case r.Vendor != "" && r.Vendor != p.Vendor:
 		return false, 0
 	case r.Feature == "", s.name == p.Feature && s.matchesTerms(p.Vendor, p.Version, p.Variant):
 		return true, 0
-	case !b.corrects(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.judgedOnSuite():
+	case !b.corrects(rulesSelectLines), s.name != p.Feature && p.Draw.Suite && r.Kind.appliesToSuiteSeats():
 		return false, 0
 	}
 	for _, line := range b.state[pool].lines {

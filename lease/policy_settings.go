@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// What a policy sets in addition to who may have how many seats: how long leases live, when they may
-// be taken back, and how far a pool may be overdrawn.
+// This file implements the policy rules that do not restrict access: lease TTLs, idle timeouts, the minimum
+// time before a kill, overdrafts and soft limits.
 
-// setProfile gives a new lease the profile that the policy sets for it.
+// setProfile gives a new lease the TTL and grace period that the policy sets for it, if any.
 func (b *Book) setProfile(slot, pool uint32, who matched) {
 	if r := b.rulesOf(pool).setting(RuleProfile, who.is); r != nil {
 		terms := b.termsOf(slot)
@@ -17,7 +17,7 @@ func (b *Book) setProfile(slot, pool uint32, who matched) {
 	}
 }
 
-// noteGrace records that a lease of a pool has a grace period from a policy.
+// noteGrace records that the policy gave a lease in the pool this grace period; see catalog.policyGrace.
 func (b *Book) noteGrace(pool uint32, grace time.Duration) {
 	c := b.catalogs[b.pools.At(pool).Tenant]
 	c.policyGrace = max(c.policyGrace, graceBound(grace))
@@ -32,8 +32,8 @@ func (b *Book) indexProfiles() {
 	})
 }
 
-// boundProfile returns the profile of a rule, shortened to the license's bound. The grace period is
-// shortened first.
+// boundProfile returns the profile that a rule sets, shortened to the license's maximum lease time. The grace
+// period is shortened before the TTL.
 func (t *Terms) boundProfile(r *Rule) Profile {
 	if t.MaxLeaseTime == 0 {
 		return Profile{r.Time, r.Grace}
@@ -48,7 +48,7 @@ func (b *Book) dropProfile(slot uint32) {
 	}
 }
 
-// profile records that the lease has a profile of its own.
+// profile stores the TTL and grace period that a policy set for the lease at slot.
 func (l *Loader) profile(slot uint32, p Profile) {
 	if p == (Profile{}) {
 		return
@@ -60,8 +60,8 @@ func (l *Loader) profile(slot uint32, p Profile) {
 	*l.b.profiles.Edit(l.b.gen, slot) = p
 }
 
-// reclaimIdle takes back what a session holds and nobody works with, when the policy says
-// so. Before the vendor's floor nothing is taken.
+// reclaimIdle ends those leases of a session whose idle timeout has passed. The timeout comes from the policy,
+// but is never shorter than the vendor's minimum.
 func (b *Book) reclaimIdle(session uint32, idle time.Duration) {
 	if idle <= 0 || len(b.compiled.tenants) == 0 {
 		return
@@ -79,7 +79,7 @@ func (b *Book) reclaimIdle(session uint32, idle time.Duration) {
 	}
 }
 
-// idleFloor is the least idle time after which a seat of the pool may be taken back.
+// idleFloor returns the minimum idle time after which a seat of the pool may be reclaimed.
 func idleFloor(p *PoolRecord) time.Duration {
 	if p.IdleFloor > 0 {
 		return p.IdleFloor
@@ -87,7 +87,8 @@ func idleFloor(p *PoolRecord) time.Duration {
 	return MinIdleTimeout
 }
 
-// killRefused says why an operator may not take a lease back yet; nil: it may be.
+// killRefused returns a refusal if the policy does not yet allow an operator to kill a lease. Otherwise it
+// returns nil.
 func (b *Book) killRefused(slot uint32) *Refusal {
 	l := b.leases.At(slot)
 	x, is := b.rulesForSession(b.groups.At(l.Group).Pool, l.Session)
@@ -103,7 +104,7 @@ func (b *Book) killRefused(slot uint32) *Refusal {
 	return nil
 }
 
-// overdraft is how many seats of a pool above its total may be used.
+// overdraft returns how many seats beyond its total a pool may grant.
 func (b *Book) overdraft(pool uint32) int {
 	if b.pools.At(pool).Draw.Of != "" && !b.legacy() {
 		return b.state[pool].paidOverdraft
@@ -111,7 +112,7 @@ func (b *Book) overdraft(pool uint32) int {
 	return b.policyOverdraft(pool)
 }
 
-// policyOverdraft is the part of a pool's own licensed overdraft that the policy allows.
+// policyOverdraft returns how much of a pool's own licensed overdraft the policy allows.
 func (b *Book) policyOverdraft(pool uint32) int {
 	if x := b.rulesOf(pool); x != nil {
 		return x.overdraft
@@ -119,9 +120,9 @@ func (b *Book) policyOverdraft(pool uint32) int {
 	return 0
 }
 
-// dealOverdraft deals out once what a rule allows above the counts of a feature, whichever
-// pools it means.
-func (b *Book) dealOverdraft(pools []uint32) {
+// distributeOverdraft divides the seats that each max_overdraft rule allows among a feature's pools. The rule's limit
+// applies to all of its pools together.
+func (b *Book) distributeOverdraft(pools []uint32) {
 	left := map[uint16]int{} // by rule
 	for _, i := range pools {
 		x := b.rulesOf(i)
@@ -138,7 +139,7 @@ func (b *Book) dealOverdraft(pools []uint32) {
 	}
 }
 
-// softAlarms lists the soft limits that are exceeded.
+// softAlarms returns an alarm for each soft limit that is exceeded.
 func (b *Book) softAlarms(tenant string) (list []Alarm) {
 	for _, name := range b.tenantsMatching(tenant) {
 		t := b.compiled.tenants[name]
@@ -176,7 +177,7 @@ func (b *Book) usedUnder(t *tenantRules, rule int) (list []featureUse) {
 	for _, name := range t.featuresOf(rule) {
 		used := 0
 		for _, at := range b.poolsByFeature[featureKey{t.policy.Tenant, name}] {
-			if reached, _ := b.reaches(t, uint16(rule), at); reached {
+			if reached, _ := b.ruleApplies(t, uint16(rule), at); reached {
 				used += int(b.pools.At(at).Charged)
 			}
 		}

@@ -1,8 +1,8 @@
 package lease
 
-// post counts n seats of a pool, or -n if n is negative, toward the caps and reservations of their
-// holder. It is the only function that writes these counters. Leases, the tokens and suite seats that
-// pay for them, and booked seats all go through it.
+// post adds n seats of a pool to the counters of their holder's caps and reservations. A negative n subtracts
+// seats. It is the only function that writes these counters, and it handles leases, the license tokens and
+// suite seats that pay for them, and booked seats.
 func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 	x := b.rulesOf(pool)
 	for _, rule := range x.rules[RuleMax] {
@@ -23,17 +23,17 @@ func (b *Book) post(pool uint32, n int, who matched, booking bool) {
 	if x.held[c] += n; x.held[c] == 0 {
 		delete(x.held, c)
 	}
-	if !x.counting && !x.stale && (x.short > 0 || n < 0) { // more seats cannot empty a full reservation
+	if !x.counting && !x.stale && (x.short > 0 || n < 0) { // adding seats has no effect if all reservations are filled
 		x.stale = true
 		b.compiled.stale = append(b.compiled.stale, x.reservations)
 	}
-	if !x.counting && n < 0 && !b.legacy() { // a full reservation may now keep a seat of another version
+	if !x.counting && n < 0 && !b.legacy() { // a reservation that was filled may now hold a seat of another version
 		b.markOtherVersions(pool)
 	}
 }
 
-// settleReservations recomputes the reservations that post has changed. It must run before a command
-// returns, because concurrent readers may not write.
+// settleReservations recomputes the reservations that post has changed. It must run before a command returns,
+// because readers run concurrently and cannot recompute them.
 func (b *Book) settleReservations() {
 	for _, x := range b.compiled.stale {
 		x.settled()
@@ -80,8 +80,8 @@ func (b *Book) postBookedLine(r *BookingRecord, l *BookedLine, sign int) {
 	b.postBooker(r, l, sign)
 }
 
-// postBooker counts the unused seats of a booking's line toward the caps and reservations of the user,
-// host and project that the booking names.
+// postBooker counts the unused seats of a booked line toward the caps and reservations of the booking's user,
+// host and project.
 func (b *Book) postBooker(r *BookingRecord, l *BookedLine, sign int) {
 	for _, pool := range [...]uint32{l.Pool, l.Payer} {
 		if !b.legacy() && b.rulesOf(pool).countsHolders() && l.Used < l.Item.Count {

@@ -9,32 +9,34 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// pinnedSeats counts the seats of a pool that cannot be freed before a known time. It includes the
-// seats that pay for pinned leases of other pools.
+// pinnedSeats counts the seats of a pool that cannot be freed before a known time, such as borrowed and
+// lingering seats. It includes the seats that pay for pinned leases in other pools.
 type pinnedSeats struct {
-	// borrowedUntil is by the date in the borrow token. The others are by cluster time.
+	// borrowedUntil is keyed by the expiry date in the borrow token. borrowed and all are keyed by cluster
+	// time.
 	borrowedUntil table.Sums[int64]
 	borrowed, all table.Sums[int64]
 	groups        map[seatGroup]bool
-	// borrowedCharges leaves out the seats that pay for others. Only the legacy rules read it.
+	// borrowedCharges counts the borrowed seats, without those that pay for other pools. Only log versions 1 to
+	// 4 use it.
 	borrowedCharges int
 }
 
-// pinEnd selects pins and returns the end by which they are counted.
+// pinEnd is a filter for pins. It reports whether a pin is counted, and returns the end time to count it under.
 type pinEnd func(p *Pin) (end int64, counted bool)
 
 func borrowedUntil(p *Pin) (int64, bool) { return int64(p.Until), p.Kind == PinBorrowed }
 func borrowedEnd(p *Pin) (int64, bool)   { return int64(p.End), p.Kind == PinBorrowed }
 func fixedEnd(p *Pin) (int64, bool)      { return int64(p.End), p.Kind != PinOffered }
 
-// pinnedStep says that some seats are pinned until end.
+// pinnedStep is a number of seats that are pinned until the time end.
 type pinnedStep struct {
 	end   int64
 	seats int
 }
 
-// pinnedSteps returns until when the seats of a charge or draw are pinned, the latest first. Leases
-// that share seats pin them once.
+// pinnedSteps returns how many seats of a charge or draw are pinned until which time, latest first. A seat that
+// several leases share counts once.
 func (b *Book) pinnedSteps(g seatGroup, endOf pinEnd) (steps []pinnedStep) {
 	if g == 0 {
 		return nil
@@ -76,8 +78,8 @@ func seatsAfter(steps []pinnedStep, t int64) (seats int) {
 	return seats
 }
 
-// postPins adds the pinned seats of a charge and of its draw to the counters (sign 1) or subtracts them
-// (sign -1). Only setPin needs to call it: a lease joins and leaves its charge without a pin.
+// postPins adds the pinned seats of a charge and its draw to the counters (sign 1) or subtracts them (sign -1).
+// Only setPin needs to call it, because a lease is never pinned while it joins or leaves its charge.
 func (b *Book) postPins(charge uint32, sign int) {
 	b.postPinsOf(b.groups.At(charge).Pool, seatGroup(charge), sign)
 	if draw := b.drawOf[charge]; draw != 0 {
@@ -113,7 +115,7 @@ func (b *Book) postPinsOf(pool uint32, g seatGroup, sign int) {
 	}
 }
 
-// borrowedAt is how many seats of a pool are borrowed at a date.
+// borrowedAt returns how many seats of a pool are still borrowed on a date.
 func (b *Book) borrowedAt(pool uint32, date Calendar) int {
 	if p := b.pinned[pool]; p != nil {
 		return p.borrowedUntil.After(int64(date))
@@ -142,7 +144,7 @@ func (b *Book) indexPins() {
 	})
 }
 
-// checkPinned recounts the pinned seats.
+// checkPinned verifies the counters of pinned seats by recounting them.
 func (b *Book) checkPinned() error {
 	fresh := *b
 	fresh.indexPins()

@@ -9,50 +9,53 @@ import (
 	"unicode/utf8"
 )
 
-// PoolStatus is one pool as it is shown.
+// PoolStatus describes a pool in responses and listings.
 type PoolStatus struct {
 	Tenant, Vendor, Feature, Version string
 	Total, InUse, Reserved, Queued   int
-	// Free is how many seats of Total anybody could have now: not in use, kept for somebody or claimed
-	// in the queue, and no more than free tokens or seats of a suite pay for.
+	// Free is how many seats of Total any user could check out now. It excludes seats that are in use,
+	// reserved, booked or held for waiting requests, and seats that the free license tokens or suite seats
+	// cannot pay for.
 	Free int
-	// Expiring counts leases of the pool past their deadline.
+	// Expiring counts the pool's leases that are in their grace period.
 	Expiring int
-	// OverdraftAllowed is how many seats above Total the policy lets be used.
+	// OverdraftAllowed is how many seats beyond Total the policy allows.
 	OverdraftAllowed int
-	// ReservedFor says for whom the reserved seats are kept.
+	// ReservedFor lists the reservations that are holding free seats.
 	ReservedFor []Reservation
-	// Expiry is when the last valid entitlement ends, or if none is valid, ended; 0 means
-	// never.
+	// Expiry is when the last valid entitlement expires. If none is valid, it is when the last one expired. 0
+	// means never.
 	Expiry Calendar
-	// Zone is that of the licence whose end Expiry is, as Entitlement.Zone.
+	// Zone is the UTC offset in which to display Expiry; see Entitlement.Zone.
 	Zone int
 	Terms
 	Share ShareRule
-	// Uncounted: the feature has no number of seats, nor has what pays for it. Total is then
-	// only how many the ledger could number.
+	// Uncounted is true if the feature has unlimited seats, and so does any feature that pays for it. Total is
+	// then only the ledger's technical limit.
 	Uncounted bool
-	// OverUse is how many seats are in use beyond Total and what a policy allows above it:
-	// they stay until they are returned.
+	// OverUse is how many seats are in use beyond Total plus the allowed overdraft. Their leases stay valid
+	// until they are released.
 	OverUse int
-	// HeldBack is how many seats of Total cannot be had, because as many are in use beyond
-	// what other pools of the feature have: seats of an earlier version or file.
+	// HeldBack is how many seats of Total are unavailable because other pools of the feature have that many
+	// seats in use beyond their totals. This happens after a license is replaced while its seats are in use.
 	HeldBack int
-	// Drawn is how many of InUse pay for other features, as tokens or as seats of a suite.
+	// Drawn is how many of the seats in use pay for other features, as license tokens or suite seats.
 	Drawn int
-	// InGrace is how many of Total are past their last day; the first end at GraceEnd.
+	// InGrace is how many seats of Total have expired but are still in their grace days. GraceEnd is when the
+	// first of those grace periods ends.
 	InGrace  int
 	GraceEnd Calendar
-	// LicensedOverdraft is how many seats above Total a policy may allow, by the licence.
+	// LicensedOverdraft is the overdraft in the license, which is the most seats beyond Total that a policy can
+	// allow.
 	LicensedOverdraft int
-	// Packages are those that bring seats of the pool.
+	// Packages lists the packages that provide seats to the pool.
 	Packages []string
-	// Ends are the next dates at which seats end that are not renewed, the soonest first. One in the
-	// past is of seats in grace, or of the last that served this version.
+	// Ends lists the next dates on which seats expire without a renewal, earliest first. A date in the past
+	// means that the seats are in their grace days, or that they were the last ones licensed for this version.
 	Ends []End
 }
 
-// Filter narrows a listing; empty fields match everything.
+// Filter selects the leases in a listing. An empty field matches every lease.
 type Filter struct {
 	Tenant, Feature, User, Host string
 	State                       State
@@ -62,16 +65,17 @@ type Filter struct {
 	Search                      string // see matchesSearch
 }
 
-// PreviewItem is what one item of a checkout would come to.
+// PreviewItem is the predicted result for one item of a checkout.
 type PreviewItem struct {
 	Item    Item
-	Refusal *Refusal // nil: it would be granted
-	Free    int      // seats free in the pools it could use
-	// Position is where it would stand in the queue if it waited; 0: no wait would help.
+	Refusal *Refusal // nil if the item would be granted
+	Free    int      // the seats available to the request in all matching pools
+	// Position is the position that the request would get in the wait queue, or 0 if it would not wait there.
 	Position int
 }
 
-// Pools lists the pools of a tenant ("" = all), by tenant, feature, version.
+// Pools returns the pools of a tenant, sorted by tenant, feature and version. An empty tenant means all
+// tenants.
 func (b *Book) Pools(tenant string) []PoolStatus {
 	var out []PoolStatus
 	tenants, n := b.tenantsMatching(tenant), 0
@@ -102,7 +106,7 @@ func (b *Book) Pools(tenant string) []PoolStatus {
 	return out
 }
 
-// listedPools returns the pools of a tenant that a listing shows, in its order.
+// listedPools returns the pools of a tenant that appear in a listing, in display order.
 func (b *Book) listedPools(tenant string) []uint32 {
 	list := slices.DeleteFunc(slices.Clone(b.poolsOf(tenant)), b.obsolete)
 	slices.SortFunc(list, func(i, j uint32) int {
@@ -115,7 +119,7 @@ func (b *Book) listedPools(tenant string) []uint32 {
 	return list
 }
 
-// slotsOfPools returns the pools of a tenant ("" = all) in slot order.
+// slotsOfPools returns the pools of a tenant in slot order. An empty tenant means all tenants.
 func (b *Book) slotsOfPools(tenant string) (slots []uint32) {
 	for _, name := range b.tenantsMatching(tenant) {
 		slots = append(slots, b.poolsOf(name)...)
@@ -124,13 +128,13 @@ func (b *Book) slotsOfPools(tenant string) (slots []uint32) {
 	return slots
 }
 
-// obsolete reports whether a pool has no licence line left and no seat that is charged or booked.
+// obsolete reports whether a pool has no license line left and no seat that is in use or booked.
 func (b *Book) obsolete(i uint32) bool {
 	return !b.state[i].licensed() && b.pools.At(i).Charged == 0 && b.booking.kept[i] == 0
 }
 
-// expiringIn counts the leases of a pool that are past their deadline. It visits only those that the due
-// index cannot rule out.
+// expiringIn counts the leases of a pool that are in their grace period. It uses the expiry index to skip most
+// leases that are not.
 func (b *Book) expiringIn(pool uint32) (n int) {
 	p := b.pools.At(pool)
 	if p.Charged == 0 {
@@ -145,8 +149,9 @@ func (b *Book) expiringIn(pool uint32) (n int) {
 	return n
 }
 
-// Leases lists live leases that match f in slot order, starting after the slot named by
-// cursor (0 = from the start), at most limit (at least 1); next is 0 at the end.
+// Leases returns one page of the live leases that match f, in slot order. The page has at most limit leases,
+// and a limit below 1 counts as 1. Pass 0 as cursor for the first page, and the returned next for each
+// following page. next is 0 after the last page.
 func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next uint64) {
 	limit = max(limit, 1)
 	add := func(slot uint32) bool {
@@ -186,8 +191,8 @@ func (b *Book) Leases(f Filter, cursor uint64, limit int) (leases []Lease, next 
 	return leases, next
 }
 
-// Together lists a live lease and all that are charged with it: its seats are free when the last of
-// them has ended.
+// Together returns a live lease and all leases that share its seats. The seats become free when the last of
+// these leases ends.
 func (b *Book) Together(id ID) (leases []Lease) {
 	if slot := b.findLease(id); slot != 0 {
 		for _, m := range b.members(b.leases.At(slot).Group) {
@@ -207,8 +212,8 @@ func (b *Book) matches(slot uint32, f Filter) bool {
 		(f.ID == 0 || f.ID == l.id(slot)) && (f.Handle == 0 || f.Handle == b.handleOf(slot)) && (f.Search == "" || b.matchesSearch(slot, f.Search))
 }
 
-// Verify returns the live lease that r names, if its token is current and it is not past
-// deadline and grace.
+// Verify returns the live lease that r refers to, provided that the fencing token matches and the grace period
+// is not over.
 func (b *Book) Verify(r Ref) (Lease, bool) {
 	slot := b.findLease(r.ID)
 	if slot == 0 || b.leases.At(slot).Token != r.Token || b.leaseDue(slot) <= b.Now() || !b.stillHeld(slot) {
@@ -217,11 +222,11 @@ func (b *Book) Verify(r Ref) (Lease, bool) {
 	return b.showLease(slot), true
 }
 
-// Preview says what the checkout would get, changing nothing. ok says whether all items
-// together would be granted. Seats that are due but not reclaimed yet count as taken.
+// Preview predicts the result of a checkout without changing anything. ok reports whether all items would be
+// granted together. Expired leases that have not been reclaimed yet count as in use.
 func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	if c.Session.ID.IsZero() {
-		c.Session.ID = SessionID{1} // nobody's: a checkout without a session opens one
+		c.Session.ID = SessionID{1} // a placeholder for the session that the checkout would open
 	}
 	if r := normalize(&c); r != nil {
 		return []PreviewItem{{Refusal: r}}, false
@@ -254,8 +259,8 @@ func (b *Book) Preview(c Checkout) (items []PreviewItem, ok bool) {
 	return items, ok
 }
 
-// refuseTogether records a refusal that no item alone gives: on the item that met it, or
-// on all if it is meant for the whole request.
+// refuseTogether records a refusal that arises only from the combination of items. It marks the item at which
+// planning failed, or all items if the refusal is about the whole request.
 func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 	if n := len(plans); n > 0 && plans[n-1].refusal == refusal {
 		items[n-1].Refusal = refusal
@@ -266,7 +271,8 @@ func refuseTogether(items []PreviewItem, plans []plan, refusal *Refusal) {
 	}
 }
 
-// Licences lists the installed licences of a tenant ("" = all), by tenant and id.
+// Licences returns the installed licenses of a tenant, sorted by tenant and ID. An empty tenant means all
+// tenants.
 func (b *Book) Licences(tenant string) []Licence {
 	var out []Licence
 	list := b.licences
@@ -279,8 +285,8 @@ func (b *Book) Licences(tenant string) []Licence {
 	return out
 }
 
-// matchesSearch reports whether text is the handle of a lease or, in any case of letters, part of
-// its holder or feature.
+// matchesSearch reports whether text equals the handle of a lease, or occurs in its user, host, display,
+// instance ID or feature. The search is case-insensitive.
 func (b *Book) matchesSearch(slot uint32, text string) bool {
 	l := b.leases.At(slot)
 	if strconv.FormatUint(uint64(b.handleOf(slot)), 10) == text {
@@ -295,8 +301,8 @@ func (b *Book) matchesSearch(slot uint32, text string) bool {
 	return false
 }
 
-// containsFold is strings.Contains without regard to case. It allocates nothing; letters
-// whose two cases differ in length are told apart.
+// containsFold is a case-insensitive strings.Contains that does not allocate. It does not fold letters whose
+// upper and lower case have different lengths in UTF-8.
 func containsFold(s, part string) bool {
 	for i := 0; len(s)-i >= len(part); {
 		if strings.EqualFold(s[i:i+len(part)], part) {

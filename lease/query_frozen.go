@@ -1,12 +1,13 @@
 package lease
 
-// Reports on a frozen view. Freezing takes constant time, so a server freezes the ledger under its lock
-// and computes these afterward, while commands continue.
+// This file implements reports on a frozen view of the ledger. Freezing takes constant time, so a server
+// freezes the ledger while it holds the lock, and computes the report afterward without blocking commands.
 
-// withoutIndexes returns a ledger for read-only methods that use nothing but the tables.
+// withoutIndexes returns a Book that has only the tables. It supports only read-only methods that need no
+// index.
 func (f *Frozen) withoutIndexes() *Book { return &Book{tables: f.t} }
 
-// ExplainPolicy is Book.ExplainPolicy.
+// ExplainPolicy runs [Book.ExplainPolicy] on the frozen view.
 func (f *Frozen) ExplainPolicy(p Policy) []Finding {
 	if p.Tenant == "" {
 		p.Tenant = DefaultTenant
@@ -25,19 +26,19 @@ func (f *Frozen) ExplainPolicy(p Policy) []Finding {
 	return b.ExplainPolicy(p)
 }
 
-// TryLicence is Book.TryLicence.
+// TryLicence runs [Book.TryLicence] on the frozen view.
 func (f *Frozen) TryLicence(x Licence) ([]PoolStatus, []Standing, *Refusal) {
 	return f.withoutIndexes().TryLicence(x)
 }
 
-// LiveUsage is Book.LiveUsage.
+// LiveUsage runs [Book.LiveUsage] on the frozen view.
 func (f *Frozen) LiveUsage(tenant string) []UsageRecord { return f.withoutIndexes().LiveUsage(tenant) }
 
-// UsageGroups is Book.UsageGroups.
+// UsageGroups runs [Book.UsageGroups] on the frozen view.
 func (f *Frozen) UsageGroups(hosts bool) *UsageGroups { return f.withoutIndexes().UsageGroups(hosts) }
 
-// LicencesOf lists the licenses of a tenant ("" = all) by tenant and id, with the standings of their
-// entitlements.
+// LicencesOf returns the licenses of a tenant, sorted by tenant and ID, and the status of each of their
+// entitlements. An empty tenant means all tenants.
 func (f *Frozen) LicencesOf(tenant string) (list []Licence, standings [][]Standing) {
 	licences, now := f.t.licences, f.t.Calendar
 	if tenant != "" {
@@ -50,8 +51,8 @@ func (f *Frozen) LicencesOf(tenant string) (list []Licence, standings [][]Standi
 	return list, standings
 }
 
-// CheckLicenceSize refuses a license that would exceed a limit of the expanded size.
+// CheckLicenceSize refuses a license that would exceed a size limit once its packages are expanded.
 func (f *Frozen) CheckLicenceSize(x *Licence) *Refusal { return f.t.checkLicenceSize(x) }
 
-// CheckPolicySize refuses a policy that would exceed a limit of the expanded size.
+// CheckPolicySize refuses a policy that would exceed a size limit with the tenant's current licenses.
 func (f *Frozen) CheckPolicySize(p *Policy) *Refusal { return f.t.checkPolicySize(p) }

@@ -2,7 +2,8 @@ package lease
 
 import "slices"
 
-// UsageRecord is a closed interval of use: each ended lease makes exactly one.
+// UsageRecord describes the use of seats by one lease, from its grant to its end. Every lease that ends
+// produces exactly one.
 type UsageRecord struct {
 	Lease            ID
 	Tenant           string
@@ -10,21 +11,21 @@ type UsageRecord struct {
 	Count            int
 	Session          SessionID
 	Principal        Principal
-	// Start and End are cluster times; the Calendar fields are the same instants for people.
+	// Start and End are in cluster time. StartDate and EndDate are the same moments as calendar dates.
 	Start, End         Time
 	StartDate, EndDate Calendar
 	Reason             Release
-	// Vendor signed the seats; Charge is that of the Event.
+	// Vendor is the vendor that signed the license. Charge has the same meaning as in Event.
 	Vendor string
 	Charge uint32
 }
 
-// SeatMillis is the seat time of one record: seats × milliseconds of cluster time.
+// SeatMillis returns the usage of the record, in seats × milliseconds of cluster time.
 func (r *UsageRecord) SeatMillis() uint64 {
 	return uint64(r.Count) * uint64(r.End.Sub(r.Start).Milliseconds())
 }
 
-// Usage gives the usage record of an Ended event.
+// Usage returns the usage record for an Ended event.
 func (e Event) Usage() UsageRecord {
 	return UsageRecord{
 		Lease: e.Lease.ID, Tenant: e.Tenant, Feature: e.Feature, Version: e.Version, Count: e.Count,
@@ -33,8 +34,8 @@ func (e Event) Usage() UsageRecord {
 	}
 }
 
-// LiveUsage makes open records of the live leases of a tenant ("" = all), as if they
-// ended now: usage up to now is what ended and what goes on.
+// LiveUsage returns usage records for the live leases of a tenant, as if they ended now. Reports add them to
+// the records of finished leases. An empty tenant means all tenants.
 func (b *Book) LiveUsage(tenant string) []UsageRecord {
 	var out []UsageRecord
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
@@ -46,8 +47,7 @@ func (b *Book) LiveUsage(tenant string) []UsageRecord {
 	return out
 }
 
-// UsageGroups returns in which groups of a tenant's policy, as it is in place, a principal
-// is; of hosts or of users.
+// UsageGroups maps principals to the user groups or host groups of their tenant's active policy.
 type UsageGroups struct {
 	hosts   bool
 	tenants map[string]tenantGroups
@@ -63,7 +63,7 @@ type groupName struct {
 	name    string
 }
 
-// UsageGroups makes ready to add usage up by group.
+// UsageGroups returns a lookup for totaling usage by user group, or by host group if hosts is true.
 func (b *Book) UsageGroups(hosts bool) *UsageGroups {
 	g := &UsageGroups{hosts: hosts, tenants: map[string]tenantGroups{}}
 	for _, p := range b.policies {
@@ -83,7 +83,8 @@ func (b *Book) UsageGroups(hosts bool) *UsageGroups {
 	return g
 }
 
-// Of lists the groups in the order of the policy; one that is in none is in "".
+// Of returns the groups that a principal belongs to, in policy order. For a principal that is in no group, it
+// returns one empty name.
 func (g *UsageGroups) Of(tenant string, who Principal) (names []string) {
 	if t, ok := g.tenants[tenant]; ok {
 		is := t.match.of(who)

@@ -8,93 +8,101 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// The queue. A session takes a place for a list of items; a place holds nothing. It is on the
-// waitlist of every pool that could serve an item which the session lacks, and claims as many seats
-// as the item asks for. All waitlists have one order: priority, then arrival. A later request may
-// charge only what is free beyond the claims ahead of it, so overtaking delays nobody. A place is
-// served when all its items can be had at once. queue_claims.go decides which claims count.
+// This file implements the wait queue. A session creates a queue entry (a Place) for a list of items. The entry
+// holds no seats. Instead, it has a claim for the requested number of seats on the waitlist of every pool that
+// could serve an item that the session does not hold yet.
+//
+// All waitlists are ordered by priority and then by arrival. A later request may take only the free seats that
+// earlier claims leave over, so it never delays an earlier one. An entry is served when all of its items are
+// available at the same time. queue_claims.go decides which claims count.
 
-// Limits of the queue, each with its reason.
+// Limits of the wait queue.
 const (
-	// MaxQueue is how many places the waitlist of one pool has: seats that come free may make
-	// the ledger look at all of them.
+	// MaxQueue bounds the entries on one pool's waitlist, because freeing a seat may require checking all of
+	// them.
 	MaxQueue = 1000
-	// MaxPlaces is the quota of one tenant. A change of its licenses or policy rechecks each place.
+	// MaxPlaces is the quota of queue entries for one tenant. A change of the tenant's licenses or policy
+	// rechecks each entry.
 	MaxPlaces = 10_000
-	// maxClusterPlaces bounds the memory that the places of all tenants use.
+	// maxClusterPlaces bounds the memory that the queue entries of all tenants use.
 	maxClusterPlaces = 1_000_000
-	// MaxPlacesPerSession lets a program wait for several things and no program fill a waitlist.
+	// MaxPlacesPerSession lets a session wait for several requests, but keeps it from filling a waitlist.
 	MaxPlacesPerSession = 16
-	// MaxWait bounds the deadline of a place; a client that waits longer asks again.
+	// MaxWait bounds the deadline of a queue entry. A client that wants to wait longer repeats its request.
 	MaxWait = 24 * time.Hour
-	// serveWork bounds how many items of waiting places one command plans, which takes some
-	// milliseconds. The next command continues where it stopped.
+	// serveWork bounds how many items of waiting requests one command plans, which keeps the command down to a
+	// few milliseconds. The next command continues where it stopped.
 	serveWork = 2048
 )
 
-// InQueue is the reason of a checkout that got a place in the queue (Reply.Place).
+// InQueue is the reason that a checkout gets when it has been added to the wait queue; see Reply.Place.
 const InQueue Reason = "queued"
 
-// PlaceRecord is one place in the queue.
+// PlaceRecord is one entry in the wait queue.
 type PlaceRecord struct {
-	// Ticket numbers the places in the order they were taken, from 1, and is never used
-	// again; zero: the slot is free.
+	// Ticket numbers the queue entries in order of arrival, starting at 1, and is never reused. It is zero if
+	// the slot is free.
 	Ticket   uint64
-	Handle   Handle // 0 before there was a series
-	Session  uint32 // slot
+	Handle   Handle // 0 before log version 2
+	Session  uint32 // the session's slot
 	Items    []Item
 	Booking  string
 	Priority int
-	// Joined is when it was taken; Until is its deadline.
+	// Joined is when the request joined the queue, and Until is its deadline.
 	Joined     Time
 	JoinedDate Calendar
 	Until      Time
-	// Profile is the longest of the pools it waits for: how long it outlives the last
-	// word of its client.
+	// Profile is the longest TTL and grace period among the pools that the entry waits for. The entry expires
+	// if its client is silent for that long.
 	Profile Profile
-	// Short is the item that had no seats when it was last looked at.
+	// Short is the index of the item that could not be granted on the last attempt.
 	Short int
-	// Aside: a limit of its own holds it up, or it cannot be served in time. It claims no seats then.
+	// Aside is true if the request is blocked by a limit of its own, such as a cap, or cannot be served before
+	// its deadline. The entry then does not keep free seats from later requests.
 	Aside bool
-	// Cap is one more than the index of the MAX rule for which it waits, or 0. It has a claim on that cap.
+	// Cap is the index plus one of the MAX rule that the request is waiting for, or 0. The entry keeps its turn
+	// at that cap.
 	Cap uint16
-	// Cancelled: an operator removed it. It is kept only to refuse its client, which keeps asking.
+	// Cancelled is true if an operator removed the request from the queue. The entry is kept only so that the
+	// client, which keeps repeating its request, can be refused.
 	Cancelled bool
-	// Books is the id of the booking that it becomes when it is served, By who asked for that; empty:
-	// it becomes leases.
+	// Books is the ID of the booking that is created when the entry is served, and By is who requested it. Both
+	// are empty for a waiting checkout.
 	Books, By string
 }
 
-// Place is a place in the queue as it is shown.
+// Place describes an entry in the wait queue, for responses and listings.
 type Place struct {
 	Ticket  uint64
 	Handle  Handle // 0 before log version 2
 	Tenant  string
 	Items   []Item
 	Session SessionID
-	// Position counts from 1, in the longest of its waitlists.
+	// Position is the entry's position in the queue, starting at 1. If it is on several waitlists, this is its
+	// worst position.
 	Position  int
 	Priority  int
 	Principal Principal
 	Since     Calendar
-	// Remaining is the time to its deadline.
+	// Remaining is the time until the entry's deadline.
 	Remaining time.Duration
-	// Aside: it waits for a limit of its own, and holds nobody up.
+	// Aside is true if the request is blocked by a limit of its own, such as a cap, and does not delay other
+	// requests.
 	Aside   bool
 	Booking string
-	// Books is the id of the booking that waits here; empty: a checkout does.
+	// Books is the ID of the waiting booking, or empty for a waiting checkout.
 	Books string
 }
 
-// Leave gives up a place of the session, or with Ticket 0 all of them. Seats that were
-// granted from the queue and not accepted yet go back too.
+// Leave removes one of the session's queue entries. If Ticket is 0, it removes all of them, and also releases
+// any seats that were granted from the queue but not yet accepted.
 type Leave struct {
 	Session SessionRef
 	Ticket  uint64
 }
 
-// Dequeue ends a place whose deadline has passed or whose client was not heard of for
-// lifespan and grace. The leader proposes it; the Book judges it again.
+// Dequeue removes a queue entry whose deadline has passed, or whose client has been silent for a TTL and a
+// grace period. The leader proposes it, and the ledger checks the condition again when the command is applied.
 type Dequeue struct {
 	Slot   uint32
 	Ticket uint64
@@ -103,31 +111,34 @@ type Dequeue struct {
 func (Leave) isCommand()   {}
 func (Dequeue) isCommand() {}
 
-// queueState is what is derived of the places.
+// queueState holds the data that is derived from the queue entries.
 type queueState struct {
 	slots table.Numbers
 	due   table.Due[Time]
 	n     int
-	// of holds the places of each session, oldest first; poolsOf the pools for which each place
-	// waits; waitlists are by pool. No result depends on the order of these maps.
+	// of lists the entries of each session, oldest first. poolsOf lists the pools that each entry waits for.
+	// waitlists is keyed by pool. No result depends on the iteration order of these maps.
 	of        map[uint32][]uint32
 	poolsOf   map[uint32][]uint32
 	waitlists map[uint32]*waitlist
-	// named are the places by handle.
+	// named indexes the entries by handle.
 	named map[Handle]uint32
-	// ofBooking are the places of bookings, by tenant and id.
+	// ofBooking indexes the entries of waiting bookings by tenant and booking ID.
 	ofBooking map[featureKey]uint32
-	// unfit are the places that ask for more than any licence has, or that lack nothing any more.
+	// unfit holds the entries that request more seats than any license provides, or whose session already holds
+	// all of their items.
 	unfit map[uint32]bool
-	// changed are the sessions that hold other leases than when their places were put on waitlists.
+	// changed lists the sessions whose leases have changed since their claims were last computed.
 	changed []uint32
-	// ofTenant holds the places of each tenant, and bookingsOfTenant those of them that are for bookings.
+	// ofTenant holds the entries of each tenant, and bookingsOfTenant holds those that are waiting bookings.
 	ofTenant, bookingsOfTenant slotsByTenant
-	cancelled                  int // of n
-	// capWaiters holds the claims on each cap, in the order of service. capOf is the cap of each place.
+	cancelled                  int // how many of the n entries are cancelled
+	// capWaiters holds the claims on each cap, in queue order. capOf maps each entry to the cap that it waits
+	// for.
 	capWaiters map[capKey][]claim
 	capOf      map[uint32]capKey
-	// heldByWaiters counts by pool the seats of sessions that are waiting. holdings has them by session.
+	// heldByWaiters counts, for each pool, the seats held by sessions that are also waiting. holdings has the
+	// same counts for each session.
 	heldByWaiters map[uint32]int
 	holdings      map[uint32]map[uint32]int
 }
@@ -148,13 +159,13 @@ func (t *tables) placeAt(slot uint32) *PlaceRecord {
 	return nil
 }
 
-// setPlace replaces a place; records are never written into.
+// setPlace stores a queue entry. Records are immutable, so every change replaces the record.
 func (b *Book) setPlace(slot uint32, p PlaceRecord) {
-	kept := p // only what is remembered goes to the heap
+	kept := p
 	*b.places.Edit(b.gen, slot) = &kept
 }
 
-// placeFor finds the place of a session for these items; 0 if it has none.
+// placeFor returns the session's queue entry for the request's items and booking, or 0 if there is none.
 func (b *Book) placeFor(session uint32, req *request) uint32 {
 	for _, slot := range b.queue.of[session] {
 		if p := b.placeAt(slot); slices.Equal(p.Items, req.Items) && p.Booking == req.Booking {
@@ -164,19 +175,21 @@ func (b *Book) placeFor(session uint32, req *request) uint32 {
 	return 0
 }
 
-// placeDue is when a place ends unless it is served or asked for again.
+// placeDue returns when a queue entry expires, unless it is served or the client repeats its request.
 func (b *Book) placeDue(slot uint32) Time {
 	p := b.placeAt(slot)
 	heard := b.sessions.At(p.Session).Renewed
 	return min(p.Until, heard.Add(p.Profile.Lifespan).Add(p.Profile.Grace))
 }
 
-// queueHelps says whether a place in the queue can help with a refusal.
+// queueHelps reports whether a refusal is caused by a temporary lack of seats, which waiting in the queue can
+// resolve.
 func queueHelps(r *Refusal) bool {
 	return (r.Reason == NoSeats || r.Reason == ReservedForOthers) && !r.Final
 }
 
-// enqueue gives a refused checkout its place in the queue, or keeps the one it has.
+// enqueue adds a refused checkout to the queue, or keeps its existing entry. It denies the checkout if any item
+// has a final refusal.
 func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 	all, why := b.whyWaits(req, plans, refusal)
 	if why.Final {
@@ -185,8 +198,9 @@ func (b *Book) enqueue(req *request, plans []plan, refusal *Refusal) Reply {
 	return b.takePlace(req, why)
 }
 
-// mayWaitForCap reports whether a checkout that a cap has refused gets a place. Such checkouts may fill
-// only half of a waitlist, so that one user cannot keep others out. The rest are refused and ask again.
+// mayWaitForCap reports whether a checkout that a cap has refused may join the queue. It may join only while
+// each waitlist is less than half full, so that one user cannot crowd out the others. Otherwise the checkout is
+// refused and the client must retry.
 func (b *Book) mayWaitForCap(req *request, plans []plan) bool {
 	if len(plans) == 0 || plans[len(plans)-1].cap == 0 {
 		return false
@@ -195,20 +209,21 @@ func (b *Book) mayWaitForCap(req *request, plans []plan) bool {
 	return b.placeFor(req.slot, req) != 0 || !slices.ContainsFunc(pools, func(i uint32) bool { return b.waiting(i) >= MaxQueue/2 })
 }
 
-// hindrance is the denial that decides how a request waits, and the index of its item.
-type hindrance struct {
+// waitReason is the reason why a request waits, together with the index of the blocked item.
+type waitReason struct {
 	denial
 	item int
 }
 
-// whyWaits plans the items after the one at which planning stopped. A final refusal among them is
-// reported now instead of when the first seats are freed, and its plan is the last one returned. A
-// refusal that free seats would not lift, such as a cap, decides before a lack of seats.
-func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, hindrance) {
+// whyWaits determines why a request must wait, by also planning the items after the first refused one. If one
+// of them has a final refusal, the caller can report it now instead of when seats are freed, and its plan is
+// the last one returned. A refusal that free seats would not resolve, such as a cap, takes precedence over a
+// lack of seats.
+func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, waitReason) {
 	if b.legacy() {
 		plans, first = b.decidingRefusalV4(req, plans, first)
 	}
-	why := hindrance{denial{Refusal: first}, max(0, len(plans)-1)}
+	why := waitReason{denial{Refusal: first}, max(0, len(plans)-1)}
 	if b.legacy() || len(plans) == 0 || first.Final {
 		return plans, why
 	}
@@ -216,7 +231,7 @@ func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, hin
 	for _, it := range req.Items[len(plans):] {
 		p := b.planItem(req, it, plans)
 		if p.refusal != nil && (p.refusal.Final || queueHelps(why.Refusal) && !queueHelps(p.refusal)) {
-			why = hindrance{denial{Refusal: p.refusal, cap: p.cap}, len(plans)}
+			why = waitReason{denial{Refusal: p.refusal, cap: p.cap}, len(plans)}
 		}
 		if plans = append(plans, p); why.Final {
 			break
@@ -225,12 +240,12 @@ func (b *Book) whyWaits(req *request, plans []plan, first *Refusal) ([]plan, hin
 	return plans, why
 }
 
-// takePlace queues a request that was refused for now, or keeps the place that it has.
-func (b *Book) takePlace(req *request, why hindrance) Reply {
+// takePlace adds a temporarily refused request to the queue, or updates its existing entry.
+func (b *Book) takePlace(req *request, why waitReason) Reply {
 	slot := req.slot
 	place := b.placeFor(slot, req)
 	pools, profile := b.poolsToWaitFor(req)
-	if req.books != nil { // its scheduler knows no heartbeat, only the wait that it asked for
+	if req.books != nil { // a scheduler sends no heartbeats, so only its requested wait should apply
 		profile = DefaultProfile
 	}
 	if place == 0 {
@@ -284,8 +299,8 @@ func (b *Book) takePlace(req *request, why hindrance) Reply {
 	return Reply{Refusal: r, Session: info, Place: &shown}
 }
 
-// poolsToWaitFor lists the pools that could serve an item of the checkout, and the longest of their
-// profiles.
+// poolsToWaitFor returns the pools that could serve or pay for an item of the request, and the longest TTL and
+// grace period among them.
 func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	for _, it := range req.Items {
 		for i := range b.claimsOf(req.Tenant, it, req.books != nil) {
@@ -297,7 +312,7 @@ func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 	return pools, longest
 }
 
-// queueFull says which limit forbids one more place.
+// queueFull returns a refusal if another queue entry would exceed a limit.
 func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 	if len(b.queue.of[req.slot]) >= MaxPlacesPerSession {
 		return refuse(Overloaded, "a session waits in at most %d places; open another", MaxPlacesPerSession)
@@ -316,10 +331,10 @@ func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 	return nil
 }
 
-// endPlace ends a place. reason is empty when it was served.
+// endPlace removes a queue entry. reason is empty if the request was served.
 func (b *Book) endPlace(slot uint32, reason Reason) {
 	p := *b.placeAt(slot)
-	if p.Cancelled { // its end was recorded then
+	if p.Cancelled { // its Dequeued event was emitted when it was cancelled
 		b.queue.cancelled--
 	} else {
 		b.events = append(b.events, b.placeEvent(Dequeued, slot, reason))
@@ -340,14 +355,14 @@ func (b *Book) endPlace(slot uint32, reason Reason) {
 	b.queue.n--
 }
 
-// endPlacesOf ends every place of a session that ends.
+// endPlacesOf removes all queue entries of a session.
 func (b *Book) endPlacesOf(session uint32, reason Reason) {
 	for len(b.queue.of[session]) > 0 {
 		b.endPlace(b.queue.of[session][0], reason)
 	}
 }
 
-// denyPlace ends a place whose request is refused permanently, which is a denial.
+// denyPlace removes a queue entry whose request has failed, and records the denial.
 func (b *Book) denyPlace(slot uint32, reason Reason) {
 	e, cancelled := b.placeEvent(Denied, slot, reason), b.placeAt(slot).Cancelled
 	if b.endPlace(slot, reason); !cancelled {
@@ -355,8 +370,8 @@ func (b *Book) denyPlace(slot uint32, reason Reason) {
 	}
 }
 
-// dropEphemeral forgets a session that the server made for one request and that has nothing left:
-// nobody can come back to it.
+// dropEphemeral removes an ephemeral session that has no leases or queue entries left. The server created such
+// a session for one request, so no client will use it again.
 func (b *Book) dropEphemeral(session uint32) {
 	s := b.sessions.At(session)
 	if s.ephemeral() && !s.closed() && s.Leases == 0 && len(b.queue.of[session]) == 0 {
@@ -396,7 +411,7 @@ func (b *Book) dequeue(c Dequeue) Reply {
 	return Reply{}
 }
 
-// expirePlace ends a place whose time is over.
+// expirePlace removes a queue entry that has expired, and records the denial.
 func (b *Book) expirePlace(slot uint32) {
 	session, reason := b.placeAt(slot).Session, NoSeats
 	if b.placeAt(slot).Cap != 0 {
@@ -406,7 +421,7 @@ func (b *Book) expirePlace(slot uint32) {
 	b.dropEphemeral(session)
 }
 
-// placeEvent describes what happens to a place.
+// placeEvent returns an event of the given kind for a queue entry.
 func (b *Book) placeEvent(k EventKind, slot uint32, reason Reason) Event {
 	p := b.placeAt(slot)
 	it := p.Items[min(p.Short, len(p.Items)-1)]
@@ -428,21 +443,21 @@ func (b *Book) showPlace(slot uint32) Place {
 	}
 }
 
-// Queue lists the places of a tenant ("" = all) whose request names the feature ("" =
-// any), in the order they are served, at most limit.
+// Queue returns up to limit of a tenant's queue entries for a feature, in the order in which they will be
+// served. An empty tenant or feature matches all.
 func (b *Book) Queue(tenant, feature string, limit int) []Place {
 	list, _ := b.QueueAfter(tenant, feature, Turn{}, limit)
 	return list
 }
 
-// Turn is where a place stands in the order of service; zero is before all.
+// Turn is a position in the order of the wait queue. The zero Turn comes before all entries.
 type Turn struct {
 	Priority int
 	Ticket   uint64
 }
 
-// QueueAfter lists as Queue does, but only who comes after a turn; more says that there are
-// others.
+// QueueAfter is like Queue, but returns only the entries that come after the given turn. more reports whether
+// there are further entries.
 func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []Place, more bool) {
 	var slots []uint32
 	last := PlaceRecord{Priority: after.Priority, Ticket: after.Ticket}
@@ -461,10 +476,10 @@ func (b *Book) QueueAfter(tenant, feature string, after Turn, limit int) (out []
 	return out, len(few) < len(slots)
 }
 
-// comparePlaces is the order of service.
+// comparePlaces defines the queue order: highest priority first, and then order of arrival.
 func comparePlaces(p, q *PlaceRecord) int {
 	return cmp.Or(cmp.Compare(q.Priority, p.Priority), cmp.Compare(p.Ticket, q.Ticket))
 }
 
-// QueueCounts says how many places there are.
+// QueueCounts returns the number of waiting requests.
 func (b *Book) QueueCounts() int { return b.queue.n - b.queue.cancelled }

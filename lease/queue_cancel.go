@@ -1,7 +1,7 @@
 package lease
 
-// CancelWaiter removes a request from the queue for an operator. A Tenant other than "" must be that of
-// the request.
+// CancelWaiter removes a request from the wait queue on behalf of an operator. If Tenant is set, the request
+// must belong to that tenant.
 type CancelWaiter struct {
 	Tenant string
 	Handle Handle
@@ -10,8 +10,8 @@ type CancelWaiter struct {
 
 func (CancelWaiter) isCommand() {}
 
-// cancelWaiter ends the wait of a place. Waiting clients repeat their requests, so the place of a
-// checkout is kept without claims until its client has been refused.
+// cancelWaiter applies a CancelWaiter command. A waiting client keeps repeating its checkout and would simply
+// rejoin the queue. Its entry is therefore kept, without any claims, until the client has been refused.
 func (b *Book) cancelWaiter(c CancelWaiter) Reply {
 	shown, found := b.PlaceNamed(c.Tenant, c.Handle)
 	if !found {
@@ -35,8 +35,9 @@ func (b *Book) cancelWaiter(c CancelWaiter) Reply {
 	return Reply{Place: &shown}
 }
 
-// refuseCancelled refuses a request that wants to keep a cancelled place. The SDK waits with unnumbered
-// requests and then asks with a numbered one, so only that one ends the place.
+// refuseCancelled refuses a repeated request whose queue entry an operator has cancelled. The SDK waits with
+// requests that have no sequence number, and then sends a final one that has one. Only that final request
+// removes the entry.
 func (b *Book) refuseCancelled(req *request) *Refusal {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || !b.placeAt(slot).Cancelled || req.Wait == 0 {
@@ -46,7 +47,7 @@ func (b *Book) refuseCancelled(req *request) *Refusal {
 	r.Final = true
 	if req.Session.Seq != 0 || req.Ephemeral {
 		b.endPlace(slot, NoSeats)
-		b.rememberAnswer(req.slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: r})
+		b.storeResult(req.slot, req.Session.Seq, Done{Kind: DoneCheckout, Refusal: r})
 		b.dropEphemeral(req.slot)
 	}
 	return r

@@ -2,10 +2,10 @@ package lease
 
 import "slices"
 
-// Requests that wait for the same cap are served first in, first out. Each has a claim on that cap, and
-// later requests may use only what the claims leave.
+// Requests that wait for the same cap are served first in, first out. Each of them claims part of the cap, and
+// later requests may use only what is left.
 
-// capKey names the seats of a feature that one MAX rule counts together.
+// capKey identifies one counter of a MAX rule for one feature.
 type capKey struct {
 	featureKey
 	capShare
@@ -17,7 +17,7 @@ func (b *Book) capped(pool uint32, rule uint16) bool {
 	return x != nil && slices.Contains(x.rules[RuleMax], rule)
 }
 
-// claimCap gives a place its claim on the cap for which it waits, if that cap applies to the pool.
+// claimCap adds a queue entry to the waiters for its cap, if that cap applies to the pool.
 func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
 	if p.Cap == 0 || !b.capped(pool, p.Cap-1) {
 		return
@@ -33,7 +33,8 @@ func (b *Book) claimCap(p *PlaceRecord, pool uint32, x *claim) {
 	b.queue.capWaiters[key] = slices.Insert(b.queue.capWaiters[key], at, *x)
 }
 
-// unclaimCap removes the claim of a place on its cap. With mark, the other waiters are checked.
+// unclaimCap removes a queue entry from the waiters for its cap. If mark is true, the next waiter's pools are
+// marked for service.
 func (b *Book) unclaimCap(place uint32, mark bool) {
 	key, found := b.queue.capOf[place]
 	if !found {
@@ -48,7 +49,7 @@ func (b *Book) unclaimCap(place uint32, mark bool) {
 	}
 }
 
-// claimedCap is PlaceRecord.Cap of a request's place, or 0.
+// claimedCap returns the Cap field of the request's queue entry, or 0 if it has no entry.
 func (b *Book) claimedCap(req *request) uint16 {
 	if place := b.placeFor(req.slot, req); place != 0 {
 		return b.placeAt(place).Cap
@@ -56,8 +57,8 @@ func (b *Book) claimedCap(req *request) uint16 {
 	return 0
 }
 
-// capClaimsAhead is how much of a cap the earlier waiters claim. As with seats, a session passes a
-// waiter that needs what it holds.
+// capClaimsAhead returns how many seats under a cap are claimed by earlier waiters. To avoid a deadlock, a
+// session may overtake a waiter that needs the seats that this session holds.
 func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats int) {
 	b.updateClaims()
 	feature := b.pools.At(pool).feature()
@@ -81,8 +82,9 @@ func (b *Book) capClaimsAhead(req *request, pool uint32, share capShare) (seats 
 	return seats
 }
 
-// reviewCaps follows a grant or booking of a pool. Waiters under the same caps may no longer fit them, so
-// they are tried again and then give up their claims on seats. served reports the places of the request itself.
+// reviewCaps runs after seats of a pool were granted or booked. Waiters under the same caps may no longer fit,
+// so it marks them to be tried again, which makes them give up their claims on seats. It skips the queue
+// entries for which served returns true, because they belong to the request that got the seats.
 func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bool) {
 	x := b.rulesOf(pool)
 	if b.queue.n == 0 || x == nil || b.legacy() {
@@ -113,9 +115,9 @@ func (b *Book) reviewCaps(pool uint32, who matched, served func(*PlaceRecord) bo
 	}
 }
 
-// countsUnder reports whether a cap counts the seats of a principal.
+// countsUnder reports whether a principal's seats count toward the given counter of a cap.
 func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
-	// Matching is slow when it is done for a whole waitlist, so other users are ruled out by name first.
+	// Matching every entry of a waitlist is slow, so first rule out other users by name.
 	if r := &t.policy.Rules[share.rule]; r.Who.Type == SubjectUser && !isPattern(r.Who.Name) &&
 		t.policy.foldFor(r.Vendor, r.Who.Name) != t.policy.foldFor(r.Vendor, who.User) {
 		return false
@@ -123,7 +125,7 @@ func (t *tenantRules) countsUnder(share capShare, who Principal) bool {
 	return t.capShareOf(share.rule, &who) == share && t.match.of(who).has(t.who[share.rule])
 }
 
-// capMayAdmit reports whether it is worth trying a place that waits for a cap.
+// capMayAdmit reports whether it is worth trying to serve a queue entry that waits for a cap.
 func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	key, rules := b.queue.capOf[x.place], b.rulesOf(pool)
 	if rules.underCaps[key.capShare] >= rules.tenant.policy.Rules[key.rule].Seats && b.pinned[pool] == nil {
@@ -132,8 +134,8 @@ func (b *Book) capMayAdmit(pool uint32, x *claim) bool {
 	return b.queue.capWaiters[key][0].place == x.place || b.queue.holdings[b.placeAt(x.place).Session] != nil
 }
 
-// capInReach reports whether an item would fit under a cap once every seat is freed that can be by a
-// deadline.
+// capInReach reports whether an item could fit under a cap by a deadline, assuming that all seats that are not
+// pinned beyond the deadline are released.
 func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool {
 	for pool, need := range b.claimsOf(req.Tenant, it, req.books != nil) {
 		if !b.capped(pool, rule) {
@@ -151,7 +153,7 @@ func (b *Book) capInReach(req *request, it Item, rule uint16, by deadline) bool 
 	return false
 }
 
-// pinnedUnderCap counts the seats of a pool that a cap counts and that are pinned beyond a deadline.
+// pinnedUnderCap returns how many seats of a pool count toward a cap and are pinned beyond a deadline.
 func (b *Book) pinnedUnderCap(pool uint32, share capShare, by deadline) (seats int) {
 	if b.seatsBy(pool, by) == b.seatsOf(pool) {
 		return 0

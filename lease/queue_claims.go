@@ -2,18 +2,19 @@ package lease
 
 import "slices"
 
-// Which claims a request must respect. Free seats stay idle only for an earlier waiter that can still be
-// served, so a claim does not count in three cases:
+// This file decides which claims in the queue a request must respect. Free seats should stay idle only for an
+// earlier waiter that can still be served, so a claim does not count in these cases:
 //
 //   - The waiter cannot be served before its deadline, because too many seats are borrowed or lingering.
-//   - The waiter is held up by a cap. It then claims that cap instead of seats.
-//   - The waiter needs seats that the asking session holds. Each would otherwise wait for the other.
+//   - The waiter is blocked by a cap. It then claims part of that cap instead of seats.
+//   - The waiter needs seats that the requesting session holds, so the two would wait for each other.
 
-// deadline is when a waiting request gives up. The zero value ignores pinned seats.
+// deadline is the time at which a waiting request gives up. With the zero deadline, pinned seats count as
+// available.
 type deadline struct {
 	at Time
-	// rolling marks a booking. Its scheduler keeps extending a short wait, so only borrowed seats are out
-	// of its reach.
+	// rolling is true for a waiting booking. Its scheduler keeps extending a short deadline, so only borrowed
+	// seats count as unavailable to it.
 	rolling bool
 }
 
@@ -24,7 +25,7 @@ func (b *Book) deadlineOfPlace(p *PlaceRecord) deadline {
 	return deadline{p.Until, p.Books != ""}
 }
 
-// seatsBy is how many seats of a pool can be free by a deadline.
+// seatsBy returns how many seats of a pool could be free by a deadline.
 func (b *Book) seatsBy(pool uint32, by deadline) int {
 	seats, pinned := b.seatsOf(pool), b.pinned[pool]
 	switch {
@@ -43,8 +44,9 @@ func (b *Book) inReach(pool uint32, x *claim) bool {
 	return b.pinned[pool] == nil || x.by.at == 0 || x.need <= b.seatsBy(pool, x.by)
 }
 
-// decideClaims records in a place why it waits and what it claims meanwhile.
-func (b *Book) decideClaims(p *PlaceRecord, req *request, why hindrance) {
+// decideClaims records in a queue entry why it is waiting, and whether it claims seats or a cap in the
+// meantime.
+func (b *Book) decideClaims(p *PlaceRecord, req *request, why waitReason) {
 	by := b.deadlineOfPlace(p)
 	servable := b.everServable(req, by) && !b.waitsInsideBooking(req)
 	p.Short, p.Aside, p.Cap = why.item, !servable || !queueHelps(why.Refusal), 0
@@ -53,13 +55,13 @@ func (b *Book) decideClaims(p *PlaceRecord, req *request, why hindrance) {
 	}
 }
 
-// claimsLess reports whether a change of a place may let others proceed.
+// claimsLess reports whether changing a queue entry from old to p may unblock other requests.
 func (b *Book) claimsLess(old, p *PlaceRecord) bool {
 	return p.Aside && !old.Aside || old.Cap != 0 && p.Cap != old.Cap || !b.legacy() && p.Until < old.Until && len(b.pinned) > 0
 }
 
-// waitsInsideBooking reports whether a request's booking has all the seats that it asks for. It then
-// waits for other leases of its own job, such as those of a step that was killed.
+// waitsInsideBooking reports whether the request's booking is large enough for all of its items. Such a request
+// is waiting only for other leases of its own job, such as those of a job step that was killed.
 func (b *Book) waitsInsideBooking(req *request) bool {
 	slot, _ := b.bookingOf(req)
 	if slot == 0 || b.legacy() {
@@ -67,7 +69,7 @@ func (b *Book) waitsInsideBooking(req *request) bool {
 	}
 	return !slices.ContainsFunc(req.Items, func(it Item) bool {
 		return b.heldBy(req.row, it) == 0 && !slices.ContainsFunc(b.bookingAt(slot).Lines, func(l BookedLine) bool {
-			for pool, need := range b.claimsOf(req.Tenant, it, false) { // the feature, or the tokens that pay for it
+			for pool, need := range b.claimsOf(req.Tenant, it, false) { // the feature, or the license tokens that pay for it
 				if pool == l.Pool && need <= l.Item.Count {
 					return true
 				}
@@ -77,10 +79,10 @@ func (b *Book) waitsInsideBooking(req *request) bool {
 	})
 }
 
-// everServable reports whether a request could have all its items if every seat that is not pinned
-// beyond its deadline were freed. One that could not must not block free seats.
+// everServable reports whether a request could get all of its items if every seat that is not pinned beyond its
+// deadline were freed. A request that could not must not block free seats.
 func (b *Book) everServable(req *request, by deadline) bool {
-	least := map[string]int{} // what the items take of each feature, whichever pools serve them
+	least := map[string]int{} // the minimum that the items need of each feature, whichever pools serve them
 	for _, it := range req.Items {
 		if b.heldBy(req.row, it) != 0 {
 			continue
@@ -113,9 +115,9 @@ func (b *Book) everServable(req *request, by deadline) bool {
 	return true
 }
 
-// price is the least number of tokens that n seats of a pool cost; a suite counts as none, because
-// it is paid once for all components. ok is false if the principal could not have n even with every
-// seat returned.
+// price returns how many license tokens n seats of a pool cost. The cost of a suite component is 0, because one
+// suite seat pays for all components. ok is false if the principal could not get n seats even if all seats that
+// can be freed by the deadline were free.
 func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, ok bool) {
 	p := b.pools.At(pool)
 	if n > min(b.largestCheckout(pool), b.mostFor(who, by, pool)) {
@@ -132,8 +134,8 @@ func (b *Book) price(pool uint32, who matched, n int, by deadline) (tokens int, 
 	return cost, ok
 }
 
-// claimsAhead is how many seats of a pool are claimed by the waiters that a request must not delay, and
-// how many waiters those are.
+// claimsAhead returns how many seats of a pool are claimed by waiters that the request must not delay, and the
+// number of those waiters.
 func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 	if b.legacy() {
 		return b.claimsAheadV4(pool, req)
@@ -152,7 +154,7 @@ func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 		if !b.claimCounts(pool, x) {
 			continue
 		}
-		if b.stalled(x, stalls) { // all later waiters are behind this one, so the request passes them too
+		if b.stalled(x, stalls) { // the request overtakes this waiter, and so all later ones too
 			break
 		}
 		seats, places = seats+x.need, places+1
@@ -160,7 +162,8 @@ func (b *Book) claimsAhead(pool uint32, req *request) (seats, places int) {
 	return seats, places
 }
 
-// turnOf is where a request stands in the order of service: at its place, or where it would get one.
+// turnOf returns the request's position in the queue order. If the request has no queue entry, it returns the
+// position that a new entry would get.
 func (b *Book) turnOf(req *request) claim {
 	if place := b.placeFor(req.slot, req); place != 0 && !b.placeAt(place).Cancelled {
 		return claim{priority: b.placeAt(place).Priority, ticket: b.placeAt(place).Ticket}
@@ -168,8 +171,8 @@ func (b *Book) turnOf(req *request) claim {
 	return claim{priority: b.priority(req.Tenant, req.who), ticket: b.Places + 1}
 }
 
-// stalledBy returns, for each pool of which a session holds seats, the first claim that cannot be met
-// until this session or another waiting one releases seats.
+// stalledBy returns, for each pool in which a session holds seats, the first claim that cannot be satisfied
+// until this session or another waiting session releases seats.
 func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
 	for pool, held := range b.holdingsOf(session) {
 		l := b.queue.waitlists[pool]
@@ -190,12 +193,13 @@ func (b *Book) stalledBy(session uint32) (stalls map[uint32]claim) {
 	return stalls
 }
 
-// stuckSeats is how many seats of a pool waiting sessions hold, if this session waits too.
+// stuckSeats returns how many seats of a pool would be held by waiting sessions if the given session were
+// waiting too. held is the number of seats that this session holds.
 func (b *Book) stuckSeats(pool, session uint32, held int) int {
 	return b.queue.heldByWaiters[pool] - b.queue.holdings[session][pool] + held
 }
 
-// stalled reports whether a waiter is at or behind one of the claims that stalledBy found.
+// stalled reports whether a waiter is one of the stalled claims from stalledBy, or is queued behind one.
 func (b *Book) stalled(x *claim, stalls map[uint32]claim) bool {
 	return len(stalls) > 0 && slices.ContainsFunc(b.queue.poolsOf[x.place], func(pool uint32) bool {
 		first, found := stalls[pool]
@@ -203,7 +207,7 @@ func (b *Book) stalled(x *claim, stalls map[uint32]claim) bool {
 	})
 }
 
-// holdingsOf counts by pool the seats that a session would free by checking in.
+// holdingsOf returns, for each pool, how many seats a session would free by checking in all of its leases.
 func (b *Book) holdingsOf(session uint32) (held map[uint32]int) {
 	if session == 0 || b.sessions.At(session).Leases == 0 {
 		return nil
@@ -225,7 +229,7 @@ func (b *Book) holdingsOf(session uint32) (held map[uint32]int) {
 	return held
 }
 
-// countHoldings updates heldByWaiters after the leases or places of a session have changed.
+// countHoldings updates heldByWaiters after the leases or queue entries of a session have changed.
 func (b *Book) countHoldings(session uint32) {
 	q := &b.queue
 	for pool, n := range q.holdings[session] {

@@ -3,17 +3,18 @@ package lease
 import "slices"
 
 // A command marks the waitlists that it may have affected, and serveQueue serves them before the command
-// returns. The marks are part of the state, because a snapshot may be taken before all are served.
+// returns. The marks are part of the replicated state, because a snapshot may be taken before all marked
+// waitlists have been served.
 
-// A mark in toServe is the slot of a pool, with these flags.
+// A mark in toServe is the slot of a pool, optionally combined with these flags.
 const (
-	// reviewMark: try every waiter, because what it may claim has changed.
+	// reviewMark means that every waiter must be tried again, because its claims may have to change.
 	reviewMark = 1 << 31
-	// resumeMark: the waitlist belongs to an interrupted round, which continues after Header.ServedTo.
+	// resumeMark means that serving the waitlist was interrupted, and continues after Header.ServedTo.
 	resumeMark = 1 << 30
 )
 
-// unfitPlaces is the mark for the waiters that no pool can serve.
+// unfitPlaces is the mark for the queue entries that no pool can serve; see queueState.unfit.
 const unfitPlaces = 0
 
 // markForService records that seats of a pool may have become available to its waitlist.
@@ -23,7 +24,7 @@ func (b *Book) markForService(pool uint32) {
 	}
 }
 
-// markForReviewOf has every waiter of a pool tried again.
+// markForReviewOf marks a pool so that every one of its waiters is tried again.
 func (b *Book) markForReviewOf(pool uint32) {
 	if b.queue.waitlists[pool] != nil {
 		b.addMark(pool | reviewMark)
@@ -36,8 +37,8 @@ func (b *Book) addMark(mark uint32) {
 	}
 }
 
-// markAfterReturn marks a pool to which a seat came back. A cap counts all versions of a feature, so
-// with one the other versions are marked too.
+// markAfterReturn marks a pool for service after one of its seats was released. A cap counts all versions of a
+// feature together, so if the pool has a cap, the feature's other pools are marked too.
 func (b *Book) markAfterReturn(pool uint32) {
 	b.markForService(pool)
 	if x := b.rulesOf(pool); b.queue.n > 0 && x != nil && len(x.rules[RuleMax]) > 0 {
@@ -48,14 +49,14 @@ func (b *Book) markAfterReturn(pool uint32) {
 	}
 }
 
-// markWaitlistsOf marks the pools for which a place waits.
+// markWaitlistsOf marks all pools that a queue entry waits for.
 func (b *Book) markWaitlistsOf(slot uint32) {
 	for _, pool := range b.queue.poolsOf[slot] {
 		b.markForService(pool)
 	}
 }
 
-// markForReview marks the waitlists of some places, so that each of them is tried again.
+// markForReview marks the waitlists of the given queue entries, so that each entry is tried again.
 func (b *Book) markForReview(places []uint32) {
 	if len(places) == 0 {
 		return
@@ -77,8 +78,8 @@ func (b *Book) markForReview(places []uint32) {
 	}
 }
 
-// reviewDeadlines follows a change of a lease's pin. Seats that are pinned beyond a waiter's deadline
-// decide whether it can still be served, and therefore what it claims.
+// reviewDeadlines rechecks the waiters that are affected when a lease is pinned or unpinned. Seats that are
+// pinned beyond a waiter's deadline can make it impossible to serve, which changes what it may claim.
 func (b *Book) reviewDeadlines(pool uint32, pin *Pin) {
 	if pool == 0 || pin == nil || pin.Kind == PinOffered || b.queue.n == 0 || b.legacy() {
 		return

@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// Saving, loading and checking the queue.
+// This file saves, loads and checks the wait queue.
 
-// Left is the reason of a Dequeued event when the client gave the place up or its session
-// ended.
+// Left is the reason in a Dequeued event if the client left the queue or its session ended.
 const Left Reason = "left"
 
-// reindexQueue derives what is derived of the places; the waitlists follow with the totals.
+// reindexQueue rebuilds the indexes of queue entries. The waitlists are rebuilt later, because they depend on
+// the pool totals.
 func (b *Book) reindexQueue() {
 	b.queue, b.offers = newQueueState(), 0
 	b.places.All(func(i uint32, p **PlaceRecord) bool {
@@ -35,7 +35,7 @@ func (b *Book) reindexQueue() {
 	})
 }
 
-// indexPlace counts a place and makes it findable.
+// indexPlace adds a queue entry to the counters and indexes.
 func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
 	q, tenant := &b.queue, b.owner(p.Session).tenant()
 	q.n++
@@ -51,15 +51,16 @@ func (b *Book) indexPlace(slot uint32, p *PlaceRecord) {
 	}
 }
 
-// emptyQueue removes all places from a ledger that comes from a backup, without events: waiting
-// clients ask again, and the ledger that is replaced reports the places that ended.
+// emptyQueue removes all queue entries from a ledger that was loaded from a backup. Waiting clients will repeat
+// their requests. It emits no events, because the ledger that is being replaced reports the end of its own
+// entries.
 func (b *Book) emptyQueue() {
 	events := b.events
 	b.endAllPlaces()
 	b.toServe, b.ServedTo, b.events = nil, Turn{}, events
 }
 
-// endAllPlaces ends all places.
+// endAllPlaces removes all queue entries.
 func (b *Book) endAllPlaces() {
 	b.places.All(func(i uint32, p **PlaceRecord) bool {
 		if *p != nil {
@@ -69,7 +70,7 @@ func (b *Book) endAllPlaces() {
 	})
 }
 
-// acceptAllOffers turns all offers into ordinary leases after a restore: their clients may have
+// acceptAllOffers turns all offered leases into ordinary ones after a restore, because their clients may have
 // accepted them since the backup.
 func (b *Book) acceptAllOffers() {
 	var offered []uint32
@@ -84,18 +85,18 @@ func (b *Book) acceptAllOffers() {
 	}
 }
 
-// Stirred lists the pools whose waitlists the next command serves.
+// Stirred returns the pools whose waitlists the next command must serve.
 func (f *Frozen) Stirred() []uint32 { return f.t.toServe }
 
-// Places calls yield for each place in the queue in slot order.
+// Places calls yield for each queue entry in slot order.
 func (f *Frozen) Places(yield func(slot uint32, r *PlaceRecord) bool) {
 	f.t.places.All(func(i uint32, p **PlaceRecord) bool { return *p == nil || yield(i, *p) })
 }
 
-// Stirred sets the pools whose waitlists the next command serves.
+// Stirred sets the pools whose waitlists the next command must serve.
 func (l *Loader) Stirred(pools []uint32) { l.b.toServe = slices.Clone(pools) }
 
-// Place puts a place in the queue at its slot.
+// Place adds a queue entry at the given slot.
 func (l *Loader) Place(slot uint32, r PlaceRecord) {
 	l.fresh("place", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
 	l.b.setPlace(slot, r)
@@ -116,7 +117,7 @@ func (l *Loader) checkQueue() {
 			l.fail("place %d is in an impossible state", i)
 		case p.Ticket > b.Places || tickets[p.Ticket]:
 			l.fail("place %d has an impossible ticket", i)
-		case (p.Handle != 0) != b.corrects(handlesAreOneSeries):
+		case (p.Handle != 0) != b.corrects(handleSequence):
 			l.fail("place %d has no handle, or one that its log version does not have", i)
 		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxLifespan || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
 			l.fail("place %d has an impossible end", i)
@@ -131,7 +132,7 @@ func (l *Loader) checkQueue() {
 	})
 }
 
-// checkQueue verifies that places, waitlists and claims agree.
+// checkQueue verifies that the queue entries, waitlists and claims are consistent.
 func (b *Book) checkQueue() (err error) {
 	n, claims, offers := 0, 0, 0
 	b.places.All(func(i uint32, r **PlaceRecord) bool {
@@ -192,7 +193,7 @@ func (b *Book) checkQueue() (err error) {
 	return err
 }
 
-// checkHoldings recounts the seats that waiting sessions hold.
+// checkHoldings verifies the count of seats that waiting sessions hold.
 func (b *Book) checkHoldings() error {
 	fresh := *b
 	fresh.queue.heldByWaiters, fresh.queue.holdings = map[uint32]int{}, map[uint32]map[uint32]int{}
@@ -205,7 +206,8 @@ func (b *Book) checkHoldings() error {
 	return nil
 }
 
-// checkClaims requires a place on the waitlist of every pool that could serve it, and nowhere else.
+// checkClaims verifies that a queue entry is on the waitlist of every pool that could serve it, and on no
+// other.
 func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
 	want, unfit := map[uint32]int{}, false
 	for _, it := range p.Items {

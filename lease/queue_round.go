@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// serveQueue grants free seats to the waiters on the marked waitlists. When the work of one command is
-// used up, the next command continues with the same waiter.
+// serveQueue grants free seats to the waiters on the marked waitlists. If it uses up the work budget of one
+// command (serveWork), the next command continues with the same waiter.
 func (b *Book) serveQueue(index uint64) {
 	if b.legacy() {
 		b.serveQueueV4(index)
@@ -24,14 +24,16 @@ func (b *Book) serveQueue(index uint64) {
 	}
 }
 
-// A round tries the waiters of all marked waitlists in one order. Pools compete for caps, reservations
-// and payers, so serving them one after another would let a later waiter pass an earlier one.
+// A round tries the waiters of all marked waitlists in one combined order. Waiters in different pools compete
+// for caps, reservations and license tokens, so serving the pools one after another would let a later waiter
+// overtake an earlier one.
 type round struct {
 	b     *Book
 	after claim // the waiter that was tried last
-	// marks are the waitlists of this round. later are those that were marked since it began.
+	// marks holds the waitlists of this round. later holds those that were marked after the round began.
 	marks, later markSet
-	// next is the next waiter to try on each waitlist. order sorts them, and may hold outdated entries.
+	// next holds the next waiter to try on each waitlist. order is a heap of those waiters, and may contain
+	// outdated entries.
 	next  map[uint32]claim
 	order candidates
 }
@@ -65,7 +67,7 @@ func (r *round) include(mark uint32) {
 	}
 }
 
-// serve runs the round until it is complete or the work is used up, and returns the remaining work.
+// serve runs the round until it is complete or the work budget is used up, and returns the remaining budget.
 func (r *round) serve(index uint64, work int) int {
 	b := r.b
 	for len(r.order) > 0 {
@@ -79,7 +81,7 @@ func (r *round) serve(index uint64, work int) int {
 				return work
 			}
 			work, r.after = work-b.workToTry(x.place), x.claim
-			if freed := r.try(index, x.place); freed { // the earliest waiters get these seats
+			if freed := r.try(index, x.place); freed { // start over, so that the earliest waiters get these seats
 				b.toServe = r.marks.list
 				return work
 			}
@@ -111,7 +113,7 @@ func (r *round) try(index uint64, place uint32) (freed bool) {
 	return freed
 }
 
-// interrupt saves the round in the state.
+// interrupt saves the progress of the round in the ledger, so that the next command can continue it.
 func (r *round) interrupt() {
 	for _, mark := range r.marks.list {
 		if _, unfinished := r.next[mark]; unfinished {
@@ -154,7 +156,7 @@ type candidate struct {
 	mark uint32
 }
 
-// candidates is a heap in the order of service.
+// candidates is a heap that is sorted in queue order.
 type candidates []candidate
 
 func (c candidates) Len() int           { return len(c) }

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// nextToTry returns the next claim on a pool whose place may be served now, or may have to give up its
-// claims. It only saves work: admit decides.
+// nextToTry returns the next claim on a pool whose queue entry might be served now, or might have to give up
+// its claims. It is only an optimization that skips hopeless waiters, and admit makes the actual decision.
 func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	l := b.queue.waitlists[pool]
 	if l == nil {
@@ -54,21 +54,21 @@ func (b *Book) nextToTry(pool uint32, after claim, review bool) (claim, bool) {
 	return claim{}, false
 }
 
-// serveUnfit ends the places that no licence can serve any more, and those whose session has all
-// their items by now.
+// serveUnfit removes the queue entries that no license can serve any longer, and those whose session already
+// holds all of their items.
 func (b *Book) serveUnfit(index uint64) {
 	slots := slices.Sorted(maps.Keys(b.queue.unfit))
 	if !b.legacy() {
 		slices.SortFunc(slots, func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
 	}
 	for _, slot := range slots {
-		if b.queue.unfit[slot] { // it may have ended with another
+		if b.queue.unfit[slot] { // it may have been removed together with an earlier entry
 			b.servePlace(index, slot)
 		}
 	}
 }
 
-// keepsFor says whether seats of the pool may be kept for a place, by a booking or a reservation.
+// keepsFor reports whether a booking or reservation may be holding seats of the pool for a queue entry.
 func (b *Book) keepsFor(pool, place uint32) bool {
 	p := b.placeAt(place)
 	if p.Booking != "" && b.booked(pool) > 0 {
@@ -82,8 +82,8 @@ func (b *Book) keepsFor(pool, place uint32) bool {
 	return !c.empty()
 }
 
-// reuses says whether a session may have a seat of the pool that is charged already: one that
-// lingers for its principal, or that it shares.
+// reuses reports whether a session could get a seat of the pool that is already in use, either by sharing it or
+// because it is lingering for the same principal.
 func (b *Book) reuses(pool, session uint32) bool {
 	who := b.principalOf(session)
 	switch p := b.pools.At(pool); {
@@ -92,11 +92,11 @@ func (b *Book) reuses(pool, session uint32) bool {
 		if b.canShare(pool, session, who) {
 			return true
 		}
-	case p.Suite: // it is charged by what it pays for
+	case p.Suite: // suite seats are held by draws, not by charges
 		d := b.findDraw(b.holderKeyOf(pool, 0, who))
 		return d != 0 && !b.drawFullV1(d, 0)
 	default:
-		if g := b.findGroup(shareKeyOf(pool, p.Share.By, who)); g != 0 && (len(b.members(g)) < p.Share.MaxSessions || b.lingererIn(g) != 0) {
+		if g := b.findGroup(shareKeyOf(pool, p.Share.By, who)); g != 0 && (len(b.members(g)) < p.Share.MaxSessions || b.lingeringMember(g) != 0) {
 			return true
 		}
 	}
@@ -106,8 +106,8 @@ func (b *Book) reuses(pool, session uint32) bool {
 	return len(b.compiled.lingering[lingerKey{pool, who}]) > 0
 }
 
-// servePlace grants a place all it asks for, if it can be had now. It says whether the place ended
-// or moved.
+// servePlace grants all items of a queue entry if they are available now. It reports whether the entry was
+// removed or is now waiting for a different item.
 func (b *Book) servePlace(index uint64, slot uint32) bool {
 	p := *b.placeAt(slot)
 	if b.placeDue(slot) <= b.Now() {
@@ -132,14 +132,14 @@ func (b *Book) servePlace(index uint64, slot uint32) bool {
 	return b.refusePlace(slot, &req, why)
 }
 
-// refusePlace records why a place cannot be served, and ends it if that is final. It reports whether
-// the place ended or now waits for another item.
-func (b *Book) refusePlace(slot uint32, req *request, why hindrance) bool {
+// refusePlace records why a queue entry cannot be served, and removes the entry if the refusal is final. It
+// reports whether the entry was removed or is now waiting for a different item.
+func (b *Book) refusePlace(slot uint32, req *request, why waitReason) bool {
 	old := *b.placeAt(slot)
 	p := old
 	if why.Final {
 		p.Short = why.item
-		b.setPlace(slot, p) // the denial names that item
+		b.setPlace(slot, p) // so that the Denied event names that item
 		b.denyPlace(slot, why.Reason)
 		b.dropEphemeral(p.Session)
 		return true
@@ -158,8 +158,8 @@ func (b *Book) refusePlace(slot uint32, req *request, why hindrance) bool {
 	return p.Short != old.Short
 }
 
-// yieldPlace lets others pass the place of a request that is held up by a limit of its own and not
-// by a lack of seats.
+// yieldPlace lets other requests overtake the queue entry of a request that is blocked by a limit of its own
+// rather than by a lack of seats.
 func (b *Book) yieldPlace(req *request) {
 	slot := b.placeFor(req.slot, req)
 	if slot == 0 || b.placeAt(slot).Aside {
@@ -172,15 +172,14 @@ func (b *Book) yieldPlace(req *request) {
 	b.markWaitlistsOf(slot)
 }
 
-// A lease granted from the queue waits for its client: it is pinned to one lifespan from
-// the grant. When the client renews or asks for it, it becomes an ordinary lease; if it
-// does not, the seats go to the next. The client's other leases and its session do not
-// gain time by the grant.
+// A lease that is granted from the queue is an offer, which expires one TTL after the grant. It becomes an
+// ordinary lease when the client renews its session or repeats the checkout. Otherwise the seats go to the next
+// waiter. An offer does not extend the client's session or its other leases.
 
-// PinOffered: granted from the queue and not accepted yet.
+// PinOffered marks a lease that was granted from the queue and that its client has not accepted yet.
 const PinOffered PinKind = 60
 
-// offer grants what a place asked for.
+// offer grants the items of a queue entry as offers that the client must accept.
 func (b *Book) offer(index uint64, req *request, plans []plan) {
 	for i := range plans {
 		if plans[i].held != 0 {
@@ -211,7 +210,7 @@ func (b *Book) offersOf(s *sessionRow) (slots []uint32) {
 	return slots
 }
 
-// acceptOffersOf accepts all offers to a session, whose client is about to see its leases.
+// acceptOffersOf accepts all offers to a session. Call it only if the response shows the client its leases.
 func (b *Book) acceptOffersOf(s *sessionRow) {
 	for _, slot := range b.offersOf(s) {
 		b.acceptOffer(slot)

@@ -7,20 +7,20 @@ import (
 	"slices"
 )
 
-// waitlist holds the claims on the seats of one pool, in the order of service. It is derived from
-// the places, the licences and what the sessions hold.
+// waitlist holds the claims on the seats of one pool, in queue order. It is derived from the queue entries, the
+// licenses and the leases of the waiting sessions.
 type waitlist struct{ claims []claim }
 
-// claim is what one place asks of one pool.
+// claim is the number of seats that one queue entry needs from one pool.
 type claim struct {
 	priority int
 	ticket   uint64
 	place    uint32
 	need     int
-	// retry: the place is tried again when seats of this pool come free, because it last lacked them
-	// or has yielded. On other waitlists it only claims.
+	// retry is true if the entry should be tried again when seats of this pool become free. That is the case if
+	// the entry last failed on this pool, or has let others overtake it. aside is a copy of PlaceRecord.Aside.
 	retry, aside bool
-	// capped: the place waits for a cap that applies to this pool.
+	// capped is true if the entry waits for a cap that applies to this pool.
 	capped bool
 	by     deadline
 }
@@ -29,7 +29,7 @@ func compareClaims(x, y claim) int {
 	return cmp.Or(cmp.Compare(y.priority, x.priority), cmp.Compare(x.ticket, y.ticket))
 }
 
-// enterWaitlists puts a place on the waitlists of all pools that could serve it, in place of its old
+// enterWaitlists adds a queue entry to the waitlists of all pools that could serve it, replacing its previous
 // claims.
 func (b *Book) enterWaitlists(slot uint32) {
 	b.leaveWaitlists(slot, false)
@@ -56,7 +56,7 @@ func (b *Book) enterWaitlists(slot uint32) {
 				b.queue.waitlists[pool] = l
 			}
 			at, found := slices.BinarySearchFunc(l.claims, x, compareClaims)
-			if found { // two items of the place fit this pool
+			if found { // two items of the entry match this pool
 				l.claims[at].need += x.need
 				l.claims[at].retry = l.claims[at].retry || x.retry
 				l.claims[at].capped = l.claims[at].capped || x.capped
@@ -72,7 +72,7 @@ func (b *Book) enterWaitlists(slot uint32) {
 	}
 }
 
-// poolsThatServe lists the pools that could ever serve an item of a checkout, or of a booking.
+// poolsThatServe returns the pools that could serve an item of a checkout, or of a booking if books is true.
 func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Refusal) {
 	if books {
 		return b.bookable(tenant, it)
@@ -80,8 +80,8 @@ func (b *Book) poolsThatServe(tenant string, it Item, books bool) ([]uint32, *Re
 	return b.fittingPools(tenant, it)
 }
 
-// claimsOf yields the pools that could serve an item or pay for it, with the seats that this takes.
-// Pools that are too small are left out, so their free seats stay available to others.
+// claimsOf yields each pool that could serve or pay for an item, with the number of seats that the item needs
+// from it. It skips pools that are too small for the item, so that their free seats stay available to others.
 func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, int] {
 	return func(yield func(pool uint32, need int) bool) {
 		pools, _ := b.poolsThatServe(tenant, it, books)
@@ -105,7 +105,7 @@ func (b *Book) claimsOf(tenant string, it Item, books bool) iter.Seq2[uint32, in
 	}
 }
 
-// leaveWaitlists takes a place off all waitlists. With mark, they are marked for service.
+// leaveWaitlists removes a queue entry from all waitlists. If mark is true, it marks them for service.
 func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 	p := b.placeAt(slot)
 	for _, pool := range b.queue.poolsOf[slot] {
@@ -122,8 +122,8 @@ func (b *Book) leaveWaitlists(slot uint32, mark bool) {
 	delete(b.queue.unfit, slot)
 }
 
-// outdateClaims records that the leases of a session have changed, so that updateClaims recomputes
-// the claims of its places, once for a whole command.
+// outdateClaims records that the leases of a session have changed. updateClaims later recomputes the claims of
+// the session's queue entries, once for the whole command.
 func (b *Book) outdateClaims(session uint32) {
 	if len(b.queue.of[session]) > 0 && !slices.Contains(b.queue.changed, session) {
 		b.queue.changed = append(b.queue.changed, session)
@@ -133,7 +133,7 @@ func (b *Book) outdateClaims(session uint32) {
 // updateClaims recomputes outdated claims. It must run before waitlists are read.
 func (b *Book) updateClaims() {
 	if len(b.queue.changed) == 0 {
-		return // readers come here too, and must not write
+		return // read-only queries also call this method, and they must not write
 	}
 	for _, session := range b.queue.changed {
 		for _, slot := range b.queue.of[session] {
@@ -149,8 +149,8 @@ func (b *Book) updateClaims() {
 	b.queue.changed = nil
 }
 
-// advanceShortItem moves a place on to the next item that it lacks, if its session got the current
-// one by another request. Otherwise it would never be served again and would block what it claims.
+// advanceShortItem makes a queue entry wait for its next missing item, if the session got the current item
+// through another request. Otherwise the entry would never be tried again, and its claims would block seats.
 func (b *Book) advanceShortItem(slot uint32) {
 	p := *b.placeAt(slot)
 	s := b.sessions.At(p.Session)
@@ -174,8 +174,8 @@ func (b *Book) rebuildWaitlists() {
 	}
 }
 
-// rebuildWaitlistsOf recomputes the claims of a tenant after its totals or its policy have changed, and
-// has all its places checked again. With the legacy rules the caller must call markAllForService.
+// rebuildWaitlistsOf recomputes the claims of a tenant after its totals or policy have changed, and marks all
+// of its queue entries to be tried again. Before log version 5, the caller must call markAllForService instead.
 func (b *Book) rebuildWaitlistsOf(tenant string) {
 	q := &b.queue
 	slots := slices.SortedFunc(maps.Keys(q.ofTenant[tenant]), func(x, y uint32) int { return comparePlaces(b.placeAt(x), b.placeAt(y)) })
@@ -187,7 +187,7 @@ func (b *Book) rebuildWaitlistsOf(tenant string) {
 		delete(q.capOf, slot)
 		delete(q.poolsOf, slot)
 	}
-	for _, slot := range slots { // each goes to the end of its waitlists
+	for _, slot := range slots { // in queue order, so each claim is appended to its waitlists
 		b.enterWaitlists(slot)
 	}
 	if !b.legacy() {
@@ -195,7 +195,8 @@ func (b *Book) rebuildWaitlistsOf(tenant string) {
 	}
 }
 
-// position is where a place stands in the longest of its waitlists, from 1.
+// position returns the position of a queue entry, starting at 1. If the entry is on several waitlists, it
+// returns the worst position.
 func (b *Book) position(slot uint32) int {
 	p := b.placeAt(slot)
 	most := 0
@@ -206,7 +207,7 @@ func (b *Book) position(slot uint32) int {
 	return most + 1
 }
 
-// waiting counts the places on the waitlist of a pool.
+// waiting returns the number of entries on a pool's waitlist.
 func (b *Book) waiting(pool uint32) int {
 	if l := b.queue.waitlists[pool]; l != nil {
 		return len(l.claims)

@@ -7,50 +7,49 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
-// Reason is the code of a refusal. Programs compare reasons, never messages.
+// Reason is the machine-readable code of a refusal. Programs should compare reasons, never messages.
 type Reason string
 
-// The reasons the rules give. Each is returned when its comment holds.
+// The reasons for which the ledger refuses a command.
 const (
-	NoSeats          Reason = "no_seats"           // all seats of the pool are charged
-	NoFeature        Reason = "no_feature"         // no licence of the tenant has the feature
-	BadVersion       Reason = "version"            // a licence has the feature, but not up to this version
-	LicenseExpired   Reason = "license_expired"    // every fitting entitlement is past its expiry
-	NotStarted       Reason = "not_started"        // every fitting entitlement starts later
-	TooManyRequested Reason = "too_many_requested" // more seats asked than the licence counts
-	SessionsExceeded Reason = "sessions_exceeded"  // as many of one principal as the licence allows
-	Fenced           Reason = "fenced"             // older incarnation, or a lease that is no longer this holder's
-	StaleRequest     Reason = "stale_request"      // a sequence number lower than the session's last
-	SessionUnknown   Reason = "session_unknown"    // never opened, closed or reclaimed
+	NoSeats          Reason = "no_seats"           // too few seats are free
+	NoFeature        Reason = "no_feature"         // none of the tenant's licenses includes the feature
+	BadVersion       Reason = "version"            // the feature is licensed only for older versions
+	LicenseExpired   Reason = "license_expired"    // all matching entitlements have expired
+	NotStarted       Reason = "not_started"        // no matching entitlement is valid yet
+	TooManyRequested Reason = "too_many_requested" // the request is for more seats than are licensed
+	SessionsExceeded Reason = "sessions_exceeded"  // the principal has reached the license's session limit
+	Fenced           Reason = "fenced"             // the session was taken over, or no longer holds the lease
+	StaleRequest     Reason = "stale_request"      // the sequence number is lower than the session's last one
+	SessionUnknown   Reason = "session_unknown"    // the session was never opened, was closed or has expired
 	Forbidden        Reason = "forbidden"          // the session's secret is wrong
-	Invalid          Reason = "invalid"            // the request itself is wrong
-	Overloaded       Reason = "overloaded"         // a limit is reached for now
+	Invalid          Reason = "invalid"            // the request is malformed
+	Overloaded       Reason = "overloaded"         // a limit has been reached temporarily
 
-	Excluded          Reason = "excluded"            // the policy excludes the principal
-	NotIncluded       Reason = "not_included"        // the policy includes others only
-	MaxReached        Reason = "max_reached"         // a cap of the policy is reached
-	ReservedForOthers Reason = "reserved_for_others" // the free seats are kept for others, or those kept for the asker are in use
-	TooSoon           Reason = "too_soon"            // the policy does not let a lease be taken back so early
-	BorrowOff         Reason = "borrow_off"          // licence or policy forbid borrowing
-	BorrowNoneLeft    Reason = "borrow_none_left"    // all seats that may be borrowed are
-	BorrowTooLong     Reason = "borrow_too_long"     // longer than licence or policy let a seat be borrowed
+	Excluded          Reason = "excluded"            // an EXCLUDE rule matches the principal
+	NotIncluded       Reason = "not_included"        // the principal matches none of the INCLUDE rules
+	MaxReached        Reason = "max_reached"         // the limit of a MAX rule has been reached
+	ReservedForOthers Reason = "reserved_for_others" // the free seats are reserved for others, or the caller's reserved seats are in use
+	TooSoon           Reason = "too_soon"            // the policy does not allow the lease to be killed yet
+	BorrowOff         Reason = "borrow_off"          // the license or the policy forbids borrowing
+	BorrowNoneLeft    Reason = "borrow_none_left"    // the limit on borrowed seats has been reached
+	BorrowTooLong     Reason = "borrow_too_long"     // the borrow period is longer than the license or the policy allows
 )
 
-// The reasons that a program finds when it checks a proof. No cluster gives them.
+// The reasons that a client reports when it verifies a license proof. The cluster never returns them.
 const (
-	NotGenuine Reason = "not_genuine" // the program's vendor did not license this seat for this cluster
-	Forked     Reason = "forked"      // the cluster went back, or a copy of it runs too
+	NotGenuine Reason = "not_genuine" // the vendor did not license this seat for this cluster
+	Forked     Reason = "forked"      // the cluster's state was rolled back, or a copy of the cluster is running
 )
 
-// Refusal is a definite "no" that changed nothing. It is the error type of the
-// rules: code, text for a person, and whether asking again can help.
+// Refusal is the error type of the ledger. It means that the command was definitely not carried out.
 type Refusal struct {
 	Reason  Reason
 	Message string
-	// Final is true when the same request can never succeed as things stand
-	// (no such feature), false when waiting may help (no seat free).
+	// Final is true if retrying cannot help, for example because the feature is not licensed. It is false if
+	// the request may succeed later, for example when a seat becomes free.
 	Final bool
-	// RetryAfter is when asking again makes sense; 0 means no hint.
+	// RetryAfter is how long to wait before retrying, or 0 if there is no recommendation.
 	RetryAfter time.Duration
 }
 
@@ -62,14 +61,14 @@ func refuse(r Reason, format string, args ...any) *Refusal {
 	return &Refusal{Reason: r, Message: fmt.Sprintf(format, args...), Final: final}
 }
 
-// FlexNet gives FlexNet's number, detail number and text of a reason. One it does not know
-// keeps its own name as the text.
+// FlexNet returns the FlexNet error code, detail code and text for a reason. If FlexNet has no equivalent, the
+// text is the reason itself.
 func (r Reason) FlexNet() (code, detail int, text string) {
 	e, _ := flexnet.ErrorOf(string(r))
 	return e.Code, e.Detail, e.Text
 }
 
-// FlexNetNumber gives FlexNet's number of a reason, 0 where there is none.
+// FlexNetNumber returns the FlexNet error code for a reason, or 0 if there is none.
 func (r Reason) FlexNetNumber() int {
 	if e, known := flexnet.ErrorOf(string(r)); known {
 		return e.Code
@@ -77,11 +76,11 @@ func (r Reason) FlexNetNumber() int {
 	return 0
 }
 
-// FlexNetWord is the released name of [flexnet.Word].
+// FlexNetWord calls [flexnet.Word]. It is kept for compatibility with earlier releases.
 func FlexNetWord(s string) string { return flexnet.Word(s) }
 
-// FlexNetHost is the released name of [flexnet.Host].
+// FlexNetHost calls [flexnet.Host]. It is kept for compatibility with earlier releases.
 func FlexNetHost(s string) string { return flexnet.Host(s) }
 
-// FlexNetName is the released name of [flexnet.Name].
+// FlexNetName calls [flexnet.Name]. It is kept for compatibility with earlier releases.
 func FlexNetName(s string) string { return flexnet.Name(s) }

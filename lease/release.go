@@ -13,7 +13,7 @@ func (b *Book) checkIn(c CheckIn) Reply {
 		return Reply{Refusal: refusal}
 	}
 	if replay {
-		last := b.lastAnswer(slot)
+		last := b.lastResult(slot)
 		return Reply{Refusal: last.Refusal, Released: last.Released, Lost: last.Lost, Replayed: true}
 	}
 	why := c.Reason
@@ -23,10 +23,10 @@ func (b *Book) checkIn(c CheckIn) Reply {
 	slots, lost := b.leasesToReturn(slot, s, c)
 	if len(lost) > 0 && len(slots) == 0 && !c.Close {
 		refusal = refuse(Fenced, "lease %d is not held by this session any more; nothing was returned", lost[0].ID)
-		if b.lentTo(slot, lost[0].Ref) {
+		if b.borrowedBy(slot, lost[0].Ref) {
 			refusal = refuse(Fenced, "lease %d is borrowed, and somebody may use it offline: whoever has its token gives it back (seatkeeper return); nothing was returned", lost[0].ID)
 		}
-		b.rememberAnswer(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
+		b.storeResult(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
 		return Reply{Refusal: refusal}
 	}
 	r, who := Reply{Lost: lost}, b.matchSession(slot)
@@ -34,16 +34,16 @@ func (b *Book) checkIn(c CheckIn) Reply {
 		b.acceptOffer(l)
 		r.Released = append(r.Released, b.end(l, checkedIn, why, who))
 	}
-	b.rememberAnswer(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Released: r.Released, Lost: lost})
-	if c.Close && b.holdsNone(s) {
+	b.storeResult(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Released: r.Released, Lost: lost})
+	if c.Close && b.allPinned(s) {
 		b.closeSession(slot)
 	}
 	return r
 }
 
-// leasesToReturn finds the leases that a check-in means. Those that the session does not hold are
-// reported as lost and not touched. So are borrowed ones: only the holder of the token, perhaps
-// another process, returns them.
+// leasesToReturn finds the leases that a check-in releases. Leases that the session does not hold are reported
+// as lost and left unchanged. The same goes for borrowed leases, because only the holder of the borrow token
+// may return them, and that may be another process.
 func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots []uint32, lost []Lost) {
 	if len(c.Refs) == 0 || c.Close {
 		b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
@@ -58,18 +58,18 @@ func (b *Book) leasesToReturn(session uint32, s *sessionRow, c CheckIn) (slots [
 	seen := map[ID]bool{}
 	for _, r := range c.Refs {
 		switch {
-		case !b.holds(session, r) || b.lentTo(session, r):
+		case !b.holds(session, r) || b.borrowedBy(session, r):
 			lost = append(lost, Lost{Ref: r})
 		case !c.Close && !seen[r.ID]:
 			slots = append(slots, b.findLease(r.ID))
-			seen[r.ID] = true // named twice, returned once
+			seen[r.ID] = true // a lease that is listed twice is released once
 		}
 	}
 	return slots, lost
 }
 
-// lentTo says whether the lease is one that a session borrowed.
-func (b *Book) lentTo(session uint32, r Ref) bool {
+// borrowedBy reports whether r refers to a lease that the session has borrowed.
+func (b *Book) borrowedBy(session uint32, r Ref) bool {
 	if slot := b.findLease(r.ID); r.Token == 0 && slot != 0 && !b.legacy() { // a check-in may omit the fencing token
 		r.Token = b.leases.At(slot).Token
 	}
@@ -77,10 +77,9 @@ func (b *Book) lentTo(session uint32, r Ref) bool {
 	return slot != 0 && b.leases.At(slot).Session == session
 }
 
-// expire reclaims a lease if the proposer saw it as it is now and its grace is over.
-// A heartbeat that came first in the log moved the deadline, and wins. It does not move that
-// of a pinned lease, and does not win: a client that goes on sending heartbeats would keep
-// the seats of one that is over.
+// expire reclaims a lease if its grace period is over and its session has not sent a heartbeat since the leader
+// proposed the command. Heartbeats are ignored for a pinned lease, whose end is fixed. Otherwise a client could
+// keep the seats of such a lease just by sending heartbeats.
 func (b *Book) expire(c Expire) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 {
@@ -129,12 +128,12 @@ func (b *Book) kill(c Kill) Reply {
 	return r
 }
 
-// release ends a lease and frees what it alone was charged.
+// release ends a lease and frees those of its seats that no other lease shares.
 func (b *Book) release(slot uint32, why Release) Released {
 	return b.releaseMatched(slot, why, b.matchHolder(slot))
 }
 
-// releaseMatched is release for a caller that has matched the holder already.
+// releaseMatched is like release, for a caller that has already matched the holder against the policy.
 func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	e := b.leaseEvent(Ended, slot)
 	e.Release = why
@@ -166,7 +165,7 @@ func (b *Book) releaseMatched(slot uint32, why Release, who matched) Released {
 	case ReleasedNormal, ReleasedClientExit, ReleasedDequeued:
 	default:
 		if !held || s.closed() {
-			break // the holder knows already, or is gone
+			break // the holder already knows, or has closed its session
 		}
 		b.rememberLost(l.Session, Lost{Ref: out.Ref, Feature: p.Feature, Reason: why})
 	}
@@ -196,8 +195,8 @@ func (b *Book) unlink(s *sessionRow, l *leaseRow) {
 	s.Leases--
 }
 
-// shrinkCharge frees the seats of a charge that no member needs any more, and ends the charge with
-// its last member. who and job are of the member that left.
+// shrinkCharge frees the seats of a charge that no remaining member needs, and removes the charge if it has no
+// members left. who and job are the principal and booking number of the member that left.
 func (b *Book) shrinkCharge(charge uint32, who Principal, job uint64) {
 	g := b.groups.Edit(b.gen, charge)
 	p := b.pools.Edit(b.gen, g.Pool)

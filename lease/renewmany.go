@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// MaxRenewMany is the most sessions of one RenewMany: what a host or a relay has, while
-// the command stays a third of the largest log entry and its apply below two milliseconds.
+// MaxRenewMany bounds the sessions in one RenewMany. It is enough for one host or relay, keeps the command to a
+// third of the maximum log entry size, and keeps applying it below two milliseconds.
 const MaxRenewMany = 4096
 
-// RenewMany is the heartbeat of many sessions in one command, for agents and relays that
-// keep them on behalf of others. Each session is judged by itself, in the order given, as
-// Renew would judge it; one that is refused changes nothing for the others. The answers
-// are short (Reply.Renewed): a session with news must ask by Renew.
+// RenewMany renews many sessions in one command, for agents and relays that send heartbeats on behalf of other
+// processes. The sessions are handled independently and in order, so a refusal for one does not affect the
+// others. The results (Reply.Renewed) are only summaries. If one has News set, the client must send a Renew for
+// the details.
 type RenewMany struct{ Sessions []Heartbeat }
 
-// Heartbeat names one session of a RenewMany; the fields are those of SessionRef.
+// Heartbeat identifies one session in a RenewMany. Its fields have the same meaning as in SessionRef.
 type Heartbeat struct {
 	ID          SessionID
 	Digest      SecretDigest
@@ -25,15 +25,14 @@ type Heartbeat struct {
 
 func (RenewMany) isCommand() {}
 
-// RenewAt is a RenewMany whose sessions were found before it was proposed: it says where they
-// stand in the ledger and not who they are, in a third of the bytes, and no replica looks for
-// them again. Locate makes it. Its answers are those of the RenewMany at the same place of the
-// log, but for a session that ended in between and began anew under the same id: that one is
-// unknown, as it was for a while.
+// RenewAt is a compact form of RenewMany that the leader creates with Locate. It identifies sessions by slot
+// instead of by ID, so it needs a third of the bytes and replicas need no lookup. It gives the same results as
+// the RenewMany would, with one exception. If a session ended after Locate and was reopened with the same ID,
+// RenewAt may report it as unknown.
 type RenewAt struct{ Sessions []SessionAt }
 
-// SessionAt names a session by its slot, which is the same on all replicas. Mark tells it from
-// another that has the slot by now.
+// SessionAt identifies a session by its slot, which is the same on all replicas. Mark distinguishes the session
+// from a later one that reuses the slot.
 type SessionAt struct {
 	Slot        uint32
 	Mark        uint64
@@ -42,8 +41,8 @@ type SessionAt struct {
 
 func (RenewAt) isCommand() {}
 
-// Locate finds the sessions of a RenewMany that might be renewed now. It is false where one
-// might not: then the RenewMany itself says why.
+// Locate converts a RenewMany to a RenewAt. It returns false if any session cannot be renewed now. The caller
+// should then propose the RenewMany itself, which reports the reason.
 func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
 	if len(c.Sessions) > MaxRenewMany {
 		return RenewAt{}, false
@@ -60,8 +59,8 @@ func (b *Book) Locate(c RenewMany) (RenewAt, bool) {
 	return at, true
 }
 
-// Named is the RenewMany that a RenewAt stands for at this moment, for those who follow the
-// log from outside. A session that has ended has no id.
+// Named converts a RenewAt back to a RenewMany, for observers of the log. A session that has ended gets a zero
+// ID.
 func (b *Book) Named(c RenewAt) RenewMany {
 	many := RenewMany{Sessions: make([]Heartbeat, len(c.Sessions))}
 	for i, x := range c.Sessions {
@@ -72,13 +71,13 @@ func (b *Book) Named(c RenewAt) RenewMany {
 	return many
 }
 
-// mark tells sessions apart that have one slot after the other. It is no secret and no proof:
-// whoever renews has shown the session's own before, to the leader.
+// mark returns a value that distinguishes sessions that use the same slot one after another. It is not a secret
+// and does not authenticate anything, because the leader has already verified the session's secret.
 func (r *sessionRow) mark() uint64 {
 	return binary.LittleEndian.Uint64(r.ID[:8]) ^ bits.RotateLeft64(binary.LittleEndian.Uint64(r.ID[8:]), 32) ^ binary.LittleEndian.Uint64(r.Digest[:8])
 }
 
-// marked is the session that x means; nil if it is no more.
+// marked returns the session that x refers to, or nil if that session no longer exists.
 func (b *Book) marked(x SessionAt) *sessionRow {
 	if s := b.sessions.At(x.Slot); s != nil && s.ID != (SessionID{}) && s.mark() == x.Mark {
 		return s
@@ -86,27 +85,27 @@ func (b *Book) marked(x SessionAt) *sessionRow {
 	return nil
 }
 
-// Renewed is what RenewMany came to for one session.
+// Renewed is the result of a RenewMany for one session.
 type Renewed struct {
-	// Reason is why it was refused; empty when it was renewed.
+	// Reason is why the renewal was refused, or empty if it succeeded.
 	Reason Reason
-	// News says that leases ended without the holder's doing and that it has not been told,
-	// that some were granted from the queue, or that a restore may have lost some.
+	// News is true if the client should send a Renew to get the details of a change. The session has lost
+	// leases, has been granted leases from the queue, or may have lost leases in a restore.
 	News   bool
-	Leases int // held now
-	// Remaining is the time to the first deadline of a lease, Grace the shortest that
-	// follows one: what holds for every lease of the session that is not pinned.
+	Leases int // the number of leases that the session holds
+	// Remaining and Grace are the shortest TTL and the shortest grace period among the session's leases. They
+	// do not apply to pinned leases.
 	Remaining, Grace time.Duration
-	// Heartbeat is how often to renew.
+	// Heartbeat is the renewal interval.
 	Heartbeat time.Duration
-	// HeldSum is SumRefs of the leases that Remaining and Grace are about: a holder that
-	// believes in others must ask by Renew.
+	// HeldSum is the SumRefs checksum of the leases that were renewed. If it differs from the client's own
+	// checksum, the client must send a Renew.
 	HeldSum uint64
 }
 
-// SumRefs folds leases into a number that does not depend on their order, for telling in
-// eight bytes whether holder and ledger mean the same ones. It guards against mistakes, a
-// restored backup above all, and not against an attacker.
+// SumRefs returns an order-independent checksum of a set of leases. With it, a client can check in eight bytes
+// that it and the cluster agree on its leases. It detects accidents such as a restored backup, but does not
+// protect against an attacker.
 func SumRefs(refs func(yield func(Ref) bool)) (sum uint64) {
 	for r := range refs {
 		sum += r.mix()
@@ -114,8 +113,8 @@ func SumRefs(refs func(yield func(Ref) bool)) (sum uint64) {
 	return sum
 }
 
-// mix spreads both numbers over 64 bits (the finalizer of splitmix64), so that sums of
-// different sets are different.
+// mix hashes the ID and fencing token to 64 bits with the splitmix64 finalizer, so that different sets of
+// leases are unlikely to have the same sum.
 func (r Ref) mix() uint64 {
 	x := uint64(r.ID)*0x9e3779b97f4a7c15 ^ uint64(r.Token)
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
@@ -131,7 +130,7 @@ func (b *Book) renewMany(c RenewMany) Reply {
 	for i := range c.Sessions {
 		beat := &c.Sessions[i]
 		slot := b.findSession(beat.ID)
-		out[i] = b.beat(slot, b.authenticate(slot, beat.Digest, beat.Incarnation), beat.Incarnation)
+		out[i] = b.renewOne(slot, b.authenticate(slot, beat.Digest, beat.Incarnation), beat.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
@@ -146,7 +145,7 @@ func (b *Book) renewAt(c RenewAt) Reply {
 		if b.marked(x) != nil {
 			slot = x.Slot
 		}
-		out[i] = b.beat(slot, b.mayAct(slot, x.Incarnation), x.Incarnation)
+		out[i] = b.renewOne(slot, b.mayAct(slot, x.Incarnation), x.Incarnation)
 	}
 	return Reply{Renewed: out}
 }
@@ -155,8 +154,9 @@ func tooMany(sessions int) Reply {
 	return Reply{Refusal: refuse(Invalid, "%d sessions in one heartbeat; at most %d are possible", sessions, MaxRenewMany)}
 }
 
-// beat renews one session of many, unless there is a reason against it.
-func (b *Book) beat(slot uint32, against Reason, incarnation uint64) Renewed {
+// renewOne renews one session of a RenewMany or RenewAt. If against is not empty, it refuses the session for that
+// reason instead.
+func (b *Book) renewOne(slot uint32, against Reason, incarnation uint64) Renewed {
 	if against != "" {
 		return Renewed{Reason: against}
 	}
@@ -165,12 +165,12 @@ func (b *Book) beat(slot uint32, against Reason, incarnation uint64) Renewed {
 	return b.renewed(slot, s)
 }
 
-// renewed is the short answer to a heartbeat.
+// renewed returns the result of a successful renewal in a RenewMany.
 func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 	span := b.spanOf(s)
 	r := Renewed{Leases: int(s.Leases), Remaining: span.Lifespan, Grace: span.Grace}
 	b.eachLeaseOf(s, func(slot uint32, l *leaseRow) {
-		if b.pinAt(slot) != nil { // the heartbeat does not move it
+		if b.pinAt(slot) != nil { // heartbeats do not extend a pinned lease
 			if !b.stillHeld(slot) {
 				r.Leases--
 			}
@@ -183,9 +183,9 @@ func (b *Book) renewed(slot uint32, s *sessionRow) Renewed {
 		r.Remaining, r.Grace = min(r.Remaining, p.Lifespan), min(r.Grace, p.Grace)
 	})
 	r.Heartbeat = r.Remaining / HeartbeatFraction
-	more := b.more(slot)
-	// A restored ledger does not know what was granted since the backup, so it cannot
-	// confirm what it does not list: until the fence lifts each holder has to ask.
-	r.News = len(more.lost) > more.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
+	extra := b.extra(slot)
+	// A restored ledger does not know about leases that were granted after the backup. Until the fence ends,
+	// every client must therefore send a Renew that lists its leases.
+	r.News = len(extra.lost) > extra.told || len(b.offersOf(s)) > 0 || b.mayHaveLostLeases(slot)
 	return r
 }

@@ -2,101 +2,103 @@ package lease
 
 import "time"
 
-// Reply is the answer to one command. Refusal is nil when it was done.
+// Reply is the response to one command. Refusal is nil if the command succeeded.
 type Reply struct {
 	Refusal *Refusal
 	Session SessionInfo
-	// Leases are the leases granted (Checkout) or held now (Renew), with what
-	// remains of them at the time of this answer, also when the answer is a replay.
+	// Leases lists the leases that were granted (Checkout) or are currently held (Renew). Their remaining time
+	// is always measured at the time of this response, even if the request is a duplicate.
 	Leases []Lease
-	// Lost are leases the client may still believe in, and why they ended.
+	// Lost lists leases that have ended although the client may think that it still holds them.
 	Lost []Lost
-	// Released are the leases ended by CheckIn, Kill or Expire.
+	// Released lists the leases that CheckIn, Kill or Expire ended.
 	Released []Released
-	// Renewed are the answers to a RenewMany, one for each of its sessions, in order.
+	// Renewed has one result for each session of a RenewMany, in the same order.
 	Renewed []Renewed
-	// PolicyVersion is that of the policy in place after an ApplyPolicy; PolicySame says
-	// that it said the same before.
+	// PolicyVersion is the version of the active policy after an ApplyPolicy. PolicySame is true if the policy
+	// was already active, so that nothing changed.
 	PolicyVersion uint64
 	PolicySame    bool
-	// Lent is what the token for a borrowed lease adds to the lease (Borrow, RenewBorrow).
+	// Lent holds the extra data for the borrow token after a Borrow or RenewBorrow.
 	Lent *Lent
 	// Refused are the items that a partial checkout did not get.
 	Refused []Refused
-	// Place is set when the checkout is refused as InQueue.
+	// Place is the request's queue entry. It is set if the refusal's reason is InQueue.
 	Place *Place
-	// Booking is the one made or cancelled.
+	// Booking is the booking that was made or cancelled.
 	Booking *Booking
-	// Replayed is true when the request had its effect before.
+	// Replayed is true if the request is a duplicate of one that was already carried out.
 	Replayed bool
 }
 
-// SessionInfo is what a client is told of its session.
+// SessionInfo is the information about a session that responses include.
 type SessionInfo struct {
 	ID          SessionID
 	Incarnation uint64
-	// Heartbeat is how often to renew: a third of the shortest lifespan held.
+	// Heartbeat is the renewal interval, which is a third of the shortest TTL among the session's leases.
 	Heartbeat time.Duration
 }
 
-// Lease is a grant as it is shown. It is a copy; the ledger's own record is private.
+// Lease describes a lease in responses and listings. It is a copy of the ledger's private record.
 type Lease struct {
 	Ref
 	Handle           Handle
 	Tenant           string
 	Feature, Version string
 	Count            int
-	// Seats are the numbers of the seats charged; leases of one share group show
-	// the same numbers.
+	// Seats lists the numbers of the lease's seats. Leases that share seats show the same numbers.
 	Seats []int
 	State State
-	// Remaining is the time to the deadline, never below 0. Grace is what follows it.
+	// Remaining is the time until the deadline, and is never negative. Grace is the grace period after it.
 	Remaining, Grace time.Duration
 	Since            Calendar
 	Session          SessionID
 	Principal        Principal
 	InstanceID       string
-	// Rev is the revision an Expire must name.
+	// Rev is the session's revision, which an Expire command for this lease must include.
 	Rev uint64
-	// Deadline is when it turns expiring unless renewed.
+	// Deadline is when the lease becomes Expiring unless it is renewed.
 	Deadline Time
-	// Until is the calendar date until which a borrowed lease was given; 0: it is none.
+	// Until is the date on which the borrow period ends, or 0 if the lease is not borrowed.
 	Until Calendar
-	// Vendor signed the seats. Charge names what the lease charges: leases with the same
-	// charge are of one share group, and are charged once.
+	// Vendor is the vendor that signed the license. Charge identifies the set of seats that the lease uses, so
+	// leases with the same Charge share their seats.
 	Vendor string
 	Charge uint32
-	// Sharers is how many other leases have the same charge.
+	// Sharers is the number of other leases that share these seats.
 	Sharers int
-	// Overdraft: it has a seat above the licensed count.
+	// Overdraft is true if the lease has a seat beyond the licensed count.
 	Overdraft bool
-	// Origin is shared by the leases of a pool, and must not be written into.
+	// Origin describes the license that provides the seats. All leases of a pool share it, so callers must not
+	// modify it.
 	Origin *Origin
-	// RequestedVersion is what the program asked for, where Version is the licence's; "": any.
+	// RequestedVersion is the version that the client requested, or "" for any. Version is the licensed one.
 	RequestedVersion string
-	// Drawn is nil unless tokens or seats of a suite pay for the lease.
+	// Drawn is nil unless the lease is paid for with license tokens or suite seats.
 	Drawn *Drawn
 }
 
-// Drawn is what a lease takes from another pool. Leases with the same ID are paid for together.
+// Drawn describes the license tokens or suite seats that pay for a lease. Leases whose Drawn has the same ID
+// share that payment.
 type Drawn struct {
 	ID               uint32
 	Feature, Version string
 	Seats            int
 }
 
-// Lost is a lease that ended without its holder's doing.
+// Lost describes a lease that ended although its holder did not check it in.
 type Lost struct {
 	Ref
 	Feature string
 	Reason  Release
-	// Count and Until are set in a snapshot if an operator freed the seats of a holder that has not been
-	// told: how many, and until when it may keep using them. They are zero in a reply.
+	// Count and Until are set if an operator killed the lease and its holder has not been told yet. The holder
+	// may then still be using Count seats until the time Until. They appear in snapshots and are zero in
+	// responses.
 	Count int
 	Until Time
 }
 
-// Released is the closing record of one lease.
+// Released describes a lease that a command has ended.
 type Released struct {
 	Ref
 	Feature string
@@ -104,7 +106,7 @@ type Released struct {
 	Reason  Release
 }
 
-// Refused is an item that a partial checkout did not get, and why.
+// Refused is an item that a partial checkout did not get, together with the reason.
 type Refused struct {
 	Item    Item
 	Refusal *Refusal

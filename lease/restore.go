@@ -5,28 +5,25 @@ import (
 	"time"
 )
 
-// grantsLift is how far a restore lifts the count of grants, and with it lease ids: more
-// than are made between a backup and its restore where the ledger that was lost in
-// between cannot say. The 40 bits of an id that count grants last for 4,000 restores.
-const grantsLift = 1 << 28
+// restoreGrantsGap is added to the count of grants on a restore, so that new lease IDs cannot collide with unknown
+// ones from after the backup. It is more than a cluster grants between a backup and its restore. The 40 bits
+// that a lease ID has for this count allow 4,000 restores.
+const restoreGrantsGap = 1 << 28
 
-// Resume makes b, which was loaded from a backup, the successor of old, the ledger that
-// it replaces in one step of the log:
+// Resume prepares b, which was loaded from a backup, to replace the ledger old:
 //
-//   - time and calendar go on from the later of the two, never back;
-//   - every session of the backup is renewed: its holder has heartbeat meanwhile, and was
-//     promised a time that the backup does not know of;
-//   - each feature is fenced until every lease that either ledger may have granted has expired
-//     (fence.go);
-//   - tokens and lease ids start above all that either gave.
+//   - Cluster time and the license calendar continue from the later of the two ledgers, so they never go back.
+//   - Every session in the backup is renewed, because its client may have been promised more time since then.
+//   - Each feature is fenced until every lease that either ledger may have granted has expired (fence.go).
+//   - Fencing tokens and lease IDs continue above the highest ones that either ledger issued.
 //
-// known says that old is where b's own cluster went since the backup. Then what has ended
-// since does not come back: its seat may be somebody else's by now. Bookings and borrowed
-// leases are those of old. Requests that were answered since stay answered. If it is not known, nobody can say, and the fence lasts
-// for one term of the default profile at least; what nobody renews runs out.
+// known is true if old is a later state of the cluster that the backup came from. In that case, leases that
+// have ended since the backup stay ended, because their seats may have new holders. Bookings, borrowed leases
+// and the stored results of requests are taken from old. If known is false, the fence lasts at least for the
+// default TTL plus grace period, and leases that nobody renews expire as usual.
 func (b *Book) Resume(old *Book, known bool) { b.resume(old, known && old.Now() >= b.Now(), 0) }
 
-// resume is Resume. A chosen fence other than 0 replaces unknownFence.
+// resume implements Resume and Recover. If chosen is not 0, it is the minimum fence instead of unknownFence.
 func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	fence := max(0, b.FenceUntil.Sub(b.Now()), old.FenceUntil.Sub(old.Now()), chosen)
 	if !known && chosen == 0 {
@@ -34,18 +31,18 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	}
 	times := leaseTimes{}
 	if b.legacy() {
-		fence = max(fence, b.longestTerm(), old.longestTerm())
+		fence = max(fence, b.longestLeaseTime(), old.longestLeaseTime())
 	} else {
 		times.coverLedger(b)
 		times.coverLedger(old)
 	}
 	was, date := b.Now(), b.Header.Calendar
-	if old.Now() >= b.Now() { // else b is of a cluster that got further: its own clock holds
+	if old.Now() >= b.Now() { // otherwise the backup's cluster time is later, and is kept
 		h := &old.Header
 		b.Header.Now, b.Anchor, b.AnchorTime, b.HeldSince = h.Now, h.Anchor, h.AnchorTime, h.HeldSince
 		b.Header.Calendar = h.Calendar
 	}
-	if date = max(date, old.Header.Calendar); b.Header.Calendar < date { // of the other ledger, whose anchor is of another time
+	if date = max(date, old.Header.Calendar); b.Header.Calendar < date { // the later date is from the other ledger, so reset the anchor
 		b.Header.Calendar, b.Anchor, b.AnchorTime, b.HeldSince = date, date, b.Now(), 0
 	}
 	b.emptyQueue()
@@ -56,7 +53,7 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	}
 	b.High = max(b.High, b.Floor, old.High, old.Floor) + generation
 	b.Floor = b.High
-	b.Grants = max(b.Grants, old.Grants) + grantsLift
+	b.Grants = max(b.Grants, old.Grants) + restoreGrantsGap
 	b.Places, b.Bookings = max(b.Places, old.Places), max(b.Bookings, old.Bookings)
 	if known {
 		b.keepPins(old)
@@ -70,7 +67,7 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 		return true
 	})
 	b.keepKeys(old, known)
-	b.offerClusterKey(old.clusterSeed) // the backup's own comes first: its licences name it
+	b.offerClusterKey(old.clusterSeed) // prefer the backup's key, because its licenses are bound to it
 	b.restoreBorrowed(old, b.Now()-old.Now(), known && !b.legacy())
 	if !b.legacy() {
 		b.restoreBookings(old, known, b.Now()-was)
@@ -81,17 +78,17 @@ func (b *Book) resume(old *Book, known bool, chosen time.Duration) {
 	old.settleReservations()
 }
 
-// Recover makes b, the ledger of one node that is left of a cluster that has lost its
-// majority, one to go on with. It is the last known state of unknown age: the lost nodes may
-// have acknowledged more. So it is treated like a backup of a cluster that nobody can ask:
-// sessions get a whole term, tokens and lease ids are lifted, and checkouts wait. fence is
-// for how long, but never less than the longest term that the ledger knows; 0 means that
-// and one term of the default profile at least, for licences that the lost nodes may have
-// known of.
+// Recover prepares b, the ledger of a surviving node, for use after the cluster has lost its quorum. The lost
+// nodes may have committed later entries, so b is treated like a backup of unknown age. All sessions are
+// renewed, fencing tokens and lease IDs are raised, and checkouts are fenced.
+//
+// fence is the minimum duration of the fence, and each feature is fenced for at least its own longest TTL plus
+// grace period. If fence is 0, the minimum is the default TTL plus grace period, which allows for licenses that
+// only the lost nodes knew about.
 func (b *Book) Recover(fence time.Duration) { b.resume(NewBook(), false, max(0, fence)) }
 
-// restoreBookings replaces the bookings of the backup with those of the later ledger, if that is known.
-// Otherwise it moves their ends with the clock, so that none ends early.
+// restoreBookings replaces the backup's bookings with those of the later ledger if known is true. Otherwise it
+// shifts their expiry by moved, the change in cluster time, so that none expires early.
 func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
 	(&Frozen{b.tables}).Bookings(func(slot uint32, r *BookingRecord) bool {
 		switch now := later.bookingAt(later.booking.byID[featureKey{r.Tenant, r.ID}]); {
@@ -110,8 +107,8 @@ func (b *Book) restoreBookings(later *Book, known bool, moved Time) {
 	b.rebook()
 }
 
-// copyBookings adds the bookings that were made after the backup. The leases of their jobs are lost, so
-// all their seats are unused.
+// copyBookings adds the bookings that were made after the backup. The leases of their jobs are lost, so all of
+// their seats start out unused.
 func (b *Book) copyBookings(later *Book) {
 	var missing []BookingRecord
 	var pools []uint32
@@ -136,8 +133,8 @@ func (b *Book) copyBookings(later *Book) {
 	}
 }
 
-// restorePools adds those of some pools of old that the backup lacks, because it is older than their
-// license.
+// restorePools creates those of the given pools of old that b does not have, because their licenses were
+// installed after the backup.
 func (b *Book) restorePools(old *Book, pools []uint32) {
 	added := false
 	for _, i := range pools {
@@ -150,7 +147,7 @@ func (b *Book) restorePools(old *Book, pools []uint32) {
 	}
 }
 
-// samePool finds a pool of another ledger in this one.
+// samePool returns the slot in b of a pool of another ledger, or 0 if b does not have that pool.
 func (b *Book) samePool(other *Book, pool uint32) uint32 {
 	if pool == 0 {
 		return 0
@@ -158,14 +155,14 @@ func (b *Book) samePool(other *Book, pool uint32) uint32 {
 	return b.findPool(other.pools.At(pool).PoolKey)
 }
 
-// hasLease says whether the ledger has this lease of this session.
+// hasLease reports whether the ledger has the given lease and the lease belongs to the given session.
 func (b *Book) hasLease(ref Ref, id SessionID) bool {
 	slot := b.findLease(ref.ID)
 	return slot != 0 && b.leases.At(slot).Token == ref.Token && b.sessions.At(b.leases.At(slot).Session).ID == id
 }
 
-// dropEnded takes out what the later ledger knows to have ended. That was told and
-// recorded when it happened.
+// dropEnded removes the leases and sessions that have ended in the later ledger. It emits no events, because
+// they were emitted when the leases ended.
 func (b *Book) dropEnded(later *Book) {
 	var leases, sessions []uint32
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
@@ -191,15 +188,15 @@ func (b *Book) dropEnded(later *Book) {
 		}
 		now := later.sessions.At(at)
 		s.Incarnation, s.Seq = now.Incarnation, now.Seq
-		b.setLastAnswer(slot, later.lastAnswer(at))
+		b.setLastResult(slot, later.lastResult(at))
 		if now.closed() && !s.closed() {
 			b.closeSession(slot)
 		}
 	}
 }
 
-// endMissing ends the places in the queue and the leases that the successor does not have, for
-// the records.
+// endMissing ends all queue entries, and the leases that the restored ledger next does not have, so that their
+// events appear in the usage records.
 func (b *Book) endMissing(next *Book) {
 	b.endAllPlaces()
 	var gone []uint32
@@ -214,12 +211,12 @@ func (b *Book) endMissing(next *Book) {
 	}
 }
 
-// fence starts the time after a restore in which leases may be held that the ledger
-// does not know.
+// fence applies a Fence command. It blocks checkouts for as long as clients may hold leases that the ledger
+// does not know about.
 func (b *Book) fence() Reply {
 	minimum, times := max(unknownFence, b.FenceUntil.Sub(b.Now())), leaseTimes{}
 	if b.legacy() {
-		minimum = max(minimum, b.longestTerm())
+		minimum = max(minimum, b.longestLeaseTime())
 	} else {
 		times.coverLedger(b)
 	}
@@ -229,6 +226,6 @@ func (b *Book) fence() Reply {
 	return Reply{}
 }
 
-// generation is how far a restore lifts the tokens: more entries than a cluster can
-// write between a backup and its restore.
+// generation is added to the minimum fencing token on a restore. It is more than the number of log entries that
+// a cluster can write between a backup and its restore.
 const generation = 1 << 32

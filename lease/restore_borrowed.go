@@ -2,11 +2,13 @@ package lease
 
 import "encoding/binary"
 
-// restoreBorrowed keeps seats charged that were borrowed in the old ledger after the backup: their
-// tokens are valid for days, and no fence can wait that long. They come back whatever licenses,
-// policies and bookings the backup has. With sameIDs, old is the continuation of the backup, and each
-// lease keeps its identity, so its token still returns and renews it. Otherwise it is quarantined under
-// a new id. moved is how far the clock of old is behind.
+// restoreBorrowed recreates the leases that were borrowed in old after the backup was taken. Their borrow
+// tokens are valid for days, which is too long for a fence. They are recreated regardless of the backup's
+// licenses, policies and bookings.
+//
+// If sameIDs is true, old is a later state of the backup's cluster, and each lease keeps its ID, so that its
+// borrow token can still return or renew it. Otherwise the lease is quarantined under a new ID. moved is how
+// far the cluster time of old is behind that of b.
 func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 	var lent []uint32
 	old.pins.All(func(i uint32, p **Pin) bool {
@@ -14,7 +16,7 @@ func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 			l := old.leases.At(i)
 			if !b.hasLease(Ref{l.id(i), l.Token}, old.sessions.At(l.Session).ID) {
 				lent = append(lent, i)
-			} else if q := b.pinAt(i); q == nil || q.End < (*p).End+moved { // borrowed, or for longer, since
+			} else if q := b.pinAt(i); q == nil || q.End < (*p).End+moved { // borrowed or extended after the backup
 				longer := **p
 				longer.End += moved
 				b.pin(i, longer)
@@ -41,13 +43,13 @@ func (b *Book) restoreBorrowed(old *Book, moved Time, sameIDs bool) {
 		if b.findSession(session.ID) == 0 {
 			p := *old.pinAt(slot)
 			p.End, p.Revoked = p.End+moved, true
-			b.pin(b.keepLent(old, slot, b.addSession(session)), p)
+			b.pin(b.regrantBorrowed(old, slot, b.addSession(session)), p)
 		}
 	}
 }
 
-// copyBorrowed recreates borrowed leases of old, in ascending order of their slots. These slots are free,
-// because the backup's leases that old does not have were dropped.
+// copyBorrowed recreates borrowed leases of old in their original slots, which must be given in ascending
+// order. The slots are free in b, because dropEnded has removed the leases that old does not have.
 func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 	var skipped []uint32
 	for _, slot := range slots {
@@ -59,8 +61,8 @@ func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 		}
 		skipped = append(skipped, b.leaseSlots.SetAside([]uint32{slot})...)
 		events := len(b.events)
-		b.keepLent(old, slot, session)
-		b.events = b.events[:events] // its checkout is in the records already
+		b.regrantBorrowed(old, slot, session)
+		b.events = b.events[:events] // the original checkout was already recorded
 
 		l := b.leases.Edit(b.gen, slot)
 		next := l.next()
@@ -78,9 +80,9 @@ func (b *Book) copyBorrowed(old *Book, slots []uint32) {
 	}
 }
 
-// keepLent grants the seats of a lease of old to a session. It does not ask admit, because the holder
-// is using them in any case.
-func (b *Book) keepLent(old *Book, slot, session uint32) (kept uint32) {
+// regrantBorrowed grants a session the seats that a borrowed lease has in old. It skips admit, because the borrower is
+// using the seats whether or not the rules allow it.
+func (b *Book) regrantBorrowed(old *Book, slot, session uint32) (kept uint32) {
 	l := old.leases.At(slot)
 	pool := b.findPool(old.pools.At(old.poolAt(slot)).PoolKey)
 	who := old.principalOf(l.Session)
@@ -89,7 +91,7 @@ func (b *Book) keepLent(old *Book, slot, session uint32) (kept uint32) {
 		p.group = b.shareOn(pool, old.seats(l.Group)[0], who)
 	} else if b.shares(rule.By, who) {
 		if p.group = b.findGroup(shareKeyOf(pool, rule.By, who)); p.group != 0 && len(b.members(p.group)) >= rule.MaxSessions {
-			p.group, p.alone = 0, true // those who share the seat may all give it back before
+			p.group, p.alone = 0, true // the shared seat is full, and its sessions may all check in before the borrow period ends
 		}
 	}
 	if p.group != 0 {
@@ -104,7 +106,7 @@ func (b *Book) keepLent(old *Book, slot, session uint32) (kept uint32) {
 		}
 	}
 	seats := &b.state[pool].seats
-	others := seats.SetAside(old.seats(l.Group)) // its holder believes in these very seats
+	others := seats.SetAside(old.seats(l.Group)) // grant the same seat numbers that the borrower was given
 	kept = b.grant(0, session, b.matchSession(session), &p)
 	for _, n := range others {
 		seats.Put(n)
@@ -112,7 +114,8 @@ func (b *Book) keepLent(old *Book, slot, session uint32) (kept uint32) {
 	return kept
 }
 
-// shareOn returns the charge on a seat if one more session of the principal can share it, else 0.
+// shareOn returns the charge that holds a seat if another session of the principal can share it. Otherwise it
+// returns 0.
 func (b *Book) shareOn(pool, seat uint32, who Principal) uint32 {
 	g := b.groupOn(pool, seat)
 	if g == 0 || g.draw() != 0 || !b.groups.At(uint32(g)).Shared || b.shareKeyAt(uint32(g)) != shareKeyOf(pool, b.pools.At(pool).Share.By, who) {

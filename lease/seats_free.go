@@ -2,22 +2,22 @@ package lease
 
 import "slices"
 
-// available is how many seats of a pool a request may charge: the free ones, less what reservations
-// and bookings keep for others, less the claims ahead of it in the queue. Claims do not count
-// against seats that are kept for this request, which those ahead could not have.
+// available returns how many seats of a pool a request may take. It starts from the free seats and subtracts
+// those that are reserved or booked for others, and those that earlier waiters claim. Claims do not apply to
+// seats that are reserved or booked for this request, because the earlier waiters could not get those.
 func (b *Book) available(pool uint32, req *request) int {
 	return b.availableWith(pool, req, int(b.bookedIn(pool, req, nil).Seats))
 }
 
-// availableWith is available for a request whose booking keeps booked seats of the pool.
+// availableWith is like available, for a request whose booking holds booked seats of the pool.
 func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	free := b.freeSeats(pool)
 	if req.who.is == nil && b.queue.n == 0 && len(b.booking.kept) == 0 {
-		return free // nothing is reserved, waited for or booked
+		return free // there are no reservations, waiters or bookings
 	}
 	unbooked := b.unbooked(pool)
 	open := min(free, booked+b.unreservedFor(pool, req.who, unbooked))
-	if open == 0 || b.limitedByPayer(pool) { // waiters claim the payer, which knows what is booked or reserved there
+	if open == 0 || b.limitedByPayer(pool) { // claims are checked in the paying pool instead
 		return open
 	}
 	claimed, _ := b.claimsAhead(pool, req)
@@ -28,13 +28,13 @@ func (b *Book) availableWith(pool uint32, req *request, booked int) int {
 	return max(own, open-claimed)
 }
 
-// limitedByPayer reports whether a pool has no limit other than the tokens or suite seats that pay for it.
+// limitedByPayer reports whether a pool is limited only by the license tokens or suite seats that pay for it.
 func (b *Book) limitedByPayer(pool uint32) bool {
 	p := b.pools.At(pool)
 	return !b.legacy() && p.Draw.Of != "" && (p.Uncounted || p.Draw.Suite)
 }
 
-// freeForAnybody is PoolStatus.Free.
+// freeForAnybody computes PoolStatus.Free.
 func (b *Book) freeForAnybody(pool uint32) int {
 	if b.fenceOf(b.pools.At(pool).feature()) > b.Now() {
 		return 0
@@ -57,12 +57,12 @@ func (b *Book) freeForAnybody(pool uint32) int {
 	return max(0, free)
 }
 
-// unbooked is how many free seats of the pool no booking keeps.
+// unbooked returns how many free seats of the pool are not booked.
 func (b *Book) unbooked(pool uint32) int { return max(0, b.freeSeats(pool)-b.booked(pool)) }
 
-// mostFor is how many seats of these pools, all of one feature, a principal could claim if all came
-// back that can by a deadline. Seats reserved for others do not count. A principal that an allow list leaves out claims
-// nothing: it can only have seats reserved for it.
+// mostFor returns how many seats a principal could claim in the given pools of one feature, if all seats that
+// can be freed by a deadline were free. Seats that are reserved for others do not count. Neither do pools whose
+// INCLUDE rules leave out the principal, because there it can get only its own reserved seats.
 func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	var rules *poolRules
 	seats := map[class]int{}
@@ -91,20 +91,21 @@ func (b *Book) mostFor(who matched, by deadline, pools ...uint32) (most int) {
 	return max(0, most-rules.shortOf(seats))
 }
 
-// serving lists the pools whose seats serve those who ask for a feature: not a suite's.
+// serving returns the pools that can serve requests for a feature. It leaves out the pool of a suite that has
+// the same name.
 func (b *Book) serving(k featureKey) []uint32 {
 	pools := b.poolsByFeature[k]
-	if b.corrects(suitesAreNoFeature) {
+	if b.corrects(reserveFeatureBeforeSuite) {
 		pools = slices.DeleteFunc(slices.Clone(pools), func(i uint32) bool { return b.pools.At(i).Suite })
 	}
 	return pools
 }
 
-// freeSeats is how many seats of the pool a checkout may still charge.
+// freeSeats returns how many seats of the pool are neither in use nor held back.
 func (b *Book) freeSeats(i uint32) int {
 	return max(0, b.seatsOf(i)-int(b.pools.At(i).Charged)-b.state[i].heldBack)
 }
 
-// seatsOf is how many seats of a pool may be in use: those licensed, and what the policy
-// allows above them.
+// seatsOf returns the capacity of a pool, which is its licensed seats plus the overdraft that the policy
+// allows.
 func (b *Book) seatsOf(pool uint32) int { return b.state[pool].total + b.overdraft(pool) }

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// lingerKey is who may take a lingering seat up again.
+// lingerKey identifies the pool of a lingering seat and the principal that may reuse it.
 type lingerKey struct {
 	pool uint32
 	who  Principal
 }
 
-// lingerKeysOf returns where a lingering lease is indexed: under its pool and, for a component, under
-// the suite.
+// lingerKeysOf returns the keys under which a lingering lease is indexed. These are its own pool and, for a
+// suite component, the suite's pool.
 func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
 	l := b.leases.At(slot)
 	keys := []lingerKey{{b.poolAt(slot), b.principalOf(l.Session)}}
@@ -22,7 +22,7 @@ func (b *Book) lingerKeysOf(slot uint32) []lingerKey {
 	return keys
 }
 
-// indexLingering makes a lingering lease findable by its principal. The oldest lease comes first.
+// indexLingering adds a lingering lease to the index by principal, which lists the oldest lease first.
 func (b *Book) indexLingering(slot uint32) {
 	if b.compiled.lingering == nil {
 		b.compiled.lingering = map[lingerKey][]uint32{}
@@ -37,7 +37,7 @@ func (b *Book) indexLingering(slot uint32) {
 	}
 }
 
-// unindexLingering forgets a lease that stops lingering.
+// unindexLingering removes a lease from the index of lingering leases.
 func (b *Book) unindexLingering(slot uint32) {
 	if !b.lingers(slot) {
 		return
@@ -61,9 +61,9 @@ func (b *Book) reindexLingering() {
 	})
 }
 
-// lingererIn is a member of a charge that lingers; 0: none. Nobody uses it, so in a full
-// share group it makes way for any new session.
-func (b *Book) lingererIn(charge uint32) uint32 {
+// lingeringMember returns a lingering lease of a charge, or 0 if there is none. Nobody is using such a lease, so a
+// new session can replace it when the shared seat is full.
+func (b *Book) lingeringMember(charge uint32) uint32 {
 	members := b.members(charge)
 	if i := slices.IndexFunc(members, b.lingers); i >= 0 {
 		return members[i]
@@ -71,16 +71,16 @@ func (b *Book) lingererIn(charge uint32) uint32 {
 	return 0
 }
 
-// lingers says whether a lease was checked in and is only charged still.
+// lingers reports whether a lease has been checked in but its seats are still held for the linger time.
 func (b *Book) lingers(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p != nil && p.Kind == PinLingering
 }
 
-// lingerSeats is how many seats come free for the one who takes the lease up.
+// lingerSeats returns how many seats become free for a request that reuses a lingering lease.
 func (b *Book) lingerSeats(slot uint32) int {
 	if len(b.members(b.leases.At(slot).Group)) > 1 {
-		return 0 // its seats are its group's, which is joined
+		return 0 // the seats stay with the shared charge, which the request joins
 	}
 	return len(b.seats(b.leases.At(slot).Group))
 }

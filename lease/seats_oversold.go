@@ -2,22 +2,21 @@ package lease
 
 import "fmt"
 
-// A changed licence may bring its seats in another pool: a new version, new terms. What is
-// out of the old pool stays out until it is returned. Until then it counts against the
-// other pools of the feature, as it would if all were one pool: of a feature never more
-// seats are granted than are licensed of it, whichever pools they fall into.
+// When a license is replaced, its seats may move to a different pool because the version or terms have changed.
+// Leases in the old pool stay valid until they are released. Until then, the feature's other pools hold back
+// the same number of seats, so that the pools together never grant more seats than are licensed.
 //
-// Everything here is derived from what is charged and what is licensed.
+// All data in this file is derived from the seats in use and the licensed totals.
 
-// siblings are the pools of one feature of one vendor, lowest version first. A feature with
-// one pool has none.
+// siblings lists the pools of one feature and vendor, lowest version first. It exists only for features that
+// have more than one pool.
 type siblings struct {
 	pools []uint32
-	over  int // seats in use beyond what their own pools have
+	over  int // the sum of the seats that each pool has in use beyond its capacity
 }
 
-// groupSiblings groups the pools of each feature of a tenant and derives what they hold back for each
-// other. It is called when pools, totals or overdrafts have changed.
+// groupSiblings groups a tenant's pools by feature and vendor, and computes how many seats each pool holds back
+// for the others. Call it after pools, totals or overdrafts have changed.
 func (b *Book) groupSiblings(tenant string) {
 	for _, i := range b.poolsOf(tenant) {
 		st := &b.state[i]
@@ -50,17 +49,17 @@ func (b *Book) groupSiblings(tenant string) {
 	}
 }
 
-// overUse is how many seats of a pool are in use beyond seatsOf.
+// overUse returns how many seats of a pool are in use beyond its capacity.
 func (b *Book) overUse(pool uint32) int {
 	return max(0, int(b.pools.At(pool).Charged)-b.seatsOf(pool))
 }
 
-// spare is how many seats of a pool are not charged, including those that are held back.
+// spare returns how many seats of a pool are not in use, including those that are held back.
 func (b *Book) spare(pool uint32) int {
 	return max(0, b.seatsOf(pool)-int(b.pools.At(pool).Charged))
 }
 
-// updateHeldBack is called when seats of a pool were charged or came back.
+// updateHeldBack recomputes the held-back seats after seats of a pool were granted or released.
 func (b *Book) updateHeldBack(pool uint32) {
 	st := &b.state[pool]
 	if st.siblings == nil {
@@ -75,9 +74,9 @@ func (b *Book) updateHeldBack(pool uint32) {
 	b.holdBack(st.siblings)
 }
 
-// holdBack decides which pools hold seats back for their oversold siblings: first those of the same
-// version, then higher ones, which would serve the holders as well, then lower ones. A pool that
-// holds back less than before is marked for service.
+// holdBack decides which pools hold back seats for their over-capacity siblings. It uses pools of the same
+// version first, then higher versions, which could also serve those holders, and then lower versions. It marks
+// a pool for service if the pool holds back fewer seats than before.
 func (b *Book) holdBack(k *siblings) {
 	share, debt := make([]int, len(k.pools)), 0
 	for at := 0; at < len(k.pools) && k.over > 0; {
@@ -104,7 +103,7 @@ func (b *Book) holdBack(k *siblings) {
 	}
 }
 
-// checkHeldBack recounts the seats that are held back.
+// checkHeldBack verifies the number of held-back seats by recounting them.
 func (b *Book) checkHeldBack() (err error) {
 	type name struct {
 		tenant, vendor, feature string
@@ -133,8 +132,9 @@ func (b *Book) checkHeldBack() (err error) {
 	return err
 }
 
-// oversoldAlarms warns of seats in use beyond the licence, and says for how many of them others are
-// held back. reported counts those by feature, so that a listing names each once.
+// oversoldAlarms returns the alarm texts for a pool that has more seats in use than are licensed. Seats that
+// other pools compensate for by holding back seats get a separate text. reported counts the held-back seats
+// that earlier calls have reported, so that none is reported twice.
 func (b *Book) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings]int) (list []string) {
 	st := &b.state[pool]
 	over, heldBack := int(p.Charged)-st.total, 0

@@ -4,48 +4,48 @@ import (
 	"fmt"
 )
 
-// A pinned lease ends at a fixed time: no heartbeat moves it, and the end of its session
-// does not end it. Its session's row stays for as long as it lives, because owner and
-// share key stand there; if the session was closed nobody can act through it.
+// A pinned lease ends at a fixed time. Heartbeats do not extend it, and closing its session does not end it.
+// The session's row is kept for as long as the lease exists, because it stores the principal. If the session is
+// closed, clients can no longer use it.
 //
-// Pins stand in a table of their own, so that ordinary leases pay nothing for them.
+// Pins are stored in a separate table, so that they add no memory to ordinary leases.
 
-// PinKind says why a lease's end is fixed.
+// PinKind is the reason why a lease has a fixed end.
 type PinKind uint8
 
 // Kinds of pins.
 const (
-	// PinBorrowed: a holder believes in it offline, by a signed token, until its end.
+	// PinBorrowed marks a lease that its holder may use offline, with a borrow token, until the pin ends.
 	PinBorrowed PinKind = iota + 1
-	// PinLingering: it was checked in, and its seats stay charged for a while.
+	// PinLingering marks a lease that was checked in but whose seats stay in use for the linger time.
 	PinLingering
-	// PinReplaced: its session fell silent, and another took its place on a shared seat. The old
-	// holder may still use the seat until the end.
+	// PinReplaced marks a lease whose session stopped sending heartbeats and was replaced on a shared seat by
+	// another session. The old holder may still be using the seat until the pin ends.
 	PinReplaced
-	// PinKilled: an operator reclaimed it, and the license keeps its seats in use for a while. Nobody can
-	// reuse them, because the old holder may still be running.
+	// PinKilled marks a lease that an operator killed, but whose seats stay in use for a while because the
+	// license requires it. Nobody can reuse the seats, because the old holder may still be running.
 	PinKilled
 )
 
 // Pin is the fixed end of a lease.
 type Pin struct {
 	Kind PinKind
-	// End is when its seats come free, in cluster time.
+	// End is the cluster time at which the lease's seats become free.
 	End Time
-	// Until is the calendar date that its holder was told; 0: nobody was told one.
+	// Until is the expiry date in the borrow token, or 0 if the lease is not borrowed.
 	Until Calendar
-	// Revoked: the holder may not use it any more, but may not know; its seats stay
-	// charged until End (quarantine).
+	// Revoked is true if the borrowed lease was revoked. The holder may be unaware of that, so the seats stay
+	// in use until End (quarantine).
 	Revoked bool
 }
 
 // PinRecord is a Pin in a snapshot.
 type PinRecord struct {
-	Slot uint32 // of its lease
+	Slot uint32 // the lease's slot
 	Pin
 }
 
-// pinAt is the pin of a lease; nil if it has none.
+// pinAt returns the pin of a lease, or nil if it has none.
 func (t *tables) pinAt(slot uint32) *Pin {
 	if p := t.pins.At(slot); p != nil {
 		return *p
@@ -53,19 +53,19 @@ func (t *tables) pinAt(slot uint32) *Pin {
 	return nil
 }
 
-// pin fixes the end of a live lease, or fixes it anew.
+// pin gives a live lease a fixed end, replacing any previous pin.
 func (b *Book) pin(slot uint32, p Pin) {
 	b.forgetPin(slot)
-	kept := p // only what is remembered goes to the heap
+	kept := p
 	b.setPin(slot, &kept)
 	if p.Kind == PinLingering {
 		b.indexLingering(slot)
-		b.markForService(b.poolAt(slot)) // its principal may wait for one
+		b.markForService(b.poolAt(slot)) // a waiter with the same principal can reuse the seat
 		if b.sharedByDraw(b.poolAt(slot)) {
-			b.markForService(b.payerOf(b.leases.At(slot).Group)) // and its session has a place less on the suite
+			b.markForService(b.payerOf(b.leases.At(slot).Group)) // another session can now share the suite seat
 		}
 	}
-	if p.Kind != PinOffered && !b.legacy() { // its session no longer counts as a holder that could return it
+	if p.Kind != PinOffered && !b.legacy() { // the session can no longer free these seats by checking in
 		b.markAfterReturn(b.poolAt(slot))
 		b.markAfterReturn(b.payerOf(b.leases.At(slot).Group))
 	}
@@ -73,7 +73,7 @@ func (b *Book) pin(slot uint32, p Pin) {
 	b.outdateClaims(b.leases.At(slot).Session)
 }
 
-// unpin gives a lease back to the heartbeat of its session.
+// unpin removes the pin of a lease, so that its session's heartbeats extend it again.
 func (b *Book) unpin(slot uint32) {
 	b.forgetPin(slot)
 	b.reindexDue(slot)
@@ -105,8 +105,8 @@ func (b *Book) setPin(slot uint32, p *Pin) {
 	}
 }
 
-// reindexDue inserts a lease into the due index again. A pin may bring its end forward, which the
-// lazy index would not notice.
+// reindexDue removes a lease from the expiry index and inserts it again. This is needed because a pin can make
+// a lease end earlier, which the lazily updated index would not notice.
 func (b *Book) reindexDue(slot uint32) {
 	pool := b.poolAt(slot)
 	b.dueLeases.Remove(pool, slot)
@@ -114,22 +114,22 @@ func (b *Book) reindexDue(slot uint32) {
 	b.reindexGroup(b.groupOf(slot))
 }
 
-// stillHeld says whether its session still holds the lease: it does not hold what it has checked in,
-// or what was revoked.
+// stillHeld reports whether a lease's session may still use it. That is not the case once the lease has been
+// checked in, replaced, killed or revoked.
 func (b *Book) stillHeld(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p == nil || p.Kind == PinOffered || p.Kind == PinBorrowed && !p.Revoked
 }
 
-// holdsNone says whether a session has no leases but pinned ones, which its end does not
-// touch.
-func (b *Book) holdsNone(s *sessionRow) bool {
+// allPinned reports whether all leases of a session are pinned, so that closing the session affects none of
+// them.
+func (b *Book) allPinned(s *sessionRow) bool {
 	pinned := true
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) { pinned = pinned && b.pinAt(slot) != nil })
 	return pinned
 }
 
-// stateOf derives the state of a live lease.
+// stateOf returns the state of a live lease.
 func (b *Book) stateOf(slot uint32) State {
 	if p := b.pinAt(slot); p != nil {
 		switch {
@@ -148,7 +148,7 @@ func (b *Book) stateOf(slot uint32) State {
 	return Active
 }
 
-// dueReason is why a lease ends that nobody gave back in time.
+// dueReason returns the release reason for a lease that has expired.
 func (b *Book) dueReason(slot uint32) Release {
 	p := b.pinAt(slot)
 	switch {
@@ -169,7 +169,7 @@ func (f *Frozen) Pins(yield func(r *PinRecord) bool) {
 	f.t.pins.All(func(i uint32, p **Pin) bool { return *p == nil || yield(&PinRecord{i, **p}) })
 }
 
-// Pin pins a lease that was given before.
+// Pin adds the pin of a lease that was added earlier.
 func (l *Loader) Pin(r PinRecord) {
 	x := l.b.leases.At(r.Slot)
 	switch {
@@ -185,7 +185,8 @@ func (l *Loader) Pin(r PinRecord) {
 	}
 }
 
-// checkPins requires every pin on a live lease, and every lease of a closed session pinned.
+// checkPins verifies that every pin belongs to a live lease, and that every lease of a closed session is
+// pinned.
 func (b *Book) checkPins() (err error) {
 	b.pins.All(func(i uint32, p **Pin) bool {
 		if l := b.leases.At(i); *p != nil && (l == nil || l.free()) {
@@ -202,8 +203,8 @@ func (b *Book) checkPins() (err error) {
 	return err
 }
 
-// keepPins takes the pins over from the later ledger for the leases that both have: a
-// holder offline believes what it was told last. Called before leases are dropped.
+// keepPins copies the pins from the later ledger for the leases that both ledgers have, because an offline
+// holder relies on the last expiry that it was given. Call it before dropEnded.
 func (b *Book) keepPins(later *Book) {
 	b.eachLease(func(slot uint32, l *leaseRow) bool {
 		if !later.hasLease(Ref{l.id(slot), l.Token}, b.sessions.At(l.Session).ID) {
@@ -219,8 +220,8 @@ func (b *Book) keepPins(later *Book) {
 	})
 }
 
-// movePins moves the end of all pins by what the clock moved when the ledger became that
-// of another cluster: nobody knows how much of that passed since, so none ends early.
+// movePins shifts the end of all pins when a restore changes the cluster time. Nobody knows how much real time
+// has passed since the backup, so each pin keeps its full remaining time.
 func (b *Book) movePins(by Time) {
 	var slots []uint32
 	b.pins.All(func(i uint32, p **Pin) bool {

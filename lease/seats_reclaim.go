@@ -5,29 +5,31 @@ import (
 	"time"
 )
 
-// Before seats are denied, what nobody renewed comes back: of the pools that may help the
-// request, longest due first and no more than it needs. What is due in other pools is left
-// to the entries of the leader, or one denial would pay for everything that fell due.
+// Before a request is denied for lack of seats, the ledger reclaims expired leases. It does so only in the
+// pools that can help the request, starts with the lease that expired first, and stops as soon as the request
+// fits. The leader expires the leases of other pools separately, so that one request does not have to do all of
+// that work.
 
 const (
-	// maxReclaim bounds what one command reclaims, counted in items planned anew: some
-	// milliseconds, in which nothing else is applied. Beyond it the request is not denied
-	// but asked to come back; what it reclaimed stays reclaimed.
+	// maxReclaim bounds how much one command reclaims, measured in items that are planned again. It keeps the
+	// command, which blocks all others, down to a few milliseconds. If the limit is reached, the client is told
+	// to retry, and the leases reclaimed so far stay reclaimed.
 	maxReclaim = 1024
-	// reclaimRetry is when to ask again; other entries are applied in between.
+	// reclaimRetry is how long the client should wait before retrying, so that other log entries can be
+	// applied.
 	reclaimRetry = 50 * time.Millisecond
 )
 
-// stillDue is what is said to a request that is neither granted nor denied.
-func stillDue() *Refusal {
+// reclaimBacklog returns the refusal for a request that reached maxReclaim before it could be granted or denied.
+func reclaimBacklog() *Refusal {
 	r := refuse(Overloaded, "more leases fell due at once than one request may reclaim; ask again")
 	r.RetryAfter = reclaimRetry
 	return r
 }
 
-// reclaimFor reclaims what is due, one by one, until enough says that it is enough: leases, then
-// bookings that are over, then places in the queue. It is false if more may be due. What comes back,
-// and in which order, depends on the records alone.
+// reclaimFor removes expired leases, then expired bookings and then expired queue entries, one at a time, until
+// enough returns true. It returns false if it reached maxReclaim first. The order depends only on the
+// replicated state, so all replicas remove the same records.
 func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
 	pools := b.poolsToReclaim(req)
 	for left := maxReclaim; left > 0; {
@@ -52,14 +54,15 @@ func (b *Book) reclaimFor(req *request, enough func() bool) (all bool) {
 				return true
 			}
 		default:
-			left-- // the plan would come out the same
+			left-- // the booking was in other pools, so planning again would not help
 		}
 	}
 	return false
 }
 
-// endOverduePlace ends the first place on the waitlists of some pools whose time is over: it has
-// no claim any more. One of the session that asks is not ended: it may be asking for it.
+// endOverduePlace removes the first expired queue entry on the waitlists of the given pools, and reports
+// whether it found one. It skips the entries of the requesting session, because the current request may be
+// renewing one of them.
 func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
 	if _, due := b.queue.due.Top(b.Now(), b.placeDue); !due {
 		return false
@@ -79,8 +82,8 @@ func (b *Book) endOverduePlace(pools []uint32, asks SessionID) bool {
 	return false
 }
 
-// poolsToReclaim lists the pools whose seats may help a request when they come free: those of the
-// features that it asks for, those that pay for these, and those that are paid by either.
+// poolsToReclaim returns the pools in which freeing seats may help a request. These are the pools of the
+// requested features, the pools that pay for them, and the pools that either of those pays for.
 func (b *Book) poolsToReclaim(req *request) (pools []uint32) {
 	add := func(feature string) {
 		k := featureKey{req.Tenant, feature}
@@ -98,7 +101,7 @@ func (b *Book) poolsToReclaim(req *request) (pools []uint32) {
 	return slices.Compact(pools)
 }
 
-// lacksSeats says whether reclaiming what is due may help.
+// lacksSeats reports whether reclaiming expired leases may help a refused request or one of its items.
 func lacksSeats(plans []plan, refusal *Refusal) bool {
 	for i := range plans {
 		if r := plans[i].refusal; r != nil && reclaimHelps(r) {
@@ -108,7 +111,7 @@ func lacksSeats(plans []plan, refusal *Refusal) bool {
 	return refusal != nil && reclaimHelps(refusal)
 }
 
-// reclaimHelps says whether a refusal may be lifted by seats that come back.
+// reclaimHelps reports whether freeing seats may resolve a refusal.
 func reclaimHelps(r *Refusal) bool {
 	switch r.Reason {
 	case NoSeats, SessionsExceeded, MaxReached, ReservedForOthers, BorrowNoneLeft:

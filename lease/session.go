@@ -5,8 +5,8 @@ import (
 	"hash/maphash"
 )
 
-// enterSession finds the session of a request and decides whether the request may act for it. A
-// higher incarnation takes over: it starts its own numbering and fences the older.
+// enterSession finds the session of a request and checks that the request may act for it. A higher incarnation
+// takes over the session, restarts its sequence numbers and locks out the older incarnation.
 func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal *Refusal) {
 	slot = b.findSession(ref.ID)
 	reason := b.authenticate(slot, ref.Digest, ref.Incarnation)
@@ -24,8 +24,8 @@ func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal
 	return 0, nil, refuse(reason, "no session %s: it was never opened, was closed, or its leases ran out; check out again with a new one", ref.ID)
 }
 
-// authenticate returns why a request may not act for the session at slot (0: none was found), or "".
-// It builds no message, because a batch may have thousands of refusals.
+// authenticate returns the reason why a request may not act for the session at slot, or "" if it may. slot is 0
+// if the session was not found. It builds no message, because one batch may have thousands of refusals.
 func (b *Book) authenticate(slot uint32, digest SecretDigest, incarnation uint64) Reason {
 	if slot != 0 && subtle.ConstantTimeCompare(b.sessions.At(slot).Digest[:], digest[:]) != 1 {
 		return Forbidden
@@ -33,7 +33,7 @@ func (b *Book) authenticate(slot uint32, digest SecretDigest, incarnation uint64
 	return b.mayAct(slot, incarnation)
 }
 
-// mayAct is authenticate for a request whose secret was checked already.
+// mayAct is like authenticate, for a request whose secret has already been verified.
 func (b *Book) mayAct(slot uint32, incarnation uint64) Reason {
 	if slot == 0 {
 		return SessionUnknown
@@ -47,19 +47,19 @@ func (b *Book) mayAct(slot uint32, incarnation uint64) Reason {
 	return ""
 }
 
-// editSession returns a session's row for writing on behalf of one incarnation. A higher one than
-// before starts its own numbering.
+// editSession returns a session's row for modification. If incarnation is higher than the session's, it takes
+// over and the sequence numbers restart.
 func (b *Book) editSession(slot uint32, incarnation uint64) *sessionRow {
 	s := b.sessions.Edit(b.gen, slot)
 	if incarnation > s.Incarnation {
 		s.Incarnation, s.Seq = incarnation, 0
-		b.setLastAnswer(slot, Done{})
+		b.setLastResult(slot, Done{})
 	}
 	return s
 }
 
-// checkSeq says what a sequence number means for the session: a new request (do it), the last one
-// again (answer it again), or an older one (refuse it).
+// checkSeq compares a request's sequence number with the session's last one. A higher number is a new request,
+// the same number is a duplicate (replay), and a lower number is refused.
 func (b *Book) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, refusal *Refusal) {
 	s := b.sessions.At(slot)
 	switch {
@@ -67,21 +67,22 @@ func (b *Book) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, re
 		return false, nil
 	case seq < s.Seq:
 		return false, refuse(StaleRequest, "request %d is older than the session's last one, %d; it has no effect", seq, s.Seq)
-	case seq == s.Seq && b.lastAnswer(slot).Kind != kind:
+	case seq == s.Seq && b.lastResult(slot).Kind != kind:
 		return false, refuse(StaleRequest, "request %d was of another kind; number each new request higher", seq)
 	}
 	return seq == s.Seq, nil
 }
 
-// rememberAnswer stores the outcome of a numbered request, for its duplicates.
-func (b *Book) rememberAnswer(slot uint32, seq uint64, d Done) {
+// storeResult stores the result of a request that has a sequence number, so that duplicates get the same
+// response.
+func (b *Book) storeResult(slot uint32, seq uint64, d Done) {
 	if seq != 0 {
 		b.sessions.Edit(b.gen, slot).Seq = seq
-		b.setLastAnswer(slot, d)
+		b.setLastResult(slot, d)
 	}
 }
 
-// openSession makes a new session. The caller has checked its fields.
+// openSession creates the session of a request. The caller must have validated the request.
 func (b *Book) openSession(req *request) uint32 {
 	return b.addSession(SessionRecord{
 		ID: req.Session.ID, Digest: req.Session.Digest, Tenant: req.Tenant, Principal: req.Principal, InstanceID: req.InstanceID,
@@ -103,9 +104,9 @@ func (b *Book) addSession(r SessionRecord) uint32 {
 	return slot
 }
 
-// closeSession ends a session that holds nothing any more. It is remembered as closed until its last
-// heartbeat would have run out, so that a late duplicate of its first request does not open it
-// again; only an id that the server minted for one request is forgotten at once.
+// closeSession closes a session that holds no more leases. The ledger keeps the closed session for one TTL and
+// grace period after its last heartbeat, so that a late duplicate of its first request cannot reopen it. An
+// ephemeral session has no duplicates and is removed immediately.
 func (b *Book) closeSession(slot uint32) {
 	s := b.sessions.Edit(b.gen, slot)
 	if s.Leases == 0 && s.ephemeral() {
@@ -115,12 +116,12 @@ func (b *Book) closeSession(slot uint32) {
 	b.endPlacesOf(slot, Left)
 	b.liveSessions--
 	b.countSession(b.owner(slot).tenant(), -1, 0)
-	b.setLastAnswer(slot, Done{})
+	b.setLastResult(slot, Done{})
 	b.setLost(slot, nil, 0)
 	s.flags |= closed
 }
 
-// forgetSession drops the session and all that was remembered of it.
+// forgetSession removes a session and everything that is stored for it.
 func (b *Book) forgetSession(slot uint32) {
 	b.endPlacesOf(slot, Left)
 	s := b.sessions.At(slot)
@@ -132,8 +133,8 @@ func (b *Book) forgetSession(slot uint32) {
 	b.sessionSlots.Put(slot)
 }
 
-// heartbeat carries all deadlines of the session forward. While it never had a lease there
-// is no deadline, and it keeps the revision by which such sessions are counted.
+// heartbeat extends the deadlines of all the session's leases. A session that has never had a lease keeps the
+// revision unleasedRev, because that is how such sessions are recognized.
 func (b *Book) heartbeat(s *sessionRow) {
 	s.Renewed = b.Now()
 	if s.Rev != unleasedRev {
@@ -141,7 +142,7 @@ func (b *Book) heartbeat(s *sessionRow) {
 	}
 }
 
-// sessionInfo is what a client is told of its session.
+// sessionInfo returns the information about a session that responses include.
 func (b *Book) sessionInfo(s *sessionRow) SessionInfo {
 	shortest := b.spanOf(s).Lifespan
 	b.eachLeaseOf(s, func(slot uint32, _ *leaseRow) {
@@ -181,9 +182,9 @@ func (b *Book) renew(c Renew) Reply {
 	return r
 }
 
-// reportLost lists the leases that a session has lost. One that was reported before is dropped
-// unless the client still names it as held. One that it names and the ledger does not know is
-// reported without a reason.
+// reportLost returns the leases that a session has lost. It forgets a loss that was already reported, unless
+// the client still lists the lease in held. A lease in held that the ledger does not know is reported without a
+// reason.
 func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	believed := func(r Ref) bool {
 		for _, h := range held {
@@ -195,14 +196,14 @@ func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	}
 	known := map[ID]bool{}
 	var keep []Lost
-	more := b.more(slot)
-	for i, x := range more.lost {
-		if i >= more.told || believed(x.Ref) {
+	extra := b.extra(slot)
+	for i, x := range extra.lost {
+		if i >= extra.told || believed(x.Ref) {
 			keep = append(keep, x.told())
 			known[x.ID] = true
 		}
 	}
-	if len(more.lost) > 0 {
+	if len(extra.lost) > 0 {
 		b.setLost(slot, keep, len(keep))
 	}
 	lost = append(lost, keep...)
@@ -214,7 +215,8 @@ func (b *Book) reportLost(slot uint32, held []Ref) (lost []Lost) {
 	return lost
 }
 
-// holds says whether r names a live lease of the session; a zero token matches any.
+// holds reports whether r refers to a lease that the session holds. A zero fencing token matches any lease with
+// that ID.
 func (b *Book) holds(session uint32, r Ref) bool {
 	slot := b.findLease(r.ID)
 	if slot == 0 {
@@ -224,12 +226,12 @@ func (b *Book) holds(session uint32, r Ref) bool {
 	return l.Session == session && (r.Token == 0 || r.Token == l.Token) && b.stillHeld(slot)
 }
 
-// rememberLost stores a lease that ended without its holder's doing. It appends without copying,
-// which is safe because a frozen view never reads past its own length; copying would be quadratic
-// when a session loses all its leases.
+// rememberLost records that a session has lost a lease. It appends to the list without copying it, which is
+// safe because a frozen view never reads past its own length. Copying would take quadratic time when a session
+// loses all of its leases.
 func (b *Book) rememberLost(slot uint32, x Lost) {
-	more := b.more(slot)
-	old, told := more.lost, more.told
+	extra := b.extra(slot)
+	old, told := extra.lost, extra.told
 	if len(old) >= MaxLost {
 		old = old[len(old)-MaxLost+1:]
 		told = max(0, told-1)
@@ -237,7 +239,7 @@ func (b *Book) rememberLost(slot uint32, x Lost) {
 	b.setLost(slot, append(old, x), told)
 }
 
-// TenantOf is the tenant of a session; "" if there is no such session.
+// TenantOf returns the tenant of a session, or "" if the session does not exist.
 func (b *Book) TenantOf(id SessionID) string {
 	if slot := b.findSession(id); slot != 0 {
 		return b.owner(slot).tenant()
@@ -245,7 +247,7 @@ func (b *Book) TenantOf(id SessionID) string {
 	return ""
 }
 
-// findSession gives the slot of a session, closed ones included; 0 if it is not known.
+// findSession returns the slot of a live or closed session, or 0 if the session is unknown.
 func (b *Book) findSession(id SessionID) uint32 {
 	h := maphash.Bytes(b.sessionByID.Seed(), id[:])
 	return b.sessionByID.Find(h, func(slot uint32) bool { return b.sessions.At(slot).ID == id })

@@ -2,9 +2,9 @@ package lease
 
 import "strings"
 
-// owner is whose session it is: tenant, principal and instance id in one string, each
-// field ended by a byte that no name may contain (checkName), empty ones at the end left
-// out. The default tenant is written as the empty one.
+// owner packs a session's tenant, principal and instance ID into one string. The fields are separated by a zero
+// byte, which checkName forbids in names. Trailing empty fields are omitted, and the default tenant is stored
+// as an empty field.
 type owner string
 
 const (
@@ -35,7 +35,7 @@ func packOwner(tenant string, p Principal, instance string) owner {
 
 func (o owner) fields() (f [ownerFields]string) {
 	field, from := 0, 0
-	for i := range len(o) { // names are short: a search for each would cost more
+	for i := range len(o) { // names are short, so one pass is faster than a search for each field
 		if o[i] == ownerEnd[0] && field < ownerFields-1 {
 			f[field] = string(o[from:i])
 			field, from = field+1, i+1

@@ -6,18 +6,21 @@ import (
 	"time"
 )
 
-// Sessions of one share key share a seat, as many as the licence says. A new one joins the largest
-// group that is not full; else it replaces the session that has been silent longest; else it begins
-// the next seat. Ties go to the lowest seat number, so the records alone decide. Sessions share a
-// charge or, for a suite, the draw that pays for all its components; both are a seatGroup.
+// Sessions with the same share key share a seat, up to the number of sessions that the license allows. A new
+// session joins the group with the most seats that is not full. If all are full, it replaces the session that
+// has been silent the longest, provided that this session's TTL has passed. Otherwise it takes another seat.
+// Ties go to the lowest seat number, so that all replicas choose the same group.
+//
+// Sessions share either a charge or, for a suite, the draw that pays for all of its components. The type
+// seatGroup covers both.
 
-// seatGroup is what a seat is charged to, as SeatRecord.Group says it: the slot of a charge, or of a
-// draw with drawMark.
+// seatGroup identifies the charge or draw that holds a seat. As in SeatRecord.Group, it is the slot of a
+// charge, or the slot of a draw combined with drawMark.
 type seatGroup uint32
 
 func groupOfDraw(slot uint32) seatGroup { return seatGroup(slot | drawMark) }
 
-// draw is the slot of the draw that a group is; 0: it is none.
+// draw returns the slot of the draw that g refers to, or 0 if g is a charge.
 func (g seatGroup) draw() uint32 {
 	if g&drawMark == 0 {
 		return 0
@@ -25,7 +28,8 @@ func (g seatGroup) draw() uint32 {
 	return uint32(g &^ drawMark)
 }
 
-// groupOf is what a lease shares: of a suite's component the draw, else its charge.
+// groupOf returns the group through which a lease shares seats. That is its draw for a suite component, and its
+// charge otherwise.
 func (b *Book) groupOf(lease uint32) seatGroup {
 	charge := b.leases.At(lease).Group
 	if b.pools.At(b.groups.At(charge).Pool).Draw.Suite {
@@ -34,7 +38,7 @@ func (b *Book) groupOf(lease uint32) seatGroup {
 	return seatGroup(charge)
 }
 
-// groupOn is what a seat of a pool is charged to; 0: it is free.
+// groupOn returns the charge or draw that holds a seat of a pool, or 0 if the seat is free.
 func (b *Book) groupOn(pool, seat uint32) seatGroup {
 	if s := b.pools.At(pool).Seats.At(seat); s != nil {
 		return seatGroup(s.Group)
@@ -49,22 +53,22 @@ func (b *Book) seatsAt(g seatGroup) []uint32 {
 	return b.seats(uint32(g))
 }
 
-// sharer is a session on shared seats, with one of its leases there.
+// sharer is a session on a shared seat, together with one of its leases on that seat.
 type sharer struct {
 	session, lease uint32
-	// stays is until when it need not make way: for ever, if it may use its seats offline.
+	// stays is the time until which the session cannot be replaced. It is Never for a borrowed lease.
 	stays Time
 }
 
-// sharers appends the sessions that share a group; replaced leases do not count. On a charge every
-// lease counts. On a draw a session counts once however many components it uses, and lingering
-// leases do not.
+// sharers appends the sessions that share a group to list, leaving out replaced leases. In a charge, every
+// other lease counts. In a draw, a session counts once regardless of how many components it uses, and lingering
+// leases do not count.
 func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 	slot := g.draw()
 	if slot == 0 {
 		for _, m := range b.members(uint32(g)) {
 			if !b.replaced(m) {
-				list = append(list, sharer{b.leases.At(m).Session, m, b.staysUntil(m)})
+				list = append(list, sharer{b.leases.At(m).Session, m, b.replaceableFrom(m)})
 			}
 		}
 		return list
@@ -74,7 +78,7 @@ func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 			if b.replaced(m) || b.lingers(m) {
 				continue
 			}
-			x := sharer{b.leases.At(m).Session, m, b.staysUntil(m)}
+			x := sharer{b.leases.At(m).Session, m, b.replaceableFrom(m)}
 			if i := slices.IndexFunc(list, func(y sharer) bool { return y.session == x.session }); i < 0 {
 				list = append(list, x)
 			} else {
@@ -85,9 +89,10 @@ func (b *Book) sharers(list []sharer, g seatGroup) []sharer {
 	return list
 }
 
-// staysUntil is until when a lease need not make way for another session: what lingers does so
-// at once, and one with a heartbeat after its deadline.
-func (b *Book) staysUntil(slot uint32) Time {
+// replaceableFrom returns the time from which another session may replace a lease on a shared seat. A lingering
+// lease can be replaced immediately, an ordinary lease once its TTL has passed, and any other pinned lease
+// never.
+func (b *Book) replaceableFrom(slot uint32) Time {
 	switch p := b.pinAt(slot); {
 	case p == nil:
 		return b.deadlineOf(slot)
@@ -97,8 +102,8 @@ func (b *Book) staysUntil(slot uint32) Time {
 	return Never
 }
 
-// firstToGo returns the sharer that may be replaced first; of equal ones the oldest.
-func firstToGo(list []sharer) (x sharer) {
+// firstReplaceable returns the session that can be replaced first. Ties go to the one that joined first.
+func firstReplaceable(list []sharer) (x sharer) {
 	x.stays = Never
 	for _, y := range list {
 		if y.stays < x.stays {
@@ -108,29 +113,30 @@ func firstToGo(list []sharer) (x sharer) {
 	return x
 }
 
-// openFrom returns from when on one more session can join a group, and which lease it would replace.
-// A group that is not full gets a negative time, the earlier the more seats it has.
+// openFrom returns the time from which another session can join a group, and the lease that it would replace.
+// For a group that is not full, the time is the negative of its number of seats, so that larger groups sort
+// first.
 func (b *Book) openFrom(pool uint32, g seatGroup) (from Time, replaces uint32) {
 	var some [maxMembers]sharer
 	list := b.sharers(some[:0], g)
 	switch most := b.pools.At(pool).Share.MaxSessions; {
 	case len(list) < most:
 		return Time(-len(b.seatsAt(g))), 0
-	case len(list) > most: // a restore kept what was borrowed
+	case len(list) > most: // a restore can add borrowed leases beyond the limit
 		return Never, 0
 	}
-	x := firstToGo(list)
+	x := firstReplaceable(list)
 	return x.stays, x.lease
 }
 
-// opening is where a session may join.
+// opening describes how a new session can join a shared seat.
 type opening struct {
-	group    seatGroup // 0: on the next seat
-	replaces uint32    // a lease of the session that makes way for it; 0: none has to
+	group    seatGroup // the group to join, or 0 if the session needs its own seat
+	replaces uint32    // a lease of the session that must be replaced, or 0
 }
 
-// findOpening finds where a new session of a share key joins. It refuses if the key has as many
-// sessions as the licence allows in total.
+// findOpening finds a shared seat that a new session with the share key k can join. It returns a refusal if the
+// key has reached the license's limit on total sessions.
 func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	if total := b.pools.At(k.pool).Share.Total; total > 0 {
 		if n, x := b.countSharers(k); n >= total {
@@ -148,26 +154,26 @@ func (b *Book) findOpening(k shareKey, who Principal) (opening, *Refusal) {
 	return opening{}, nil
 }
 
-// countSharers counts the sessions of a share key on all its seats, and returns the one that may be
+// countSharers counts the sessions of a share key across all of its seats, and returns the one that can be
 // replaced first.
 func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 	x.stays = Never
 	on := uint32(0)                          // the first seat of x
-	b.eachOtherJob(k, func(other shareKey) { // these count, but cannot make way
+	b.eachOtherJob(k, func(other shareKey) { // other jobs' sessions count, but cannot be replaced
 		b.eachGroupOf(other, func(g seatGroup) { n += len(b.sharers(nil, g)) })
 	})
 	b.eachGroupOf(k, func(g seatGroup) {
 		list := b.sharers(nil, g)
 		n += len(list)
-		if y, seat := firstToGo(list), b.seatsAt(g)[0]; y.stays < x.stays || y.stays == x.stays && seat < on {
+		if y, seat := firstReplaceable(list), b.seatsAt(g)[0]; y.stays < x.stays || y.stays == x.stays && seat < on {
 			x, on = y, seat
 		}
 	})
 	return n, x
 }
 
-// sessionsExceeded refuses a session beyond those that a licence allows altogether. The first of them
-// need not make way before stays.
+// sessionsExceeded returns the refusal for a principal that has reached the license's limit on total sessions.
+// stays is the earliest time at which one of its n sessions can be replaced.
 func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
@@ -177,9 +183,9 @@ func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *
 		b.pools.At(pool).Feature, nameOf(who), n, until)
 }
 
-// makeWay ends what the session of a lease has on the seats that another one joins: of a suite, all
-// components.
-func (b *Book) makeWay(slot uint32) {
+// evictSharer removes a lease from a shared seat that another session is joining. For a suite, it removes the
+// session's leases of all components.
+func (b *Book) evictSharer(slot uint32) {
 	g := b.groupOf(slot)
 	if g.draw() == 0 {
 		b.replaceLease(slot)
@@ -196,9 +202,9 @@ func (b *Book) makeWay(slot uint32) {
 	}
 }
 
-// replaceLease ends the use of a lease whose place another session has taken. A lingering one is
-// released. A silent holder may go on until its grace ends, so its seats stay charged that long; a
-// charge keeps one such lease, which covers the others.
+// replaceLease ends the use of a lease whose share of a seat another session has taken. A lingering lease is
+// released. A silent holder may keep working until its grace period ends, so its lease is pinned until then. A
+// charge keeps only one such lease, with the largest count and the latest end of all that were replaced.
 func (b *Book) replaceLease(slot uint32) {
 	if b.lingers(slot) {
 		b.release(slot, b.dueReason(slot))
@@ -219,13 +225,14 @@ func (b *Book) replaceLease(slot uint32) {
 	b.pin(slot, Pin{Kind: PinReplaced, End: end})
 }
 
-// replaced reports whether another session has taken a lease's place on its seats.
+// replaced reports whether another session has replaced the lease on its shared seat.
 func (b *Book) replaced(slot uint32) bool {
 	p := b.pinAt(slot)
 	return p != nil && p.Kind == PinReplaced
 }
 
-// shareKey is a masked principal in a pool.
+// shareKey holds a pool and the fields of a principal that the pool's ShareRule compares. Sessions with equal
+// keys can share seats.
 type shareKey struct {
 	pool                        uint32
 	user, host, display, vendor string
@@ -250,12 +257,12 @@ func shareKeyOf(pool uint32, by Mask, p Principal) shareKey {
 	return k
 }
 
-// shares reports whether a principal can share at all. Every field of the mask must be set, or
-// unrelated users without a name would share. Windows and batch jobs have no display: there the host
-// stands for it.
+// shares reports whether a principal can share seats under a mask. Every field in the mask must be set, because
+// otherwise unrelated anonymous users would share a seat. Windows and batch jobs have no display, so the host
+// is used instead.
 func (b *Book) shares(by Mask, p Principal) bool {
 	return by != 0 &&
 		(by&MaskUser == 0 || p.User != "") && (by&MaskHost == 0 || p.Host != "") &&
-		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && b.corrects(hostStandsForDisplay)) &&
+		(by&MaskDisplay == 0 || p.Display != "" || p.Host != "" && b.corrects(displayDefaultsToHost)) &&
 		(by&MaskVendor == 0 || p.VendorDefined != "")
 }

@@ -7,22 +7,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/internal/table"
 )
 
-// Nearly all share keys have one group of seats, which an index finds: groupByShare, or drawByHolder
-// for suites. A key with several, perhaps thousands for a build server, has a crowd: a heap of its
-// groups by when each has an opening. The heap is lazy like the due index, so heartbeats do not
-// touch it.
+// Nearly all share keys have only one group of seats, which is found through groupByShare, or through
+// drawByHolder for suites. A key can also have many groups, for example thousands on a build server. Such a key
+// has a heap of its groups, ordered by the time at which another session can join each. Like the expiry index,
+// the heap is updated lazily, so heartbeats do not touch it.
 
-// crowds are the heaps of share keys that have several groups, each by its first seat.
+// crowds holds the heaps of the share keys that have several groups. A heap identifies each group by its first
+// seat.
 type crowds struct {
 	of map[shareKey]*table.Due[Time]
-	// seats holds by pool the positions that its heaps share.
+	// seats holds, for each pool, the table of heap positions that all heaps of that pool share.
 	seats map[uint32]*table.Positions
-	// jobs counts a principal's groups by booking, in pools that limit its total sessions. The keys have
-	// no job.
+	// jobs counts a principal's groups for each booking, in pools that limit the total sessions. The job field
+	// of its keys is 0.
 	jobs map[shareKey]map[uint64]int
 }
 
-// firstOpen returns the group of a share key with the earliest opening; 0: there is none.
+// firstOpen returns the group of a share key that another session can join first, or 0 if there is none.
 func (b *Book) firstOpen(k shareKey) seatGroup {
 	c := b.crowds.of[k]
 	if c == nil {
@@ -42,7 +43,7 @@ func (b *Book) openFromSeat(pool uint32) func(seat uint32) Time {
 	}
 }
 
-// eachGroupOf visits the groups of a share key in no order that means anything.
+// eachGroupOf visits the groups of a share key in no particular order.
 func (b *Book) eachGroupOf(k shareKey, visit func(g seatGroup)) {
 	c := b.crowds.of[k]
 	if c == nil {
@@ -56,7 +57,7 @@ func (b *Book) eachGroupOf(k shareKey, visit func(g seatGroup)) {
 	}
 }
 
-// findOnly finds the group of a share key that has one; 0: it has none, or several.
+// findOnly returns the only group of a share key, or 0 if the key has no group or several.
 func (b *Book) findOnly(k shareKey) seatGroup {
 	if !b.pools.At(k.pool).Suite {
 		return seatGroup(b.findGroup(k))
@@ -84,7 +85,7 @@ func (b *Book) dropOnly(k shareKey, g seatGroup) {
 	}
 }
 
-// indexGroup makes a new group findable by its share key.
+// indexGroup adds a new group to the index by share key.
 func (b *Book) indexGroup(k shareKey, g seatGroup) {
 	b.countJobGroups(k, 1)
 	b.addGroup(k, g)
@@ -116,8 +117,8 @@ func (b *Book) countAllJobGroups() {
 	})
 }
 
-// eachOtherJob visits the keys under which the principal of k has seats of other bookings, or seats
-// outside of any booking.
+// eachOtherJob visits the other share keys of k's principal. These are the keys for its seats from other
+// bookings, and the key for its seats outside of any booking.
 func (b *Book) eachOtherJob(k shareKey, visit func(other shareKey)) {
 	own := k.job
 	if k.job = 0; own != 0 {
@@ -152,7 +153,7 @@ func (b *Book) addGroup(k shareKey, g seatGroup) {
 	c.Push(b.seatsAt(g)[0], from)
 }
 
-// unindexGroup forgets a group that ends; seat was its first.
+// unindexGroup removes a group that has ended from the index. seat is the group's first seat.
 func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	b.countJobGroups(k, -1)
 	c := b.crowds.of[k]
@@ -168,8 +169,8 @@ func (b *Book) unindexGroup(k shareKey, g seatGroup, seat uint32) {
 	}
 }
 
-// reindexGroup updates a group's key in its heap after its leases or seats have changed. The group
-// may have ended.
+// reindexGroup updates a group's position in its heap after its leases or seats have changed. It is safe to
+// call for a group that has ended.
 func (b *Book) reindexGroup(g seatGroup) {
 	if len(b.crowds.of) == 0 {
 		return
@@ -184,19 +185,19 @@ func (b *Book) reindexGroup(g seatGroup) {
 		return
 	}
 	c := b.crowds.of[b.shareKeyOfLease(pool, b.members(charge)[0])]
-	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared charge is not among them
+	if seat := b.seatsAt(g)[0]; c != nil && c.Has(seat) { // an unshared charge is not in the heap
 		from, _ := b.openFrom(pool, g)
 		c.Move(seat, from)
 	}
 }
 
-// crowdsAnEntry is how many heaps one entry corrects keys in.
-const crowdsAnEntry = 32
+// heapsPerEntry bounds how many heaps correctShareHeapKeys updates for one log entry.
+const heapsPerEntry = 32
 
-// correctCrowdKeys corrects a bounded number of keys that claim an opening too early.
-func (b *Book) correctCrowdKeys() {
-	heaps, left := crowdsAnEntry, correctStep
-	for k, c := range b.crowds.of { // whichever: no answer depends on it
+// correctShareHeapKeys updates a bounded number of heap keys that heartbeats have made outdated.
+func (b *Book) correctShareHeapKeys() {
+	heaps, left := heapsPerEntry, correctStep
+	for k, c := range b.crowds.of { // no result depends on the map order
 		if left = c.CorrectKeys(b.Now(), left, b.openFromSeat(k.pool)); left == 0 || heaps == 0 {
 			return
 		}
@@ -204,13 +205,14 @@ func (b *Book) correctCrowdKeys() {
 	}
 }
 
-// sharedByDraw reports whether a pool is a suite's component, whose charges are shared and found
-// through the draw that pays for them.
+// sharedByDraw reports whether a pool belongs to a suite component. Sessions share such a pool's seats through
+// the draw that pays for them.
 func (b *Book) sharedByDraw(pool uint32) bool {
 	return b.pools.At(pool).Draw.Suite && b.corrects(nextSeat)
 }
 
-// groupIndexed says whether a group is found by its share key, and not too late.
+// groupIndexed reports whether a group is indexed under its share key, with a heap key that is not later than
+// the time at which it can be joined.
 func (b *Book) groupIndexed(k shareKey, g seatGroup) bool {
 	c := b.crowds.of[k]
 	if c == nil {
@@ -228,17 +230,18 @@ func (b *Book) drawIndexed(k holderKey, slot uint32) bool {
 	return b.groupIndexed(k.share, groupOfDraw(slot))
 }
 
-// findGroup gives the slot of the charge that the masked principal shares; 0: none.
+// findGroup returns the slot of the only charge with the given share key, or 0.
 func (b *Book) findGroup(k shareKey) uint32 {
 	return b.groupByShare.Find(b.shareHash(k), func(slot uint32) bool { return b.shareKeyAt(slot) == k })
 }
 
-// shareKeyAt is the key of a shared charge. Its members agree on it.
+// shareKeyAt returns the share key of a shared charge, which is the same for all of its members.
 func (b *Book) shareKeyAt(slot uint32) shareKey {
 	return b.shareKeyOfLease(b.groups.At(slot).Pool, b.members(slot)[0])
 }
 
-// shareKeyOfLease is the key of a lease in its own pool or in the suite that pays for it.
+// shareKeyOfLease returns the share key of a lease in pool, which is the lease's own pool or the suite that
+// pays for it.
 func (b *Book) shareKeyOfLease(pool, lease uint32) shareKey {
 	k := shareKeyOf(pool, b.pools.At(pool).Share.By, b.principalOf(b.leases.At(lease).Session))
 	k.job = b.bookedLease(lease).Number
@@ -248,7 +251,7 @@ func (b *Book) shareKeyOfLease(pool, lease uint32) shareKey {
 func (b *Book) groupHash(slot uint32) uint64 { return b.shareHash(b.shareKeyAt(slot)) }
 
 func (b *Book) shareHash(k shareKey) uint64 {
-	var buf [128]byte // enough for usual names; it is cleared at each call
+	var buf [128]byte // enough for typical names; a larger buffer would take longer to zero
 	key := binary.AppendUvarint(binary.LittleEndian.AppendUint32(buf[:0], k.pool), k.job)
 	for _, field := range [...]string{k.user, k.host, k.display, k.vendor} {
 		key = append(append(key, field...), ownerEnd...)

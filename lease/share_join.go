@@ -2,8 +2,8 @@ package lease
 
 import "slices"
 
-// planSuiteSharing is planSharing for a component of a suite, which joins a charge on the draw that
-// its session shares.
+// planSuiteSharing is planSharing for a suite component. The item joins a charge that belongs to the suite draw
+// that its session shares.
 func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier []plan) *Refusal {
 	for _, payer := range b.payers(b.pools.At(p.pool)) {
 		x, refusal := b.findDrawFor(payer, session, who, earlier)
@@ -20,14 +20,15 @@ func (b *Book) planSuiteSharing(p *plan, session uint32, who Principal, earlier 
 			p.group, p.lingers = b.chargeOn(slot, p.pool, leaves)
 		}
 		if b.covered(x.group.draw(), payer, earlier) > 0 {
-			break // this one pays
+			break // this pool pays for the item
 		}
 	}
 	return nil
 }
 
-// chargeOn finds a charge of the pool on a draw that one more session can join, once the session of
-// the lease leaves is gone. lingers is a lingering lease that has to end for it, or 0.
+// chargeOn finds a charge in pool that a draw pays for and that another session can join. If leaves is not 0,
+// it is a lease whose session is about to be replaced and therefore does not count. lingers is a lingering lease
+// that must end to make room, or 0.
 func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	most := b.pools.At(pool).Share.MaxSessions
 	for _, g := range b.draws.At(draw).Charges {
@@ -54,7 +55,8 @@ func (b *Book) chargeOn(draw, pool, leaves uint32) (charge, lingers uint32) {
 	return charge, lingers
 }
 
-// findDrawFor finds the draw on a suite that a session has, or may share; none: it begins the next.
+// findDrawFor finds the suite draw that a session already has or can share. It returns the zero opening if the
+// session needs a new draw.
 func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) (opening, *Refusal) {
 	by := b.pools.At(pool).Share.By
 	if b.corrects(nextSeat) && b.shares(by, who) {
@@ -65,7 +67,7 @@ func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) 
 			if d := &earlier[i].draw; d.pool == pool && d.slot != 0 {
 				return opening{group: groupOfDraw(d.slot)}, nil
 			} else if d.pool == pool {
-				return opening{}, nil // that item begins it
+				return opening{}, nil // the earlier item creates the draw
 			}
 		}
 		return b.findOpening(shareKeyOf(pool, by, who), who)
@@ -76,12 +78,12 @@ func (b *Book) findDrawFor(pool, session uint32, who Principal, earlier []plan) 
 	}
 	x := opening{group: groupOfDraw(slot)}
 	if b.drawFullV1(slot, session) {
-		return x, onlyShared
+		return x, sharedSeatFull
 	}
 	return x, nil
 }
 
-// drawHeld is the draw on a suite that pays for what a session uses of it; 0: none.
+// drawHeld returns the suite draw that pays for the components that a session is using, or 0 if there is none.
 func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
 	if session == 0 {
 		return 0
@@ -94,7 +96,7 @@ func (b *Book) drawHeld(pool, session uint32) (slot uint32) {
 	return slot
 }
 
-// canShare reports whether a session can join seats that are charged already, in the pool or in the
+// canShare reports whether a session can share seats that are already in use, either in the pool or in the
 // suite that pays for it.
 func (b *Book) canShare(pool, session uint32, who Principal) bool {
 	p, suites := b.pools.At(pool), []uint32{pool}

@@ -10,55 +10,56 @@ import (
 	"time"
 )
 
-// What each tenant has in the ledger. A tenant is a name that requests bring, so anybody
-// who may ask at all can invent one: what an invented one may cost is bounded here for all
-// of them together.
+// This file tracks the resources of each tenant. A tenant is just a name in a request, so any client can make
+// one up. Tenants without a license therefore share one limit on the memory that they can use.
 
 const (
-	// MaxUnleased bounds the sessions of a tenant that never had a seat. They exist so that a
-	// repeated request gets the same answer, and a client can open one with every request. They take
-	// 16 MB; honest use reaches the limit at 400 refused programs a second for four minutes. All
-	// tenants without a licence share one such limit.
+	// MaxUnleased bounds the sessions of a tenant that have never had a lease. Such sessions exist so that a
+	// duplicate of a refused request gets the same response, and a client can open one with every request. At
+	// the limit they take 16 MB. In normal use, reaching it takes 400 refused clients per second for four
+	// minutes. All tenants without a license share one such limit.
 	MaxUnleased = 100_000
-	// unleasedRetry is when it makes sense to ask again then: the oldest are forgotten one by
-	// one, and a request that does get a seat is never stopped.
+	// unleasedRetry is how long a client should wait when MaxUnleased is reached. The oldest sessions expire
+	// continuously, and the limit never blocks a request that gets a seat.
 	unleasedRetry = 5 * time.Second
-	// unleasedRev is the revision of a session that never had a lease: there is none that
-	// could expire by it, so its heartbeats do not raise it.
+	// unleasedRev is the revision of a session that has never had a lease. The revision only protects leases
+	// from outdated Expire commands, so the heartbeats of such a session do not increase it.
 	unleasedRev = 1
 )
 
-// tenantUse is what is counted for one tenant; it is derived.
+// tenantUse holds the derived counters of one tenant.
 type tenantUse struct {
-	sessions int // that are live
-	unleased int // remembered, live or closed, that never had a lease
+	sessions int // live sessions
+	unleased int // live or closed sessions that never had a lease
 	pools    int
 }
 
-// TenantStatus is a tenant as it is shown.
+// TenantStatus describes a tenant in responses and listings.
 type TenantStatus struct {
 	Name string
-	// Licences installed, and the pools that they bring or that are still in use.
+	// Licences counts the installed licenses. Pools counts the pools that they provide or that still have seats
+	// in use.
 	Licences, Pools int
-	// Seats licensed now, in use, kept for somebody and waited for, over all pools. An
-	// uncounted pool has no number of seats.
+	// Seats, InUse, Reserved and Queued are totals over all pools of the licensed seats, the seats in use, the
+	// reserved or booked seats, and the waiting requests. Seats does not include uncounted pools.
 	Seats, InUse, Reserved, Queued int
 	Uncounted                      bool
 	Leases                         int
-	// Sessions that are live; Unleased are those that never had a lease, closed ones too.
+	// Sessions counts the live sessions. Unleased counts the sessions that never had a lease, including closed
+	// ones.
 	Sessions, Unleased int
-	// Policy says whether it has a policy.
+	// Policy is true if the tenant has a policy.
 	Policy bool
 }
 
-// Licensed says whether a tenant has a licence, or seats that are still in use. All others
-// are names that somebody has used.
+// Licensed reports whether a tenant has a license or still has seats in use. Any other tenant is only a name
+// that has appeared in requests.
 func (b *Book) Licensed(tenant string) bool {
 	u := b.tenants[tenant]
 	return u != nil && u.pools > 0
 }
 
-// LicensedTenants lists the tenants that Licensed is true of, in no order.
+// LicensedTenants returns the tenants for which Licensed is true, in no particular order.
 func (b *Book) LicensedTenants() (names []string) {
 	for name, u := range b.tenants {
 		if u.pools > 0 {
@@ -68,12 +69,12 @@ func (b *Book) LicensedTenants() (names []string) {
 	return names
 }
 
-// Unleased is how many sessions are remembered that never had a lease: of all tenants, and
-// those of tenants without a licence among them.
+// Unleased returns the number of stored sessions that never had a lease, and how many of those belong to
+// tenants without a license.
 func (b *Book) Unleased() (all, unlicensed int) { return b.unleased, b.unlicensed }
 
-// CountsOf returns how many sessions and leases of a tenant ("" = all) are live. It looks at
-// the pools, not at the leases.
+// CountsOf returns the numbers of live sessions and leases of a tenant. An empty tenant means all tenants. Its
+// cost depends on the number of pools, not on the number of leases.
 func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	if tenant == "" {
 		return b.Counts()
@@ -88,9 +89,8 @@ func (b *Book) CountsOf(tenant string) (sessions, leases int) {
 	return sessions, leases
 }
 
-// Tenants lists the tenants that have a licence, seats in use or a policy, and those named
-// in also, by name; and what all others have together. It costs as much as a listing of
-// the pools.
+// Tenants returns the tenants that have a license, seats in use or a policy, plus those named in also, sorted
+// by name. unlicensed holds the totals of all other tenants. It costs about as much as listing the pools.
 func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers) {
 	by := map[string]*TenantStatus{}
 	of := func(name string) *TenantStatus {
@@ -140,10 +140,10 @@ func (b *Book) Tenants(also []string) (list []TenantStatus, unlicensed Strangers
 	return list, unlicensed
 }
 
-// Strangers sums up the tenants that exist only as a name in requests.
+// Strangers holds the totals of unknown tenants, which exist only as names in requests.
 type Strangers struct{ Tenants, Sessions, Unleased int }
 
-// countSession adds to what a tenant has: live sessions, and those that never had a lease.
+// countSession adjusts a tenant's counts of live sessions and of sessions that never had a lease.
 func (b *Book) countSession(tenant string, live, unleased int) {
 	u := b.useOf(tenant)
 	u.sessions += live
@@ -152,10 +152,10 @@ func (b *Book) countSession(tenant string, live, unleased int) {
 	if u.pools == 0 {
 		b.unlicensed += unleased
 	}
-	b.tidyTenant(tenant, u)
+	b.dropTenantIfUnused(tenant, u)
 }
 
-// countPool adds n to the pools of a tenant. A tenant without any counts as unlicensed.
+// countPool adds n to a tenant's count of pools. A tenant without pools counts as unlicensed.
 func (b *Book) countPool(tenant string, n int) {
 	u := b.useOf(tenant)
 	if u.pools == 0 {
@@ -164,26 +164,26 @@ func (b *Book) countPool(tenant string, n int) {
 	if u.pools += n; u.pools == 0 {
 		b.unlicensed += u.unleased
 	}
-	b.tidyTenant(tenant, u)
+	b.dropTenantIfUnused(tenant, u)
 }
 
 func (b *Book) useOf(tenant string) *tenantUse {
 	u := b.tenants[tenant]
 	if u == nil {
 		u = &tenantUse{}
-		b.tenants[strings.Clone(tenant)] = u // the name may be part of a larger string
+		b.tenants[strings.Clone(tenant)] = u // do not keep a larger string alive
 	}
 	return u
 }
 
-func (b *Book) tidyTenant(tenant string, u *tenantUse) {
+func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
 	if *u == (tenantUse{}) {
 		delete(b.tenants, tenant)
 	}
 }
 
-// refuseUnleased refuses to open a session for a request that gets no seat once MaxUnleased is
-// reached. The refusal is not remembered, and the request has no effect.
+// refuseUnleased returns a refusal if MaxUnleased has been reached. It is called before opening a session for a
+// request that got no seat. The refusal is not stored, so the request has no effect.
 func (b *Book) refuseUnleased(tenant string) *Refusal {
 	n, whose := b.unlicensed, "tenants without a licence have"
 	if b.Licensed(tenant) {
@@ -197,7 +197,7 @@ func (b *Book) refuseUnleased(tenant string) *Refusal {
 	return r
 }
 
-// checkTenants counts again what is counted for tenants.
+// checkTenants verifies the counters of each tenant by recounting them.
 func (b *Book) checkTenants() error {
 	again := Book{tenants: map[string]*tenantUse{}}
 	b.pools.All(func(_ uint32, p *PoolRecord) bool {
@@ -257,19 +257,20 @@ func (s slotsByTenant) remove(tenant string, slot uint32) {
 	}
 }
 
-// catalog is what is derived from the licenses of one tenant. It lets a license change, a policy change
-// or a report visit that tenant alone.
+// catalog holds the data that is derived from the licenses of one tenant. It lets license changes, policy
+// changes and reports visit only that tenant.
 type catalog struct {
 	pools      []uint32                // in slot order
 	packages   map[string]*Entitlement // the last line of each package
 	superseded map[vendorFeature]Calendar
 	// nextDate is the next date at which an entitlement starts or ends. 0 means never.
 	nextDate Calendar
-	// policyGrace is at least the longest grace period that a policy gave to a live lease.
+	// policyGrace is an upper bound on the grace period that a policy has given to any live lease.
 	policyGrace graceBound
 }
 
-// graceBound only limits a search, so it may differ between replicas.
+// graceBound is a duration that only narrows a search and never affects a result, so it may differ between
+// replicas.
 type graceBound time.Duration
 
 // poolsOf returns the pools of a tenant in slot order. The caller must not change the slice.
@@ -288,7 +289,7 @@ func (b *Book) tenantsMatching(tenant string) []string {
 	return slices.Sorted(maps.Keys(b.catalogs))
 }
 
-// licencesOf returns the licenses of a tenant, sorted by id. The caller must not change the slice.
+// licencesOf returns the licenses of a tenant, sorted by ID. The caller must not change the slice.
 func (t *tables) licencesOf(tenant string) []*Licence {
 	from := sort.Search(len(t.licences), func(i int) bool { return t.licences[i].Tenant >= tenant })
 	to := sort.Search(len(t.licences), func(i int) bool { return t.licences[i].Tenant > tenant })

@@ -5,15 +5,14 @@ import (
 	"time"
 )
 
-// Time is cluster time: nanoseconds since the cluster's first entry. It is the
-// only clock the rules know. It is not a calendar date, and no conversion to one
-// exists on purpose: lost time (an outage) is missing from it permanently.
+// Time is cluster time, in nanoseconds since the cluster's first log entry. All lease deadlines use it. It
+// deliberately cannot be converted to a calendar date, because it stops during an outage and never catches up.
 type Time int64
 
-// Never is later than every Time a cluster can reach.
+// Never is later than any Time that a cluster can reach.
 const Never = Time(math.MaxInt64)
 
-// Add returns t+d, held at Never instead of wrapping round.
+// Add returns t+d. It returns Never if the sum would overflow.
 func (t Time) Add(d time.Duration) Time {
 	if d > 0 && int64(t) > math.MaxInt64-int64(d) {
 		return Never
@@ -21,27 +20,27 @@ func (t Time) Add(d time.Duration) Time {
 	return t + Time(d)
 }
 
-// Sub returns the span from u to t.
+// Sub returns the duration t-u.
 func (t Time) Sub(u Time) time.Duration { return time.Duration(t - u) }
 
-// Calendar is a calendar date and time in Unix milliseconds, UTC. It is used for
-// licence dates and for what people read ("since 14:03"), never for a deadline.
-// Zero means "no date".
+// Calendar is a date and time in Unix milliseconds. It is used for license dates and for times that are shown
+// to people, but never for lease deadlines. Zero means no date.
 type Calendar int64
 
-// CalendarOf converts a wall-clock reading.
+// CalendarOf converts a wall-clock time to a Calendar.
 func CalendarOf(t time.Time) Calendar { return Calendar(t.UnixMilli()) }
 
-// Time gives the date in UTC for printing.
+// Time returns the date as a time.Time in UTC.
 func (c Calendar) Time() time.Time { return time.UnixMilli(int64(c)).UTC() }
 
-// Advance lets time pass to t, never back, and offers the proposer's wall clock.
+// Advance moves cluster time forward to t, and never moves it back. wall is the leader's wall clock, which the
+// license calendar follows if it is plausible.
 func (b *Book) Advance(t Time, wall Calendar) {
 	passed := max(0, t.Sub(b.Now()))
 	b.Header.Now = max(b.Header.Now, t)
 	b.dueLeases.CorrectKeys(b.Now(), correctStep, b.leaseDue)
 	b.dueSessions.CorrectKeys(b.Now(), correctStep, b.sessionDue)
-	b.correctCrowdKeys()
+	b.correctShareHeapKeys()
 	b.advanceCalendar(passed, wall)
 	if b.nextDate != 0 && b.Header.Calendar >= b.nextDate {
 		b.recountDueTenants()
@@ -51,25 +50,25 @@ func (b *Book) Advance(t Time, wall Calendar) {
 	}
 }
 
-// Limits of the licence calendar.
+// Limits of the license calendar.
 const (
-	// CalendarSlack is how far a wall clock may run ahead of cluster time since the last
-	// accepted date: time lost in outages, and clock corrections.
+	// CalendarSlack is how far the wall clock may get ahead of the date that cluster time predicts. It allows
+	// for short outages and clock corrections.
 	CalendarSlack = 5 * time.Minute
-	// CalendarHold is how long, in cluster time, a wall clock must stay ahead before the
-	// calendar follows it: long enough for an operator to see the alarm.
+	// CalendarHold is how long, in cluster time, a wall clock must stay further ahead than CalendarSlack before
+	// the calendar follows it. This gives an operator time to see the alarm.
 	CalendarHold = time.Hour
-	// calendarDrift is how much faster than cluster time (one part in so many) a wall clock may run
-	// permanently. Cluster time is slow on purpose, by its margin and by each change of leader; that
-	// alone would use up the slack in two days and raise the alarm.
+	// calendarDrift lets the wall clock run permanently faster than cluster time by one part in 100. Cluster
+	// time is deliberately slow, because of its safety margin and the time lost at each leader change. Without
+	// this allowance, it would use up CalendarSlack in two days and raise the alarm.
 	calendarDrift = 100
-	// calendarStep is how often, in cluster time, the anchor follows such a drift.
+	// calendarStep is how often, in cluster time, Header.Anchor is adjusted for that drift.
 	calendarStep = time.Minute
 )
 
-// advanceCalendar follows the wall clock while it is believable. It never goes back, so
-// winding a clock back never revives a licence; a jump ahead is held, so one wrong clock
-// does not end all licences.
+// advanceCalendar makes the license calendar follow the wall clock while that clock is plausible. The calendar
+// never goes back, so setting a clock back cannot revive an expired license. A jump forward is held back for a
+// while, so that one wrong clock cannot expire all licenses.
 func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 	h := &b.Header
 	if h.Calendar == 0 {
@@ -78,9 +77,9 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 		}
 		return
 	}
-	believable := h.Anchor + Calendar((h.Now.Sub(h.AnchorTime)+CalendarSlack)/time.Millisecond)
+	plausible := h.Anchor + Calendar((h.Now.Sub(h.AnchorTime)+CalendarSlack)/time.Millisecond)
 	switch {
-	case wall <= believable:
+	case wall <= plausible:
 		h.HeldSince = 0
 		h.Calendar = max(h.Calendar, wall)
 		h.followDrift(wall)
@@ -88,17 +87,17 @@ func (b *Book) advanceCalendar(passed time.Duration, wall Calendar) {
 		h.HeldSince = max(h.Now, 1)
 		fallthrough
 	default:
-		// Cluster time is the best guess at how much of the jump is real.
+		// While the jump is held back, advance the calendar at the rate of cluster time.
 		ms := Calendar(h.Now/Time(time.Millisecond)) - Calendar((h.Now-Time(passed))/Time(time.Millisecond))
-		h.Calendar = max(h.Calendar, min(h.Calendar+ms, believable))
+		h.Calendar = max(h.Calendar, min(h.Calendar+ms, plausible))
 		if h.Now.Sub(h.HeldSince) >= CalendarHold {
 			h.Calendar, h.Anchor, h.AnchorTime, h.HeldSince = wall, wall, h.Now, 0
 		}
 	}
 }
 
-// acceptAgreedDate ends the hold on a jump of the calendar. One clock may be wrong, but a date that
-// a majority agrees on means that the cluster was off.
+// acceptAgreedDate accepts a jump of the calendar that was being held back. One clock may be wrong, but if a
+// quorum of nodes agrees on the date, the jump means that the cluster was shut down for that long.
 func (b *Book) acceptAgreedDate(date Calendar) {
 	if b.HeldSince == 0 || date <= b.Header.Calendar {
 		return
@@ -107,9 +106,8 @@ func (b *Book) acceptAgreedDate(date Calendar) {
 	b.Advance(b.Now(), date)
 }
 
-// followDrift moves the anchor towards an accepted wall clock that runs a little faster
-// than cluster time. What it gives per step is bounded, so many small jumps come to no
-// more than the drift.
+// followDrift moves Header.Anchor toward a plausible wall clock that runs slightly faster than cluster time.
+// Each step is bounded, so many small jumps cannot add up to more than calendarDrift allows.
 func (h *Header) followDrift(wall Calendar) {
 	elapsed := h.Now.Sub(h.AnchorTime)
 	if elapsed < calendarStep {

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// SessionID is the 128-bit identity of a session, minted by the client at random.
+// SessionID identifies a session. The client generates its 128 bits at random.
 type SessionID [16]byte
 
 func (id SessionID) String() string { return hex.EncodeToString(id[:]) }
 
-// IsZero says whether no session is named.
+// IsZero reports whether id is the zero value, which names no session.
 func (id SessionID) IsZero() bool { return id == SessionID{} }
 
-// ParseSessionID reads 32 hexadecimal digits, with or without UUID dashes.
+// ParseSessionID parses 32 hexadecimal digits, with or without UUID dashes.
 func ParseSessionID(s string) (SessionID, error) {
 	var id SessionID
 	digits := make([]byte, 0, 32)
@@ -36,49 +36,49 @@ func ParseSessionID(s string) (SessionID, error) {
 	return id, nil
 }
 
-// SecretDigest is the first half of the SHA-256 of a session's secret. The log and
-// the snapshots hold digests only; the secret stays with the client.
+// SecretDigest is the first half of the SHA-256 hash of a session's secret. The Raft log and snapshots contain
+// only the digest, so the secret itself stays with the client.
 type SecretDigest [16]byte
 
-// ID names a lease for ever: slot number and how often the slot was used before.
-// It is never given to another lease of the cluster.
+// ID identifies a lease and is never reused within a cluster. It combines the lease's slot in the table with a
+// cluster-wide count of grants.
 type ID uint64
 
 func (id ID) String() string { return strconv.FormatUint(uint64(id), 10) }
 
-// Handle is the short decimal number by which people name a live lease or a place in the
-// queue. No two of them have the same, and one that ended leaves its number unused for long.
+// Handle is a short decimal number that people use to refer to a live lease or a queue entry. Handles are
+// unique among live leases and queue entries, and a freed handle is not reused for a long time.
 type Handle uint32
 
-// Token is a fencing token: the raft index of the entry that granted the lease. It
-// grows strictly per seat, so a resource that remembers the highest token it saw
-// can refuse a zombie (Kleppmann, "How to do distributed locking", 2016). When a
-// batch grants one seat twice in one entry, the later grant's token is one higher.
+// Token is a fencing token, normally the Raft index of the entry that granted the lease. It increases strictly
+// for each seat, so a resource that remembers the highest token it has seen can reject a stale holder
+// (Kleppmann, "How to do distributed locking", 2016). If one log entry grants the same seat twice, the second
+// grant's token is one higher.
 type Token uint64
 
-// Ref is what a holder shows for a lease: its id and the token it was granted with.
+// Ref identifies a lease by its ID and the fencing token that it was granted with.
 type Ref struct {
 	ID    ID
 	Token Token
 }
 
-// Principal says on whose behalf a session runs. It decides policy and sharing and
-// is never an identity: two sessions with equal principals are two sessions.
+// Principal describes the user and host for which a session runs. Policy rules and seat sharing match on it. It
+// does not identify a session, because several sessions can have the same principal.
 type Principal struct {
 	User, Host, IP, Display, VendorDefined, Project string
 }
 
-// Profile is how long a lease lives without a heartbeat.
+// Profile holds the TTL and grace period of a lease.
 type Profile struct {
-	// Lifespan is the time from a heartbeat to the deadline; clients heartbeat at a
-	// third of it. Grace follows: the seat stays charged, the client may go on.
+	// Lifespan is the TTL, which runs from the last heartbeat to the lease's deadline. Grace is the grace
+	// period after the deadline, during which the seat stays in use and the client may keep working.
 	Lifespan, Grace time.Duration
 }
 
-// DefaultProfile applies where a licence names none.
+// DefaultProfile applies when a license specifies no profile.
 var DefaultProfile = Profile{Lifespan: 120 * time.Second, Grace: 120 * time.Second}
 
-// Profiles are the named profiles a licence may choose.
+// Profiles are the named profiles that a license can choose from.
 var Profiles = map[string]Profile{
 	"default": DefaultProfile,
 	"lan":     {Lifespan: 30 * time.Second, Grace: 30 * time.Second},
@@ -86,22 +86,22 @@ var Profiles = map[string]Profile{
 	"ci":      {Lifespan: 20 * time.Second, Grace: 10 * time.Second},
 }
 
-// Limits on a profile: below a second of lifespan a leader change alone would cost
-// leases; a lease of more than a day without a heartbeat is a borrowed one.
+// Limits of a profile. With a TTL below one second, leases would expire during a leader election. A client that
+// needs more than a day without a heartbeat should borrow the seat.
 const (
 	MinLifespan = time.Second
 	MaxLifespan = 24 * time.Hour
 	MaxGrace    = 24 * time.Hour
 )
 
-// HeartbeatFraction: a client heartbeats this many times per lifespan.
+// HeartbeatFraction is the number of heartbeats that a client sends per TTL.
 const HeartbeatFraction = 3
 
-// Mask says which fields of a principal must agree for two leases to share seats.
-// The zero Mask never shares.
+// Mask selects the fields of a principal that must be equal for two leases to share seats. The zero Mask
+// disables sharing.
 type Mask uint8
 
-// The fields of a share mask, in FlexNet's letters (DUP_GROUP=UHDV).
+// The fields of a Mask. They correspond to the letters in FlexNet's DUP_GROUP=UHDV.
 const (
 	MaskUser Mask = 1 << iota
 	MaskHost
@@ -109,114 +109,112 @@ const (
 	MaskVendor
 )
 
-// ShareRule lets several sessions of one masked principal be charged once.
+// ShareRule lets several sessions share a seat if their principals are equal in the fields that By selects.
 type ShareRule struct {
 	By Mask
-	// MaxSessions is the most sessions that share a seat, 1 to MaxShareSessions; the next one begins
-	// the next seat.
+	// MaxSessions is how many sessions can share one seat, from 1 to MaxShareSessions. A further session takes
+	// another seat.
 	MaxSessions int
-	// Total is the most sessions of one masked principal on all its seats together, at least
-	// MaxSessions and at most MaxShareTotal; 0: as many as there are seats for.
+	// Total limits the sessions of one user (as defined by By) across all of that user's seats. It ranges from
+	// MaxSessions to MaxShareTotal, and 0 means no limit.
 	Total int
 }
 
-// Limits of every share rule.
+// Limits of a ShareRule.
 const (
-	// MaxShareSessions keeps the work for one shared seat constant.
+	// MaxShareSessions bounds the work that a command does for one shared seat.
 	MaxShareSessions = 8
-	// MaxShareTotal bounds what is looked at when one more session is asked for.
+	// MaxShareTotal bounds the number of sessions that a checkout must count.
 	MaxShareTotal = 1000
 )
 
-// DefaultShareRule applies where a licence names none: four sessions of one user on
-// one host are charged once.
+// DefaultShareRule applies when a license specifies no share rule. It lets four sessions of one user on one
+// host share a seat.
 var DefaultShareRule = ShareRule{By: MaskUser | MaskHost, MaxSessions: 4}
 
-// Entitlement is one signed grant line of a licence.
+// Entitlement is one line of a signed license. It grants seats of a feature or package.
 type Entitlement struct {
 	Feature string
-	// Version is the highest version covered; versions compare as decimals.
+	// Version is the highest version that the entitlement covers. Versions compare as decimal numbers.
 	Version string
 	Count   int
-	// Start is the first instant of validity, Expiry the first instant after it;
-	// zero means open.
+	// The entitlement is valid from Start up to, but not including, Expiry. Zero means no limit.
 	Start, Expiry Calendar
-	// Serial is unique per vendor: the same serial is never counted twice.
+	// Serial is unique per vendor, and the cluster never counts the same serial twice.
 	Serial  string
 	Profile Profile
 	Share   ShareRule
 	Terms
-	// Overdraft is how many seats a policy may allow above Count, flagged. Like counts they
-	// add up in a pool.
+	// Overdraft is how many seats beyond Count a policy may allow. Leases on those seats are flagged. The
+	// overdrafts of a pool's entitlements add up, as their counts do.
 	Overdraft int
-	// GraceDays is how many days of 24 hours after Expiry the feature stays usable, with
-	// an alarm.
+	// GraceDays is how many 24-hour days the feature stays usable after Expiry. An alarm is raised during that
+	// time.
 	GraceDays int
-	// Issued is when the line was issued, for Supersedes; 0: with the licence.
+	// Issued is the issue date that Supersedes compares. If it is 0, the license's issue date applies.
 	Issued Calendar
-	// Supersedes names features of the same tenant and vendor whose lines issued before
-	// this one count no more, from the Start of this one on.
+	// Supersedes lists features of the same tenant and vendor. From Start on, entitlements for those features
+	// no longer count if they were issued before this one.
 	Supersedes []string
-	// Zone is how far, in minutes, the days of Start and Expiry are ahead of UTC. The dates
-	// here are instants already; it is kept to write them as they were read.
+	// Zone is the UTC offset, in minutes, in which the license file gave its dates. Start and Expiry are
+	// already absolute times, so Zone is needed only to display them as they were written.
 	Zone    int
 	Package Package
-	// Attributes are KEY=value, the key in upper case. Rules may select the line by them; unlike
-	// Variant they keep no pools apart.
+	// Attributes have the form KEY=value, with the key in upper case. Policy rules can select entitlements by
+	// attribute. Unlike Variant, attributes do not put entitlements into separate pools.
 	Attributes []string
 }
 
-// Licence is a verified licence file: what InstallLicence puts into the Book.
+// Licence is a verified license file, which InstallLicence adds to the ledger.
 type Licence struct {
 	ID, Vendor, Tenant string
-	// Customer is whom it was sold to, for people; it may be empty.
+	// Customer is the buyer's name. It is only displayed, and may be empty.
 	Customer string
-	// Cluster is the key or the id of the only cluster that may use it; empty means any.
+	// Cluster is the key or ID of the only cluster that may use the license. If it is empty, any cluster may.
 	Cluster      string
 	Issued       Calendar
 	Entitlements []Entitlement
-	// Text is the signed file itself, kept to be shown and backed up.
+	// Text is the signed file. It is stored so that it can be displayed and backed up.
 	Text []byte
 }
 
-// Limits of the ledger, each with its reason.
+// Limits of the ledger.
 const (
-	// MaxItems bounds the features of one checkout, so that one command stays small
-	// enough for a batch of 512 in an entry of at most 512 KiB.
+	// MaxItems bounds the features in one checkout. It keeps commands small, because a log entry of at most 512
+	// KiB holds a batch of up to 512 commands.
 	MaxItems = 64
-	// MaxCount bounds the seats of one item and of one entitlement: more is a mistake of a digit.
+	// MaxCount bounds the seats of one item or entitlement. A larger count is probably a typo.
 	MaxCount = 1_000_000
-	// MaxNameLen bounds every name and principal field, in bytes: they are in each session, event
-	// and record.
+	// MaxNameLen bounds the length in bytes of names and principal fields, which are stored in every session,
+	// event and usage record.
 	MaxNameLen = 128
-	// MaxEntitlements bounds one licence file; more would not fit one log entry.
+	// MaxEntitlements bounds the entitlements of one license, so that it fits in one log entry.
 	MaxEntitlements = 2000
-	// MaxLeasesPerSession bounds the work of one heartbeat and the size of its reply.
+	// MaxLeasesPerSession bounds the work of one heartbeat and the size of its response.
 	MaxLeasesPerSession = 1024
-	// MaxLost is how many ended leases a session is still told about: they are kept with it.
+	// MaxLost bounds how many lost leases a session stores until its client has been told about them.
 	MaxLost = 64
 )
 
-// DefaultTenant is used where a request names none.
+// DefaultTenant is used when a request specifies no tenant.
 const DefaultTenant = "default"
 
-// State is the state of a live lease; it is derived from its deadline, never stored.
+// State is the state of a live lease. It is derived from the lease's deadline and is never stored.
 type State uint8
 
-// A lease is active while its heartbeat is current and expiring after one was
-// missed, while its grace runs. After that it is due, and reclaimed by an entry. Gone is
-// what a client that can no longer believe in it calls it.
+// A lease is Active until its TTL has passed, and then Expiring during its grace period. After that, the leader
+// proposes a command that reclaims it. Gone is used only by clients, for a lease that they may no longer use.
 const (
 	Gone State = iota
 	Active
 	Expiring
-	// Borrowed, Lingering and Quarantined leases are pinned: their end is fixed.
+	// Borrowed, Lingering and Quarantined leases end at a fixed time, which heartbeats do not extend.
 	Borrowed
 	Lingering
 	Quarantined
 )
 
-// ParseState reads the name of a live lease's state; an empty one is 0.
+// ParseState parses the name of a live lease's state. It returns 0 for an empty name.
 func ParseState(name string) (State, error) {
 	if name == "" {
 		return 0, nil
@@ -245,11 +243,11 @@ func (s State) String() string {
 	return "lost"
 }
 
-// Release says why a lease ended. The numbers are those of RLM's report log, which
-// log analysers know.
+// Release is the reason why a lease ended. The numbers match those in RLM's report log, so that existing log
+// analyzers understand them.
 type Release uint8
 
-// Release reasons; each ended lease has exactly one.
+// Release reasons. Every lease that has ended has exactly one.
 const (
 	ReleasedNormal          Release = 1
 	ReleasedClientExit      Release = 2
