@@ -134,10 +134,10 @@ func (b *Book) refuseNotIncluded(x *poolRules, who matched, uses []usage) *Refus
 		n += u.seats + u.reused
 	}
 	if x.couldFill(who.is, n) == n {
-		return refuse(ReservedForOthers, "feature %s: %d asked, of the seats reserved for %s %d are free; try again later, or wait",
-			x.feature, uses[0].seats, nameOf(who.Principal), b.ownReserved(x, who, uses[0].seats))
+		return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later, or wait in the queue",
+			x.feature, seatsText(uses[0].seats), nameOf(who.Principal), b.ownReserved(x, who, uses[0].seats))
 	}
-	return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
+	return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 }
 
 // admitByCap applies one MAX rule. Seats in use, booked seats and earlier requests that are waiting for the
@@ -160,7 +160,7 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 		n += u.seats
 	}
 	if n > limit {
-		r := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, t.subjectText(int(rule), req.who.Principal), limit, n)
+		r := refuse(MaxReached, "feature %s: the policy limits %s to %s, but the request is for %d", x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), n)
 		if r.Final = len(x.reserve) == 0 || x.couldFill(req.who.is, n) < n; r.Final {
 			return denial{Refusal: r}
 		}
@@ -172,12 +172,12 @@ func (b *Book) admitByCap(req *request, x *poolRules, rule uint16, uses []usage)
 	share := t.capShareOf(rule, &req.who.Principal)
 	held := x.underCaps[share]
 	if held+n > limit {
-		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held or booked; wait until one comes back",
-			x.feature, t.subjectText(int(rule), req.who.Principal), limit, held)}
+		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked); try again when one is released",
+			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held)}
 	}
 	if claimed := b.capClaimsAhead(req, uses[0].pool, share); held+claimed+n > limit {
-		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held or booked, and earlier requests wait for %d; try again later, or wait",
-			x.feature, t.subjectText(int(rule), req.who.Principal), limit, held, claimed)}
+		return denial{cap: rule + 1, Refusal: refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use or booked, %d held for earlier requests); try again later, or wait in the queue",
+			x.feature, t.subjectText(int(rule), req.who.Principal), seatsText(limit), held, claimed)}
 	}
 	return denial{}
 }

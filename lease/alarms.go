@@ -41,7 +41,7 @@ func (b *Book) Alarms(tenant string) []string { return AlarmTexts(b.Raised(tenan
 // tenants.
 func (b *Book) Raised(tenant string) (out []Alarm) {
 	if b.HeldSince != 0 {
-		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock runs ahead of what is believable; licence dates follow cluster time until it is checked"})
+		out = append(out, Alarm{AlarmCalendar, "", "the leader's wall clock has jumped ahead, so license dates follow cluster time for now; check the clock"})
 	}
 	out = append(out, b.fenceAlarms(tenant)...)
 	out = append(out, b.reclaimAlarms(tenant)...)
@@ -58,7 +58,7 @@ func (b *Book) Raised(tenant string) (out []Alarm) {
 	}
 	for _, o := range b.Overdrawn(tenant) {
 		out = append(out, Alarm{AlarmRevoked, fmt.Sprintf("%s/%s/%d", o.Tenant, o.Feature, o.ID),
-			fmt.Sprintf("feature %s: %s of lease %d taken from their borrower at once; until %s two may use the same", o.Feature, seatsText(o.Count), o.ID, o.Until.Time().Format(time.DateTime))})
+			fmt.Sprintf("feature %s: borrowed lease %d was reclaimed early, so %s may be in use twice until %s", o.Feature, o.ID, seatsText(o.Count), o.Until.Time().Format(time.DateTime))})
 	}
 	return out
 }

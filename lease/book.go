@@ -296,14 +296,14 @@ func (b *Book) indexKeys() error {
 		b.eachSession(func(i uint32, _ *sessionRow) bool { return yield(i) })
 	}
 	if duplicates := b.sessionByID.Fill(sessions, b.sessionHash, func(x, y uint32) bool { return b.sessions.At(x).ID == b.sessions.At(y).ID }); len(duplicates) > 0 {
-		return fmt.Errorf("session %s is there twice", b.sessions.At(duplicates[0]).ID)
+		return fmt.Errorf("duplicate session %s", b.sessions.At(duplicates[0]).ID)
 	}
 	shared := func(yield func(slot uint32) bool) {
 		b.eachGroup(func(i uint32, g *groupRow) bool { return !g.Shared || b.sharedByDraw(g.Pool) || yield(i) })
 	}
 	duplicates := b.groupByShare.Fill(shared, b.groupHash, func(x, y uint32) bool { return b.shareKeyAt(x) == b.shareKeyAt(y) })
 	if len(duplicates) > 0 && !b.corrects(nextSeat) {
-		return fmt.Errorf("charge %d is shared by a principal that shares another one", duplicates[0])
+		return fmt.Errorf("charge %d has the same share key as another charge", duplicates[0])
 	}
 	for _, duplicate := range duplicates {
 		b.addGroup(b.shareKeyAt(duplicate), seatGroup(duplicate))

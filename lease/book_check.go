@@ -63,24 +63,24 @@ func (b *Book) checkLeases() (err error) {
 		s, g := b.sessions.At(l.Session), b.groups.At(l.Group)
 		switch {
 		case uint64(id>>slotBits) > b.Grants:
-			err = fmt.Errorf("lease %d is of a grant still to come", id)
+			err = fmt.Errorf("lease %d has an ID that has not been issued yet", id)
 		case s == nil || s.ID.IsZero():
 			err = fmt.Errorf("lease %d has no live session", id)
 		case g == nil || g.Pool == 0:
 			err = fmt.Errorf("lease %d has no charge", id)
 		case l.Count < 1 || int(l.Count) > len(b.seats(l.Group)):
-			err = fmt.Errorf("lease %d: %d seats asked, %d charged", id, l.Count, len(b.seats(l.Group)))
+			err = fmt.Errorf("lease %d has a count of %d, but its charge has a size of %d", id, l.Count, len(b.seats(l.Group)))
 		case l.Token > b.High || l.Granted > b.Now():
-			err = fmt.Errorf("lease %d is from the future", id)
+			err = fmt.Errorf("lease %d has a fencing token or grant time in the future", id)
 		default:
 			if key, ok := b.dueLeases.KeyOf(g.Pool, i); !ok || key > b.leaseDue(i) {
-				err = fmt.Errorf("lease %d would be found due too late, or not at all", id)
+				err = fmt.Errorf("lease %d is missing from the expiry index, or is indexed too late", id)
 			}
 		}
 		return err == nil
 	})
 	if err == nil && (live != b.liveLeases || live != b.dueLeases.Len()) {
-		err = fmt.Errorf("%d leases, %d counted, %d in the due index", live, b.liveLeases, b.dueLeases.Len())
+		err = fmt.Errorf("lease counts differ: %d in the table, %d in the counter, %d in the expiry index", live, b.liveLeases, b.dueLeases.Len())
 	}
 	return err
 }
@@ -93,12 +93,12 @@ func (b *Book) checkGroups() (err error) {
 		}
 		p := b.pools.At(g.Pool)
 		if p == nil || p.Feature == "" || len(b.members(i)) == 0 || len(b.members(i)) > maxMembers {
-			err = fmt.Errorf("charge %d: no pool or no member", i)
+			err = fmt.Errorf("charge %d has no pool or no member", i)
 			return false
 		}
 		sharers := len(b.sharers(nil, seatGroup(i)))
 		if !g.Shared && len(b.members(i)) > 1 || g.Shared && sharers > p.Share.MaxSessions || len(b.members(i)) > sharers+1 {
-			err = fmt.Errorf("feature %s: %d sessions share one charge, %d may; it has %d leases", p.Feature, sharers, p.Share.MaxSessions, len(b.members(i)))
+			err = fmt.Errorf("feature %s: a charge has too many members (sessions: %d, limit: %d, leases: %d)", p.Feature, sharers, p.Share.MaxSessions, len(b.members(i)))
 			return false
 		}
 		most := uint32(0)
@@ -107,7 +107,7 @@ func (b *Book) checkGroups() (err error) {
 		for n, m := range b.members(i) {
 			l := b.leases.At(m)
 			if l == nil || l.free() || l.Group != i || slices.Contains(b.members(i)[:n], m) {
-				err = fmt.Errorf("charge %d: member %d is not its lease", i, m)
+				err = fmt.Errorf("charge %d: member %d is not one of its leases", i, m)
 				return false
 			}
 			most = max(most, l.Count)
@@ -122,17 +122,17 @@ func (b *Book) checkGroups() (err error) {
 			key = k
 		}
 		if int(most) != len(b.seats(i)) {
-			err = fmt.Errorf("charge %d: %d seats for at most %d asked", i, len(b.seats(i)), most)
+			err = fmt.Errorf("charge %d has a size of %d, but its largest lease has a count of %d", i, len(b.seats(i)), most)
 		}
 		for _, n := range b.seats(i) {
 			if seat := p.Seats.At(n); seat == nil || seat.Group != i {
-				err = fmt.Errorf("feature %s: seat %d is not charged to its holder", p.Feature, n)
+				err = fmt.Errorf("feature %s: seat %d does not point to the charge that holds it", p.Feature, n)
 			}
 		}
 		return err == nil
 	})
 	if err == nil && members != b.liveLeases {
-		err = fmt.Errorf("%d leases are members of a charge, %d live", members, b.liveLeases)
+		err = fmt.Errorf("lease counts differ: %d in charges, %d live", members, b.liveLeases)
 	}
 	return err
 }
@@ -162,15 +162,15 @@ func (b *Book) checkPools() (err error) {
 				taken++
 			}
 			if s.Last > b.High {
-				err = fmt.Errorf("feature %s: seat %d has a token from the future", p.Feature, n)
+				err = fmt.Errorf("feature %s: seat %d has a fencing token that has not been issued yet", p.Feature, n)
 			}
 			return true
 		})
 		if taken != int(p.Charged) || taken != charges[i] {
-			err = fmt.Errorf("feature %s: %d seats taken, %d charged, %d held", p.Feature, taken, p.Charged, charges[i])
+			err = fmt.Errorf("feature %s: counts of seats in use differ: %d in the seat table, %d in the counter, %d in charges and draws", p.Feature, taken, p.Charged, charges[i])
 		}
 		if p.Grants-p.Releases != leases[i] {
-			err = fmt.Errorf("feature %s: %d grants, %d releases, %d live leases", p.Feature, p.Grants, p.Releases, leases[i])
+			err = fmt.Errorf("feature %s: grants (%d) minus releases (%d) do not equal the live leases (%d)", p.Feature, p.Grants, p.Releases, leases[i])
 		}
 		return err == nil
 	})
@@ -202,13 +202,13 @@ func (b *Book) checkSessions() (err error) {
 			n, last = n+1, slot
 		}
 		if n != int(s.Leases) || last != s.Tail {
-			err = fmt.Errorf("session %s: %d leases in its list, %d counted", s.ID, n, s.Leases)
+			err = fmt.Errorf("session %s: lease counts differ: %d in its list, %d in the counter", s.ID, n, s.Leases)
 		}
 		total += n
 		return err == nil
 	})
 	if err == nil && total != b.liveLeases {
-		err = fmt.Errorf("%d leases in sessions, %d live", total, b.liveLeases)
+		err = fmt.Errorf("lease counts differ: %d in sessions, %d live", total, b.liveLeases)
 	}
 	return err
 }

@@ -45,9 +45,9 @@ func TestEqualRefusalsAreKeptOnce(t *testing.T) {
 	}
 	b.Apply(2, Checkout{Session: SessionRef{ID: SessionID{1, 3}, Seq: 2}, Items: []Item{{Feature: "cam", Count: 1}}})
 	for i := range byte(10) {
-		want := "no licence of tenant default has the feature cad"
+		want := "no license of tenant default has the feature cad"
 		if i == 3 {
-			want = "no licence of tenant default has the feature cam"
+			want = "no license of tenant default has the feature cam"
 		}
 		if got := b.lastResult(b.findSession(SessionID{1, i})).Refusal; got == nil || got.Message != want {
 			t.Errorf("session %d remembers %+v", i, got)

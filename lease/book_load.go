@@ -35,7 +35,7 @@ func (l *Loader) Lease(slot uint32, r LeaseRecord) {
 	to := l.b.leases.Edit(l.b.gen, slot)
 	l.fresh("lease", slot, r.ID>>slotBits != 0, to.free())
 	if uint32(r.ID&maxSlot) != slot || r.Next > maxSlot {
-		l.fail("lease %d stands at slot %d", r.ID, slot)
+		l.fail("lease %d is stored in the wrong slot (%d)", r.ID, slot)
 	}
 	*to = rowOfLease(&r)
 	if r.Handle != 0 {
@@ -67,7 +67,7 @@ func (l *Loader) Pool(slot uint32, r PoolRecord) {
 // Seat adds a seat to a pool that was added earlier.
 func (l *Loader) Seat(pool, number uint32, s SeatRecord) {
 	if p := l.b.pools.At(pool); p == nil || p.Feature == "" {
-		l.fail("seat %d is of no pool", number)
+		l.fail("seat %d belongs to no pool", number)
 		return
 	}
 	*l.b.pools.Edit(l.b.gen, pool).Seats.Edit(l.b.gen, number) = s
@@ -105,7 +105,7 @@ func (l *Loader) fail(format string, args ...any) {
 
 func (l *Loader) fresh(what string, slot uint32, used, free bool) {
 	if !used || !free {
-		l.fail("%s %d is empty or comes twice", what, slot)
+		l.fail("%s %d is empty or duplicated", what, slot)
 	}
 }
 
@@ -116,7 +116,7 @@ func (l *Loader) checkPools() {
 	(&Frozen{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		life, grace, share := p.Profile.Lifespan, p.Profile.Grace, p.Share.MaxSessions
 		if life < MinLifespan || life > MaxLifespan || grace < 0 || grace > MaxGrace || p.Share.By != 0 && (share < 1 || share > MaxShareSessions || p.Share.Total < 0) || !p.Draw.possible() {
-			l.fail("pool %d has an impossible profile or share rule", i)
+			l.fail("pool %d has an invalid profile or share rule", i)
 		}
 		return l.err == nil
 	})
@@ -127,7 +127,7 @@ func (l *Loader) checkSessions() {
 		span, extra := l.b.spanOf(s), l.b.extra(i)
 		if span.Lifespan < 0 || span.Lifespan > MaxLifespan || span.Grace < 0 || span.Grace > MaxGrace || s.Renewed < 0 || s.Renewed > l.b.Now() ||
 			extra.told < 0 || extra.told > len(extra.lost) || extra.done != nil && extra.done.Kind > DoneCheckIn {
-			l.fail("session %d is in an impossible state", i)
+			l.fail("session %d is in an invalid state", i)
 		}
 		return l.err == nil
 	})
@@ -142,7 +142,7 @@ func (l *Loader) checkGroups() {
 		}
 		for _, m := range members {
 			if x := l.b.leases.At(m); x == nil || x.free() || x.Group != i {
-				l.fail("charge %d: member %d is not its lease", i, m)
+				l.fail("charge %d: member %d is not one of its leases", i, m)
 			}
 		}
 		return l.err == nil
@@ -158,11 +158,11 @@ func (l *Loader) checkLeases() {
 		}
 		for _, n := range [...]uint32{x.next(), x.Prev} {
 			if y := l.b.leases.At(n); n != 0 && (y == nil || y.free()) {
-				l.fail("lease %d has no neighbour %d", i, n)
+				l.fail("lease %d links to lease slot %d, which is empty", i, n)
 			}
 		}
 		if h := l.b.handles.At(i); (h != nil && *h != 0) != l.b.corrects(handleSequence) {
-			l.fail("lease %d has no handle, or one that its log version does not have", i)
+			l.fail("lease %d must have a handle from log version 2 on, and none before", i)
 		}
 		return l.err == nil
 	})
@@ -173,18 +173,18 @@ func (l *Loader) checkLicences() {
 	pools := map[PoolKey]bool{}
 	(&Frozen{l.b.tables}).Pools(func(i uint32, p *PoolRecord) bool {
 		if pools[p.PoolKey] {
-			l.fail("pool %d is there twice", i)
+			l.fail("pool %d has the same key as another pool", i)
 		}
 		pools[p.PoolKey] = true
 		return l.err == nil
 	})
 	for n, x := range l.b.licences {
 		if n > 0 && compareLicences(l.b.licences[n-1], x) >= 0 {
-			l.fail("licence %q is out of order", x.ID)
+			l.fail("license %q is out of order", x.ID)
 		}
 		x.eachLine(func(e *Entitlement, _ string) {
 			if !pools[x.poolKey(e)] {
-				l.fail("feature %q of licence %q has no pool", e.Feature, x.ID)
+				l.fail("feature %q of license %q has no pool", e.Feature, x.ID)
 			}
 		})
 	}

@@ -26,8 +26,8 @@ func TestWhatIsThereTwiceIsNotLoaded(t *testing.T) {
 		want   string
 	}{
 		{"whole", func(_, _ *SessionRecord) {}, "<nil>"},
-		{"a session", func(first, second *SessionRecord) { second.ID = first.ID }, "is there twice"},
-		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "shared by a principal that shares another"},
+		{"a session", func(first, second *SessionRecord) { second.ID = first.ID }, "duplicate session"},
+		{"a charge", func(first, second *SessionRecord) { second.Principal = first.Principal }, "has the same share key as another charge"},
 	} {
 		f, load := b.Freeze(), NewLoader(b.Header)
 		for _, x := range f.Licences() {

@@ -208,11 +208,11 @@ func (b *Book) bookingsFull(tenant string) *Refusal {
 }
 
 func otherBooking(id string) *Refusal {
-	return refuse(Invalid, "booking %s exists already with other seats; cancel it first, or choose another name", id)
+	return refuse(Invalid, "booking %s already exists with different seats or for a different user; cancel it first, or choose another ID", id)
 }
 
 func unknownBooking(id string) *Refusal {
-	return refuse(BookingUnknown, "no booking %q; it was cancelled, or its time is over", id)
+	return refuse(BookingUnknown, "booking %q does not exist; it may have expired or been cancelled", id)
 }
 
 // addBooking creates a booking with the planned lines and returns its slot.
@@ -238,21 +238,21 @@ func checkBooking(c *MakeBooking) *Refusal {
 	for _, n := range []struct {
 		what, s string
 		empty   bool
-	}{{"tenant", c.Tenant, false}, {"booking id", c.ID, false}, {"user", c.Only.User, true}, {"host", c.Only.Host, true},
-		{"project", c.Only.Project, true}, {"name of who asked", c.By, true}} {
+	}{{"tenant", c.Tenant, false}, {"booking ID", c.ID, false}, {"user", c.Only.User, true}, {"host", c.Only.Host, true},
+		{"project", c.Only.Project, true}, {"requester name", c.By, true}} {
 		if r := checkName(n.what, n.s, n.empty); r != nil {
 			return r
 		}
 	}
 	switch {
 	case len(c.Items) == 0:
-		return refuse(Invalid, "no feature is named; say which one to book")
+		return refuse(Invalid, "the request has no feature; specify at least one feature to book")
 	case len(c.Items) > MaxItems:
-		return refuse(Invalid, "%d features in one booking; at most %d are possible", len(c.Items), MaxItems)
+		return refuse(Invalid, "the booking has %d features, but the limit is %d", len(c.Items), MaxItems)
 	case c.For < MinBooking || c.For > MaxBooking:
-		return refuse(Invalid, "a booking lasts %v to %v, not %v", MinBooking, MaxBooking, c.For)
+		return refuse(Invalid, "a booking must last between %v and %v, not %v", MinBooking, MaxBooking, c.For)
 	case c.Only != Principal{User: c.Only.User, Host: c.Only.Host, Project: c.Only.Project}:
-		return refuse(Invalid, "a booking can be kept to a user, a host or a project")
+		return refuse(Invalid, "a booking can be restricted only by user, host or project")
 	}
 	for _, it := range c.Items {
 		if r := checkItem(it); r != nil {
@@ -318,9 +318,9 @@ func (b *Book) expireBooking(c ExpireBooking) Reply {
 	x := b.bookingAt(c.Slot)
 	switch {
 	case x == nil || x.Number != c.Number:
-		return Reply{Refusal: refuse(Fenced, "booking number %d is gone", c.Number)}
+		return Reply{Refusal: refuse(Fenced, "booking number %d no longer exists", c.Number)}
 	case x.Until > b.Now():
-		return Reply{Refusal: refuse(Fenced, "booking %s is not over", x.ID)}
+		return Reply{Refusal: refuse(Fenced, "booking %s has not expired yet", x.ID)}
 	}
 	b.endBooking(c.Slot)
 	return Reply{}

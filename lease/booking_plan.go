@@ -61,7 +61,7 @@ func (b *Book) bookable(tenant string, it Item) ([]uint32, *Refusal) {
 		largest = max(largest, b.largestCheckout(i))
 	}
 	if it.Count > largest {
-		return nil, refuse(TooManyRequested, "feature %s: %d seats asked, the licence counts %d outside of suites; only these can be booked", it.Feature, it.Count, largest)
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but at most %d can be booked, because the seats of a suite cannot be booked", it.Feature, seatsText(it.Count), largest)
 	}
 	return pools, nil
 }

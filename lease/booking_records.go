@@ -42,14 +42,14 @@ func (l *Loader) checkBookings() {
 	(&Frozen{b.tables}).Bookings(func(i uint32, r *BookingRecord) bool {
 		k := featureKey{r.Tenant, r.ID}
 		if names[k] || r.ID == "" || r.Number > b.Bookings || len(r.Lines) < 1 || len(r.Lines) > MaxItems || r.Until < 0 {
-			l.fail("booking %d is in an impossible state", i)
+			l.fail("booking %d is in an invalid state", i)
 		}
 		names[k] = true
 		for _, x := range r.Lines {
 			if p := b.pools.At(x.Pool); p == nil || p.Feature == "" || checkItem(x.Item) != nil || x.Used < 0 || x.Used > x.Item.Count {
-				l.fail("booking %d has an impossible line", i)
+				l.fail("booking %d has an invalid line", i)
 			} else if payer := b.pools.At(x.Payer); x.Payer != 0 && (p.Draw.Of == "" || p.Draw.Suite || payer == nil || !p.paidBy(payer)) {
-				l.fail("booking %d is paid by a pool that does not pay for it", i)
+				l.fail("booking %d has the wrong paying pool", i)
 			}
 		}
 		return l.err == nil
@@ -57,7 +57,7 @@ func (l *Loader) checkBookings() {
 	(&Frozen{b.tables}).BookedLeases(func(i uint32, x BookedLease) bool {
 		r := b.bookingAt(x.Booking)
 		if r != nil && r.Number == x.Number && int(x.Line) >= len(r.Lines) {
-			l.fail("lease slot %d has seats of no line of its booking", i)
+			l.fail("lease slot %d refers to a line that its booking does not have", i)
 		}
 		return l.err == nil
 	})
@@ -97,18 +97,18 @@ func (b *Book) checkBookings() (err error) {
 				kept[l.Payer] += b.pools.At(l.Pool).Draw.cost(l.Item.Count - l.Used)
 			}
 			if l.Used < 0 || l.Used > l.Item.Count || l.Used != used[x.Number][uint32(k)] {
-				err = fmt.Errorf("booking %s: %d of %d seats used, leases have %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
+				err = fmt.Errorf("booking %s: a line counts %d of %d seats as used, but its leases use %d", x.ID, l.Used, l.Item.Count, used[x.Number][uint32(k)])
 			}
 		}
 		return err == nil
 	})
 	for pool, seats := range b.booking.kept {
 		if err == nil && seats != kept[pool] {
-			err = fmt.Errorf("pool %d: %d seats kept by bookings, %d counted", pool, kept[pool], seats)
+			err = fmt.Errorf("pool %d: counts of booked seats differ: %d in bookings, %d in the counter", pool, kept[pool], seats)
 		}
 	}
 	if err == nil && n != len(b.booking.byID) {
-		err = fmt.Errorf("%d bookings, %d found by name", n, len(b.booking.byID))
+		err = fmt.Errorf("booking counts differ: %d in the table, %d in the index", n, len(b.booking.byID))
 	}
 	return err
 }

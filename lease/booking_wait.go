@@ -69,11 +69,11 @@ func checkHold(c *HoldBooking) *Refusal {
 		return r
 	}
 	if c.Wait < 0 {
-		return refuse(Invalid, "a wait of %v is not possible", c.Wait)
+		return refuse(Invalid, "the wait time %v must not be negative", c.Wait)
 	}
 	for i, it := range c.Items { // planning would find a duplicate only once seats are free
 		if slices.ContainsFunc(c.Items[:i], func(x Item) bool { return x.Feature == it.Feature }) {
-			return refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
+			return refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
 		}
 	}
 	return nil

@@ -85,9 +85,9 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	}
 	switch {
 	case c.For < MinBorrow:
-		return Reply{Refusal: refuse(Invalid, "a seat is borrowed for at least %v, not %v", MinBorrow, c.For)}
+		return Reply{Refusal: refuse(Invalid, "the borrow period must be at least %v, not %v", MinBorrow, c.For)}
 	case b.signingKey() == nil:
-		return Reply{Refusal: refuse(Invalid, "the cluster has no key to sign tokens with; an operator makes one: seatkeeper borrow rotate")}
+		return Reply{Refusal: refuse(Invalid, "the cluster has no key for signing borrow tokens; ask an operator to run `seatkeeper borrow rotate`")}
 	}
 	r := b.checkout(index, Checkout{
 		Tenant: c.Tenant, Session: c.Session, Principal: c.Principal, InstanceID: c.InstanceID,
@@ -98,7 +98,7 @@ func (b *Book) borrow(index uint64, c Borrow) Reply {
 	}
 	slot := b.findLease(r.Leases[0].ID)
 	if p := b.pinAt(slot); p == nil || p.Kind != PinBorrowed {
-		return Reply{Refusal: refuse(StaleRequest, "request %d was of another kind; number each new request higher", c.Session.Seq)}
+		return Reply{Refusal: refuse(StaleRequest, "sequence number %d was already used for a different kind of request; give each new request a higher sequence number", c.Session.Seq)}
 	}
 	r.Lent = b.lent(slot)
 	return r
@@ -143,7 +143,7 @@ func milderBorrowRefusal(r, s *Refusal) *Refusal {
 func (b *Book) borrowedLease(r Ref) (uint32, *Refusal) {
 	slot := b.borrowedSlot(r)
 	if slot == 0 {
-		return 0, refuse(Fenced, "lease %d is not borrowed any more; nothing was changed", r.ID)
+		return 0, refuse(Fenced, "lease %d is no longer borrowed; nothing was changed", r.ID)
 	}
 	return slot, nil
 }
@@ -167,11 +167,11 @@ func (b *Book) renewBorrow(c RenewBorrow) Reply {
 	session, pool := l.Session, b.groups.At(l.Group).Pool
 	switch {
 	case c.For < MinBorrow:
-		refusal = refuse(Invalid, "a seat is borrowed for at least %v, not %v", MinBorrow, c.For)
+		refusal = refuse(Invalid, "the borrow period must be at least %v, not %v", MinBorrow, c.For)
 	case b.pinAt(slot).Revoked:
-		refusal = refuse(BorrowOff, "lease %d was revoked; do not use it any more", c.ID)
+		refusal = refuse(BorrowOff, "lease %d was revoked and cannot be renewed; stop using it", c.ID)
 	case b.signingKey() == nil:
-		refusal = refuse(Invalid, "the cluster has no key to sign tokens with")
+		refusal = refuse(Invalid, "the cluster has no key for signing borrow tokens; ask an operator to run `seatkeeper borrow rotate`")
 	default:
 		own := b.owner(session)
 		req := b.newRequest(&Checkout{Tenant: own.tenant(), InstanceID: own.instance(), borrow: c.For}, session)
@@ -199,7 +199,7 @@ func (b *Book) returnEarly(c ReturnEarly) Reply {
 func (b *Book) revokeBorrow(c RevokeBorrow) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 || b.pinAt(slot) == nil || b.pinAt(slot).Kind != PinBorrowed || c.Tenant != "" && c.Tenant != b.showLease(slot).Tenant {
-		return Reply{Refusal: refuse(Invalid, "lease %d is not borrowed; seatkeeper leases --state borrowed lists those that are", c.ID)}
+		return Reply{Refusal: refuse(Invalid, "lease %d is not borrowed; `seatkeeper leases --state borrowed` lists the borrowed leases", c.ID)}
 	}
 	if c.AtOnce {
 		return b.overdraw(slot, c.By)
@@ -227,7 +227,7 @@ func (b *Book) quarantine(slot uint32) {
 func (b *Book) overdraw(slot uint32, by string) Reply {
 	x, p := b.showLease(slot), *b.pinAt(slot)
 	if b.termsOf(slot).NoBorrowReclaim {
-		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its term ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
+		return Reply{Refusal: refuse(Forbidden, "lease %d was not reclaimed: the license of feature %s forbids reclaiming a borrowed seat before its borrow period ends; revoke it without --now to prevent its renewal", x.ID, x.Feature)}
 	}
 	left := slices.DeleteFunc(slices.Clone(b.overdrawn), func(o Overdrawn) bool { return o.End <= b.Now() })
 	counted := 0
@@ -237,7 +237,7 @@ func (b *Book) overdraw(slot uint32, by string) Reply {
 		}
 	}
 	if counted >= MaxOverdrawn {
-		return Reply{Refusal: refuse(Overloaded, "%d borrowed leases were taken back at once and are not over, the most that is possible", MaxOverdrawn)}
+		return Reply{Refusal: refuse(Overloaded, "the limit of %d borrowed leases that were reclaimed early has been reached; try again when one of their borrow periods has ended", MaxOverdrawn)}
 	}
 	b.overdrawn = append(left, Overdrawn{
 		Ref: x.Ref, Tenant: x.Tenant, Feature: x.Feature, Version: x.Version, Count: x.Count,

@@ -18,15 +18,15 @@ func (b *Book) refuseBorrow(req *request, u usage) *Refusal {
 	}
 	switch {
 	case req.who.Host == "" && req.InstanceID == "":
-		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
+		return refuse(Invalid, "a borrowed seat must be bound to a host or an instance ID; specify one of them")
 	case longest == 0:
-		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
+		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
 	case !b.state[u.pool].valid:
-		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
+		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
 	case req.borrow > longest:
-		return refuse(BorrowTooLong, "feature %s: may be borrowed for at most %d hours", p.Feature, longest/time.Hour)
+		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(longest/time.Hour), "hour"))
 	}
 	if r := b.refuseBorrowWithin(req, u, []uint32{u.pool}, 0); r != nil {
 		return r
@@ -76,11 +76,11 @@ func (b *Book) refuseBorrowWithin(req *request, u usage, pools []uint32, online 
 		switch limit := max(0, licensed-online); {
 		case borrowed+more <= limit:
 		case licensed == 0:
-			return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", feature, b.state[u.pool].lastEnd().Time().Format(time.DateTime))
+			return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", feature, b.state[u.pool].lastEnd().Time().Format(time.DateTime))
 		case date == now || !b.someExpireBy(pools, date):
-			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, %d may be at a time)", feature, borrowed, limit)
+			return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", feature, borrowed, limit)
 		default:
-			return refuse(BorrowTooLong, "feature %s: from %s on, only %s may be borrowed and %d already %s; borrow until that date at most",
+			return refuse(BorrowTooLong, "feature %s: from %s on, the limit on borrowing drops to %s, and %d %s already borrowed; choose a borrow period that ends by then",
 				feature, date.Time().Format(time.DateTime), seatsText(limit), borrowed, isOrAre(borrowed))
 		}
 	}

@@ -66,7 +66,7 @@ func (b *Book) signingKeyUntil(until Calendar) *BorrowKey {
 }
 
 func (b *Book) rotateBorrowKey(c RotateBorrowKey) Reply {
-	if r := checkName("key id", c.Kid, false); r != nil {
+	if r := checkName("key ID", c.Kid, false); r != nil {
 		return Reply{Refusal: r}
 	}
 	old := b.signingKey()
@@ -76,7 +76,7 @@ func (b *Book) rotateBorrowKey(c RotateBorrowKey) Reply {
 	var kept []*BorrowKey
 	for _, k := range b.keys {
 		if k.Kid == c.Kid {
-			return Reply{Refusal: refuse(Invalid, "key %s is there already; nothing changed", c.Kid)}
+			return Reply{Refusal: refuse(Invalid, "key %s already exists; nothing changed", c.Kid)}
 		}
 		if k.Last > b.Calendar() {
 			public := *k
@@ -85,7 +85,7 @@ func (b *Book) rotateBorrowKey(c RotateBorrowKey) Reply {
 		}
 	}
 	if len(kept) >= MaxBorrowKeys {
-		return Reply{Refusal: refuse(Overloaded, "tokens of %d older keys are still valid; rotate again when the first have expired", len(kept))}
+		return Reply{Refusal: refuse(Overloaded, "cannot rotate the key, because %d older keys still have valid borrow tokens; try again when the oldest tokens have expired", len(kept))}
 	}
 	b.keys = append(kept, &BorrowKey{Kid: c.Kid, Public: c.Public, Seed: c.Seed, Created: b.Calendar()})
 	return Reply{}
@@ -121,7 +121,7 @@ func (f *Frozen) Overdrawn() []Overdrawn { return f.t.overdrawn }
 // BorrowKey adds a key for borrow tokens. The signing key must be added last.
 func (l *Loader) BorrowKey(k BorrowKey) {
 	if k.Kid == "" || slices.ContainsFunc(l.b.keys, func(x *BorrowKey) bool { return x.Kid == k.Kid || x.Seed != [32]byte{} }) {
-		l.fail("borrow key %q is empty, comes twice or after the one that signs", k.Kid)
+		l.fail("borrow key %q is empty, is duplicated or follows the signing key", k.Kid)
 	}
 	l.b.keys = append(l.b.keys, &k)
 }
@@ -129,7 +129,7 @@ func (l *Loader) BorrowKey(k BorrowKey) {
 // Overdrawn adds a record of borrowed seats that an operator freed early.
 func (l *Loader) Overdrawn(o Overdrawn) {
 	if o.Feature == "" || o.Count < 1 || o.End < 0 {
-		l.fail("overdrawn lease %d is not whole", o.ID)
+		l.fail("the record of overdrawn lease %d is incomplete", o.ID)
 	}
 	l.b.overdrawn = append(l.b.overdrawn, o)
 }

@@ -42,7 +42,7 @@ func (b *Book) checkout(index uint64, c Checkout) Reply {
 		return Reply{Refusal: refusal}
 	}
 	if replay && !b.legacy() && !b.sameItems(slot, c.Items) {
-		return Reply{Refusal: refuse(StaleRequest, "request %d was for other features; give each new request a higher number", c.Session.Seq)}
+		return Reply{Refusal: refuse(StaleRequest, "sequence number %d was already used for other features; give each new request a higher sequence number", c.Session.Seq)}
 	}
 	if replay {
 		return b.replayCheckout(slot)
@@ -126,15 +126,15 @@ func normalize(c *Checkout) *Refusal {
 	}
 	switch {
 	case c.Session.ID.IsZero():
-		return refuse(Invalid, "the session id is missing")
+		return refuse(Invalid, "the session ID is missing")
 	case len(c.Items) == 0:
-		return refuse(Invalid, "no feature is named; say which one to check out")
+		return refuse(Invalid, "the request has no feature; specify at least one feature to check out")
 	case len(c.Items) > MaxItems:
-		return refuse(Invalid, "%d features in one checkout; at most %d are possible", len(c.Items), MaxItems)
+		return refuse(Invalid, "the checkout has %d features, but the limit is %d", len(c.Items), MaxItems)
 	case c.Wait < 0:
-		return refuse(Invalid, "a wait of %v is not possible", c.Wait)
+		return refuse(Invalid, "the wait time %v must not be negative", c.Wait)
 	case c.Partial && c.Wait > 0:
-		return refuse(Invalid, "a partial checkout takes what is there and does not wait; leave out one of the two")
+		return refuse(Invalid, "a partial checkout cannot wait in the queue; use only one of the two options")
 	}
 	for _, it := range c.Items {
 		if r := checkItem(it); r != nil {
@@ -152,9 +152,9 @@ func checkItem(it Item) *Refusal {
 	case CheckVersion(it.Version) != nil:
 		return refuse(Invalid, "feature %s: version %q is not a decimal number such as 2026.0", it.Feature, it.Version)
 	case it.Count < 1:
-		return refuse(Invalid, "feature %s: count %d is not a number of seats; ask for 1 or more", it.Feature, it.Count)
+		return refuse(Invalid, "feature %s: count %d is not valid; request at least 1 seat", it.Feature, it.Count)
 	case it.Count > MaxCount:
-		return refuse(TooManyRequested, "feature %s: %d seats are more than any licence counts", it.Feature, it.Count)
+		return refuse(TooManyRequested, "feature %s: requested %d seats, which is more than any license can provide", it.Feature, it.Count)
 	}
 	return nil
 }
@@ -164,10 +164,10 @@ func checkItem(it Item) *Refusal {
 func (b *Book) sessionOfCheckout(c *Checkout) (slot uint32, replay bool, refusal *Refusal) {
 	if b.findSession(c.Session.ID) == 0 {
 		if c.Session.Seq > 1 {
-			return 0, false, refuse(SessionUnknown, "no session %s: it was closed, or its leases ran out; check out again with a new one", c.Session.ID)
+			return 0, false, refuse(SessionUnknown, "session %s does not exist, because it was closed or has expired; check out again with a new session", c.Session.ID)
 		}
 		if b.sessionByID.Len() >= MaxSessions {
-			return 0, false, refuse(Overloaded, "the cluster holds %d sessions, the most it takes", MaxSessions)
+			return 0, false, refuse(Overloaded, "the cluster has reached its limit of %d sessions; try again later", MaxSessions)
 		}
 		return 0, false, nil
 	}
@@ -243,7 +243,7 @@ func checkName(what, s string, empty bool) *Refusal {
 	case len(s) > MaxNameLen:
 		return refuse(Invalid, "%s is longer than %d bytes", what, MaxNameLen)
 	case !printable(s):
-		return refuse(Invalid, "%s has characters that cannot be printed", what)
+		return refuse(Invalid, "%s contains control characters or invalid UTF-8", what)
 	}
 	return nil
 }

@@ -91,35 +91,61 @@ func preferTemporary(old, next *Refusal) *Refusal {
 }
 
 // usageText describes, for a refusal message, how full the pools and their paying pools are.
-func (b *Book) usageText(pools []uint32) string {
-	used, total, booked, waiting := 0, 0, 0, 0
+func (b *Book) usageText(req *request, pools []uint32) string {
+	used, total, booked, claimed, waiting := 0, 0, 0, 0, 0
 	paid := ""
 	for _, i := range pools {
 		p := b.pools.At(i)
 		used += int(p.Charged)
 		total = min(total+b.state[i].total, MaxSeats)
-		booked, waiting = booked+b.booked(i), max(waiting, b.waiting(i))
-		if p.Draw.Of == "" || paid != "" {
-			continue
+		booked, claimed, waiting = booked+b.booked(i), claimed+b.heldForWaiters(i, req), max(waiting, b.waiting(i))
+		if p.Draw.Of != "" && paid == "" {
+			paid = b.paymentText(req, p)
 		}
-		have, left := 0, 0
-		for _, t := range b.payers(p) {
-			have, left = have+b.state[t].total, left+b.freeSeats(t)
-		}
-		what := fmt.Sprintf("a seat costs %d of", p.Draw.Cost)
-		if p.Draw.Suite {
-			what = "it comes with the suite"
-		}
-		paid = fmt.Sprintf("; %s %s, of which %d of %d are free", what, p.Draw.Of, left, have)
 	}
-	if booked > 0 {
-		paid = fmt.Sprintf(", %d booked", booked) + paid
+	text := fmt.Sprintf("%d of %d in use", used, total) + b.heldBackText(pools)
+	if claimed > 0 {
+		text += fmt.Sprintf(", %d held for earlier requests", claimed)
 	}
 	if waiting > 0 {
-		paid = fmt.Sprintf(", %d in the queue", waiting) + paid
+		text += fmt.Sprintf(", %s in the queue", countText(waiting, "request"))
 	}
-	paid = b.heldBackText(pools) + paid
-	return fmt.Sprintf("%d of %d in use%s", used, total, paid)
+	if booked > 0 {
+		text += fmt.Sprintf(", %d booked", booked)
+	}
+	return text + paid
+}
+
+// paymentText describes, for a refusal message, the license tokens or suite seats that pay for a pool.
+func (b *Book) paymentText(req *request, p *PoolRecord) string {
+	total, free, claimed := 0, 0, 0
+	for _, i := range b.payers(p) {
+		total, free, claimed = total+b.state[i].total, free+b.freeSeats(i), claimed+b.heldForWaiters(i, req)
+	}
+	text := fmt.Sprintf("; %s, which has %d of %d free", p.Draw.costText(), free, total)
+	if claimed > 0 {
+		text += fmt.Sprintf(", with %d held for earlier requests", claimed)
+	}
+	return text
+}
+
+// costText describes what a seat costs, for use in a message.
+func (d *Draw) costText() string {
+	if d.Suite {
+		return "it needs a seat of the suite " + d.Of
+	}
+	return fmt.Sprintf("a seat costs %s from %s", countText(d.Cost, "license token"), d.Of)
+}
+
+// heldForWaiters returns how many free seats of a pool a request cannot have because earlier requests are
+// waiting for them. Building a message must not change the ledger, so it returns 0 if claimsAhead would first have
+// to update the claims. That is never the case when claims caused the refusal.
+func (b *Book) heldForWaiters(pool uint32, req *request) int {
+	if b.waiting(pool) == 0 || b.unbooked(pool) == 0 || len(b.queue.changed) > 0 || b.limitedByPayer(pool) {
+		return 0
+	}
+	claimed, _ := b.claimsAhead(pool, req)
+	return min(claimed, b.unbooked(pool)-b.keptByReservations(pool))
 }
 
 // heldBackText describes, for a refusal message, how many seats are held back for leases from an earlier
@@ -132,5 +158,5 @@ func (b *Book) heldBackText(pools []uint32) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf(", %d held back for as many still out of an earlier licence", n)
+	return fmt.Sprintf(", %d held back for seats still in use under an earlier license", n)
 }

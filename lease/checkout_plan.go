@@ -58,10 +58,10 @@ func (b *Book) planCheckout(req *request, buffer []plan) ([]plan, *Refusal) {
 		}
 	}
 	if req.row != nil && int(req.row.Leases)+fresh > MaxLeasesPerSession {
-		return plans, refuse(Overloaded, "a session holds at most %d leases; open another", MaxLeasesPerSession)
+		return plans, refuse(Overloaded, "a session can hold at most %d leases; open another session", MaxLeasesPerSession)
 	}
 	if b.liveLeases+fresh > MaxLeases {
-		return plans, refuse(Overloaded, "the cluster holds %d leases, the most it takes", MaxLeases)
+		return plans, refuse(Overloaded, "the cluster has reached its limit of %d leases; try again later", MaxLeases)
 	}
 	return plans, nil
 }
@@ -78,7 +78,7 @@ func (b *Book) planItem(req *request, it Item, earlier []plan) plan {
 		p = b.choosePool(req, it, earlier)
 	}
 	if p.refusal == nil && plannedIn(earlier, p.pool) {
-		return plan{item: it, refusal: refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)}
+		return plan{item: it, refusal: refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)}
 	}
 	return p
 }
@@ -98,7 +98,7 @@ func (b *Book) planHeld(req *request, it Item, held uint32) plan {
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
 	switch {
 	case int(l.Count) != it.Count:
-		p.refusal = refuse(Invalid, "the session holds %d of %s already (lease %d); check it in before asking for %d", l.Count, it.Feature, l.id(held), it.Count)
+		p.refusal = refuse(Invalid, "the session already holds %s of %s (lease %d); check that lease in before requesting %d", seatsText(int(l.Count)), it.Feature, l.id(held), it.Count)
 	case req.borrow > 0:
 		p.refusal = b.admitHeld(req, held)
 	}
@@ -232,13 +232,14 @@ func (b *Book) refuseItem(req *request, it Item, pools []uint32, met *obstacles)
 	case met.sharing != nil && b.corrects(nextSeat):
 		return met.sharing
 	case met.sharing != nil:
-		return refuse(SessionsExceeded, "feature %s: %s has the most sessions that may share a seat already; close one", it.Feature, req.who.User+"@"+req.who.Host)
+		return refuse(SessionsExceeded, "feature %s: %s already has the maximum number of sessions that can share a seat; close one of them", it.Feature, req.who.User+"@"+req.who.Host)
 	case req.books != nil:
-		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
+		return refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(req, pools))
 	case met.most > 0:
-		return refuse(NoSeats, "feature %s: %d asked, %d can be had (%s); ask for fewer, or wait", it.Feature, it.Count, met.most, b.usageText(pools))
+		return refuse(NoSeats, "feature %s: requested %s, but only %d %s available (%s); request fewer, or wait in the queue",
+			it.Feature, seatsText(it.Count), met.most, isOrAre(met.most), b.usageText(req, pools))
 	}
-	return refuse(NoSeats, "feature %s: no free seat (%s); try again later, or wait", it.Feature, b.usageText(pools))
+	return refuse(NoSeats, "feature %s: no free seat (%s); try again later, or wait in the queue", it.Feature, b.usageText(req, pools))
 }
 
 // heldBy returns the slot of the session's lease for an item, or 0 if it has none.
@@ -279,31 +280,35 @@ func (b *Book) fittingPools(tenant string, it Item) ([]uint32, *Refusal) {
 	}
 	switch {
 	case len(fit) > 0 && it.Count > largest:
-		return nil, refuse(TooManyRequested, "feature %s: %d seats asked, the licence counts %d", it.Feature, it.Count, largest)
+		return nil, refuse(TooManyRequested, "feature %s: requested %s, but the license allows at most %d", it.Feature, seatsText(it.Count), largest)
 	case len(fit) > 0:
 		return fit, nil
 	case early:
-		return nil, refuse(NotStarted, "feature %s: its licence has not started yet", it.Feature)
+		return nil, refuse(NotStarted, "feature %s: its license is not valid yet", it.Feature)
 	case expired:
-		return nil, refuse(LicenseExpired, "feature %s: its licence has expired; install a new one", it.Feature)
+		return nil, refuse(LicenseExpired, "feature %s: its license has expired; install a new one", it.Feature)
 	case highest != "":
-		return nil, refuse(BadVersion, "feature %s: version %s asked, licensed up to %s", it.Feature, it.Version, highest)
+		return nil, refuse(BadVersion, "feature %s: requested version %s, but it is licensed only up to version %s", it.Feature, it.Version, highest)
 	}
 	if r := b.refuseKnownName(tenant, it.Feature, all); r != nil {
 		return nil, r
 	}
-	return nil, refuse(NoFeature, "no licence of tenant %s has the feature %s", tenant, it.Feature)
+	return nil, refuse(NoFeature, "no license of tenant %s has the feature %s", tenant, it.Feature)
 }
 
 // refuseKnownName explains why a name that appears in a license cannot be checked out. Either the name is a
 // package or suite, or the license tokens that it costs are not licensed. It returns nil in all other cases.
 func (b *Book) refuseKnownName(tenant, feature string, pools []uint32) *Refusal {
 	if parts := b.componentsOf(tenant, feature); parts != "" {
-		return refuse(NoFeature, "%s is a package; check out what it consists of: %s", feature, parts)
+		kind := "package"
+		if b.catalogs[tenant].packages[feature].Package.Suite {
+			kind = "suite"
+		}
+		return refuse(NoFeature, "%s is a %s and cannot be checked out directly; check out its components: %s", feature, kind, parts)
 	}
 	for _, i := range pools {
 		if p := b.pools.At(i); b.state[i].valid && p.Draw.Of != "" {
-			return refuse(NoFeature, "feature %s: a seat costs %d of %s, and no licence of %s is valid", feature, p.Draw.Cost, p.Draw.Of, p.Draw.Of)
+			return refuse(NoFeature, "feature %s: %s, which has no valid license; install a license for %s", feature, p.Draw.costText(), p.Draw.Of)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ func (b *Book) checkDraws() (err error) {
 	b.eachDraw(func(i uint32, d *DrawRecord) bool {
 		p := b.pools.At(d.Pool)
 		if p == nil || p.Feature == "" || len(d.Charges) == 0 {
-			err = fmt.Errorf("draw %d: no pool or no charge", i)
+			err = fmt.Errorf("draw %d has no pool or no charge", i)
 			return false
 		}
 		var key holderKey
@@ -16,7 +16,7 @@ func (b *Book) checkDraws() (err error) {
 			paid++
 			of := b.pools.At(b.groups.At(g).Pool)
 			if b.drawOf[g] != i || !of.paidBy(p) || !p.Suite && n > 0 {
-				err = fmt.Errorf("draw %d: it cannot pay for charge %d", i, g)
+				err = fmt.Errorf("draw %d cannot pay for charge %d", i, g)
 				return false
 			}
 			for _, m := range b.members(g) {
@@ -32,11 +32,11 @@ func (b *Book) checkDraws() (err error) {
 			err = fmt.Errorf("draw %d cannot be found by its holder", i)
 		}
 		if need := b.drawNeed(d); need != len(d.Seats) {
-			err = fmt.Errorf("feature %s: a draw of %d seats where %d are needed", p.Feature, len(d.Seats), need)
+			err = fmt.Errorf("feature %s: a draw has a size of %d, but needs %d", p.Feature, len(d.Seats), need)
 		}
 		for _, n := range d.Seats {
 			if seat := p.Seats.At(n); seat == nil || seat.Group != drawMark|i {
-				err = fmt.Errorf("feature %s: seat %d is not charged to its draw", p.Feature, n)
+				err = fmt.Errorf("feature %s: seat %d does not point to the draw that holds it", p.Feature, n)
 			}
 		}
 		return err == nil
@@ -54,7 +54,7 @@ func (b *Book) checkDraws() (err error) {
 		return err == nil
 	})
 	if err == nil && (paid != 0 || len(b.drawOf) != 0 && b.drawSlots.Unused()) {
-		err = fmt.Errorf("draws pay for %d charges more than there are", paid)
+		err = fmt.Errorf("the number of charges that draws pay for is off by %d", paid)
 	}
 	return err
 }
@@ -83,7 +83,7 @@ func (l *Loader) checkDraws() {
 		}
 		for _, g := range d.Charges {
 			if x := l.b.groups.At(g); x == nil || x.Pool == 0 || seen[g] || l.b.pools.At(x.Pool).Draw.Of == "" {
-				l.fail("draw %d: charge %d is not there, has no cost or is paid twice", i, g)
+				l.fail("draw %d: charge %d does not exist, has no cost or is paid for twice", i, g)
 			}
 			seen[g] = true
 		}

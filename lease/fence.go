@@ -270,36 +270,54 @@ func (b *Book) fencedFeatures(c LiftFence) (list []featureKey) {
 // tenant means all tenants.
 func (b *Book) fenceAlarms(tenant string) (list []Alarm) {
 	var fenced []string
-	lifted := map[string]FenceRecord{} // the longest lifted fence of each tenant
+	lifted := map[string][]FenceRecord{} // by tenant
 	for _, f := range b.fences {
 		switch {
 		case f.Until <= b.Now(), tenant != "" && f.Tenant != "" && f.Tenant != tenant:
-		case !f.Lifted:
+		case f.Lifted:
+			lifted[f.Tenant] = append(lifted[f.Tenant], f)
+		default:
 			fenced = append(fenced, f.Feature)
-		case f.Until > lifted[f.Tenant].Until:
-			lifted[f.Tenant] = f
 		}
 	}
 	if left := b.FenceLeft(tenant).Round(time.Second); b.FenceLeft(tenant) > 0 {
-		const shown = 3
 		what := "checkouts"
-		if slices.Sort(fenced); b.FenceUntil <= b.Now() {
-			fenced = slices.Compact(fenced)
-			if what += " of " + strings.Join(fenced[:min(shown, len(fenced))], ", "); len(fenced) > shown {
-				what += fmt.Sprintf(" and %d more", len(fenced)-shown)
-			}
+		if b.FenceUntil <= b.Now() {
+			what += " of " + namesText(fenced)
 		}
-		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("restored from a backup, or recovered without a quorum: %s wait for up to %v", what, left)})
+		list = append(list, Alarm{AlarmRestored, "", fmt.Sprintf("the cluster was restored from a backup or recovered without a quorum, so %s are blocked for up to %v", what, left)})
 	}
 	for _, name := range slices.Sorted(maps.Keys(lifted)) {
-		f, subject, whose := lifted[name], "", "the cluster"
-		if name != "" {
-			subject, whose = name+"/", "tenant "+name
-		}
-		list = append(list, Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence after a restore: seats of %s may be in use twice for another %v",
-			cmp.Or(f.By, "an administrator"), whose, f.Until.Sub(b.Now()).Round(time.Second))})
+		list = append(list, b.liftedAlarm(name, lifted[name]))
 	}
 	return list
+}
+
+// liftedAlarm returns the alarm for the lifted fences of a tenant, or of the whole cluster if tenant is empty.
+func (b *Book) liftedAlarm(tenant string, lifted []FenceRecord) Alarm {
+	var features, admins []string
+	end := b.Now()
+	for _, f := range lifted {
+		features, admins = append(features, f.Feature), append(admins, cmp.Or(f.By, "an administrator"))
+		end = max(end, f.Until)
+	}
+	subject, scope := "", "the whole cluster"
+	if tenant != "" {
+		subject, scope = tenant+"/", namesText(features)+" of tenant "+tenant
+	}
+	return Alarm{AlarmFenceLifted, subject, fmt.Sprintf("%s lifted the fence for %s after a restore or recovery, so seats may be in use twice for another %v",
+		namesText(admins), scope, end.Sub(b.Now()).Round(time.Second))}
+}
+
+// namesText lists the first few distinct names in sorted order, for use in a message.
+func namesText(names []string) string {
+	const shown = 3
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	text := strings.Join(names[:min(shown, len(names))], ", ")
+	if len(names) > shown {
+		text += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return text
 }
 
 // Fences returns the fences of individual features, sorted by tenant and feature.

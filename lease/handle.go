@@ -100,7 +100,7 @@ func (b *Book) indexHandles() error {
 		b.eachLease(func(i uint32, _ *leaseRow) bool { return yield(i) })
 	}
 	if duplicates := b.leaseByHandle.Fill(leases, b.handleHash, func(x, y uint32) bool { return b.handleOf(x) == b.handleOf(y) }); len(duplicates) > 0 {
-		return fmt.Errorf("handle %d is that of two leases", b.handleOf(duplicates[0]))
+		return fmt.Errorf("two leases have the handle %d", b.handleOf(duplicates[0]))
 	}
 	return nil
 }

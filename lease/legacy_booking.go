@@ -35,10 +35,10 @@ func (b *Book) planBookingV4(req *request) (lines []BookedLine, refusal *Refusal
 			return lines, denied
 		}
 		if !ok {
-			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(pools))
+			return lines, refuse(NoSeats, "feature %s: not enough free seats to book %d (%s); try again later", it.Feature, it.Count, b.usageText(req, pools))
 		}
 		if slices.ContainsFunc(lines, func(l BookedLine) bool { return l.Pool == line.Pool }) {
-			return lines, refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
+			return lines, refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
 		}
 		lines = append(lines, line)
 	}
@@ -118,8 +118,8 @@ func (b *Book) cappedWithBookings(who matched, line *BookedLine) *Refusal {
 			}
 			booked, held := b.bookedUnderCap(b.pools.At(pool).feature(), rule, who.Principal), x.underCaps[x.tenant.capShareOf(rule, &who.Principal)]
 			if booked > 0 && held+booked+b.seatsKeptBy(line, pool) > r.Seats {
-				return refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held and %d booked; wait until one comes back",
-					x.feature, x.tenant.subjectText(int(rule), who.Principal), r.Seats, held, booked)
+				return refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use, %d booked); try again when one is released",
+					x.feature, x.tenant.subjectText(int(rule), who.Principal), seatsText(r.Seats), held, booked)
 			}
 		}
 	}

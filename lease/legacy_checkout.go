@@ -13,7 +13,7 @@ import (
 // checkout is partial. It stores the plans in buffer if they fit.
 func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 	if left := b.FenceUntil.Sub(b.Now()); left > 0 {
-		r := refuse(Overloaded, "the cluster was restored from a backup, or recovered without its majority; checkouts resume in %v", left.Round(time.Second))
+		r := refuse(Overloaded, "the cluster was restored from a backup or recovered without a quorum; checkouts resume in %v", left.Round(time.Second))
 		r.RetryAfter = left
 		return nil, r
 	}
@@ -28,7 +28,7 @@ func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 		p := b.planItemV4(req, it, plans)
 		for i := range plans {
 			if p.refusal == nil && plans[i].refusal == nil && plans[i].pool == p.pool {
-				p.refusal = refuse(Invalid, "feature %s is named twice; add the counts up", it.Feature)
+				p.refusal = refuse(Invalid, "feature %s is listed twice; list it once with the total count", it.Feature)
 			}
 		}
 		if len(plans) > 0 {
@@ -54,10 +54,10 @@ func (b *Book) planCheckoutV4(req *request, buffer []plan) ([]plan, *Refusal) {
 		}
 	}
 	if req.row != nil && int(req.row.Leases)+fresh > MaxLeasesPerSession {
-		return plans, refuse(Overloaded, "a session holds at most %d leases; open another", MaxLeasesPerSession)
+		return plans, refuse(Overloaded, "a session can hold at most %d leases; open another session", MaxLeasesPerSession)
 	}
 	if b.liveLeases+fresh > MaxLeases {
-		return plans, refuse(Overloaded, "the cluster holds %d leases, the most it takes", MaxLeases)
+		return plans, refuse(Overloaded, "the cluster has reached its limit of %d leases; try again later", MaxLeases)
 	}
 	return plans, nil
 }
@@ -103,7 +103,7 @@ func (b *Book) planHeldV4(req *request, it Item, held uint32) plan {
 	p := plan{item: it, held: held, pool: b.poolAt(held)}
 	switch {
 	case int(l.Count) != it.Count:
-		p.refusal = refuse(Invalid, "the session holds %d of %s already (lease %d); check it in before asking for %d", l.Count, it.Feature, l.id(held), it.Count)
+		p.refusal = refuse(Invalid, "the session already holds %s of %s (lease %d); check that lease in before requesting %d", seatsText(int(l.Count)), it.Feature, l.id(held), it.Count)
 	case req.borrow > 0:
 		p.refusal = b.borrowRefusalV4(p.pool, req, it.Count-b.borrowedInCharge(l.Group))
 	}
@@ -391,4 +391,4 @@ func (b *Book) planBookedLingering(p *plan, req *request) {
 
 // sharedSeatFull is the refusal for a full shared seat in log version 1. refuseItem replaces it with a detailed
 // message.
-var sharedSeatFull = refuse(SessionsExceeded, "as many sessions as may share it do")
+var sharedSeatFull = refuse(SessionsExceeded, "the shared seat is full")

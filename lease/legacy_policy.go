@@ -21,9 +21,9 @@ func (b *Book) forbidsV4(pool uint32, who matched, n, charged int) *Refusal {
 	}
 	if x.notIncluded(who.is) && !x.fillsOwn(who.is, n, charged) {
 		if own := x.couldFill(who.is, n+charged); own > 0 && own == n+charged {
-			return refuse(ReservedForOthers, "feature %s: %d asked, of the seats reserved for %s %d are free; try again later, or wait", x.feature, n, nameOf(who.Principal), b.ownReserved(x, who, n))
+			return refuse(ReservedForOthers, "feature %s: requested %s, but the policy lets %s use only reserved seats (%d free); try again later, or wait in the queue", x.feature, seatsText(n), nameOf(who.Principal), b.ownReserved(x, who, n))
 		}
-		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
+		return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 	}
 	own := 0
 	if len(x.rules[RuleReserve]) > 0 {
@@ -56,9 +56,9 @@ func (x *poolRules) capped(caps []uint16, n int, who matched) *Refusal {
 		}
 		r := &x.tenant.policy.Rules[i]
 		if held := x.underCaps[x.tenant.capShareOf(i, &who.Principal)]; held+n > r.Seats {
-			refusal := refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are held; wait until one comes back", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, held)
+			refusal := refuse(MaxReached, "feature %s: the policy limits %s to %s (%d in use); try again when one is released", x.feature, x.tenant.subjectText(int(i), who.Principal), seatsText(r.Seats), held)
 			if n > r.Seats {
-				refusal = refuse(MaxReached, "feature %s: the policy lets %s hold %d seats at most, %d are asked", x.feature, x.tenant.subjectText(int(i), who.Principal), r.Seats, n)
+				refusal = refuse(MaxReached, "feature %s: the policy limits %s to %s, but the request is for %d", x.feature, x.tenant.subjectText(int(i), who.Principal), seatsText(r.Seats), n)
 				refusal.Final = true
 			}
 			return refusal
@@ -104,7 +104,7 @@ func (b *Book) forbidsWithV4(t newSeats, who matched, others []newSeats) *Refusa
 		return n - (x.shortfall() - x.shortOf(held))
 	}
 	if x.notIncluded(who.is) && beyond(func(y *poolRules) bool { return y.notIncluded(who.is) }) > 0 {
-		return refuse(NotIncluded, "feature %s: the policy lets only others use it, not %s", x.feature, nameOf(who.Principal))
+		return refuse(NotIncluded, "feature %s: the policy limits it to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 	}
 	for k, i := range x.rules[RuleMax] {
 		if !who.is.has(x.tenant.who[i]) {
@@ -140,23 +140,23 @@ func (b *Book) borrowRefusalV4(pool uint32, req *request, n int) *Refusal {
 	}
 	switch {
 	case req.who.Host == "" && req.InstanceID == "":
-		return refuse(Invalid, "say the host or an instance id: a borrowed seat is bound to one")
+		return refuse(Invalid, "a borrowed seat must be bound to a host or an instance ID; specify one of them")
 	case most == 0:
-		return refuse(BorrowOff, "feature %s: its licence does not let seats be borrowed", p.Feature)
+		return refuse(BorrowOff, "feature %s: its license does not allow borrowing", p.Feature)
 	case !st.valid: // the lease was granted before its license ended
-		return refuse(BorrowOff, "feature %s: the licence of this seat has ended, or was removed or replaced; give the seat back and borrow another", p.Feature)
+		return refuse(BorrowOff, "feature %s: the license of this seat has expired, or was removed or replaced; return the seat and borrow another", p.Feature)
 	case refusal != nil:
 		return refusal
 	case req.borrow > most:
-		return refuse(BorrowTooLong, "feature %s: may be borrowed for at most %d hours", p.Feature, most/time.Hour)
+		return refuse(BorrowTooLong, "feature %s: a seat may be borrowed for at most %s", p.Feature, countText(int(most/time.Hour), "hour"))
 	case st.expiry != 0 && b.Calendar()+Calendar(req.borrow.Milliseconds()) > st.expiry:
-		return refuse(BorrowTooLong, "feature %s: its licence ends on %s, before the borrowing would", p.Feature, st.expiry.Time().Format(time.DateTime))
+		return refuse(BorrowTooLong, "feature %s: its license expires on %s, before the borrow period would end; borrow for a shorter time", p.Feature, st.expiry.Time().Format(time.DateTime))
 	case n > 0 && !p.Terms.Uncounted:
 		seats, lent := b.lendableV4(pool, req.who, home)
 		if lent+n <= seats && b.borrowedInPool(pool)+n <= st.total {
 			return nil
 		}
-		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, %d may be at a time)", p.Feature, lent, max(0, seats))
+		return refuse(BorrowNoneLeft, "feature %s: no seat is left to borrow (%d borrowed, and the limit is %d); try again when one is returned", p.Feature, lent, max(0, seats))
 	}
 	return nil
 }

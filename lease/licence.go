@@ -25,15 +25,15 @@ func (e Entitlement) Check() *Refusal {
 	case (e.Count < 1 || e.Count > MaxCount) && !e.Uncounted:
 		return refuse(Invalid, "feature %s: count %d is not between 1 and %d", e.Feature, e.Count, MaxCount)
 	case e.Expiry != 0 && e.Expiry <= e.Start:
-		return refuse(Invalid, "feature %s: expires before it starts", e.Feature)
+		return refuse(Invalid, "feature %s: the expiry date must be after the start date", e.Feature)
 	case e.Profile.Lifespan < MinLifespan || e.Profile.Lifespan > MaxLifespan:
 		return refuse(Invalid, "feature %s: lifespan %v is not between %v and %v", e.Feature, e.Profile.Lifespan, MinLifespan, MaxLifespan)
 	case e.Profile.Grace < 0 || e.Profile.Grace > MaxGrace:
 		return refuse(Invalid, "feature %s: grace %v is not between 0 and %v", e.Feature, e.Profile.Grace, MaxGrace)
 	case e.Share.By != 0 && (e.Share.MaxSessions < 1 || e.Share.MaxSessions > MaxShareSessions):
-		return refuse(Invalid, "feature %s: a share group has 1 to %d sessions, not %d", e.Feature, MaxShareSessions, e.Share.MaxSessions)
+		return refuse(Invalid, "feature %s: the number of sessions that share a seat must be between 1 and %d, not %d", e.Feature, MaxShareSessions, e.Share.MaxSessions)
 	case e.Share.Total != 0 && (e.Share.By == 0 || e.Share.Total < e.Share.MaxSessions || e.Share.Total > MaxShareTotal):
-		return refuse(Invalid, "feature %s: %d sessions altogether is not possible; a share rule allows as many as share one seat, up to %d", e.Feature, e.Share.Total, MaxShareTotal)
+		return refuse(Invalid, "feature %s: a total session limit of %d is not valid; it needs a share rule, and must be between the sessions per seat and %d", e.Feature, e.Share.Total, MaxShareTotal)
 	}
 	if r := e.checkTerms(); r != nil {
 		return r
@@ -48,10 +48,10 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 	}
 	at, found := b.findLicence(&x)
 	if found && !c.Replace {
-		return Reply{Refusal: refuse(Invalid, "licence %s is already installed; nothing changed (replace puts a newer file in its place)", x.ID)}
+		return Reply{Refusal: refuse(Invalid, "license %s is already installed; nothing changed (to update it, use --replace, or replace in the API)", x.ID)}
 	}
 	if !found && len(b.licences) >= MaxLicences {
-		return Reply{Refusal: refuse(Overloaded, "the cluster holds %d licences already, the most it takes", MaxLicences)}
+		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d licenses; remove licenses that are no longer needed", MaxLicences)}
 	}
 	if r := b.checkSerials(&x); r != nil {
 		return Reply{Refusal: r}
@@ -82,13 +82,13 @@ func (b *Book) installLicence(c InstallLicence) Reply {
 }
 
 func (b *Book) checkLicence(x *Licence) *Refusal {
-	for _, n := range []struct{ what, s string }{{"licence id", x.ID}, {"vendor", x.Vendor}, {"tenant", x.Tenant}} {
+	for _, n := range []struct{ what, s string }{{"license ID", x.ID}, {"vendor", x.Vendor}, {"tenant", x.Tenant}} {
 		if r := checkName(n.what, n.s, false); r != nil {
 			return r
 		}
 	}
 	if len(x.Entitlements) == 0 || len(x.Entitlements) > MaxEntitlements {
-		return refuse(Invalid, "licence %s has %d features; 1 to %d are possible", x.ID, len(x.Entitlements), MaxEntitlements)
+		return refuse(Invalid, "license %s has %d features, but must have between 1 and %d", x.ID, len(x.Entitlements), MaxEntitlements)
 	}
 	for _, e := range x.Entitlements {
 		if r := e.Check(); r != nil {
@@ -128,12 +128,12 @@ func (b *Book) checkSerials(x *Licence) *Refusal {
 	for i := range x.Entitlements {
 		e, where := &x.Entitlements[i], ""
 		if other := b.serials[vendorSerial{x.Vendor, e.Serial}]; other != nil && compareLicences(other, x) != 0 {
-			where = "licence " + other.ID
+			where = "license " + other.ID
 		} else if seen[e.Serial] {
 			where = "the same file"
 		}
 		if where != "" {
-			return refuse(Invalid, "serial %s of feature %s is already counted in %s; nothing changed", e.Serial, e.Feature, where)
+			return refuse(Invalid, "serial %s of feature %s is already used in %s; nothing changed", e.Serial, e.Feature, where)
 		}
 		seen[e.Serial] = true
 	}
@@ -150,11 +150,11 @@ func (b *Book) removeLicence(c RemoveLicence) Reply {
 	}
 	switch {
 	case n == 0 && c.Vendor != "":
-		return Reply{Refusal: refuse(Invalid, "no licence %q of vendor %q is installed for tenant %q", c.ID, c.Vendor, c.Tenant)}
+		return Reply{Refusal: refuse(Invalid, "no license %q of vendor %q is installed for tenant %q", c.ID, c.Vendor, c.Tenant)}
 	case n == 0:
-		return Reply{Refusal: refuse(Invalid, "no licence %q is installed for tenant %q", c.ID, c.Tenant)}
+		return Reply{Refusal: refuse(Invalid, "no license %q is installed for tenant %q", c.ID, c.Tenant)}
 	case n > 1:
-		return Reply{Refusal: refuse(Invalid, "%d vendors have a licence %s; nothing changed: say whose it is (--vendor; vendor in the API)", n, c.ID)}
+		return Reply{Refusal: refuse(Invalid, "%d vendors have a license with the ID %s, so nothing was removed; specify the vendor (--vendor, or vendor in the API)", n, c.ID)}
 	}
 	at, _ := b.findLicence(match)
 	b.removeSerials(match)

@@ -152,23 +152,23 @@ func (e *Entitlement) checkTerms() *Refusal {
 	}
 	switch {
 	case e.Uncounted && e.Count != 0:
-		return bad("it is uncounted and has the count %d; give one of the two", e.Count)
+		return bad("an uncounted feature cannot also have a count (%d); specify only one of the two", e.Count)
 	case e.Overdraft < 0 || e.Overdraft > MaxCount || e.Uncounted && e.Overdraft > 0:
-		return bad("overdraft %d is not between 0 and %d, or there is no count to go above", e.Overdraft, MaxCount)
+		return bad("overdraft %d is not valid; it must be between 0 and %d, and an uncounted feature cannot have one", e.Overdraft, MaxCount)
 	case e.GraceDays < 0 || e.GraceDays > MaxGraceDays:
-		return bad("%d days of grace are not between 0 and %d", e.GraceDays, MaxGraceDays)
+		return bad("the number of grace days (%d) is not between 0 and %d", e.GraceDays, MaxGraceDays)
 	case e.BorrowHours < 0 || e.BorrowHours > MaxBorrowHours:
-		return bad("%d borrow hours are not between 0 and %d", e.BorrowHours, MaxBorrowHours)
+		return bad("the number of borrow hours (%d) is not between 0 and %d", e.BorrowHours, MaxBorrowHours)
 	case e.Issued < 0 || e.Zone < -MaxZone || e.Zone > MaxZone:
-		return bad("it has an impossible date of issue or time zone")
+		return bad("the issue date or time zone is not valid")
 	case e.MaxLeaseTime != 0 && (e.MaxLeaseTime < e.Profile.Lifespan+e.Profile.Grace || e.MaxLeaseTime > MaxLifespan+MaxGrace):
-		return bad("the maximum lease time %v must be between the line's own lifespan plus grace (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxLifespan+MaxGrace)
+		return bad("the maximum lease time %v must be between the feature's own lifespan plus grace (%v) and %v", e.MaxLeaseTime, e.Profile.Lifespan+e.Profile.Grace, MaxLifespan+MaxGrace)
 	case e.Suite:
-		return bad("only its package makes a suite's seats")
+		return bad("it cannot be marked as a suite directly; define a package that is a suite instead")
 	case len(e.Supersedes) > MaxSupersedes:
-		return bad("it supersedes %d features; at most %d are possible", len(e.Supersedes), MaxSupersedes)
+		return bad("it supersedes %d features, but the limit is %d", len(e.Supersedes), MaxSupersedes)
 	case len(e.Attributes) > MaxAttributes:
-		return bad("it has %d attributes; at most %d are possible", len(e.Attributes), MaxAttributes)
+		return bad("it has %d attributes, but the limit is %d", len(e.Attributes), MaxAttributes)
 	}
 	for _, a := range e.Attributes {
 		key, value, _ := strings.Cut(a, "=")
@@ -195,11 +195,11 @@ func (e *Entitlement) checkTerms() *Refusal {
 	if d := e.Draw; d != (Draw{}) {
 		switch {
 		case d.Of == e.Feature:
-			return bad("it cannot cost tokens of itself")
+			return bad("it cannot be its own pool of license tokens")
 		case d.Suite || d.Version != "" || d.Per != 1 || d.Cost < 1 || d.Cost > MaxCost:
-			return bad("a seat costs 1 to %d tokens, not %d", MaxCost, d.Cost)
+			return bad("a seat must cost between 1 and %d license tokens, not %d", MaxCost, d.Cost)
 		case len(e.Package.Components) > 0:
-			return bad("a package cannot cost tokens; let its components do so")
+			return bad("a package cannot cost license tokens; set the cost on its components instead")
 		}
 		return checkName("the token pool's name", d.Of, false)
 	}
@@ -209,7 +209,7 @@ func (e *Entitlement) checkTerms() *Refusal {
 func (e *Entitlement) checkPackage() *Refusal {
 	parts := e.Package.Components
 	if len(parts) == 0 && e.Package.Suite || len(parts) > MaxComponents {
-		return refuse(Invalid, "package %s has %d components; 1 to %d are possible", e.Feature, len(parts), MaxComponents)
+		return refuse(Invalid, "package %s has %d components, but must have between 1 and %d", e.Feature, len(parts), MaxComponents)
 	}
 	seen := make(map[[2]string]bool, len(parts))
 	for _, c := range parts {
@@ -223,7 +223,7 @@ func (e *Entitlement) checkPackage() *Refusal {
 		case c.Count < 1 || c.Count > MaxCount:
 			return refuse(Invalid, "package %s: count %d of %s is not between 1 and %d", e.Feature, c.Count, c.Feature, MaxCount)
 		case c.Feature == e.Feature || seen[key]:
-			return refuse(Invalid, "package %s has the component %s twice, or in itself", e.Feature, c.Feature)
+			return refuse(Invalid, "package %s: component %s is listed twice or has the name of the package", e.Feature, c.Feature)
 		}
 		seen[key] = true
 	}

@@ -81,7 +81,7 @@ func CheckVersion(v string) error {
 	}
 	whole, frac, dotted := strings.Cut(v, ".")
 	if len(v) > maxVersionLen || whole == "" && frac == "" || dotted && frac == "" || !digits(whole) || !digits(frac) {
-		return errors.New("a version is a decimal number such as 2026.0")
+		return errors.New("a version must be a decimal number such as 2026.0")
 	}
 	return nil
 }

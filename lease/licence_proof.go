@@ -144,7 +144,7 @@ func (f *Frozen) ClusterSeed() (seed ClusterSeed, ok bool) {
 // ClusterSeed sets the cluster key.
 func (l *Loader) ClusterSeed(seed ClusterSeed) {
 	if _, twice := l.b.ClusterSeed(); twice || seed == (ClusterSeed{}) {
-		l.fail("the cluster key is empty or comes twice")
+		l.fail("the cluster key is empty or duplicated")
 	}
 	l.b.clusterSeed = seed
 }

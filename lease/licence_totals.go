@@ -269,10 +269,10 @@ func (b *Book) dropUnusedPools(tenant string) {
 
 // graceAlarm returns the alarm text for seats whose license has expired but is still in its grace days.
 func (st *poolState) graceAlarm(p *PoolRecord) string {
-	what := fmt.Sprintf("%d seats are", st.inGrace)
+	what := "the license for " + seatsText(st.inGrace)
 	if p.Uncounted {
-		what = "its licence is"
+		what = "its license"
 	}
-	return fmt.Sprintf("feature %s: %s past the last day and usable by grace until %s; install a new licence",
+	return fmt.Sprintf("feature %s: %s has expired, and its grace period ends on %s; install a new license",
 		p.Feature, what, st.graceEnd.Time().Format("2006-01-02 15:04 UTC"))
 }

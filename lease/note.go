@@ -49,13 +49,13 @@ func compareNotes(x *NoteRecord, y Note) int {
 func (c SetNote) Check() *Refusal {
 	switch {
 	case c.Key == "" || len(c.Key) > MaxNoteKey:
-		return refuse(Invalid, "give the note a key of 1 to %d bytes", MaxNoteKey)
+		return refuse(Invalid, "the key of a note must be 1 to %d bytes long", MaxNoteKey)
 	case len(c.Text) > MaxNoteText:
-		return refuse(Invalid, "the note has %d bytes: shorten it to %d", len(c.Text), MaxNoteText)
+		return refuse(Invalid, "the note is %d bytes long, but the limit is %d", len(c.Text), MaxNoteText)
 	case c.Keep < 0 || c.Keep > MaxNoteTime:
-		return refuse(Invalid, "a note is kept for %d days at most", MaxNoteTime/(24*time.Hour))
+		return refuse(Invalid, "a note can be kept for at most %d days", MaxNoteTime/(24*time.Hour))
 	case !utf8.ValidString(c.Key) || !utf8.ValidString(c.Text):
-		return refuse(Invalid, "write the note in UTF-8")
+		return refuse(Invalid, "the note is not valid UTF-8")
 	}
 	return checkName("tenant", c.Tenant, true)
 }
@@ -76,7 +76,7 @@ func (b *Book) setNote(c SetNote) Reply {
 	}
 	if c.Keep > 0 {
 		if ofTenant >= MaxNotes || c.Tenant != "" && len(kept) >= MaxAllNotes {
-			return Reply{Refusal: refuse(Invalid, "a tenant has %d notes at most, a cluster %d: remove one first", MaxNotes, MaxAllNotes)}
+			return Reply{Refusal: refuse(Invalid, "the limit of %d notes per tenant or %d per cluster has been reached; remove a note first", MaxNotes, MaxAllNotes)}
 		}
 		at, _ := slices.BinarySearchFunc(kept, c.Note, compareNotes)
 		kept = slices.Insert(kept, at, &NoteRecord{c.Note, b.Now().Add(c.Keep)})

@@ -218,11 +218,11 @@ func (p *Policy) Faults() (list []PolicyFault) {
 	}
 	switch {
 	case len(p.Rules) > MaxPolicyRules:
-		add(-1, -1, "%d rules; a policy has at most %d", len(p.Rules), MaxPolicyRules)
+		add(-1, -1, "the policy has %d rules, but the limit is %d", len(p.Rules), MaxPolicyRules)
 	case len(p.Groups) > MaxPolicyGroups:
-		add(-1, -1, "%d groups; a policy has at most %d", len(p.Groups), MaxPolicyGroups)
+		add(-1, -1, "the policy has %d groups, but the limit is %d", len(p.Groups), MaxPolicyGroups)
 	case p.size() > MaxPolicyBytes:
-		add(-1, -1, "the names of the policy have %d bytes together; at most %d are possible", p.size(), MaxPolicyBytes)
+		add(-1, -1, "the names in the policy total %d bytes, but the limit is %d", p.size(), MaxPolicyBytes)
 	}
 	if len(list) > 0 {
 		return list
@@ -240,7 +240,7 @@ func (p *Policy) Faults() (list []PolicyFault) {
 		case r != nil:
 			add(-1, i, "%s", r.Message)
 		case seen[key]:
-			add(-1, i, "group %s is there twice; put all its members into one", g.Name)
+			add(-1, i, "group %s is defined twice; put all its members into one definition", g.Name)
 		case g.Priority < -MaxPriority || g.Priority > MaxPriority:
 			add(-1, i, "group %s: priority %d is not between -%d and %d", g.Name, g.Priority, MaxPriority, MaxPriority)
 		}
@@ -267,7 +267,7 @@ func (p *Policy) Faults() (list []PolicyFault) {
 		}
 	}
 	if patterns > MaxPolicyPatterns {
-		add(-1, -1, "%d names with wildcards or networks; a policy has at most %d", patterns, MaxPolicyPatterns)
+		add(-1, -1, "the policy has %d names with wildcards or networks, but the limit is %d", patterns, MaxPolicyPatterns)
 	}
 	return list
 }
@@ -312,7 +312,7 @@ func (p *Policy) checkRule(r *Rule, groups map[Subject]bool) string {
 		return refusal.Message
 	}
 	if r.Per != Everybody && (r.Kind != RuleMax || r.Per != SubjectUser && r.Per != SubjectHost) {
-		return fmt.Sprintf("%s cannot count per %s; only max can, per user or host", r.Kind, r.Per)
+		return fmt.Sprintf("%s cannot count per %s; only max rules can, and only per user or per host", r.Kind, r.Per)
 	}
 	form := &ruleForms[r.Kind]
 	if r.Feature != "" {
@@ -320,7 +320,7 @@ func (p *Policy) checkRule(r *Rule, groups map[Subject]bool) string {
 		if refusal := checkName("feature name", name, false); refusal != nil {
 			return refusal.Message
 		}
-		if refusal := cmp.Or(checkName("key behind the feature", key, true), checkName("value behind the feature", value, true)); refusal != nil {
+		if refusal := cmp.Or(checkName("KEY in NAME:KEY=VALUE", key, true), checkName("VALUE in NAME:KEY=VALUE", value, true)); refusal != nil {
 			return refusal.Message
 		}
 		if keyed && (key == "" || value == "") {
@@ -340,11 +340,11 @@ func (p *Policy) checkWho(r *Rule, form *ruleForm, groups map[Subject]bool) stri
 	case r.Who.Type > lastSubject:
 		return fmt.Sprintf("%s: unknown type of subject %d", r.Kind, r.Who.Type)
 	case r.Who.Type == Everybody && form.who && r.Per == Everybody:
-		return fmt.Sprintf("%s: who is meant is missing; name a user, host, display, internet, project, group or host_group", r.Kind)
+		return fmt.Sprintf("%s: the rule does not say whom it applies to; specify a user, host, display, internet, project, group or host_group", r.Kind)
 	case r.Who.Type == Everybody:
 		return ""
 	case !form.who && !form.whoOptional:
-		return fmt.Sprintf("%s is for everybody; it cannot be for %s only", r.Kind, r.Who)
+		return fmt.Sprintf("%s always applies to everybody, and cannot be limited to %s", r.Kind, r.Who)
 	}
 	if refusal := checkName(r.Who.Type.String()+" name", r.Who.Name, false); refusal != nil {
 		return refusal.Message
@@ -356,7 +356,7 @@ func (p *Policy) checkWho(r *Rule, form *ruleForm, groups map[Subject]bool) stri
 			other = SubjectHostGroup
 		}
 		if groups[Subject{other, p.fold(r.Who.Name)}] {
-			return fmt.Sprintf("%s: %s is no %s but a %s", r.Kind, r.Who.Name, what, strings.ReplaceAll(other.String(), "_", " "))
+			return fmt.Sprintf("%s: %s is a %s, not a %s", r.Kind, r.Who.Name, strings.ReplaceAll(other.String(), "_", " "), what)
 		}
 		return fmt.Sprintf("%s: unknown %s %q; define it under groups", r.Kind, what, r.Who.Name)
 	}
@@ -373,13 +373,13 @@ func checkAmounts(r *Rule, form *ruleForm) string {
 	}
 	switch {
 	case !form.seats && r.Seats != 0:
-		return fmt.Sprintf("%s takes no number of seats", r.Kind)
+		return fmt.Sprintf("%s does not take a number of seats", r.Kind)
 	case r.Seats < 0 || r.Seats > MaxCount:
 		return fmt.Sprintf("%s: %d is not between 0 and %d", r.Kind, r.Seats, MaxCount)
 	case r.Kind == RuleReserve && r.Seats == 0:
-		return "reserve: 0 seats reserve nothing; leave the rule out"
+		return "reserve: a reservation needs at least 1 seat; raise the number or remove the rule"
 	case !form.span && (r.Time != 0 || r.Grace != 0), r.Kind != RuleProfile && r.Grace != 0:
-		return fmt.Sprintf("%s takes no such time", r.Kind)
+		return fmt.Sprintf("%s does not take this duration", r.Kind)
 	case form.span && (r.Time < least || r.Time > most):
 		return fmt.Sprintf("%s: %v is not between %v and %v", r.Kind, r.Time, least, most)
 	case r.Grace < 0 || r.Grace > MaxGrace:

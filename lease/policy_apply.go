@@ -35,7 +35,7 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 		p.Version = b.policies[at].Version
 	}
 	if c.Expected != AnyVersion && c.Expected != p.Version {
-		return Reply{Refusal: refuse(StaleRequest, "the policy of tenant %s has version %d by now, not %d; nothing changed: look at it (policy show) and apply again", p.Tenant, p.Version, c.Expected)}
+		return Reply{Refusal: refuse(StaleRequest, "the policy was not applied, because the active policy of tenant %s has version %d, not %d; review it with `seatkeeper policy show` and apply again", p.Tenant, p.Version, c.Expected)}
 	}
 	if found && reflect.DeepEqual(*b.policies[at], p) {
 		return Reply{PolicyVersion: p.Version, PolicySame: true}
@@ -45,7 +45,7 @@ func (b *Book) applyPolicy(c ApplyPolicy) Reply {
 		return Reply{Refusal: r}
 	}
 	if !found && len(b.policies) >= MaxPolicies {
-		return Reply{Refusal: refuse(Overloaded, "the cluster holds %d policies already, the most it takes", MaxPolicies)}
+		return Reply{Refusal: refuse(Overloaded, "the cluster has reached its limit of %d policies", MaxPolicies)}
 	}
 	if !b.legacy() {
 		if r := b.checkPolicySize(&p); r != nil {
@@ -101,7 +101,7 @@ func (l *Loader) Policy(p *Policy) {
 		l.fail("the policy of tenant %q is out of order", p.Tenant)
 	}
 	if r := p.Check(); r != nil || p.Version == 0 || p.Tenant == "" {
-		l.fail("the policy of tenant %q is none that could be applied", p.Tenant)
+		l.fail("the policy of tenant %q is not valid", p.Tenant)
 		return
 	}
 	l.b.policies = append(l.b.policies, p)

@@ -260,14 +260,14 @@ func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int,
 	}
 	applies := func(i uint16) bool { return !pays || x.tenant.policy.Rules[i].Feature != "" }
 	if x.firstRule(RuleExcludeBorrow, who.is) >= 0 {
-		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets %s borrow nothing", x.feature, nameOf(who.Principal))
+		return 0, nil, refuse(BorrowOff, "feature %s: the policy does not allow %s to borrow it", x.feature, nameOf(who.Principal))
 	}
 	if slices.ContainsFunc(x.rules[RuleIncludeBorrow], applies) && x.firstRule(RuleIncludeBorrow, who.is) < 0 {
-		return 0, nil, refuse(BorrowOff, "feature %s: the policy lets only others borrow, not %s", x.feature, nameOf(who.Principal))
+		return 0, nil, refuse(BorrowOff, "feature %s: the policy limits borrowing to certain users or hosts, and %s is not included", x.feature, nameOf(who.Principal))
 	}
 	if at := x.firstRule(RuleMaxBorrow, who.is); at >= 0 && applies(uint16(at)) {
 		if maxHours = x.tenant.policy.Rules[at].Seats; maxHours == 0 {
-			return 0, nil, refuse(BorrowOff, "feature %s: the policy allows 0 hours of borrowing", x.feature)
+			return 0, nil, refuse(BorrowOff, "feature %s: the policy does not allow borrowing (max_borrow_hours is 0)", x.feature)
 		}
 	}
 	return maxHours, lowWater, nil
@@ -277,7 +277,7 @@ func (b *Book) borrowAllowed(pool uint32, who matched, pays bool) (maxHours int,
 func nameOf(who Principal) string {
 	switch {
 	case who.User == "" && who.Host == "":
-		return "a request without a name"
+		return "an anonymous client"
 	case who.Host == "":
 		return who.User
 	}
@@ -291,7 +291,7 @@ func (b *Book) checkPolicies() error {
 	fresh.compilePolicies()
 	was, is := &b.compiled, &fresh.compiled
 	if len(was.tenants) != len(is.tenants) {
-		return fmt.Errorf("%d policies are compiled, %d are there", len(was.tenants), len(is.tenants))
+		return fmt.Errorf("policy counts differ: %d compiled, %d stored", len(was.tenants), len(is.tenants))
 	}
 	for name := range is.tenants {
 		if was.tenants[name] == nil {
@@ -304,7 +304,7 @@ func (b *Book) checkPolicies() error {
 		}
 	}
 	if !maps.EqualFunc(was.lingering, is.lingering, slices.Equal) {
-		return fmt.Errorf("%d principals have lingering seats, %d found", len(is.lingering), len(was.lingering))
+		return fmt.Errorf("the index of lingering leases is wrong (principals: %d expected, %d indexed)", len(is.lingering), len(was.lingering))
 	}
 	return nil
 }
@@ -314,17 +314,17 @@ func comparePoolRules(have, want *poolRules) error {
 	case have == nil && want == nil:
 		return nil
 	case have == nil || want == nil:
-		return fmt.Errorf("rules are compiled: %t, there are some: %t", have != nil, want != nil)
+		return fmt.Errorf("the compiled rules are wrong (present: %t, expected: %t)", have != nil, want != nil)
 	case !slices.EqualFunc(have.rules[:], want.rules[:], slices.Equal):
-		return fmt.Errorf("feature %s: reached by the rules %v, compiled are %v", want.feature, *want.rules, *have.rules)
+		return fmt.Errorf("feature %s: the rules %v apply, but %v are compiled", want.feature, *want.rules, *have.rules)
 	case !maps.Equal(have.underCaps, want.underCaps):
-		return fmt.Errorf("feature %s: seats held under caps %v, counted %v", want.feature, want.underCaps, have.underCaps)
+		return fmt.Errorf("feature %s: the seats under caps are %v, but the counters have %v", want.feature, want.underCaps, have.underCaps)
 	case !slices.Equal(have.want, want.want):
-		return fmt.Errorf("feature %s: reserved %v, counted %v", want.feature, want.want, have.want)
+		return fmt.Errorf("feature %s: the reserved seats are %v, but the counters have %v", want.feature, want.want, have.want)
 	case !maps.Equal(have.held, want.held):
-		return fmt.Errorf("feature %s: seats held by class of holder differ: %d classes, %d counted", want.feature, len(want.held), len(have.held))
+		return fmt.Errorf("feature %s: the seats that fill reservations are miscounted (classes: %d expected, %d counted)", want.feature, len(want.held), len(have.held))
 	case !slices.Equal(have.unfilled, want.unfilled) || have.short != want.short:
-		return fmt.Errorf("feature %s: unfilled reservations %v, counted %v", want.feature, want.unfilled, have.unfilled)
+		return fmt.Errorf("feature %s: the unfilled reservations are %v, but the counters have %v", want.feature, want.unfilled, have.unfilled)
 	}
 	return nil
 }

@@ -25,39 +25,39 @@ func (r *Rule) Explain() string {
 	}
 	switch r.Kind {
 	case RuleInclude:
-		return fmt.Sprintf("%s may use %s; who is not included may not", who, feature)
+		return fmt.Sprintf("%s may use %s; anyone not included is denied", who, feature)
 	case RuleExclude:
 		if r.Feature == "" {
-			return who + " may use no feature" + r.ofVendor()
+			return who + " may not use any feature" + r.ofVendor()
 		}
 		return fmt.Sprintf("%s may not use %s", who, feature)
 	case RuleMax:
 		if r.Per != Everybody {
 			return fmt.Sprintf("at most %s of %s per %s%s", seatsText(r.Seats), feature, r.Per, whose)
 		}
-		return fmt.Sprintf("%s may hold at most %s of %s, all together", who, seatsText(r.Seats), feature)
+		return fmt.Sprintf("%s may hold at most %s of %s in total", who, seatsText(r.Seats), feature)
 	case RuleReserve:
-		return fmt.Sprintf("%s of %s %s kept for %s", seatsText(r.Seats), feature, isOrAre(r.Seats), who)
+		return fmt.Sprintf("%s of %s %s reserved for %s", seatsText(r.Seats), feature, isOrAre(r.Seats), who)
 	case RuleProfile:
-		return fmt.Sprintf("leases of %s%s live %v without a heartbeat, then %v of grace", feature, whose, r.Time, r.Grace)
+		return fmt.Sprintf("leases of %s%s have a TTL of %v and a grace period of %v", feature, whose, r.Time, r.Grace)
 	case RuleLinger:
-		return fmt.Sprintf("seats of %s stay charged for %v after their check-in%s", feature, r.Time, whose)
+		return fmt.Sprintf("seats of %s stay in use for %v after their check-in%s", feature, r.Time, whose)
 	case RuleMinCheckout:
-		return fmt.Sprintf("seats of %s stay charged for at least %v after their checkout%s", feature, r.Time, whose)
+		return fmt.Sprintf("seats of %s stay in use for at least %v after their checkout%s", feature, r.Time, whose)
 	case RuleIdleTimeout:
-		return fmt.Sprintf("leases of %s are taken back when their client was idle for %v%s", feature, r.Time, whose)
+		return fmt.Sprintf("leases of %s%s are reclaimed after their client has been idle for %v", feature, whose, r.Time)
 	case RuleMinKill:
-		return fmt.Sprintf("leases of %s may be taken back by an operator after %v only%s", feature, r.Time, whose)
+		return fmt.Sprintf("leases of %s%s cannot be killed until %v after their checkout", feature, whose, r.Time)
 	case RuleMaxOverdraft:
-		return fmt.Sprintf("at most %s of %s above the licensed count", seatsText(r.Seats), feature)
+		return fmt.Sprintf("at most %s of %s may be used beyond the licensed count", seatsText(r.Seats), feature)
 	case RuleSoftLimit:
-		return fmt.Sprintf("an alarm when more than %s of %s %s in use", seatsText(r.Seats), feature, isOrAre(r.Seats))
+		return fmt.Sprintf("an alarm is raised when more than %s of %s %s in use", seatsText(r.Seats), feature, isOrAre(r.Seats))
 	case RuleIncludeBorrow:
-		return fmt.Sprintf("%s may borrow %s; who is not included may not", who, feature)
+		return fmt.Sprintf("%s may borrow %s; anyone not included is denied", who, feature)
 	case RuleExcludeBorrow:
 		return fmt.Sprintf("%s may not borrow %s", who, feature)
 	case RuleMaxBorrow:
-		return fmt.Sprintf("%s may be borrowed for at most %d hours%s", feature, r.Seats, whose)
+		return fmt.Sprintf("%s may be borrowed for at most %s%s", feature, countText(r.Seats, "hour"), whose)
 	case RuleBorrowLow:
 		return fmt.Sprintf("%s of %s cannot be borrowed", seatsText(r.Seats), feature)
 	}
@@ -78,11 +78,14 @@ func isOrAre(n int) string {
 	return "are"
 }
 
-func seatsText(n int) string {
+func seatsText(n int) string { return countText(n, "seat") }
+
+// countText formats a count with a noun whose plural ends in "s".
+func countText(n int, noun string) string {
 	if n == 1 {
-		return "1 seat"
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d seats", n)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // Severity is the severity of a Finding.
@@ -167,9 +170,9 @@ func (e *explainer) evaluateGroup(g *PolicyGroup) (Severity, string) {
 	}
 	switch {
 	case len(g.Members) == 0:
-		return FindingWarning, "it has no member: rules for it are for nobody"
+		return FindingWarning, "the group has no members, so its rules apply to nobody"
 	case !e.used[kind.String()+e.p.fold(g.Name)] && g.Priority == 0:
-		return FindingWarning, "no rule names it"
+		return FindingWarning, "no rule uses this group"
 	}
 	return FindingOK, ""
 }
@@ -268,7 +271,7 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 	}
 	if r.Feature == "" {
 		if held := e.held[ruleFeature{uint16(i), ""}]; r.Kind == RuleExclude && held > 0 {
-			return FindingOK, fmt.Sprintf("they hold %s now, which stay until they are returned", seatsText(held))
+			return FindingOK, fmt.Sprintf("matching users currently hold %s, and keep their leases until they check in", seatsText(held))
 		}
 		return FindingOK, ""
 	}
@@ -276,17 +279,17 @@ func (e *explainer) evaluateRule(i int) (Severity, string) {
 	s := e.t.selectors[i]
 	switch {
 	case !licensed:
-		return FindingWarning, fmt.Sprintf("no licence of tenant %s has the feature %s", e.p.Tenant, s.name)
+		return FindingWarning, fmt.Sprintf("no license of tenant %s has the feature %s", e.p.Tenant, s.name)
 	case len(list) == 0 && s.keyed:
-		return FindingWarning, fmt.Sprintf("no licence of tenant %s has %s with %s %s", e.p.Tenant, s.name, s.key, s.value)
+		return FindingWarning, fmt.Sprintf("no license of tenant %s has %s with %s %s", e.p.Tenant, s.name, s.key, s.value)
 	case len(list) == 0:
-		return FindingWarning, fmt.Sprintf("no valid licence of tenant %s has %s%s", e.p.Tenant, s.name, r.ofVendor())
+		return FindingWarning, fmt.Sprintf("no valid license of tenant %s has %s%s", e.p.Tenant, s.name, r.ofVendor())
 	}
 	worst, text := FindingOK, ""
 	for n, x := range list {
 		severity, now := e.evaluateFeature(i, x, n == 0)
 		if x.otherLines > 0 && severity == FindingOK {
-			severity, now = FindingWarning, fmt.Sprintf("it also reaches %d other licence line(s) in the same pool: give them another variant, as license import --options does", x.otherLines)
+			severity, now = FindingWarning, fmt.Sprintf("the rule also applies to %s in the same pool; to separate them, use different variants, as `seatkeeper license import --options` does", countText(x.otherLines, "other license line"))
 		}
 		if now != "" && x.feature != s.name {
 			now = "component " + x.feature + ": " + now
@@ -311,53 +314,53 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 		above := e.above[name]
 		counts := above.add(r, e.b.legacy())
 		if e.above[name] = above; !counts {
-			return FindingWarning, fmt.Sprintf("%s has %d reservations above, and no more of them count: reserve for groups", name, MaxReservations)
+			return FindingWarning, fmt.Sprintf("this rule is ignored, because %s already has the maximum of %d reservations; reserve seats for groups instead", name, MaxReservations)
 		}
 		seatsOf := [3]string{name, r.Feature, r.Vendor}
 		before := e.wanted[seatsOf]
 		e.wanted[seatsOf] += r.Seats
 		switch {
 		case r.Seats > total:
-			return FindingWarning, fmt.Sprintf("%d are reserved, the licence counts %d: only these can be kept", r.Seats, total)
+			return FindingWarning, fmt.Sprintf("the rule reserves %s, but the license has only %d", seatsText(r.Seats), total)
 		case before+r.Seats > total:
-			return FindingWarning, fmt.Sprintf("with the reservations above %d are reserved, the licence counts %d: the later get what is left", before+r.Seats, total)
+			return FindingWarning, fmt.Sprintf("this and earlier rules reserve %s, but the license has only %d, so later rules get what is left", seatsText(before+r.Seats), total)
 		case charged-min(held, r.Seats) > total-r.Seats:
-			return FindingWarning, fmt.Sprintf("others hold %s now: %d of %d can be kept until some come back", seatsText(charged-held), max(0, total-charged), r.Seats)
+			return FindingWarning, fmt.Sprintf("other users currently hold %s, so only %d of %d can be reserved until they check in", seatsText(charged-held), max(0, total-charged), r.Seats)
 		case x.draw.Suite:
-			return FindingWarning, fmt.Sprintf("this does not keep seats of the suite %s, which others can use up with any component; reserve %s instead", x.draw.Of, x.draw.Of)
+			return FindingWarning, fmt.Sprintf("this does not reserve seats of the suite %s, which others can use up with any component; reserve %s instead", x.draw.Of, x.draw.Of)
 		case x.draw.Of != "":
-			return FindingWarning, fmt.Sprintf("this does not keep the license tokens that %s costs, which others can spend on any feature; also reserve %d of %s", name, x.draw.cost(r.Seats), x.draw.Of)
+			return FindingWarning, fmt.Sprintf("this does not reserve the license tokens that %s costs, which others can spend on any feature; also reserve %d of %s", name, x.draw.cost(r.Seats), x.draw.Of)
 		}
-		return FindingOK, fmt.Sprintf("they hold %d now: %d would be kept free for them", held, max(0, r.Seats-held))
+		return FindingOK, fmt.Sprintf("matching users currently hold %s, so %d more would be kept free for them", seatsText(held), max(0, r.Seats-held))
 	case RuleMax:
 		switch {
 		case held > r.Seats:
-			return FindingWarning, fmt.Sprintf("they hold %d now, more than %d: these stay until they are returned, and nobody of them gets another until then", held, r.Seats)
+			return FindingWarning, fmt.Sprintf("matching users currently hold %s, which exceeds the cap of %d; they keep their leases, but get no more until they are below the cap", seatsText(held), r.Seats)
 		case r.Seats >= total:
-			return FindingWarning, fmt.Sprintf("the licence counts %d: this limits nobody", total)
+			return FindingWarning, fmt.Sprintf("the cap has no effect, because the license has only %s", seatsText(total))
 		case !describe:
 			return FindingOK, ""
 		}
-		now := fmt.Sprintf("they hold %d now: %d more are possible", held, r.Seats-held)
+		now := fmt.Sprintf("matching users currently hold %s, and can check out %d more", seatsText(held), r.Seats-held)
 		if len(e.t.reserves[name]) > 0 {
-			now += "; the cap does not stop them from filling seats that are reserved for them"
+			now += "; the cap does not stop them from using seats that are reserved for them"
 		}
 		return FindingOK, now
 	case RuleExclude, RuleExcludeBorrow:
 		if held > 0 {
-			return FindingOK, fmt.Sprintf("they hold %s now, which stay until they are returned", seatsText(held))
+			return FindingOK, fmt.Sprintf("matching users currently hold %s, and keep their leases until they check in", seatsText(held))
 		}
 	case RuleMaxOverdraft:
 		if r.Seats > overdraft {
-			return FindingWarning, fmt.Sprintf("the licence allows %d above its count: no more are possible", overdraft)
+			return FindingWarning, fmt.Sprintf("the license allows an overdraft of only %s, which applies instead", seatsText(overdraft))
 		}
 	case RuleSoftLimit:
 		if charged > r.Seats {
-			return FindingWarning, fmt.Sprintf("%d are in use: the alarm would be raised at once", charged)
+			return FindingWarning, fmt.Sprintf("the alarm would be raised immediately, because %s %s in use", seatsText(charged), isOrAre(charged))
 		}
 	case RuleBorrowLow:
 		if r.Seats >= total {
-			return FindingWarning, fmt.Sprintf("the licence counts %d: nothing could be borrowed", total)
+			return FindingWarning, fmt.Sprintf("no seat could be borrowed, because the license has only %s", seatsText(total))
 		}
 	case RuleLinger:
 		if r.Time < x.linger {
@@ -373,7 +376,7 @@ func (e *explainer) evaluateFeature(i int, x reach, describe bool) (Severity, st
 		}
 	case RuleIdleTimeout:
 		if r.Time < x.idleFloor {
-			return FindingWarning, fmt.Sprintf("the vendor's floor is %v: that is what counts", x.idleFloor)
+			return FindingWarning, fmt.Sprintf("the minimum idle timeout for this license is %v, which applies instead", x.idleFloor)
 		}
 	}
 	return FindingOK, ""
@@ -413,7 +416,7 @@ func (g *PolicyGroup) Explain() string {
 	if g.Hosts {
 		kind = "host group"
 	}
-	text := fmt.Sprintf("%s %s has %d member(s)", kind, g.Name, len(g.Members))
+	text := fmt.Sprintf("%s %s has %s", kind, g.Name, countText(len(g.Members), "member"))
 	if g.Priority != 0 {
 		text += fmt.Sprintf(" and priority %d in the queue", g.Priority)
 	}

@@ -53,13 +53,13 @@ func TestCheckRecountsWhatAPolicyCounts(t *testing.T) {
 		wrong func(b *Book)
 		want  string
 	}{
-		{"a cap", func(b *Book) { b.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "seats held under caps"},
+		{"a cap", func(b *Book) { b.compiled.tenants[DefaultTenant].underCaps["cad"][capShare{}]++ }, "the seats under caps are"},
 		{"a class of holders", func(b *Book) {
 			x := b.compiled.pools[1]
 			for k := range x.held {
 				x.held[k]++
 			}
-		}, "class of holder"},
+		}, "the seats that fill reservations are miscounted"},
 		{"an unfilled reservation", func(b *Book) { b.compiled.pools[1].short++ }, "unfilled"},
 		{"a lingering seat", func(b *Book) { b.compiled.lingering = nil }, "linger"},
 		{"a policy", func(b *Book) { delete(b.compiled.tenants, DefaultTenant) }, "compiled"},

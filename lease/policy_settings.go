@@ -54,7 +54,7 @@ func (l *Loader) profile(slot uint32, p Profile) {
 		return
 	}
 	if p.Lifespan < MinLifespan || p.Lifespan > MaxLifespan || p.Grace < 0 || p.Grace > MaxGrace {
-		l.fail("lease slot %d has an impossible profile", slot)
+		l.fail("lease slot %d has an invalid profile", slot)
 		return
 	}
 	*l.b.profiles.Edit(l.b.gen, slot) = p
@@ -97,7 +97,7 @@ func (b *Book) killRefused(slot uint32) *Refusal {
 		return nil
 	}
 	if left := l.Granted.Add(r.Time).Sub(b.Now()); left > 0 {
-		refusal := refuse(TooSoon, "the policy lets lease %d be taken back only %v after its checkout; nothing was taken back, try again in %v", l.id(slot), r.Time, left.Round(time.Second))
+		refusal := refuse(TooSoon, "no lease was killed, because the policy protects lease %d for %v after its checkout; try again in %v", l.id(slot), r.Time, left.Round(time.Second))
 		refusal.RetryAfter = left
 		return refusal
 	}

@@ -170,20 +170,20 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 		severity lease.Severity
 		now      string
 	}{
-		{rule(lease.RuleReserve, "cad", group("designers"), 1), "ok", "they hold 0 now: 1 would be kept free for them"},
-		{rule(lease.RuleReserve, "cad", group("designers"), 2), "warning", "others hold 3 seats now: 1 of 2 can be kept until some come back"},
-		{rule(lease.RuleReserve, "cad", group("designers"), 5), "warning", "5 are reserved, the licence counts 4: only these can be kept"},
-		{rule(lease.RuleMax, "cad", user("zoe"), 2), "warning", "they hold 3 now, more than 2: these stay until they are returned, and nobody of them gets another until then"},
-		{rule(lease.RuleMax, "cad", user("zoe"), 9), "warning", "the licence counts 4: this limits nobody"},
-		{rule(lease.RuleMax, "cad", user("ann"), 1), "ok", "they hold 0 now: 1 more are possible"},
-		{rule(lease.RuleMax, "cda", user("ann"), 1), "warning", "no licence of tenant default has the feature cda"},
-		{rule(lease.RuleExclude, "cad:VERSION=1.0", user("ann"), 0), "warning", "no licence of tenant default has cad with VERSION 1.0"},
-		{rule(lease.RuleExclude, "cad:HOSTID=x", user("ann"), 0), "warning", "no licence of tenant default has cad with HOSTID x"},
-		{rule(lease.RuleExclude, "cad", user("zoe"), 0), "ok", "they hold 3 seats now, which stay until they are returned"},
-		{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2), "warning", "the licence allows 1 above its count: no more are possible"},
-		{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 2), "warning", "3 are in use: the alarm would be raised at once"},
-		{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 4), "warning", "the licence counts 4: nothing could be borrowed"},
-		{span(lease.RuleIdleTimeout, "cad", lease.Subject{}, time.Minute), "warning", "the vendor's floor is 15m0s: that is what counts"},
+		{rule(lease.RuleReserve, "cad", group("designers"), 1), "ok", "matching users currently hold 0 seats, so 1 more would be kept free for them"},
+		{rule(lease.RuleReserve, "cad", group("designers"), 2), "warning", "other users currently hold 3 seats, so only 1 of 2 can be reserved until they check in"},
+		{rule(lease.RuleReserve, "cad", group("designers"), 5), "warning", "the rule reserves 5 seats, but the license has only 4"},
+		{rule(lease.RuleMax, "cad", user("zoe"), 2), "warning", "matching users currently hold 3 seats, which exceeds the cap of 2; they keep their leases, but get no more until they are below the cap"},
+		{rule(lease.RuleMax, "cad", user("zoe"), 9), "warning", "the cap has no effect, because the license has only 4 seats"},
+		{rule(lease.RuleMax, "cad", user("ann"), 1), "ok", "matching users currently hold 0 seats, and can check out 1 more"},
+		{rule(lease.RuleMax, "cda", user("ann"), 1), "warning", "no license of tenant default has the feature cda"},
+		{rule(lease.RuleExclude, "cad:VERSION=1.0", user("ann"), 0), "warning", "no license of tenant default has cad with VERSION 1.0"},
+		{rule(lease.RuleExclude, "cad:HOSTID=x", user("ann"), 0), "warning", "no license of tenant default has cad with HOSTID x"},
+		{rule(lease.RuleExclude, "cad", user("zoe"), 0), "ok", "matching users currently hold 3 seats, and keep their leases until they check in"},
+		{rule(lease.RuleMaxOverdraft, "cad", lease.Subject{}, 2), "warning", "the license allows an overdraft of only 1 seat, which applies instead"},
+		{rule(lease.RuleSoftLimit, "cad", lease.Subject{}, 2), "warning", "the alarm would be raised immediately, because 3 seats are in use"},
+		{rule(lease.RuleBorrowLow, "cad", lease.Subject{}, 4), "warning", "no seat could be borrowed, because the license has only 4 seats"},
+		{span(lease.RuleIdleTimeout, "cad", lease.Subject{}, time.Minute), "warning", "the minimum idle timeout for this license is 15m0s, which applies instead"},
 		{span(lease.RuleLinger, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a linger time of 1h0m0s, which applies instead"},
 		{span(lease.RuleMinCheckout, "cad", lease.Subject{}, time.Minute), "warning", "the license sets a minimum checkout time of 2h0m0s, which applies instead"},
 		{span(lease.RuleProfile, "cad", lease.Subject{}, 4*time.Hour), "warning", "the license limits the TTL plus grace period to 3h0m0s, so leases are shortened to that"},
@@ -198,7 +198,7 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 	list := w.ExplainPolicy(lease.Policy{Groups: groups, Rules: []lease.Rule{
 		rule(lease.RuleReserve, "cad", group("designers"), 1), rule(lease.RuleMax, "cad", user("ann"), 1)}})
 	w.equal("a cap beside a reservation", list[len(list)-1].Now,
-		"they hold 0 now: 1 more are possible; the cap does not stop them from filling seats that are reserved for them")
+		"matching users currently hold 0 seats, and can check out 1 more; the cap does not stop them from using seats that are reserved for them")
 	var many []lease.Rule
 	for i := range lease.MaxReservations + 1 {
 		many = append(many, rule(lease.RuleReserve, "cad", user(fmt.Sprint("u", i)), 1))
@@ -206,9 +206,9 @@ func TestExplainPolicySaysWhatItWouldComeToNow(t *testing.T) {
 	w.equal("one reservation too many", w.ExplainPolicy(lease.Policy{Rules: many})[0].Severity, lease.FindingError)
 	w.equal("older rules", w.SetLogVersion(4), error(nil))
 	list = w.ExplainPolicy(lease.Policy{Rules: many})
-	w.equal("one too many at log version 4", list[len(list)-1].Now, "cad has 256 reservations above, and no more of them count: reserve for groups")
-	w.equal("the last that counts", strings.Contains(list[len(list)-2].Now, "no more"), false)
+	w.equal("one too many at log version 4", list[len(list)-1].Now, "this rule is ignored, because cad already has the maximum of 256 reservations; reserve seats for groups instead")
+	w.equal("the last that counts", strings.Contains(list[len(list)-2].Now, "is ignored"), false)
 	list = w.ExplainPolicy(lease.Policy{Groups: groups})
-	w.equal("idle group", list[1].Now, "no rule names it")
+	w.equal("idle group", list[1].Now, "no rule uses this group")
 	w.equal("policy", w.Policy("").Version, uint64(0)) // nothing changed
 }

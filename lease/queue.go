@@ -294,7 +294,7 @@ func (b *Book) takePlace(req *request, why waitReason) Reply {
 	it := p.Items[p.Short]
 	r := refuse(InQueue, "feature %s: no free seat; waiting at position %d", it.Feature, shown.Position)
 	if why.cap != 0 {
-		r = refuse(InQueue, "feature %s: a cap of the policy is reached; waiting at position %d", it.Feature, shown.Position)
+		r = refuse(InQueue, "feature %s: a seat limit in the policy has been reached; waiting at position %d", it.Feature, shown.Position)
 	}
 	return Reply{Refusal: r, Session: info, Place: &shown}
 }
@@ -315,7 +315,7 @@ func (b *Book) poolsToWaitFor(req *request) (pools []uint32, longest Profile) {
 // queueFull returns a refusal if another queue entry would exceed a limit.
 func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 	if len(b.queue.of[req.slot]) >= MaxPlacesPerSession {
-		return refuse(Overloaded, "a session waits in at most %d places; open another", MaxPlacesPerSession)
+		return refuse(Overloaded, "a session can have at most %d waiting requests; open another session", MaxPlacesPerSession)
 	}
 	if b.queue.n >= maxClusterPlaces || b.queue.n >= MaxPlaces && b.legacy() {
 		return refuse(Overloaded, "the cluster's queue is full with %d requests; try again later", b.queue.n)
@@ -325,7 +325,7 @@ func (b *Book) queueFull(req *request, pools []uint32) *Refusal {
 	}
 	for _, i := range pools {
 		if l := b.queue.waitlists[i]; l != nil && len(l.claims) >= MaxQueue {
-			return refuse(Overloaded, "feature %s: %d requests wait already, the most there can be; try again later", b.pools.At(i).Feature, MaxQueue)
+			return refuse(Overloaded, "feature %s: the queue is full with %d requests; try again later", b.pools.At(i).Feature, MaxQueue)
 		}
 	}
 	return nil
@@ -403,9 +403,9 @@ func (b *Book) dequeue(c Dequeue) Reply {
 	p := b.placeAt(c.Slot)
 	switch {
 	case p == nil || p.Ticket != c.Ticket:
-		return Reply{Refusal: refuse(Fenced, "place %d in the queue is gone", c.Ticket)}
+		return Reply{Refusal: refuse(Fenced, "queue entry %d no longer exists", c.Ticket)}
 	case b.placeDue(c.Slot) > b.Now():
-		return Reply{Refusal: refuse(Fenced, "place %d in the queue is not due", c.Ticket)}
+		return Reply{Refusal: refuse(Fenced, "queue entry %d has not expired yet", c.Ticket)}
 	}
 	b.expirePlace(c.Slot)
 	return Reply{}

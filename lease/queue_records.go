@@ -98,33 +98,33 @@ func (l *Loader) Stirred(pools []uint32) { l.b.toServe = slices.Clone(pools) }
 
 // Place adds a queue entry at the given slot.
 func (l *Loader) Place(slot uint32, r PlaceRecord) {
-	l.fresh("place", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
+	l.fresh("queue entry", slot, r.Ticket != 0, l.b.placeAt(slot) == nil)
 	l.b.setPlace(slot, r)
 }
 
 func (l *Loader) checkQueue() {
 	b := l.b
 	if len(b.toServe) > maxClusterPlaces*MaxItems {
-		l.fail("%d pools are stirred", len(b.toServe))
+		l.fail("too many pools (%d) are marked for serving their waitlists", len(b.toServe))
 	}
 	tickets := map[uint64]bool{}
 	(&Frozen{b.tables}).Places(func(i uint32, p *PlaceRecord) bool {
 		s := b.sessions.At(p.Session)
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
-			l.fail("place %d has no session", i)
+			l.fail("queue entry %d has no session", i)
 		case len(p.Items) < 1 || len(p.Items) > MaxItems || p.Short < 0 || p.Short >= len(p.Items) || p.Priority < -MaxPriority || p.Priority > MaxPriority:
-			l.fail("place %d is in an impossible state", i)
+			l.fail("queue entry %d is in an invalid state", i)
 		case p.Ticket > b.Places || tickets[p.Ticket]:
-			l.fail("place %d has an impossible ticket", i)
+			l.fail("queue entry %d has an invalid ticket", i)
 		case (p.Handle != 0) != b.corrects(handleSequence):
-			l.fail("place %d has no handle, or one that its log version does not have", i)
+			l.fail("queue entry %d must have a handle from log version 2 on, and none before", i)
 		case p.Until < 0 || p.Profile.Lifespan < 0 || p.Profile.Lifespan > MaxLifespan || p.Profile.Grace < 0 || p.Profile.Grace > MaxGrace:
-			l.fail("place %d has an impossible end", i)
+			l.fail("queue entry %d has an invalid deadline or profile", i)
 		}
 		for _, it := range p.Items {
 			if checkItem(it) != nil {
-				l.fail("place %d asks for what cannot be", i)
+				l.fail("queue entry %d has an invalid item", i)
 			}
 		}
 		tickets[p.Ticket] = true
@@ -145,21 +145,21 @@ func (b *Book) checkQueue() (err error) {
 		s := b.sessions.At(p.Session)
 		switch {
 		case s == nil || s.ID.IsZero() || s.closed():
-			err = fmt.Errorf("place %d has no live session", p.Ticket)
+			err = fmt.Errorf("queue entry %d has no live session", p.Ticket)
 		case p.Ticket > b.Places || p.Joined > b.Now():
-			err = fmt.Errorf("place %d is from the future", p.Ticket)
+			err = fmt.Errorf("queue entry %d has a ticket or join time in the future", p.Ticket)
 		case !slices.Contains(b.queue.of[p.Session], i):
-			err = fmt.Errorf("place %d is not its session's", p.Ticket)
+			err = fmt.Errorf("queue entry %d is missing from its session's list", p.Ticket)
 		case p.Handle != 0 && (b.queue.named[p.Handle] != i || b.leaseNamed(p.Handle) != 0):
-			err = fmt.Errorf("handle %d is not that of place %d alone", p.Handle, p.Ticket)
+			err = fmt.Errorf("handle %d does not uniquely identify queue entry %d", p.Handle, p.Ticket)
 		case !indexed || key > b.placeDue(i):
-			err = fmt.Errorf("place %d would be found due too late", p.Ticket)
+			err = fmt.Errorf("queue entry %d is missing from the expiry index, or is indexed too late", p.Ticket)
 		case len(b.queue.of[p.Session]) > MaxPlacesPerSession:
-			err = fmt.Errorf("session %s waits in %d places", s.ID, len(b.queue.of[p.Session]))
+			err = fmt.Errorf("session %s has too many queue entries (%d)", s.ID, len(b.queue.of[p.Session]))
 		case p.Books != "" && (b.queue.ofBooking[b.bookingKeyOf(p)] != i || b.booking.byID[b.bookingKeyOf(p)] != 0):
-			err = fmt.Errorf("booking %s is not place %d alone", p.Books, p.Ticket)
+			err = fmt.Errorf("booking %s does not uniquely identify queue entry %d", p.Books, p.Ticket)
 		case p.Books != "" && (!s.ephemeral() || s.Leases > 0 || len(b.queue.of[p.Session]) > 1):
-			err = fmt.Errorf("booking %s waits in the session of a client", p.Books)
+			err = fmt.Errorf("waiting booking %s uses a client's session", p.Books)
 		case p.Cancelled:
 		default:
 			err = b.checkClaims(i, p, s)
@@ -169,7 +169,7 @@ func (b *Book) checkQueue() (err error) {
 	})
 	for k, slot := range b.queue.ofBooking {
 		if p := b.placeAt(slot); err == nil && (p == nil || b.bookingKeyOf(p) != k) {
-			err = fmt.Errorf("booking %s waits without a place", k.feature)
+			err = fmt.Errorf("waiting booking %s has no queue entry", k.feature)
 		}
 	}
 	for _, l := range b.queue.waitlists {
@@ -188,7 +188,7 @@ func (b *Book) checkQueue() (err error) {
 		err = b.checkHoldings()
 	}
 	if err == nil && (n != b.queue.n || n > maxClusterPlaces || claims != 0 || offers != b.offers) {
-		err = fmt.Errorf("%d places, %d counted; %d claims of nobody; %d offers, %d counted", n, b.queue.n, -claims, offers, b.offers)
+		err = fmt.Errorf("the queue's counters are wrong (entries: %d, counted: %d; orphaned claims: %d; offers: %d, counted: %d)", n, b.queue.n, -claims, offers, b.offers)
 	}
 	return err
 }
@@ -222,16 +222,16 @@ func (b *Book) checkClaims(slot uint32, p *PlaceRecord, s *sessionRow) error {
 		unfit = unfit || none
 	}
 	if unfit = unfit || len(want) == 0; unfit != b.queue.unfit[slot] {
-		return fmt.Errorf("place %d can be served: %v, noted: %v", p.Ticket, !unfit, !b.queue.unfit[slot])
+		return fmt.Errorf("queue entry %d is indexed wrongly (servable: %v, indexed as servable: %v)", p.Ticket, !unfit, !b.queue.unfit[slot])
 	}
 	for _, pool := range b.queue.poolsOf[slot] {
 		l := b.queue.waitlists[pool]
 		if l == nil || !slices.ContainsFunc(l.claims, func(x claim) bool { return x.ticket == p.Ticket && x.need == want[pool] && x.aside == p.Aside }) {
-			return fmt.Errorf("place %d claims %d seats of pool %d and does not stand there so", p.Ticket, want[pool], pool)
+			return fmt.Errorf("queue entry %d has no matching claim (seats: %d) on the waitlist of pool %d", p.Ticket, want[pool], pool)
 		}
 	}
 	if len(want) != len(b.queue.poolsOf[slot]) {
-		return fmt.Errorf("place %d stands on %d waitlists, not on %d", p.Ticket, len(b.queue.poolsOf[slot]), len(want))
+		return fmt.Errorf("queue entry %d is on the wrong number of waitlists (%d instead of %d)", p.Ticket, len(b.queue.poolsOf[slot]), len(want))
 	}
 	return nil
 }

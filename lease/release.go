@@ -2,7 +2,7 @@ package lease
 
 func (b *Book) checkIn(c CheckIn) Reply {
 	if len(c.Refs) > MaxLeasesPerSession {
-		return Reply{Refusal: refuse(Invalid, "%d leases in one check-in; a session holds at most %d", len(c.Refs), MaxLeasesPerSession)}
+		return Reply{Refusal: refuse(Invalid, "the check-in lists %d leases, but a session holds at most %d", len(c.Refs), MaxLeasesPerSession)}
 	}
 	slot, s, refusal := b.enterSession(c.Session)
 	if refusal != nil {
@@ -22,9 +22,9 @@ func (b *Book) checkIn(c CheckIn) Reply {
 	}
 	slots, lost := b.leasesToReturn(slot, s, c)
 	if len(lost) > 0 && len(slots) == 0 && !c.Close {
-		refusal = refuse(Fenced, "lease %d is not held by this session any more; nothing was returned", lost[0].ID)
+		refusal = refuse(Fenced, "nothing was checked in, because this session does not hold lease %d", lost[0].ID)
 		if b.borrowedBy(slot, lost[0].Ref) {
-			refusal = refuse(Fenced, "lease %d is borrowed, and somebody may use it offline: whoever has its token gives it back (seatkeeper return); nothing was returned", lost[0].ID)
+			refusal = refuse(Fenced, "nothing was checked in, because lease %d is borrowed and may be in use offline; return it with its borrow token (seatkeeper return)", lost[0].ID)
 		}
 		b.storeResult(slot, c.Session.Seq, Done{Kind: DoneCheckIn, Refusal: refusal})
 		return Reply{Refusal: refusal}
@@ -83,16 +83,16 @@ func (b *Book) borrowedBy(session uint32, r Ref) bool {
 func (b *Book) expire(c Expire) Reply {
 	slot := b.findLease(c.ID)
 	if slot == 0 {
-		return Reply{Refusal: refuse(Fenced, "lease %d is gone", c.ID)}
+		return Reply{Refusal: refuse(Fenced, "lease %d no longer exists", c.ID)}
 	}
 	l := b.leases.At(slot)
 	switch {
 	case l.Token != c.Token:
-		return Reply{Refusal: refuse(Fenced, "lease %d has token %d, not %d", c.ID, l.Token, c.Token)}
+		return Reply{Refusal: refuse(Fenced, "lease %d has fencing token %d, not %d", c.ID, l.Token, c.Token)}
 	case b.sessions.At(l.Session).Rev != c.Rev && b.pinAt(slot) == nil:
-		return Reply{Refusal: refuse(Fenced, "lease %d was renewed meanwhile", c.ID)}
+		return Reply{Refusal: refuse(Fenced, "lease %d was renewed in the meantime", c.ID)}
 	case b.leaseDue(slot) > b.Now():
-		return Reply{Refusal: refuse(Fenced, "lease %d is not due yet", c.ID)}
+		return Reply{Refusal: refuse(Fenced, "lease %d has not expired yet", c.ID)}
 	}
 	return Reply{Released: []Released{b.release(slot, b.dueReason(slot))}}
 }
@@ -100,10 +100,10 @@ func (b *Book) expire(c Expire) Reply {
 func (b *Book) expireSession(c ExpireSession) Reply {
 	slot := b.findSession(c.ID)
 	if slot == 0 {
-		return Reply{Refusal: refuse(SessionUnknown, "session %s is gone", c.ID)}
+		return Reply{Refusal: refuse(SessionUnknown, "session %s no longer exists", c.ID)}
 	}
 	if s := b.sessions.At(slot); s.Rev != c.Rev || s.Leases > 0 || b.sessionDue(slot) > b.Now() {
-		return Reply{Refusal: refuse(Fenced, "session %s is not due", c.ID)}
+		return Reply{Refusal: refuse(Fenced, "session %s has not expired yet", c.ID)}
 	}
 	b.forgetSession(slot)
 	return Reply{}

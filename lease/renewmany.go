@@ -151,7 +151,7 @@ func (b *Book) renewAt(c RenewAt) Reply {
 }
 
 func tooMany(sessions int) Reply {
-	return Reply{Refusal: refuse(Invalid, "%d sessions in one heartbeat; at most %d are possible", sessions, MaxRenewMany)}
+	return Reply{Refusal: refuse(Invalid, "the heartbeat has %d sessions, but the limit is %d", sessions, MaxRenewMany)}
 }
 
 // renewOne renews one session of a RenewMany or RenewAt. If against is not empty, it refuses the session for that

@@ -117,7 +117,7 @@ func (b *Book) checkHeldBack() (err error) {
 		k, held := name{p.Tenant, p.Vendor, p.Feature, p.Suite}, b.state[i].heldBack
 		over[k], spare[k], heldBack[k], n[k] = over[k]+b.overUse(i), spare[k]+b.spare(i), heldBack[k]+held, n[k]+1
 		if held > 0 && held > b.spare(i) {
-			err = fmt.Errorf("feature %s: a pool holds back %d seats for others and has %d", p.Feature, held, b.spare(i))
+			err = fmt.Errorf("feature %s: a pool holds back more seats (%d) than it has spare (%d)", p.Feature, held, b.spare(i))
 		}
 		return err == nil
 	})
@@ -126,7 +126,7 @@ func (b *Book) checkHeldBack() (err error) {
 			want = 0
 		}
 		if want = min(want, spare[k]); err == nil && heldBack[k] != want {
-			err = fmt.Errorf("feature %s: %d seats are in use beyond what some pools have, the others hold back %d", k.feature, want, heldBack[k])
+			err = fmt.Errorf("feature %s: the seats in use beyond capacity (%d) do not match the seats held back (%d)", k.feature, want, heldBack[k])
 		}
 	}
 	return err
@@ -146,10 +146,11 @@ func (b *Book) oversoldAlarms(pool uint32, p *PoolRecord, reported map[*siblings
 		reported[st.siblings] += heldBack
 	}
 	if over -= heldBack; over > 0 {
-		list = append(list, fmt.Sprintf("feature %s: %s in use beyond what is licensed now", p.Feature, seatsText(over)))
+		list = append(list, fmt.Sprintf("feature %s: %s %s in use beyond the licensed count", p.Feature, seatsText(over), isOrAre(over)))
 	}
 	if heldBack > 0 {
-		list = append(list, fmt.Sprintf("feature %s: %s of version %s still out beyond what is licensed now; as many others are held back", p.Feature, seatsText(heldBack), p.Version))
+		list = append(list, fmt.Sprintf("feature %s: %s of version %s %s in use beyond the licensed count, so the feature's other pools hold back the same number",
+			p.Feature, seatsText(heldBack), p.Version, isOrAre(heldBack)))
 	}
 	return list
 }

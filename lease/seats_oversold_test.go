@@ -56,10 +56,10 @@ func TestSeatsOutOfAReplacedLicenceCountAgainstItsNewOnes(t *testing.T) {
 			w.equal("over", over, 3)
 			w.equal("held back", held, 3)
 			r := w.do(checkout(9, "cad", 1))
-			if r.Refusal == nil || r.Refusal.Reason != lease.NoSeats || !strings.Contains(r.Refusal.Message, "3 held back for as many still out of an earlier licence") {
+			if r.Refusal == nil || r.Refusal.Reason != lease.NoSeats || !strings.Contains(r.Refusal.Message, "3 held back for seats still in use under an earlier license") {
 				t.Fatalf("%+v", r.Refusal)
 			}
-			if a := strings.Join(w.Alarms(""), "; "); !strings.Contains(a, "feature cad: 3 seats of version 2026.0 still out beyond what is licensed now; as many others are held back") {
+			if a := strings.Join(w.Alarms(""), "; "); !strings.Contains(a, "feature cad: 3 seats of version 2026.0 are in use beyond the licensed count, so the feature's other pools hold back the same number") {
 				t.Errorf("alarms %q", a)
 			}
 			for n := byte(1); n <= 3; n++ {

@@ -174,11 +174,11 @@ func (l *Loader) Pin(r PinRecord) {
 	x := l.b.leases.At(r.Slot)
 	switch {
 	case x == nil || x.free():
-		l.fail("pin of lease slot %d, which is empty", r.Slot)
+		l.fail("a pin refers to lease slot %d, which is empty", r.Slot)
 	case l.b.pinAt(r.Slot) != nil:
 		l.fail("lease slot %d is pinned twice", r.Slot)
 	case (r.Kind < PinBorrowed || r.Kind > PinKilled) && r.Kind != PinOffered, r.Revoked && r.Kind != PinBorrowed, r.End < 0:
-		l.fail("lease slot %d has an impossible pin", r.Slot)
+		l.fail("lease slot %d has an invalid pin", r.Slot)
 	default:
 		kept := r.Pin
 		*l.b.pins.Edit(l.b.gen, r.Slot) = &kept
@@ -196,7 +196,7 @@ func (b *Book) checkPins() (err error) {
 	})
 	b.eachLease(func(i uint32, l *leaseRow) bool {
 		if err == nil && b.sessions.At(l.Session).closed() && b.pinAt(i) == nil {
-			err = fmt.Errorf("lease %d is of a closed session", l.id(i))
+			err = fmt.Errorf("lease %d belongs to a closed session but is not pinned", l.id(i))
 		}
 		return err == nil
 	})

@@ -22,7 +22,7 @@ const (
 
 // reclaimBacklog returns the refusal for a request that reached maxReclaim before it could be granted or denied.
 func reclaimBacklog() *Refusal {
-	r := refuse(Overloaded, "more leases fell due at once than one request may reclaim; ask again")
+	r := refuse(Overloaded, "the server is still reclaiming a large number of expired leases; try again")
 	r.RetryAfter = reclaimRetry
 	return r
 }

@@ -16,12 +16,12 @@ func (b *Book) enterSession(ref SessionRef) (slot uint32, s *sessionRow, refusal
 	case Forbidden:
 		return 0, nil, refuse(reason, "wrong secret for session %s", ref.ID)
 	case Fenced:
-		return 0, nil, refuse(reason, "a newer run of this session took over (incarnation %d; this one is %d)", b.sessions.At(slot).Incarnation, ref.Incarnation)
+		return 0, nil, refuse(reason, "a newer process has taken over this session (it has incarnation %d, and this request has %d)", b.sessions.At(slot).Incarnation, ref.Incarnation)
 	}
 	if slot != 0 {
-		return 0, nil, refuse(reason, "session %s is closed; check out again with a new one", ref.ID)
+		return 0, nil, refuse(reason, "session %s is closed; check out again with a new session", ref.ID)
 	}
-	return 0, nil, refuse(reason, "no session %s: it was never opened, was closed, or its leases ran out; check out again with a new one", ref.ID)
+	return 0, nil, refuse(reason, "session %s does not exist, because it was never opened, was closed or has expired; check out again with a new session", ref.ID)
 }
 
 // authenticate returns the reason why a request may not act for the session at slot, or "" if it may. slot is 0
@@ -66,9 +66,9 @@ func (b *Book) checkSeq(slot uint32, seq uint64, kind DoneKind) (replay bool, re
 	case seq == 0:
 		return false, nil
 	case seq < s.Seq:
-		return false, refuse(StaleRequest, "request %d is older than the session's last one, %d; it has no effect", seq, s.Seq)
+		return false, refuse(StaleRequest, "the request was ignored, because its sequence number %d is lower than the session's last one (%d)", seq, s.Seq)
 	case seq == s.Seq && b.lastResult(slot).Kind != kind:
-		return false, refuse(StaleRequest, "request %d was of another kind; number each new request higher", seq)
+		return false, refuse(StaleRequest, "sequence number %d was already used for a different kind of request; give each new request a higher sequence number", seq)
 	}
 	return seq == s.Seq, nil
 }
@@ -163,7 +163,7 @@ func (b *Book) eachLeaseOf(s *sessionRow, visit func(slot uint32, l *leaseRow)) 
 
 func (b *Book) renew(c Renew) Reply {
 	if len(c.Held) > MaxLeasesPerSession+MaxLost {
-		return Reply{Refusal: refuse(Invalid, "%d leases named as held; a session holds at most %d", len(c.Held), MaxLeasesPerSession)}
+		return Reply{Refusal: refuse(Invalid, "the heartbeat lists %d leases, but a session holds at most %d", len(c.Held), MaxLeasesPerSession)}
 	}
 	slot, s, refusal := b.enterSession(c.Session)
 	if refusal != nil {

@@ -177,10 +177,10 @@ func (b *Book) countSharers(k shareKey) (n int, x sharer) {
 func (b *Book) sessionsExceeded(pool uint32, who Principal, n int, stays Time) *Refusal {
 	until := ""
 	if stays < Never {
-		until = fmt.Sprintf(". If one has crashed, it counts for %v more", stays.Sub(b.Now()).Round(time.Second))
+		until = fmt.Sprintf(" (a crashed session still counts for another %v)", stays.Sub(b.Now()).Round(time.Second))
 	}
-	return refuse(SessionsExceeded, "feature %s: %s has %d sessions, as many as the licence allows altogether; close one%s",
-		b.pools.At(pool).Feature, nameOf(who), n, until)
+	return refuse(SessionsExceeded, "feature %s: %s already has %s, the most that the license allows; close one%s",
+		b.pools.At(pool).Feature, nameOf(who), countText(n, "session"), until)
 }
 
 // evictSharer removes a lease from a shared seat that another session is joining. For a suite, it removes the

@@ -135,7 +135,7 @@ func TestALicenceMayBoundTheSessionsOfAUserAltogether(t *testing.T) {
 	}
 	w.must(as(checkout(9, "cad", 1), "ann", "ws2"))
 	r := w.do(as(checkout(5, "cad", 1), "ann", "ws1"))
-	want := "feature cad: ann@ws1 has 4 sessions, as many as the licence allows altogether; close one. If one has crashed, it counts for 1m20s more"
+	want := "feature cad: ann@ws1 already has 4 sessions, the most that the license allows; close one (a crashed session still counts for another 1m20s)"
 	if r.Refusal == nil || r.Refusal.Reason != lease.SessionsExceeded || r.Refusal.Message != want {
 		t.Errorf("got %v\nwant %s", r.Refusal, want)
 	}

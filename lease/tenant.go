@@ -185,14 +185,14 @@ func (b *Book) dropTenantIfUnused(tenant string, u *tenantUse) {
 // refuseUnleased returns a refusal if MaxUnleased has been reached. It is called before opening a session for a
 // request that got no seat. The refusal is not stored, so the request has no effect.
 func (b *Book) refuseUnleased(tenant string) *Refusal {
-	n, whose := b.unlicensed, "tenants without a licence have"
+	n, whose := b.unlicensed, "tenants without a license have"
 	if b.Licensed(tenant) {
 		n, whose = b.tenants[tenant].unleased, "tenant "+tenant+" has"
 	}
 	if n < MaxUnleased {
 		return nil
 	}
-	r := refuse(Overloaded, "no seat, and %s %d sessions already that never had one, the most that are remembered; nothing was done, try again later", whose, n)
+	r := refuse(Overloaded, "no seat was granted, and %s reached the limit of %d sessions that never got a seat; try again later", whose, n)
 	r.RetryAfter = unleasedRetry
 	return r
 }
@@ -211,7 +211,7 @@ func (b *Book) checkTenants() error {
 		return true
 	})
 	if b.unleased != again.unleased || b.unlicensed != again.unlicensed || len(b.tenants) != len(again.tenants) {
-		return fmt.Errorf("sessions without a lease: %d and %d of unlicensed counted, %d and %d there; %d tenants, %d there",
+		return fmt.Errorf("the tenant counters are wrong (sessions without a lease: %d and %d unlicensed, expected %d and %d; tenants: %d, expected %d)",
 			b.unleased, b.unlicensed, again.unleased, again.unlicensed, len(b.tenants), len(again.tenants))
 	}
 	for name, c := range b.catalogs {
@@ -221,7 +221,7 @@ func (b *Book) checkTenants() error {
 	}
 	for name, u := range again.tenants {
 		if have := b.tenants[name]; have == nil || *have != *u {
-			return fmt.Errorf("tenant %s: %+v counted, %+v there", name, have, *u)
+			return fmt.Errorf("tenant %s: the counters are %+v, expected %+v", name, have, *u)
 		}
 	}
 	return nil

@@ -25,13 +25,13 @@ func ParseSessionID(s string) (SessionID, error) {
 		}
 	}
 	if len(digits) != 32 {
-		return id, fmt.Errorf("session id %.40q: want 32 hexadecimal digits", s)
+		return id, fmt.Errorf("invalid session ID %.40q: expected 32 hexadecimal digits", s)
 	}
 	if _, err := hex.Decode(id[:], digits); err != nil {
-		return id, fmt.Errorf("session id %.40q: want 32 hexadecimal digits", s)
+		return id, fmt.Errorf("invalid session ID %.40q: expected 32 hexadecimal digits", s)
 	}
 	if id.IsZero() {
-		return id, fmt.Errorf("session id is all zeros: mint a random one")
+		return id, fmt.Errorf("the session ID must not be all zeros; generate a random one")
 	}
 	return id, nil
 }
@@ -224,7 +224,7 @@ func ParseState(name string) (State, error) {
 			return s, nil
 		}
 	}
-	return 0, fmt.Errorf("state %.40q: want active, expiring, borrowed, lingering or quarantined", name)
+	return 0, fmt.Errorf("unknown state %.40q: expected active, expiring, borrowed, lingering or quarantined", name)
 }
 
 func (s State) String() string {
