@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// RowAlive is the heartbeats that all sessions of a million need.
+	// RowAlive names the row for the heartbeats that keep all sessions of the Million benchmark alive.
 	RowAlive = "heartbeats of all leases, batched"
-	// ValueAlive is what they cost the leader.
+	// ValueAlive names the leader's CPU use for those heartbeats.
 	ValueAlive = "cores of the leader, heartbeats of all leases, batched"
-	// heartbeatEvery is a third of the lifespan of the default profile.
+	// heartbeatEvery is a third of the default profile's TTL.
 	heartbeatEvery = 40 * time.Second
-	// aliveClients send them: a few agents, or one gateway.
+	// aliveClients is the number of clients that send the heartbeats. It models a few agents or one gateway.
 	aliveClients = 8
 )
 
-// alive renews all sessions as often as the default profile asks for, many in a message
-// as agents do, and measures what that costs the leader.
+// alive measures the leader's CPU use while all sessions are renewed at the default profile's rate. Like an
+// agent, it renews many sessions in each message.
 func (m Million) alive(ctx context.Context, t *Target, r *load.Report, f *filler) error {
 	w, err := t.Dial(ctx, connsFor(aliveClients))
 	if err != nil {
@@ -39,14 +39,14 @@ func (m Million) alive(ctx context.Context, t *Target, r *load.Report, f *filler
 		if len(own) == 0 {
 			own = all
 		}
-		var worker load.Worker = &batchBeater{&messages{w: w, i: i, made: own}}
+		var worker load.Worker = &batchRenewer{&messages{w: w, i: i, made: own}}
 		if i > 0 {
 			return worker, nil
 		}
 		if u, err = t.usage(ctx, w.Leader()); err != nil {
 			return worker, err
 		}
-		return &lastLook{worker, func(ctx context.Context) { cores, _ = u.cores(ctx) }}, nil
+		return &closeHook{worker, func(ctx context.Context) { cores, _ = u.cores(ctx) }}, nil
 	})
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (m Million) alive(ctx context.Context, t *Target, r *load.Report, f *filler
 	return nil
 }
 
-// resident is the resident set of the largest node.
+// resident returns the largest resident set size (RSS) of any node.
 func (t *Target) resident(ctx context.Context) (most float64) {
 	for _, a := range t.Addresses {
 		if s, err := t.scrape(ctx, a); err == nil {
@@ -67,7 +67,7 @@ func (t *Target) resident(ctx context.Context) (most float64) {
 	return most
 }
 
-// residentPeak is the largest resident set of any node, looked at now and then.
+// residentPeak samples the nodes periodically and tracks the largest resident set size.
 type residentPeak struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -75,7 +75,7 @@ type residentPeak struct {
 }
 
 func (t *Target) watchResident(ctx context.Context) *residentPeak {
-	const every = 2 * time.Second // a look costs a page of metrics
+	const every = 2 * time.Second // each sample costs a full metrics scrape
 	ctx, cancel := context.WithCancel(ctx)
 	p := &residentPeak{cancel: cancel}
 	p.wg.Go(func() {

@@ -18,8 +18,8 @@ const (
 	ValueBackupTime = "backup: time to read it"
 )
 
-// backup reads a backup of the whole state under load: what others feel of it is in
-// its row, above all in the maximum.
+// backup downloads a backup while the cluster is under load. The effect on other clients shows mainly in the
+// row's maximum latency.
 func (m Million) backup(ctx context.Context, t *Target, r *load.Report) error {
 	w, err := t.Dial(ctx, 1)
 	if err != nil {
@@ -52,7 +52,7 @@ func (m Million) backup(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-// readBackup reads a backup from the leader and throws it away.
+// readBackup downloads a backup from the leader, discards it and returns its size.
 func (w *Wire) readBackup(ctx context.Context) (int, error) {
 	cc, err := w.conn(0)
 	if err != nil {

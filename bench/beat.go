@@ -12,8 +12,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// messages makes the heartbeats of one client, its sessions in turn. It is used by one
-// goroutine.
+// messages builds the heartbeat requests of one client, cycling through its sessions. It is not safe for
+// concurrent use.
 type messages struct {
 	w        *Wire
 	i        int
@@ -21,18 +21,18 @@ type messages struct {
 	per      int
 	batched  bool
 	next     int
-	ready    map[int]*pb.RenewBatchRequest // by the first session: they never change
-	made     []*pb.RenewBatchRequest       // if not empty, instead of what sessions come to
+	ready    map[int]*pb.RenewBatchRequest // cached requests, keyed by the index of their first session
+	made     []*pb.RenewBatchRequest       // prebuilt requests; if set, they are used instead of sessions
 }
 
-// one renews the next session.
+// one returns a request that renews the next session.
 func (m *messages) one() *pb.RenewRequest {
 	h := m.sessions[m.next]
 	m.next = (m.next + 1) % len(m.sessions)
 	return &pb.RenewRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Tenant: h.tenant}
 }
 
-// batch renews the next sessions, at most as many as there are.
+// batch returns a request that renews the next batch of sessions. The last batch may be smaller.
 func (m *messages) batch() *pb.RenewBatchRequest {
 	if len(m.made) > 0 {
 		r := m.made[m.next]
@@ -56,21 +56,21 @@ func (m *messages) batch() *pb.RenewBatchRequest {
 	return r
 }
 
-// idBytes is how long a session id is.
+// idBytes is the length of a session ID in bytes.
 const idBytes = 16
 
-// addTo adds the session to a message that renews many.
+// addTo adds the session to a batch renewal request.
 func (h *holder) addTo(r *pb.RenewBatchRequest) {
 	id, err := hex.DecodeString(h.id)
 	if err != nil {
-		panic(err) // we minted it
+		panic(err) // the benchmark generated the ID, so it is valid hex
 	}
 	r.SessionIds = append(r.SessionIds, id...)
 	r.SessionSecrets = append(r.SessionSecrets, h.secret...)
 }
 
-// judged counts the results of a batch.
-func judged(m *load.Meter, r *pb.RenewBatchResponse) {
+// countResults records the successes and errors of a batch renewal.
+func countResults(m *load.Meter, r *pb.RenewBatchResponse) {
 	renewed := 0
 	for _, result := range r.Results {
 		switch result {
@@ -83,10 +83,10 @@ func judged(m *load.Meter, r *pb.RenewBatchResponse) {
 	m.Units(renewed)
 }
 
-// beater renews by one call each.
-type beater struct{ *messages }
+// unaryRenewer renews one session per call.
+type unaryRenewer struct{ *messages }
 
-func (b *beater) Do(ctx context.Context, _ *load.Meter) error {
+func (b *unaryRenewer) Do(ctx context.Context, _ *load.Meter) error {
 	cc, err := b.w.conn(b.i)
 	if err != nil {
 		return load.Fatal(err)
@@ -97,12 +97,12 @@ func (b *beater) Do(ctx context.Context, _ *load.Meter) error {
 	return b.w.reasoned(ctx, err)
 }
 
-func (b *beater) Close(context.Context) {}
+func (b *unaryRenewer) Close(context.Context) {}
 
-// batchBeater renews many by one call.
-type batchBeater struct{ *messages }
+// batchRenewer renews many sessions per call.
+type batchRenewer struct{ *messages }
 
-func (b *batchBeater) Do(ctx context.Context, m *load.Meter) error {
+func (b *batchRenewer) Do(ctx context.Context, m *load.Meter) error {
 	cc, err := b.w.conn(b.i)
 	if err != nil {
 		return load.Fatal(err)
@@ -113,32 +113,33 @@ func (b *batchBeater) Do(ctx context.Context, m *load.Meter) error {
 	if err != nil {
 		return b.w.reasoned(ctx, err)
 	}
-	judged(m, answer)
+	countResults(m, answer)
 	return nil
 }
 
-func (b *batchBeater) Close(context.Context) {}
+func (b *batchRenewer) Close(context.Context) {}
 
-// streamBeater has a stream with several messages on their way. An operation is one
-// answer; answers may come in any order.
-type streamBeater struct {
+// streamRenewer keeps several requests in flight on one stream. Each response counts as one operation, and
+// responses may arrive in any order.
+type streamRenewer struct {
 	*messages
 	window int
 	stream grpc.BidiStreamingClient[pb.PipelineRequest, pb.PipelineResponse]
 	cancel context.CancelFunc
 	number uint64
 	sent   map[uint64]time.Time
-	got    []*pb.PipelineAnswer // not looked at yet
+	got    []*pb.PipelineAnswer // responses that have not been processed yet
 }
 
-// openStream opens the stream of one client; it outlives ctx.
-func openStream(ctx context.Context, m *messages, window int) (*streamBeater, error) {
-	// A server takes eight full batches from one stream at once; we send all before we read.
-	s := &streamBeater{messages: m, window: min(window, max(1, 4*MaxPerMessage/m.per))}
+// openStream opens the stream of one client. The stream outlives ctx.
+func openStream(ctx context.Context, m *messages, window int) (*streamRenewer, error) {
+	// A server accepts eight full batches at once from one stream. Stay below that, because the client sends
+	// its whole window before it reads.
+	s := &streamRenewer{messages: m, window: min(window, max(1, 4*MaxPerMessage/m.per))}
 	return s, s.open(ctx)
 }
 
-func (s *streamBeater) open(ctx context.Context) error {
+func (s *streamRenewer) open(ctx context.Context) error {
 	cc, err := s.w.conn(s.i)
 	if err != nil {
 		return err
@@ -153,9 +154,8 @@ func (s *streamBeater) open(ctx context.Context) error {
 	return nil
 }
 
-func (s *streamBeater) Do(ctx context.Context, m *load.Meter) error {
-	// What ends the step ends the stream too, or an answer that never comes would
-	// keep us here.
+func (s *streamRenewer) Do(ctx context.Context, m *load.Meter) error {
+	// Cancel the stream when the step ends. Otherwise a missing response would block forever.
 	defer context.AfterFunc(ctx, s.cancel)()
 	if len(s.got) == 0 {
 		s.fill()
@@ -173,16 +173,16 @@ func (s *streamBeater) Do(ctx context.Context, m *load.Meter) error {
 	delete(s.sent, answer.Number)
 	switch of := answer.Of.(type) {
 	case *pb.PipelineAnswer_Batch:
-		judged(m, of.Batch)
+		countResults(m, of.Batch)
 	case *pb.PipelineAnswer_Problem:
 		return &load.Reasoned{Reason: of.Problem.Reason, Pause: time.Duration(of.Problem.RetryAfterMs) * time.Millisecond, Err: errors.New(of.Problem.Message)}
 	}
 	return nil
 }
 
-// fill sends what has room in the window, together as far as one message takes it.
-func (s *streamBeater) fill() {
-	const most = 256 // calls in a message; and of sessions as many as in a full batch
+// fill sends requests until the window is full, packing as many into each message as allowed.
+func (s *streamRenewer) fill() {
+	const most = 256 // maximum calls per message; a message is also limited to MaxPerMessage sessions
 	r := &pb.PipelineRequest{}
 	for len(s.sent) < s.window {
 		s.number++
@@ -194,11 +194,11 @@ func (s *streamBeater) fill() {
 		}
 	}
 	if len(r.Calls) > 0 {
-		_ = s.stream.Send(r) // Recv says what is wrong
+		_ = s.stream.Send(r) // Recv reports any error
 	}
 }
 
-func (s *streamBeater) message() *pb.PipelineCall {
+func (s *streamRenewer) message() *pb.PipelineCall {
 	r := &pb.PipelineCall{Number: s.number}
 	if s.batched {
 		r.Of = &pb.PipelineCall_Batch{Batch: s.batch()}
@@ -208,8 +208,8 @@ func (s *streamBeater) message() *pb.PipelineCall {
 	return r
 }
 
-// broken opens the stream again, at the new leader if there is one.
-func (s *streamBeater) broken(ctx context.Context, err error) error {
+// broken reopens a failed stream, connecting to the new leader if there is one.
+func (s *streamRenewer) broken(ctx context.Context, err error) error {
 	s.cancel()
 	reasoned := s.w.reasoned(ctx, err)
 	if ctx.Err() != nil {
@@ -221,4 +221,4 @@ func (s *streamBeater) broken(ctx context.Context, err error) error {
 	return reasoned
 }
 
-func (s *streamBeater) Close(context.Context) { s.cancel() }
+func (s *streamRenewer) Close(context.Context) { s.cancel() }

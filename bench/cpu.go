@@ -9,57 +9,57 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// CPU time of a cycle is the steadiest figure of a busy machine: other work makes a cycle
-// slower, and hardly dearer.
+// CPU time per cycle is the most stable measurement on a busy machine. Other processes increase a cycle's
+// latency but hardly change its CPU time.
 
-// HeartbeatCPU names the value that says what a heartbeat took of the processors of who.
+// HeartbeatCPU names the value for the CPU time per heartbeat. who is one of the Who constants.
 func HeartbeatCPU(who, row string, clients int) string {
 	return fmt.Sprintf("processor time of a session renewed, %s, %s, %d clients", who, row, clients)
 }
 
-// EntryCommands names the value that says how many commands an entry of the log had.
+// EntryCommands names the value for the mean number of commands per log entry.
 func EntryCommands(row string, clients int) string {
 	return fmt.Sprintf("commands an entry, %s, %d clients", row, clients)
 }
 
-// CycleCPU names the value that says what a cycle took of the processors of who.
+// CycleCPU names the value for the CPU time per cycle. who is one of the Who constants.
 func CycleCPU(who string, clients int) string {
 	return fmt.Sprintf("processor time of a cycle, %s, %d clients", who, clients)
 }
 
-// The parties of a cycle.
+// CPU time is reported separately for these groups of processes.
 const (
 	WhoLeader    = "leader"
 	WhoFollowers = "all followers"
 	WhoClients   = "clients and load generator"
 )
 
-// spent measures what operations cost. It looks twice: when the first worker is made and
-// when it is closed, warm-up included.
-type spent struct {
+// cpuMeter measures CPU time per operation, including the warm-up. It takes one sample when the first worker is
+// created and another when that worker is closed.
+type cpuMeter struct {
 	t      *Target
 	leader string
-	done   atomic.Int64 // operations
+	done   atomic.Int64 // successful operations
 	nodes  map[string]samples
 	own    time.Duration
-	// renewals counts the sessions that the leader renewed instead of the workers' operations.
+	// If renewals is set, CPU time is divided by the sessions that the leader renewed instead of by operations.
 	renewals bool
 
-	value    map[string]float64 // microseconds by who, empty if a node could not be asked
-	commands float64            // in an entry
+	value    map[string]float64 // microseconds for each Who constant; empty if a node was unreachable
+	commands float64            // mean commands per log entry
 }
 
-// worker counts the operations of one of the workers; the first one takes the looks.
-func (s *spent) worker(ctx context.Context, w load.Worker, first bool) load.Worker {
+// worker wraps w to count its operations. The first worker also triggers the two samples.
+func (s *cpuMeter) worker(ctx context.Context, w load.Worker, first bool) load.Worker {
 	w = &countedWorker{w, &s.done}
 	if !first {
 		return w
 	}
 	s.nodes, s.own = s.look(ctx), load.CPU()
-	return &lastLook{w, s.end}
+	return &closeHook{w, s.end}
 }
 
-func (s *spent) look(ctx context.Context) map[string]samples {
+func (s *cpuMeter) look(ctx context.Context) map[string]samples {
 	at := map[string]samples{}
 	for _, a := range s.t.Addresses {
 		m, err := s.t.scrape(ctx, a)
@@ -71,7 +71,7 @@ func (s *spent) look(ctx context.Context) map[string]samples {
 	return at
 }
 
-func (s *spent) end(ctx context.Context) {
+func (s *cpuMeter) end(ctx context.Context) {
 	own, n := load.CPU()-s.own, float64(s.done.Load())
 	now := s.look(context.WithoutCancel(ctx))
 	if s.nodes == nil || now == nil {
@@ -97,17 +97,17 @@ func (s *spent) end(ctx context.Context) {
 	}
 }
 
-func (s *spent) report(r *load.Report, clients int) {
+func (s *cpuMeter) report(r *load.Report, clients int) {
 	s.each(func(who string, v float64) { r.Add(CycleCPU(who, clients), v, "us") })
 }
 
-// reportHeartbeats is report for a row of heartbeats.
-func (s *spent) reportHeartbeats(r *load.Report, row string, clients int) {
+// reportHeartbeats is like report, for a heartbeat row.
+func (s *cpuMeter) reportHeartbeats(r *load.Report, row string, clients int) {
 	s.each(func(who string, v float64) { r.Add(HeartbeatCPU(who, row, clients), v, "us") })
 	r.Add(EntryCommands(row, clients), s.commands, "")
 }
 
-func (s *spent) each(say func(who string, v float64)) {
+func (s *cpuMeter) each(say func(who string, v float64)) {
 	for _, who := range []string{WhoLeader, WhoFollowers, WhoClients} {
 		if v, ok := s.value[who]; ok {
 			say(who, v)
@@ -115,7 +115,7 @@ func (s *spent) each(say func(who string, v float64)) {
 	}
 }
 
-// countedWorker counts what succeeds.
+// countedWorker counts successful operations.
 type countedWorker struct {
 	load.Worker
 	done *atomic.Int64

@@ -9,35 +9,35 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// The ways of a client to the cluster.
+// These constants select how clients connect to the cluster.
 const (
-	ViaRaw      = "raw"      // the generated gRPC client, a call for each request
-	ViaPipeline = "pipeline" // the clients of a connection share one stream of it
-	ViaSDK      = "sdk"      // sessions of rpc/client, with their heartbeats; they share streams
+	ViaRaw      = "raw"      // the generated gRPC client, with one call per request
+	ViaPipeline = "pipeline" // all clients on a connection share one stream
+	ViaSDK      = "sdk"      // Go SDK sessions, which send heartbeats and share streams
 )
 
-// Cycle measures checkout and check-in of one seat. A client keeps its session and
-// takes a new lease in each cycle, unless Fresh.
+// Cycle measures the checkout and check-in of one seat. Unless Fresh is set, each client keeps its session and
+// takes a new lease in each cycle.
 type Cycle struct {
-	// Clients of each step, one step after the other.
+	// Clients lists the number of clients for each step. The steps run in order.
 	Clients          []int
 	Warmup, Duration time.Duration
-	// Rate in cycles a second makes an open loop; 0 is a closed one.
+	// Rate is the number of cycles per second for an open loop. 0 selects a closed loop.
 	Rate float64
 	// Via is ViaRaw, ViaPipeline or ViaSDK.
 	Via string
-	// Fresh opens and ends a session in each cycle.
+	// Fresh opens and closes a session in each cycle.
 	Fresh bool
-	// Limits measures beside it what gRPC and the disk alone can do, for Probe each.
+	// Limits also measures gRPC and the disk on their own, as a baseline. Each of those measurements runs for Probe.
 	Limits bool
 	Probe  time.Duration
 }
 
-// Names of rows and values that readers of reports look for.
+// Programs that read reports look up rows and values by these names.
 const (
 	RowCycle    = "cycle"
 	RowEcho     = "grpc echo"
-	RowBare     = "bare steps" // of a checkout, one after the other, by one client
+	RowBare     = "bare steps" // the unavoidable steps of a checkout, run in sequence by one client
 	RowCheckout = RowCycle + " " + partCheckout
 
 	rowFsync = "fsync"
@@ -47,16 +47,16 @@ const (
 	partCheckin  = "checkin"
 )
 
-// EchoShare names the value that says how much of the gRPC echo limit a step reached.
+// EchoShare names the value for a step's throughput as a fraction of the gRPC echo throughput.
 func EchoShare(clients int) string {
 	return fmt.Sprintf("share of the gRPC echo limit, %d clients", clients)
 }
 
-// Values of one checkout alone.
+// These values compare a single client's checkout with the baseline.
 const (
 	ValueAloneRatio = "checkout alone / bare steps (medians)"
-	// ValueAloneSum is less than the bare steps take one after the other: in a loop of its own each
-	// finds disk, processor and threads awake.
+	// ValueAloneSum is lower than the time of the same steps run in sequence, because a tight loop of one step
+	// keeps the disk, CPU and threads from going idle.
 	ValueAloneSum = "the bare steps, each in a loop of its own (sum of medians)"
 )
 
@@ -70,7 +70,7 @@ func (c Cycle) Run(ctx context.Context, t *Target, r *load.Report) error {
 			return err
 		}
 	}
-	floor := &least{cycle: c, target: t, report: r}
+	floor := &baseline{cycle: c, target: t, report: r}
 	defer floor.close()
 	if c.Limits {
 		if err := floor.machine(ctx); err != nil {
@@ -86,7 +86,7 @@ func (c Cycle) Run(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-func (c Cycle) measure(ctx context.Context, t *Target, r *load.Report, n int, floor *least) error {
+func (c Cycle) measure(ctx context.Context, t *Target, r *load.Report, n int, floor *baseline) error {
 	w, err := t.Dial(ctx, connsFor(n))
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (c Cycle) measure(ctx context.Context, t *Target, r *load.Report, n int, fl
 	if err != nil {
 		return err
 	}
-	cpu := &spent{t: t, leader: w.Leader()}
+	cpu := &cpuMeter{t: t, leader: w.Leader()}
 	rows, err := t.step(ctx, load.Step{Name: RowCycle, Clients: n, Warmup: c.Warmup, Duration: c.Duration, Rate: c.Rate},
 		func(ctx context.Context, i int) (load.Worker, error) {
 			worker, err := makeWorker(ctx, i)
@@ -169,7 +169,7 @@ func (c Cycle) workers(t *Target, w *Wire, n int) (load.Maker, func(context.Cont
 	}, clients.close, nil
 }
 
-// cycler is a client of the raw wire.
+// cycler runs cycles through the raw gRPC client.
 type cycler struct {
 	h     *holder
 	fresh bool
@@ -186,7 +186,7 @@ func (c *cycler) Do(ctx context.Context, m *load.Meter) error {
 		err := c.h.checkin(ctx, c.fresh)
 		r, refused := err.(*load.Reasoned)
 		if refused && r.Reason == overloaded && ctx.Err() == nil {
-			// The seat must come back; only then the cycle is over.
+			// Retry, because the cycle is complete only when the seat has been checked in.
 			m.Error("checkin_overloaded")
 			pause(ctx, r.Pause)
 			continue
@@ -200,7 +200,7 @@ func (c *cycler) Do(ctx context.Context, m *load.Meter) error {
 
 func (c *cycler) Close(ctx context.Context) { c.h.leave(ctx) }
 
-// sdkCycler is a session of the SDK.
+// sdkCycler runs cycles through an SDK session.
 type sdkCycler struct {
 	*sdkHolder
 	item client.Item

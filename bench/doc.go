@@ -1,18 +1,17 @@
-// Package bench measures a Seatkeeper cluster as a client of its public API.
+// Package bench measures a Seatkeeper cluster through its public API.
 //
-// Its words: a Target is the cluster, a Wire is the raw way to its leader, Nodes are
-// its server processes where the bench itself started them. Each benchmark is a struct
-// of settings whose Run adds rows, values and notes to a load.Report:
+// A Target is the cluster under test, and a Wire is a set of raw gRPC connections to its leader. Nodes controls
+// the server processes if the benchmark started them. Each benchmark is a struct of settings with a Run method
+// that adds rows, values and notes to a load.Report:
 //
-//	Cycle      checkout and check-in, beside what gRPC and the disk alone can do
-//	Heartbeat  renewals: unary, on streams, many sessions a message
-//	Failover   the leader is killed under load: when is the next checkout acknowledged
-//	Surge      one tenant misbehaves: what does a quiet one feel
-//	Million    a million leases: growth, memory, expiry, restart, snapshots
+//	Cycle      checkout and check-in, compared with the limits of gRPC and the disk
+//	Heartbeat  renewals, sent as unary calls, on streams and in batches
+//	Failover   the time from killing the leader under load to the next acknowledged checkout
+//	Surge      the effect of a misbehaving tenant on a quiet one
+//	Million    latency, memory, expiry, restarts and snapshots with a million leases
 //
-// Its one rule: it only prints. Nothing here decides whether a number is good, and
-// tests of this package never look at one; the machine decides more than the code does.
-// It sees nothing of the servers but what any client can: answers and /metrics.
+// The package only reports measurements. Neither it nor its tests compare them with thresholds, because they
+// depend more on the machine than on the code. It uses only what any client can see: responses and /metrics.
 //
-// How time is taken stands in package load.
+// Package load describes how latency is measured.
 package bench

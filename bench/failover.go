@@ -15,25 +15,24 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Failover kills the leader (SIGKILL) under load, again and again, and measures how
-// long no checkout is acknowledged.
+// Failover repeatedly kills the leader with SIGKILL under load, and measures the time until the next
+// acknowledged checkout.
 type Failover struct {
 	Kills int
-	// Clients make load all the time; each is also a watcher.
+	// Clients is the number of clients that generate load throughout the run and detect the recovery.
 	Clients int
-	// Rest is how long the cluster works in full between a node's return and the next
-	// kill.
+	// Rest is how long the complete cluster runs between a node's return and the next kill.
 	Rest time.Duration
 }
 
 // Rows of a failover.
 const (
-	// RowFailover counts from the kill to the first acknowledged checkout that was sent
-	// after it, for clients that ask all nodes without a pause.
+	// RowFailover is the time from the kill to the first acknowledged checkout that was sent after it. It is
+	// measured by clients that try all nodes without backoff.
 	RowFailover = "failover"
-	// RowFailoverSDK is the same for clients of the SDK with its own pauses.
+	// RowFailoverSDK is the same measurement for SDK clients, which use backoff.
 	RowFailoverSDK = "failover, SDK"
-	// RowFollows is how long a killed node takes from its start until it follows.
+	// RowFollows is the time from restarting a killed node until it is a follower again.
 	RowFollows = "failover: killed node started, to following again"
 )
 
@@ -45,15 +44,14 @@ const (
 )
 
 const (
-	// lateAck and lateNode are what the report calls late: far beyond any time-out of the
-	// cluster, so that it is not a slow machine that is told of.
+	// lateAck and lateNode are the thresholds above which the report counts a recovery as late. They are far
+	// above the cluster's timeouts, so that a slow machine alone does not exceed them.
 	lateAck, lateNode = 10 * time.Second, 30 * time.Second
-	// failoverBound and followBound are after how long nothing works any more, and the
-	// benchmark ends.
+	// failoverBound and followBound are the timeouts after which the benchmark fails.
 	failoverBound, followBound = 2 * time.Minute, 5 * time.Minute
 )
 
-// Run kills and measures.
+// Run kills the leader f.Kills times and reports the recovery times.
 func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 	switch {
 	case t.Nodes == nil:
@@ -85,7 +83,7 @@ func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 		pause(ctx, f.Rest)
 	}
 	for _, row := range []load.Row{k.raw.Row(RowFailover, f.Clients), k.sdk.Row(RowFailoverSDK, f.Clients), k.follows.Row(RowFollows, f.Clients)} {
-		row.PerSecond = 0 // how often we kill says nothing
+		row.PerSecond = 0 // the rate of kills is not meaningful
 		r.Rows = append(r.Rows, row)
 	}
 	r.Add(ValueKills, float64(f.Kills), "times")
@@ -98,7 +96,7 @@ func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-// kills is a series of them.
+// kills collects the measurements of a series of leader kills.
 type kills struct {
 	w                   *Wire
 	load                *failoverLoad
@@ -106,7 +104,7 @@ type kills struct {
 	lateAcks, lateNodes float64
 }
 
-// once is one kill.
+// once kills the leader, measures the failover and restarts the node.
 func (k *kills) once(ctx context.Context) error {
 	leader, err := k.w.Find(ctx)
 	if err != nil {
@@ -116,7 +114,7 @@ func (k *kills) once(ctx context.Context) error {
 	if err := nodes.Kill(leader); err != nil {
 		return err
 	}
-	// What was sent before the process was gone may have been answered by it.
+	// Start waiting only now, because the old leader may have responded to requests sent before it exited.
 	k.load.raw.expect(killed)
 	k.load.sdk.expect(killed)
 	for _, each := range []struct {
@@ -147,7 +145,7 @@ func (k *kills) once(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// waitFollows waits until a node that was started again is a follower.
+// waitFollows waits until a restarted node has rejoined the cluster.
 func (w *Wire) waitFollows(ctx context.Context, address string) error {
 	bounded, cancel := context.WithTimeout(ctx, followBound)
 	defer cancel()
@@ -179,7 +177,7 @@ func (w *Wire) waitFollows(ctx context.Context, address string) error {
 	}
 }
 
-// status asks the leader once.
+// status requests the cluster status from the leader, without retrying.
 func (w *Wire) status(ctx context.Context) (*pb.StatusResponse, error) {
 	leader, err := w.Find(ctx)
 	if err != nil {
@@ -194,25 +192,25 @@ func (w *Wire) status(ctx context.Context) (*pb.StatusResponse, error) {
 	return pb.NewClusterClient(cc).Status(call, &pb.StatusRequest{})
 }
 
-// firstAck waits for the first answer to something that was sent after a moment.
+// firstAck waits for the first acknowledged checkout that was sent after the leader exited.
 type firstAck struct {
 	mu           sync.Mutex
 	killed, gone time.Time
-	refused      map[string]int     // reasons since then
-	last         string             // what was said with the last of them
+	refused      map[string]int     // number of failures since the kill, by reason
+	last         string             // message of the most recent failure
 	got          chan time.Duration // capacity 1
 }
 
 func newFirstAck() *firstAck { return &firstAck{got: make(chan time.Duration, 1)} }
 
-// expect begins to wait: the leader that was killed is gone now.
+// expect starts the wait. Call it once the killed leader has exited.
 func (a *firstAck) expect(killed time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.killed, a.gone, a.refused = killed, time.Now(), map[string]int{}
 }
 
-// acked is told of every acknowledged checkout.
+// acked records an acknowledged checkout.
 func (a *firstAck) acked(sent time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -223,8 +221,8 @@ func (a *firstAck) acked(sent time.Time) {
 	a.gone = time.Time{}
 }
 
-// no is told of every checkout that was not acknowledged, and why.
-func (a *firstAck) no(err error) {
+// failed records a checkout that was not acknowledged.
+func (a *firstAck) failed(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.gone.IsZero() {
@@ -246,12 +244,12 @@ func (a *firstAck) wait(ctx context.Context, bound time.Duration) (time.Duration
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	case <-time.After(bound):
-		return 0, fmt.Errorf("no checkout was acknowledged within %s; the clients were told: %s", bound, a.told())
+		return 0, fmt.Errorf("no checkout was acknowledged within %s; the clients were told: %s", bound, a.failureSummary())
 	}
 }
 
-// told lists the reasons since the kill, and how often each was heard.
-func (a *firstAck) told() string {
+// failureSummary lists the failure reasons since the kill, with their counts.
+func (a *firstAck) failureSummary() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.refused) == 0 {
@@ -264,7 +262,7 @@ func (a *firstAck) told() string {
 	return strings.Join(list, ", ") + "; at last: " + a.last
 }
 
-// failoverLoad is the clients that work all the time.
+// failoverLoad holds the clients that run throughout the benchmark.
 type failoverLoad struct {
 	raw, sdk *firstAck
 	cancel   context.CancelFunc
@@ -300,14 +298,13 @@ func (l *failoverLoad) stop() {
 	l.clients.close(ctx)
 }
 
-// work is an SDK client. What it could not give back its session still holds, and the
-// next checkout finds.
+// work runs one SDK client. If a check-in fails, the session keeps the lease and the next checkout returns it.
 func (l *failoverLoad) work(ctx context.Context, c *sdkCycler) {
 	for ctx.Err() == nil {
 		sent := time.Now()
 		leases, err := c.s.Checkout(ctx, c.item)
 		if err != nil {
-			l.sdk.no(sdkReason(err))
+			l.sdk.failed(sdkReason(err))
 			pause(ctx, proberPause)
 			continue
 		}

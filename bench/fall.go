@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// expire lets many leases fall due together and measures what others feel.
+// expire lets many leases expire at once and measures the effect on other clients.
 func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 	f := &filler{t: t, per: MaxPerSession}
 	holders, err := f.fillSessions(ctx, m.Expiring, BurstFeature, true)
@@ -22,7 +22,7 @@ func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 		return err
 	}
 	defer w.Close()
-	// One heartbeat for all of them brings their deadlines together.
+	// Renew all sessions together, so that their deadlines are close to each other.
 	began := time.Now()
 	if err := renewAll(ctx, w, holders); err != nil {
 		return err
@@ -36,7 +36,7 @@ func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 	stopped, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() { gone <- w.waitGone(stopped, BurstFeature(0)) }()
-	// The heartbeats took a while: so does the falling due.
+	// The renewals were spread over some time, so the expirations are too.
 	during, err := m.cycle(ctx, t, RowExpiry, max(time.Until(due), 0)+m.Duration)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func renewAll(ctx context.Context, w *Wire, holders []*holder) error {
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < len(holders) && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
 				holders[i].w = w
-				if err := again(ctx, holders[i].heartbeat); err != nil {
+				if err := retry(ctx, holders[i].heartbeat); err != nil {
 					cancel(err)
 				}
 			}

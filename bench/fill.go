@@ -9,25 +9,24 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// filler fills the cluster. Of the sessions it remembers the heartbeats of all, some in a
-// message, if beats is not nil: a million sessions themselves would take more memory than
-// the servers do.
+// filler fills the cluster with leases. If beats is not nil, it keeps batched heartbeat requests for all sessions. It
+// does not keep the sessions themselves, because a million of them would use more memory than the servers do.
 type filler struct {
 	t    *Target
 	per  int
 	made atomic.Int64
 
 	mu    sync.Mutex
-	beats map[string][]*pb.RenewBatchRequest // by tenant; the last of each may not be full
+	beats map[string][]*pb.RenewBatchRequest // by tenant; the last request of each tenant may not be full
 }
 
-// fill checks out n leases more, in sessions that stay.
+// fill checks out n more leases and leaves their sessions open.
 func (f *filler) fill(ctx context.Context, n int, feature func(int) string) error {
 	_, err := f.fillSessions(ctx, n, feature, false)
 	return err
 }
 
-// fillSessions is fill; with keep it returns the sessions.
+// fillSessions is like fill, but also returns the sessions if keep is set.
 func (f *filler) fillSessions(ctx context.Context, n int, feature func(int) string, keep bool) ([]*holder, error) {
 	w, err := f.t.Dial(ctx, connsFor(fillers))
 	if err != nil {
@@ -51,7 +50,7 @@ func (f *filler) fillSessions(ctx context.Context, n int, feature func(int) stri
 					return
 				}
 				h := f.holder(w, int(min(before, int64(f.per))), feature)
-				if err := again(ctx, h.checkout); err != nil {
+				if err := retry(ctx, h.checkout); err != nil {
 					cancel(fmt.Errorf("filling: %w", err))
 					return
 				}
@@ -69,7 +68,7 @@ func (f *filler) fillSessions(ctx context.Context, n int, feature func(int) stri
 	return kept, context.Cause(ctx)
 }
 
-// holder is the next session, with a lease of each of n features.
+// holder returns a new session that requests one seat of each of n features.
 func (f *filler) holder(w *Wire, n int, feature func(int) string) *holder {
 	i := int(f.made.Add(1))
 	h := w.newHolder(i, 1)
@@ -81,7 +80,7 @@ func (f *filler) holder(w *Wire, n int, feature func(int) string) *holder {
 	return h
 }
 
-// remember adds a session to the heartbeats of its tenant.
+// remember adds a session to its tenant's heartbeat requests.
 func (f *filler) remember(h *holder) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -97,7 +96,7 @@ func (f *filler) remember(h *holder) {
 	h.addTo(list[len(list)-1])
 }
 
-// allBeats are the messages that renew every session once, tenant by tenant.
+// allBeats returns requests that together renew every session once, ordered by tenant.
 func (f *filler) allBeats() (all []*pb.RenewBatchRequest) {
 	for _, tenant := range f.t.Tenants {
 		all = append(all, f.beats[tenant]...)

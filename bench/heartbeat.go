@@ -11,56 +11,55 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// The forms of a heartbeat.
+// These constants select how heartbeats are sent.
 const (
 	FormUnary       = "unary"        // one call renews one session
-	FormStream      = "stream"       // each client has a stream with many renewals on their way
+	FormStream      = "stream"       // each client has a stream with many renewals in flight
 	FormBatch       = "batch"        // one call renews many sessions
-	FormStreamBatch = "stream-batch" // a stream of those
+	FormStreamBatch = "stream-batch" // each client has a stream of batched renewals
 )
 
-// Forms are all forms, in the order of a report.
+// Forms lists all forms in the order in which they are reported.
 var Forms = []string{FormUnary, FormStream, FormBatch, FormStreamBatch}
 
 const (
-	// DefaultWindow is how many messages a stream has on their way in a closed loop:
-	// enough to fill the leader's batches, below what a server takes from one stream.
+	// DefaultWindow is the number of messages in flight on a stream in a closed loop. It is enough to fill the
+	// leader's batches, and below the server's limit per stream.
 	DefaultWindow = 64
-	// DefaultPerMessage is what an agent on a large host renews at once.
+	// DefaultPerMessage is about how many sessions an agent on a large host renews at once.
 	DefaultPerMessage = 100
-	// MaxPerMessage is what a server takes.
+	// MaxPerMessage is the server's limit on sessions per message.
 	MaxPerMessage = 4096
-	// openers open sessions at once.
+	// openers is the number of goroutines that open sessions in parallel.
 	openers = 64
 )
 
-// Heartbeat measures renewals; every one is replicated like a checkout. Each session
-// holds one lease.
+// Heartbeat measures renewals, which are replicated like checkouts. Each session holds one lease.
 type Heartbeat struct {
-	// Clients of each step, one step after the other.
+	// Clients lists the number of clients for each step. The steps run in order.
 	Clients []int
-	// Sessions is how many there are in all, at least as many as the clients need; the
-	// clients share them and renew theirs in turn.
+	// Sessions is the total number of sessions, which is raised if the clients need more. The sessions are
+	// divided among the clients, and each client cycles through its share.
 	Sessions int
-	// Forms to measure, of Forms.
+	// Forms lists the forms to measure, chosen from the package variable Forms.
 	Forms []string
-	// PerMessage sessions are in one message of the batched forms, Window messages of
-	// a stream on their way at once (in an open loop one).
+	// PerMessage is the number of sessions per message in the batched forms. Window is the number of messages
+	// in flight on a stream; an open loop always uses one.
 	PerMessage, Window int
 	Warmup, Duration   time.Duration
-	// Rate in sessions renewed a second makes an open loop; 0 is a closed one.
+	// Rate is the number of sessions renewed per second for an open loop. 0 selects a closed loop.
 	Rate float64
 }
 
 // RowHeartbeat names the row of one form.
 func RowHeartbeat(form string) string { return "heartbeat " + form }
 
-// LeaderCores names the value that says what a step cost the leader.
+// LeaderCores names the value for the leader's CPU use during a step.
 func LeaderCores(row string, clients int) string {
 	return fmt.Sprintf("cores of the leader, %s, %d clients", row, clients)
 }
 
-// Need is how many sessions there must be.
+// Need returns the number of sessions that the benchmark opens.
 func (b Heartbeat) Need() int {
 	need := b.Sessions
 	for _, n := range b.Clients {
@@ -121,19 +120,19 @@ func (b Heartbeat) measure(ctx context.Context, t *Target, r *load.Report, p *po
 	defer w.Close()
 	var u *usage
 	var cores float64
-	cpu := &spent{t: t, leader: w.Leader(), renewals: true}
+	cpu := &cpuMeter{t: t, leader: w.Leader(), renewals: true}
 	rows, err := t.step(ctx, load.Step{Name: RowHeartbeat(form), Clients: n, Warmup: b.Warmup, Duration: b.Duration, Rate: b.Rate / float64(b.units(form))},
 		func(ctx context.Context, i int) (load.Worker, error) {
 			worker, err := b.worker(ctx, w, form, p.share(i, n), i)
 			if err != nil || i > 0 {
 				return worker, err
 			}
-			// Worker 0 is made among the first and closed first, right after the step.
+			// Worker 0 takes the CPU samples, because it is created early and is closed first after the step.
 			if u, err = t.usage(ctx, w.Leader()); err != nil {
 				return worker, err
 			}
 			worker = cpu.worker(ctx, worker, true)
-			return &lastLook{worker, func(ctx context.Context) { cores, _ = u.cores(ctx) }}, nil
+			return &closeHook{worker, func(ctx context.Context) { cores, _ = u.cores(ctx) }}, nil
 		})
 	if err != nil {
 		return err
@@ -144,7 +143,7 @@ func (b Heartbeat) measure(ctx context.Context, t *Target, r *load.Report, p *po
 	return nil
 }
 
-// worker makes client i of a step.
+// worker creates client i of a step.
 func (b Heartbeat) worker(ctx context.Context, w *Wire, form string, sessions []*holder, i int) (load.Worker, error) {
 	messages := &messages{w: w, i: i, sessions: sessions, per: b.units(form), batched: b.units(form) > 1}
 	window := b.Window
@@ -155,30 +154,31 @@ func (b Heartbeat) worker(ctx context.Context, w *Wire, form string, sessions []
 	case FormStream, FormStreamBatch:
 		return openStream(ctx, messages, window)
 	case FormBatch:
-		return &batchBeater{messages}, nil
+		return &batchRenewer{messages}, nil
 	}
-	return &beater{messages}, nil
+	return &unaryRenewer{messages}, nil
 }
 
-// lastLook is a worker that looks at something when the step is over.
-type lastLook struct {
+// closeHook wraps a worker to run a callback when the step ends.
+type closeHook struct {
 	load.Worker
 	look func(context.Context)
 }
 
-func (l *lastLook) Close(ctx context.Context) {
+func (l *closeHook) Close(ctx context.Context) {
 	l.look(ctx)
 	l.Worker.Close(ctx)
 }
 
-// pool is all sessions of a benchmark, by tenant: one message is of one tenant.
+// pool holds all sessions of a benchmark. They are grouped by tenant, because a message can renew the sessions
+// of only one tenant.
 type pool struct {
 	w        *Wire
 	byTenant [][]*holder
 }
 
-// openPool opens at least n sessions with a lease each, as many in every tenant. It
-// returns what it opened also with an error.
+// openPool opens at least n sessions with one lease each, spread evenly over the tenants. It returns the pool
+// even on error, so that the caller can close it.
 func openPool(ctx context.Context, t *Target, n int) (*pool, error) {
 	p := &pool{}
 	w, err := t.Dial(ctx, connsFor(openers))
@@ -200,7 +200,7 @@ func openPool(ctx context.Context, t *Target, n int) (*pool, error) {
 	defer finished()
 	return p, p.each(ctx, func(ctx context.Context, h *holder) error {
 		defer done.Add(1)
-		return again(ctx, h.checkout)
+		return retry(ctx, h.checkout)
 	})
 }
 
@@ -212,7 +212,7 @@ func (p *pool) size() int {
 	return n
 }
 
-// each calls do for every session, some at a time, until one fails.
+// each calls do for every session, in parallel, and stops at the first error.
 func (p *pool) each(ctx context.Context, do func(context.Context, *holder) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -232,7 +232,7 @@ func (p *pool) each(ctx context.Context, do func(context.Context, *holder) error
 	return context.Cause(ctx)
 }
 
-// close gives everything back, on a cluster that goes on.
+// close closes the connections. If the cluster will outlive the benchmark, it first releases all leases.
 func (p *pool) close(ctx context.Context) {
 	if p.w == nil {
 		return
@@ -246,11 +246,11 @@ func (p *pool) close(ctx context.Context) {
 	p.w.Close()
 }
 
-// share is what client i of n renews: its part of one tenant's sessions.
+// share returns the sessions that client i of n renews. They all belong to one tenant.
 func (p *pool) share(i, n int) []*holder {
 	tenants := len(p.byTenant)
 	list := p.byTenant[i%tenants]
-	clients := (n - i%tenants + tenants - 1) / tenants // of this tenant
+	clients := (n - i%tenants + tenants - 1) / tenants // number of clients that use this tenant
 	at := i / tenants
 	from, to := len(list)*at/clients, len(list)*(at+1)/clients
 	if from == to {
@@ -259,8 +259,8 @@ func (p *pool) share(i, n int) []*holder {
 	return list[from:to]
 }
 
-// again repeats what is refused because the servers are busy or elect a leader.
-func again(ctx context.Context, do func(context.Context) error) error {
+// retry repeats a call while it fails because the servers are overloaded or electing a leader.
+func retry(ctx context.Context, do func(context.Context) error) error {
 	for {
 		err := do(ctx)
 		r, ok := err.(*load.Reasoned)

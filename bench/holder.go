@@ -14,20 +14,20 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Reasons after which a request may be made again.
+// A request that fails with one of these reasons may be retried.
 const (
-	overloaded     = "overloaded" // refused before the ledger saw it
+	overloaded     = "overloaded" // rejected before it reached the replicated state
 	notLeader      = "not_leader"
 	unknownOutcome = "unknown_outcome"
 )
 
-// Reasons after which a session is of no more use.
+// These reasons mean that the session can no longer be used.
 const (
 	sessionUnknown = "session_unknown"
 	staleRequest   = "stale_request"
 )
 
-// holder is one session on the raw wire. It is used by one goroutine.
+// holder is one session that uses the raw gRPC client. It is not safe for concurrent use.
 type holder struct {
 	w           *Wire
 	i           int
@@ -35,21 +35,21 @@ type holder struct {
 	id, secret  string
 	seq         uint64
 	held        []*pb.LeaseRef
-	refs        []*pb.LeaseRef // kept between cycles, to allocate less
+	refs        []*pb.LeaseRef // reused between cycles to avoid allocations
 	opened      bool
 	items       []*pb.Item
 	user        string
 	incarnation uint64
-	streamed    bool // over the stream of its connection
+	streamed    bool // send requests on the connection's shared stream
 }
 
-// takes is what a holder asks for: unary calls, or the same over a stream.
-type takes interface {
+// seatsClient is the API that a holder uses, either through unary calls or through a stream.
+type seatsClient interface {
 	Checkout(ctx context.Context, r *pb.CheckoutRequest, opts ...grpc.CallOption) (*pb.CheckoutResponse, error)
 	Checkin(ctx context.Context, r *pb.CheckinRequest, opts ...grpc.CallOption) (*pb.CheckinResponse, error)
 }
 
-func (h *holder) seats() (takes, error) {
+func (h *holder) seats() (seatsClient, error) {
 	if h.streamed {
 		return h.w.pipe(h.i)
 	}
@@ -60,18 +60,18 @@ func (h *holder) seats() (takes, error) {
 	return pb.NewSeatsClient(cc), nil
 }
 
-// newHolder makes a session that is opened by its first checkout.
+// newHolder creates a holder. Its first checkout opens the session.
 func (w *Wire) newHolder(i, clients int, features ...string) *holder {
 	h := &holder{w: w, i: i, tenant: w.target.tenant(i, clients), user: fmt.Sprintf("user-%d", i), incarnation: 1}
 	for _, f := range features {
 		h.items = append(h.items, &pb.Item{Feature: f})
 	}
-	h.renew()
+	h.newSession()
 	return h
 }
 
-// renew gives the holder another session.
-func (h *holder) renew() {
+// newSession replaces the holder's session with a new one.
+func (h *holder) newSession() {
 	var id, secret [16]byte
 	rand.Read(id[:])
 	rand.Read(secret[:])
@@ -79,7 +79,7 @@ func (h *holder) renew() {
 	h.seq, h.opened, h.held = 0, false, nil
 }
 
-// checkout takes all items of the holder.
+// checkout checks out all of the holder's items.
 func (h *holder) checkout(ctx context.Context) error {
 	seats, err := h.seats()
 	if err != nil {
@@ -101,7 +101,7 @@ func (h *holder) checkout(ctx context.Context) error {
 	return nil
 }
 
-// checkin gives all of them back, and ends the session if asked to.
+// checkin releases all of the holder's leases, and closes the session if end is set.
 func (h *holder) checkin(ctx context.Context, end bool) error {
 	seats, err := h.seats()
 	if err != nil {
@@ -117,7 +117,7 @@ func (h *holder) checkin(ctx context.Context, end bool) error {
 	}
 	h.held = nil
 	if end {
-		h.renew()
+		h.newSession()
 	}
 	return nil
 }
@@ -135,8 +135,8 @@ func (h *holder) heartbeat(ctx context.Context) error {
 	return h.w.reasoned(ctx, err)
 }
 
-// failed says why a call failed. After anything but a plain refusal before the ledger
-// nobody knows what was done: the next cycle has a new session, and the old one's
+// failed converts the error of a call to a load.Reasoned. Unless the server rejected the call as overloaded,
+// its outcome is treated as unknown. The holder then switches to a new session and lets the old session's
 // leases expire.
 func (h *holder) failed(ctx context.Context, err error) error {
 	reasoned := h.w.reasoned(ctx, err)
@@ -144,11 +144,11 @@ func (h *holder) failed(ctx context.Context, err error) error {
 		h.seq--
 		return reasoned
 	}
-	h.renew()
+	h.newSession()
 	return reasoned
 }
 
-// leave gives back what is held.
+// leave releases the holder's leases and closes its session.
 func (h *holder) leave(ctx context.Context) {
 	if h.opened {
 		_ = h.checkin(ctx, true)
@@ -161,11 +161,11 @@ type sdkHolder struct {
 	s *client.Session
 }
 
-// sessionsPerClient of the SDK share its one connection, and its tenant.
+// sessionsPerClient is how many sessions share one SDK client, and with it one connection and one tenant.
 const sessionsPerClient = sharedInTenant
 
-// sdkClients makes the SDK's clients of a step: one client has one connection, so
-// several sessions share one as they do in an agent.
+// sdkClients holds the SDK clients of a step. Each client has one connection, which several sessions share as
+// they do in an agent.
 type sdkClients struct{ list []*client.Client }
 
 func (t *Target) sdkClients(clients, perClient int) (*sdkClients, error) {
@@ -199,7 +199,7 @@ func (s *sdkClients) close(ctx context.Context) {
 	}
 }
 
-// sdkReason counts an error of the SDK by its reason.
+// sdkReason converts an SDK error to a load.Reasoned, so that it is counted by reason.
 func sdkReason(err error) error {
 	if err == nil {
 		return nil

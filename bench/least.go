@@ -8,16 +8,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// least measures what no cluster can do without: gRPC, the network and the disk.
-type least struct {
+// baseline measures the costs that no cluster can avoid: gRPC, the network and the disk.
+type baseline struct {
 	cycle  Cycle
 	target *Target
 	report *load.Report
 	disk   *load.Disk // nil if the servers' disk cannot be reached
-	peer   Peer       // nil if its round trip is not measured
+	peer   Peer       // nil if the Raft round-trip time is not measured
 }
 
-func (l *least) close() {
+func (l *baseline) close() {
 	if l.disk != nil {
 		l.disk.Close()
 	}
@@ -26,8 +26,8 @@ func (l *least) close() {
 	}
 }
 
-// machine measures disk and network, each in a loop of its own.
-func (l *least) machine(ctx context.Context) (err error) {
+// machine measures the disk and the network, each in a separate loop.
+func (l *baseline) machine(ctx context.Context) (err error) {
 	probe := l.cycle.Probe
 	_, finished := l.target.watch("fsync and raft round trip", 2*probe, 0)
 	defer finished()
@@ -46,11 +46,11 @@ func (l *least) machine(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	l.peer = peer // not before: what comes with an error is not to be closed
+	l.peer = peer // assigned only on success, so that close skips a peer that failed to start
 	return l.repeat(ctx, rowTrip, l.peer.Ask)
 }
 
-func (l *least) repeat(ctx context.Context, name string, op func() error) error {
+func (l *baseline) repeat(ctx context.Context, name string, op func() error) error {
 	row, err := load.Repeat(ctx, name, l.cycle.Probe, op)
 	if err == nil {
 		l.report.Rows = append(l.report.Rows, row)
@@ -58,8 +58,9 @@ func (l *least) repeat(ctx context.Context, name string, op func() error) error 
 	return err
 }
 
-// measure has n clients ask the leader for nothing, and one alone do the rest as well.
-func (l *least) measure(ctx context.Context, w *Wire, n int) (echo load.Row, err error) {
+// measure measures empty gRPC calls to the leader from n clients. If n is 1, it also measures the minimal steps
+// of a checkout in sequence.
+func (l *baseline) measure(ctx context.Context, w *Wire, n int) (echo load.Row, err error) {
 	step := load.Step{Name: RowEcho, Clients: n, Warmup: l.cycle.Probe / 4, Duration: l.cycle.Probe}
 	rows, err := l.target.step(ctx, step, w.echoes)
 	if err != nil {
@@ -79,8 +80,8 @@ func (l *least) measure(ctx context.Context, w *Wire, n int) (echo load.Row, err
 	return echo, err
 }
 
-// compare puts one checkout alone beside it.
-func (l *least) compare() {
+// compare reports a single client's checkout latency relative to the baseline.
+func (l *baseline) compare() {
 	var p50 [5]float64
 	for i, name := range []string{rowFsync, rowTrip, RowEcho, RowBare, RowCheckout} {
 		row, ok := l.report.Row(name, 1)
@@ -93,10 +94,11 @@ func (l *least) compare() {
 	l.report.Add(ValueAloneRatio, p50[4]/p50[3], "")
 }
 
-// bare does what a durable, replicated answer cannot do without, and nothing else.
+// bare performs only the steps that every durable, replicated response needs: a gRPC call, an fsync, a Raft
+// round trip and another fsync.
 type bare struct {
-	load.Worker // the echo
-	l           *least
+	load.Worker // makes the gRPC call
+	l           *baseline
 }
 
 func (b *bare) Do(ctx context.Context, m *load.Meter) error {
@@ -109,7 +111,7 @@ func (b *bare) Do(ctx context.Context, m *load.Meter) error {
 	return err
 }
 
-// echoes makes clients that ask the leader for nothing.
+// echoes creates a worker that sends health checks to the leader, as a minimal gRPC call.
 func (w *Wire) echoes(_ context.Context, i int) (load.Worker, error) {
 	cc, err := w.conn(i)
 	if err != nil {

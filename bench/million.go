@@ -10,31 +10,31 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Million fills the cluster with leases and measures what becomes of it.
+// Million fills the cluster with leases and measures how it performs at that size.
 type Million struct {
-	// Leases to fill, PerSession of them in one session by one batch checkout of as
+	// Leases is the total number of leases. Each session gets PerSession of them, from one checkout of that
 	// many features.
 	Leases, PerSession int
-	// Few is the number of leases that the growth is compared with.
+	// Few is the number of leases for the baseline measurement.
 	Few int
-	// Expiring leases fall due together, after Lifespan and Grace, which the licence
-	// gives to BurstFeature; 0 leaves that part out.
+	// Expiring is the number of leases that expire at once, or 0 to skip that measurement. Lifespan and Grace
+	// are the TTL and grace period that the license sets for BurstFeature.
 	Expiring        int
 	Lifespan, Grace time.Duration
-	// Clients measure checkouts meanwhile.
+	// Clients is the number of clients that measure checkout latency in each phase.
 	Clients          int
 	Warmup, Duration time.Duration
 	// Restart kills all nodes and starts them again.
 	Restart bool
 }
 
-// Features of a million: a session takes one lease of each of the first PerSession.
+// BatchFeature returns the name of feature i. Each session takes one lease of each of the first PerSession features.
 func BatchFeature(i int) string { return fmt.Sprintf("batch-%d", i) }
 
-// BurstFeature is like BatchFeature, of leases that live shortly.
+// BurstFeature is like BatchFeature, for the features with short-lived leases.
 func BurstFeature(i int) string { return fmt.Sprintf("burst-%d", i) }
 
-// Rows and values of a million.
+// Rows and values of the Million benchmark.
 const (
 	RowFew        = "cycle at few leases"
 	RowMany       = "cycle at all leases"
@@ -51,16 +51,16 @@ const (
 	ValueRestart  = "all nodes killed and started: to the next acknowledged checkout"
 	ValueRejoin   = "one follower killed and started: to following again"
 
-	// MillionTenants is over how many tenants the leases are spread: as many as a server
-	// takes so many fillers of at once.
+	// MillionTenants is the number of tenants that the leases are spread over. It keeps each tenant's
+	// concurrent requests within the server's limit.
 	MillionTenants = fillers / sharedInTenant
-	// fillers fill at once, on shared streams: enough to keep the leader's batches full.
+	// fillers is the number of concurrent checkouts while filling. It is enough to keep the leader's batches full.
 	fillers = 256
-	// MaxPerSession is as many items as one checkout may have.
+	// MaxPerSession is the maximum number of items in one checkout.
 	MaxPerSession = 64
-	// collectBound: Go collects garbage at least every two minutes.
+	// collectBound is how long to wait for a garbage collection, which Go runs at least every two minutes.
 	collectBound = 130 * time.Second
-	// restartBound is how long a restart may take before we say it does not work.
+	// restartBound is how long a restart may take before the benchmark fails.
 	restartBound = 5 * time.Minute
 )
 
@@ -76,7 +76,7 @@ func (m Million) validate(t *Target) error {
 	return t.validate(m.Clients)
 }
 
-// Run measures.
+// Run runs all phases of the benchmark.
 func (m Million) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if err := m.validate(t); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (m Million) Run(ctx context.Context, t *Target, r *load.Report) error {
 	return nil
 }
 
-// growth compares checkouts and memory at few leases with those at all.
+// growth compares checkout latency and memory use before and after filling the cluster.
 func (m Million) growth(ctx context.Context, t *Target, r *load.Report, f *filler) error {
 	if err := f.fill(ctx, m.Few, BatchFeature); err != nil {
 		return err
@@ -150,11 +150,11 @@ func (m Million) growth(ctx context.Context, t *Target, r *load.Report, f *fille
 	return nil
 }
 
-// snapshots is how often all nodes took a snapshot of their state for raft, and how
-// long applies stood still for it in all.
+// snapshots holds the number of Raft snapshots that all nodes have taken, and the total time for which they
+// blocked log entries from being applied.
 type snapshots struct{ count, millis float64 }
 
-// stall says how long applies stood still for each snapshot since before.
+// stall reports the mean time for which a snapshot blocked log entries between two samples.
 func (m Million) stall(r *load.Report, before, after snapshots) {
 	n := after.count - before.count
 	r.Add(ValueSnaps, n, "times")
@@ -184,7 +184,7 @@ func part(rows []load.Row, name string) load.Row {
 	return load.Row{}
 }
 
-// cycle is the load whose latency is compared.
+// cycle runs the checkout and check-in load whose latency is compared between phases.
 func (m Million) cycle(ctx context.Context, t *Target, name string, d time.Duration) ([]load.Row, error) {
 	w, err := t.Dial(ctx, connsFor(m.Clients))
 	if err != nil {
@@ -197,8 +197,8 @@ func (m Million) cycle(ctx context.Context, t *Target, name string, d time.Durat
 		})
 }
 
-// collected waits until the leader has collected its garbage after a moment of this
-// machine's clock, on which all servers run, and returns its metrics.
+// collected waits until the leader has run a garbage collection after the given time, and returns its metrics.
+// It assumes that the servers run on this machine and share its clock.
 func (f *filler) collected(ctx context.Context, since time.Time) (samples, error) {
 	w, err := f.t.Dial(ctx, 1)
 	if err != nil {
@@ -225,7 +225,7 @@ func (f *filler) collected(ctx context.Context, since time.Time) (samples, error
 	}
 }
 
-// restart kills one follower, then all nodes.
+// restart kills and restarts one follower and then all nodes, and reports both recovery times.
 func (m Million) restart(ctx context.Context, t *Target, r *load.Report) error {
 	w, err := t.Dial(ctx, 1)
 	if err != nil {

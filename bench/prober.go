@@ -11,22 +11,21 @@ import (
 )
 
 const (
-	// proberPause is waited after a "no" before the next node is asked.
+	// proberPause is the delay between a failed attempt and trying the next node.
 	proberPause = 2 * time.Millisecond
-	// proberBound is how long one try may take: a dead node answers at once, and one
-	// that is not yet leading says so.
+	// proberBound is the timeout of one attempt. It can be short, because requests to a dead node or a node
+	// that is not the leader fail immediately.
 	proberBound = 250 * time.Millisecond
 )
 
-// prober is a raw client that asks one node after the other until one says yes. It keeps
-// its session, and a request whose outcome it does not know it sends again with the same
-// number, as every client must: with a new one each time, every answer that a kill
-// swallowed would leave a seat with a session that nobody ends.
+// prober is a raw client that tries the nodes in turn until a request succeeds. It keeps its session. If the
+// outcome of a request is unknown, it retries with the same sequence number, as every client must. With a new
+// number, each response lost in a crash would leak a seat.
 type prober struct {
 	h    *holder
-	at   int // the node that is asked
+	at   int // index of the node to try next
 	held []*pb.LeaseRef
-	// pending says that h.seq is the number of a request without a certain outcome.
+	// pending is set while the outcome of the request with sequence number h.seq is unknown.
 	pending bool
 }
 
@@ -34,7 +33,7 @@ func (w *Wire) newProber(i, clients int) *prober {
 	return &prober{h: w.newHolder(i, clients, w.target.Feature), at: i}
 }
 
-// work checks out and in until ctx ends.
+// work checks a seat out and in repeatedly until ctx is done.
 func (p *prober) work(ctx context.Context, first *firstAck) {
 	for ctx.Err() == nil {
 		sent := time.Now()
@@ -43,7 +42,7 @@ func (p *prober) work(ctx context.Context, first *firstAck) {
 		switch {
 		case err != nil:
 			if taking {
-				first.no(err)
+				first.failed(err)
 			}
 			pause(ctx, proberPause)
 		case taking:
@@ -52,8 +51,8 @@ func (p *prober) work(ctx context.Context, first *firstAck) {
 	}
 }
 
-// try sends one request to one node: a checkout if nothing is held, else its check-in. An
-// error means that another node should be asked.
+// try sends one request to one node: a check-in if the prober holds a lease, and a checkout otherwise. After an
+// error, the caller should try again.
 func (p *prober) try(ctx context.Context) error {
 	nodes := p.h.w.target.Addresses
 	cc, err := p.h.w.to(nodes[p.at%len(nodes)], 0)
@@ -78,17 +77,17 @@ func (p *prober) try(ctx context.Context) error {
 			for _, l := range answer.Leases {
 				p.held = append(p.held, &pb.LeaseRef{Id: l.Id, FencingToken: l.FencingToken})
 			}
-			if len(p.held) == 0 { // granted long ago, and over meanwhile
+			if len(p.held) == 0 { // an earlier attempt was granted, and its lease has since expired
 				return &load.Reasoned{Reason: "lost", Err: errors.New("the seat was reclaimed before its grant was told")}
 			}
 			return nil
 		}
 	}
-	return p.judged(err)
+	return p.handleResult(err)
 }
 
-// judged takes in how a check-in ended, or a checkout that failed.
-func (p *prober) judged(err error) error {
+// handleResult updates the prober's state after a check-in or a failed checkout.
+func (p *prober) handleResult(err error) error {
 	if err == nil {
 		p.pending, p.held = false, nil
 		return nil
@@ -96,17 +95,17 @@ func (p *prober) judged(err error) error {
 	r := reasonOf(err)
 	switch {
 	case r.Reason == notLeader, r.Reason == unknownOutcome, r.Reason == "":
-	case r.Reason == overloaded: // not in the ledger: the number is still good
+	case r.Reason == overloaded: // the request was not applied, so its sequence number can be reused
 	case isTransport(r):
 	case r.Reason == sessionUnknown || r.Reason == staleRequest:
-		p.h.renew()
+		p.h.newSession()
 		p.pending, p.held = false, nil
-	default: // a "no" of the ledger, which remembers it for this number
+	default: // the server stores this denial for the sequence number, so the next request needs a new one
 		p.pending, p.held = false, nil
 	}
 	p.at++
 	return r
 }
 
-// isTransport says whether no server answered: nobody knows what became of the request.
+// isTransport reports whether a request failed without a response from a server, so that its outcome is unknown.
 func isTransport(r *load.Reasoned) bool { return strings.HasPrefix(r.Reason, transportReason) }

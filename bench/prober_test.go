@@ -77,11 +77,11 @@ func TestAProberAsksAgainWithTheSameNumber(t *testing.T) {
 
 func TestWhatClientsWereToldIsNamedWhenNobodyIsServed(t *testing.T) {
 	a := newFirstAck()
-	a.no(&load.Reasoned{Reason: "before_the_kill"})
+	a.failed(&load.Reasoned{Reason: "before_the_kill"})
 	a.expect(time.Now())
 	a.acked(time.Now().Add(-time.Minute)) // sent before the kill
 	for range 3 {
-		a.no(&load.Reasoned{Reason: "sessions_exceeded", Err: errors.New("as many as may share it do")})
+		a.failed(&load.Reasoned{Reason: "sessions_exceeded", Err: errors.New("as many as may share it do")})
 	}
 	_, err := a.wait(t.Context(), time.Millisecond)
 	if err == nil || !strings.Contains(err.Error(), "sessions_exceeded (3 times); at last: sessions_exceeded: as many as may share it do") || strings.Contains(err.Error(), "before_the_kill") {

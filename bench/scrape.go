@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// maxMetrics bounds what is read of one /metrics page; a real one has some 100 KiB.
+// maxMetrics limits how much of a /metrics response is read. A real one has about 100 KiB.
 const maxMetrics = 8 << 20
 
-// samples are the numbers of one /metrics page, by name with labels as they stand.
+// samples holds the values from one /metrics response, keyed by metric name including labels.
 type samples map[string]float64
 
 // scrape reads the metrics of one node.
@@ -39,7 +39,7 @@ func (t *Target) scrape(ctx context.Context, address string) (samples, error) {
 	return parseMetrics(io.LimitReader(resp.Body, maxMetrics))
 }
 
-// parseMetrics reads the Prometheus text format as far as single numbers go.
+// parseMetrics extracts the sample values from the Prometheus text format.
 func parseMetrics(r io.Reader) (samples, error) {
 	s := samples{}
 	lines := bufio.NewScanner(r)
@@ -56,7 +56,7 @@ func parseMetrics(r io.Reader) (samples, error) {
 	return s, lines.Err()
 }
 
-// usage measures how much CPU a node takes between two looks, in cores.
+// usage measures a node's CPU use between two samples, in cores.
 type usage struct {
 	t       *Target
 	address string
@@ -69,7 +69,7 @@ func (t *Target) usage(ctx context.Context, address string) (*usage, error) {
 	return &usage{t, address, time.Now(), s[metricCPU]}, err
 }
 
-// cores is what the node took on average since usage was called.
+// cores returns the node's mean CPU use since Target.usage was called.
 func (u *usage) cores(ctx context.Context) (float64, error) {
 	s, err := u.t.scrape(ctx, u.address)
 	if err != nil {
@@ -78,7 +78,7 @@ func (u *usage) cores(ctx context.Context) (float64, error) {
 	return (s[metricCPU] - u.cpu) / time.Since(u.began).Seconds(), nil
 }
 
-// What of /metrics is read here.
+// The benchmarks read these metrics.
 const (
 	metricCPU       = "process_cpu_seconds_total"
 	metricRSS       = "process_resident_memory_bytes"
@@ -98,8 +98,8 @@ const (
 	metricBatchSum   = "seatkeeper_cluster_batch_commands_sum"
 )
 
-// liveHeap is what the last garbage collection left, in bytes: the collector sets its
-// next goal from that.
+// liveHeap estimates the live heap after the last garbage collection, in bytes. It works backward from the
+// collector's next heap goal.
 func (s samples) liveHeap() float64 {
 	gogc := s[metricGOGC]
 	if gogc <= 0 {

@@ -16,33 +16,33 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Surge measures what a quiet tenant feels of one that misbehaves.
+// Surge measures how a misbehaving tenant affects a quiet one.
 type Surge struct {
-	// Quiet clients send QuietRate cycles a second in all, in an open loop.
+	// Quiet is the number of well-behaved clients. Together they send QuietRate cycles per second in an open loop.
 	Quiet     int
 	QuietRate float64
-	// Aggressive clients of the other tenant check out and in as fast as they get
-	// answers, each on a connection of its own.
+	// Aggressive is the number of clients of the other tenant. They check out and in as fast as the server
+	// responds, each on its own connection.
 	Aggressive       int
 	Warmup, Duration time.Duration
-	// Aggressors runs them, if it can in a process of its own that gives way to this one:
-	// what is measured is what the servers do to the quiet tenant, whose clients would have a
-	// machine of their own, and not how two load generators share one. It calls working when they begin.
+	// Aggressors runs the aggressive clients and calls working when they start. If possible, it should use a
+	// separate low-priority process. In production the quiet tenant's clients would have their own machine, so
+	// they should not compete with the aggressors for CPU.
 	Aggressors func(ctx context.Context, a Aggression, working func()) (*load.Report, error)
 }
 
 // Styles of aggressive clients.
 const (
-	StylePolite = "polite" // the SDK: waits as long as a refusal says, with jitter
-	StyleRude   = "rude"   // sends again at once, whatever the refusal says
-	// StyleStreamed are rude ones that share pipelines: many of them to one connection.
+	StylePolite = "polite" // the SDK, which waits for the server's retry delay plus jitter
+	StyleRude   = "rude"   // retries immediately and ignores the server's retry delay
+	// StyleStreamed is like StyleRude, but many clients share the stream of one connection.
 	StyleStreamed = "streamed"
-	// StyleGreedy are requests of one rude client: they name nobody, so they are told apart
-	// by their address alone. Who suffers is measured in its own tenant.
+	// StyleGreedy models one client with many concurrent requests and no backoff. The requests name no user, so
+	// the server can identify the client only by its address. The effect is measured within the same tenant.
 	StyleGreedy = "greedy"
 )
 
-// Styles are all of them, in the order of a report.
+// Styles lists all styles in the order in which they are reported.
 var Styles = []string{StylePolite, StyleRude, StyleStreamed, StyleGreedy}
 
 // Aggression is the load of the misbehaving tenant.
@@ -51,7 +51,7 @@ type Aggression struct {
 	Clients          int
 	Style            string
 	Warmup, Duration time.Duration
-	// Working, if not nil, is called when they begin.
+	// Working, if not nil, is called when the aggressive clients start.
 	Working func()
 }
 
@@ -61,12 +61,12 @@ const (
 	RowSixty      = "one tenant, 60 in flight"
 
 	sixty = 60
-	// lead is how much longer the aggressors work than the quiet tenant is measured,
-	// so that it is never measured without them.
+	// lead is how much earlier the aggressors start, and how much later they stop, than the quiet tenant. It
+	// ensures that they run during the whole measurement.
 	lead = 500 * time.Millisecond
 )
 
-// RowQuiet names the row of the quiet clients beside aggressors of a style.
+// RowQuiet names the row for the quiet clients while aggressors of the given style are running.
 func RowQuiet(style string) string {
 	if style == StyleGreedy {
 		return "quiet clients in the tenant of a greedy one"
@@ -77,35 +77,34 @@ func RowQuiet(style string) string {
 // RowAggressors names the row of the aggressors themselves.
 func RowAggressors(style string) string { return style + " aggressors" }
 
-// ServedClients names the value that says how many aggressors got a seat at least once.
+// ServedClients names the value for how many aggressors got a seat at least once.
 func ServedClients(style string) string { return style + " aggressors that were served" }
 
-// Refusals names the value that says how many requests the servers refused because
-// they were overloaded; the SDK hides them from the aggressors' own row.
+// Refusals names the value for the number of requests that the servers rejected as overloaded. The SDK retries
+// them, so they do not appear in the aggressors' own row.
 func Refusals(style string) string { return "requests refused as overloaded, " + style + " aggressors" }
 
-// QuietRatio names the value that compares the p99 of the quiet clients with that alone.
+// QuietRatio names the value for the quiet clients' p99 latency with aggressors, divided by their p99 without.
 func QuietRatio(style string) string { return "p99, " + RowQuiet(style) + " / alone" }
 
-// QuietRefused names the value that says how many requests of the quiet clients failed, for
-// whatever reason, or were not begun in time.
+// QuietRefused names the value for the number of the quiet clients' requests that failed or were not started in time.
 func QuietRefused(style string) string { return "refused or failed, " + RowQuiet(style) }
 
-// LimitHits names the value that says how often a limit of the servers was reached.
+// LimitHits names the value for the number of requests that one of the servers' admission limits rejected.
 func LimitHits(style, limit string) string {
 	return fmt.Sprintf("refused for want of room of a %s, %s aggressors", limit, style)
 }
 
-// Resident sets of the largest node: nothing grows without bound.
+// These values report the memory use of the largest node, to show that it stays bounded during a surge.
 const (
 	ValueCalmRSS  = "resident set of the largest node before the surge"
 	ValueSurgeRSS = "resident set of the largest node, the most during it"
 )
 
-// ValueSixtyMean is the mean of one request with sixty in flight.
+// ValueSixtyMean names the mean checkout latency with sixty requests in flight.
 const ValueSixtyMean = "mean of a checkout, 60 in flight"
 
-// Run measures. The target needs two tenants: the first is the quiet one.
+// Run runs the benchmark. The target needs two tenants, of which the first is the quiet one.
 func (s Surge) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if err := t.validate(s.Quiet); err != nil {
 		return err
@@ -130,7 +129,7 @@ func (s Surge) Run(ctx context.Context, t *Target, r *load.Report) error {
 		if style == StyleGreedy {
 			victim = &neighbours
 		}
-		if err := s.beside(ctx, victim, r, style, loud, alone[0]); err != nil {
+		if err := s.withAggressors(ctx, victim, r, style, loud, alone[0]); err != nil {
 			return err
 		}
 	}
@@ -163,8 +162,8 @@ func (s Surge) quiet(ctx context.Context, t *Target, name string) ([]load.Row, e
 		})
 }
 
-// beside runs the quiet tenant while the other one misbehaves.
-func (s Surge) beside(ctx context.Context, quiet *Target, r *load.Report, style, loud string, alone load.Row) error {
+// withAggressors measures the quiet clients while aggressors of the given style are running.
+func (s Surge) withAggressors(ctx context.Context, quiet *Target, r *load.Report, style, loud string, alone load.Row) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
@@ -200,7 +199,7 @@ func (s Surge) beside(ctx context.Context, quiet *Target, r *load.Report, style,
 	r.Rows = append(r.Rows, rows...)
 	r.Rows = append(r.Rows, got.report.Rows...)
 	for _, v := range got.report.Values {
-		if v.Name != ValueElections { // which the whole run counts
+		if v.Name != ValueElections { // elections are counted once for the whole run
 			r.Values = append(r.Values, v)
 		}
 	}
@@ -221,8 +220,7 @@ func (s Surge) beside(ctx context.Context, quiet *Target, r *load.Report, style,
 	return nil
 }
 
-// refusals is how many requests all nodes refused as overloaded until now, and how many of
-// them for each of the limits of admission.
+// refusals returns how many requests all nodes have rejected as overloaded, in total and for each admission limit.
 func (t *Target) refusals(ctx context.Context) (n float64, limits map[string]float64, err error) {
 	limits = map[string]float64{}
 	for _, a := range t.Addresses {
@@ -244,7 +242,7 @@ func (t *Target) refusals(ctx context.Context) (n float64, limits map[string]flo
 	return n, limits, nil
 }
 
-// sixtyInFlight is as much as one tenant may have at once: how long does each take.
+// sixtyInFlight measures latency with the maximum number of concurrent requests that one tenant may have.
 func (t *Target) sixtyInFlight(ctx context.Context, warmup, d time.Duration) ([]load.Row, error) {
 	w, err := t.Dial(ctx, connsFor(sixty))
 	if err != nil {
@@ -257,7 +255,7 @@ func (t *Target) sixtyInFlight(ctx context.Context, warmup, d time.Duration) ([]
 		})
 }
 
-// Run is the aggressors' side of a surge.
+// Run runs the aggressive clients of a surge.
 func (a Aggression) Run(ctx context.Context, t *Target, r *load.Report) error {
 	own := *t
 	own.Tenants = []string{a.Tenant}
@@ -313,13 +311,13 @@ func (a Aggression) Run(ctx context.Context, t *Target, r *load.Report) error {
 		return err
 	}
 	r.Rows = append(r.Rows, rows...)
-	if a.Style != StyleGreedy { // which is one client
+	if a.Style != StyleGreedy { // the greedy style models a single client
 		r.Add(ServedClients(a.Style), float64(served.Load()), "clients")
 	}
 	return nil
 }
 
-// aggressor counts whether it was ever served.
+// aggressor wraps a worker and counts it as served after its first successful operation.
 type aggressor struct {
 	load.Worker
 	served *atomic.Int64
@@ -335,19 +333,19 @@ func (a *aggressor) Do(ctx context.Context, m *load.Meter) error {
 	return err
 }
 
-// rude takes no hint: what is refused is sent again at once.
+// rude is a worker that retries rejected requests immediately, ignoring the server's retry delay.
 type rude struct{ h *holder }
 
 func (c *rude) Do(ctx context.Context, m *load.Meter) error {
 	if len(c.h.held) == 0 {
 		if err := c.h.checkout(ctx); err != nil {
-			return hurried(err)
+			return withoutPause(err)
 		}
 	}
-	return hurried(c.h.checkin(ctx, false))
+	return withoutPause(c.h.checkin(ctx, false))
 }
 
-func hurried(err error) error {
+func withoutPause(err error) error {
 	if r, ok := err.(*load.Reasoned); ok {
 		r.Pause = 0
 	}
@@ -356,8 +354,8 @@ func hurried(err error) error {
 
 func (c *rude) Close(ctx context.Context) { c.h.leave(ctx) }
 
-// greedy is one of the requests of a client without a name: each opens a session by itself
-// and ends it.
+// greedy is one of the concurrent request loops of an anonymous client. Each checkout opens a new session, and
+// the check-in closes it.
 type greedy struct {
 	w               *Wire
 	i               int
@@ -376,7 +374,7 @@ func (g *greedy) Do(ctx context.Context, _ *load.Meter) error {
 	if g.held == nil {
 		answer, err := seats.Checkout(call, &pb.CheckoutRequest{Items: []*pb.Item{{Feature: g.feature}}, Tenant: g.tenant})
 		if err != nil {
-			return hurried(g.w.reasoned(ctx, err))
+			return withoutPause(g.w.reasoned(ctx, err))
 		}
 		g.held = answer.Session
 	}
@@ -384,7 +382,7 @@ func (g *greedy) Do(ctx context.Context, _ *load.Meter) error {
 	if err == nil {
 		g.held = nil
 	}
-	return hurried(g.w.reasoned(ctx, err))
+	return withoutPause(g.w.reasoned(ctx, err))
 }
 
 func (g *greedy) Close(ctx context.Context) {

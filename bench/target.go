@@ -11,56 +11,55 @@ import (
 )
 
 const (
-	// clientsPerConn: one HTTP/2 connection carries many calls, but its writer is one
-	// goroutine; agents and gateways share connections about like this.
+	// clientsPerConn is how many clients share one HTTP/2 connection. A connection carries many calls but has
+	// only one writer goroutine. Agents and gateways share connections at a similar ratio.
 	clientsPerConn = 32
-	// aloneInTenant and sharedInTenant are the requests that a server takes at once from
-	// a tenant that is alone, and from one of several. A benchmark of speed must not
-	// measure who waits for room.
+	// aloneInTenant is how many concurrent requests a server accepts from a single active tenant, and
+	// sharedInTenant is the limit per tenant when several are active. Speed benchmarks stay within these limits
+	// so that they do not measure admission control.
 	aloneInTenant, sharedInTenant = 60, 16
 )
 
 // Target is the cluster that is measured.
 type Target struct {
-	// Addresses of the nodes' API, host:port.
+	// Addresses lists the nodes' API addresses as host:port.
 	Addresses []string
-	// Tenants whose licences are used: clients are spread over them.
+	// Tenants lists the tenants that the clients are spread over.
 	Tenants []string
-	// Feature is checked out; its pool must have a seat for every client.
+	// Feature is the feature to check out. Its pool must have a seat for every client.
 	Feature string
-	// Token is sent with every call.
+	// Token is the access token that is sent with every call.
 	Token string
-	// DataDir is on the servers' disk; empty: the disk is not measured.
+	// DataDir is a directory on the servers' disk. If it is empty, the disk is not measured.
 	DataDir string
-	// Peer starts another process that answers as one node does another; nil: its round trip
-	// is not measured.
+	// Peer starts a helper process for measuring the Raft round-trip time. If it is nil, that is not measured.
 	Peer func() (Peer, error)
-	// Nodes are the server processes, nil if the bench did not start them.
+	// Nodes controls the server processes. It is nil if the benchmark did not start them.
 	Nodes Nodes
-	// Progress is told of every step; nil means nobody looks.
+	// Progress, if not nil, is called at the start of every step.
 	Progress Progress
 }
 
-// Peer is asked as a node asks another one, and has nothing to do for it.
+// Peer is a process that responds to Raft messages immediately, without doing any work.
 type Peer interface {
-	// Ask returns when it has answered.
+	// Ask sends one message and waits for the response.
 	Ask() error
 	Close()
 }
 
-// Nodes are the server processes of a cluster, by the address of their API.
+// Nodes controls the server processes of a cluster, which are identified by their API addresses.
 type Nodes interface {
-	// Kill ends a server as a power failure would and waits until it is gone.
+	// Kill stops a server without a clean shutdown and waits until it has exited.
 	Kill(address string) error
-	// Start starts it again and does not wait for it to serve.
+	// Start restarts a server. It does not wait until the server is ready.
 	Start(address string) error
 }
 
-// Progress shows one step: what it is, how long it takes (0: unknown), and a counter
-// of what is done of total (0: unknown). It returns what ends the showing.
+// Progress displays the progress of one step. It receives a description, the expected duration, a counter of completed
+// work and the total work. A duration or total of 0 means unknown. It returns a function that ends the display.
 type Progress func(what string, takes time.Duration, done *atomic.Int64, total int64) (finished func())
 
-// TenantsFor is how many tenants so many clients are spread over.
+// TenantsFor returns the number of tenants needed for the given number of clients.
 func TenantsFor(clients int) int {
 	if clients <= aloneInTenant {
 		return 1
@@ -82,21 +81,20 @@ func (t *Target) validate(clients int) error {
 	return nil
 }
 
-// tenant of client i: few clients stay in one tenant, many fill all of them.
+// tenant returns the tenant of client i. A few clients share one tenant, and more are spread over several.
 func (t *Target) tenant(i, clients int) string {
 	return t.Tenants[i%min(TenantsFor(clients), len(t.Tenants))]
 }
 
-// Benchmark is one of this package.
+// Benchmark is implemented by each benchmark in this package.
 type Benchmark interface {
 	Run(context.Context, *Target, *load.Report) error
 }
 
-// ValueElections says how often the cluster got another leader while it was measured.
-// Under load alone it should not.
+// ValueElections names the number of leader elections during a run. Load alone should not cause any.
 const ValueElections = "elections during the run"
 
-// Measure runs a benchmark and counts the elections meanwhile.
+// Measure runs a benchmark and reports the number of elections during the run.
 func (t *Target) Measure(ctx context.Context, r *load.Report, b Benchmark) error {
 	before, err := t.term(ctx)
 	if err != nil {
@@ -116,8 +114,8 @@ func (t *Target) Measure(ctx context.Context, r *load.Report, b Benchmark) error
 	return nil
 }
 
-// diskAlarm says whether a disk is nearly full, so that its node does not lead or grants nothing: what looks
-// like a slow cluster is none.
+// diskAlarm returns an error if a node's disk is nearly full. Such a node gives up leadership or stops granting
+// seats, which could be mistaken for poor performance.
 func (t *Target) diskAlarm(ctx context.Context) error {
 	for _, a := range t.Addresses {
 		if s, err := t.scrape(ctx, a); err == nil && s[metricDiskAlarm] > 0 {
@@ -127,7 +125,7 @@ func (t *Target) diskAlarm(ctx context.Context) error {
 	return nil
 }
 
-// term is raft's: it grows with each election.
+// term returns the current Raft term, which increases with each election.
 func (t *Target) term(ctx context.Context) (uint64, error) {
 	w, err := t.Dial(ctx, 1)
 	if err != nil {
@@ -141,7 +139,7 @@ func (t *Target) term(ctx context.Context) (uint64, error) {
 	return s.Term, nil
 }
 
-// watch shows a step until the returned function is called.
+// watch displays the progress of a step until the returned function is called.
 func (t *Target) watch(what string, takes time.Duration, total int64) (done *atomic.Int64, finished func()) {
 	done = new(atomic.Int64)
 	if t.Progress == nil {
@@ -150,7 +148,7 @@ func (t *Target) watch(what string, takes time.Duration, total int64) (done *ato
 	return done, t.Progress(what, takes, done, total)
 }
 
-// step runs one step of load and shows it.
+// step runs one load step and displays its progress.
 func (t *Target) step(ctx context.Context, s load.Step, makeWorker load.Maker) ([]load.Row, error) {
 	done, finished := t.watch(fmt.Sprintf("%s, %d clients", s.Name, s.Clients), s.Warmup+s.Duration, 0)
 	defer finished()

@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	// findLeader bounds the search for a leader: many elections fit.
+	// findLeader is the timeout for finding a leader. It is long enough for many elections.
 	findLeader = 30 * time.Second
-	// askLeader is the pause between two questions and the bound of one.
+	// askLeader is the delay between rounds of leader queries, and askOne is the timeout of one query.
 	askLeader, askOne = 5 * time.Millisecond, 500 * time.Millisecond
-	// callBound is how long one raw call may take; beyond it counts as an error.
+	// callBound is the timeout of one raw call. A call that exceeds it counts as an error.
 	callBound = 10 * time.Second
-	// window is the SDK's for what is on its way to a client.
+	// window is the HTTP/2 flow control window, the same size as in the SDK.
 	window = 1 << 20
 )
 
-// Wire is the raw way to the leader: generated clients on connections of our own,
-// without the SDK's retries, so that what is measured is the server.
+// Wire is a set of raw gRPC connections to the leader. It bypasses the SDK and its retries, so that only the
+// server is measured.
 type Wire struct {
 	target *Target
 	conns  int
@@ -43,7 +43,7 @@ type Wire struct {
 	leader string
 }
 
-// Dial finds the leader and prepares so many connections to it.
+// Dial finds the leader and returns a Wire that uses up to conns connections to it.
 func (t *Target) Dial(ctx context.Context, conns int) (*Wire, error) {
 	w := &Wire{target: t, conns: max(conns, 1), byAddr: map[string][]*grpc.ClientConn{}, pipes: map[*grpc.ClientConn]*client.Pipeline{}}
 	if _, err := w.Find(ctx); err != nil {
@@ -53,7 +53,7 @@ func (t *Target) Dial(ctx context.Context, conns int) (*Wire, error) {
 	return w, nil
 }
 
-// connsFor is how many connections so many clients share.
+// connsFor returns the number of connections needed for the given number of clients.
 func connsFor(clients int) int { return (clients + clientsPerConn - 1) / clientsPerConn }
 
 // Close closes all connections.
@@ -93,16 +93,16 @@ func (w *Wire) to(address string, i int) (*grpc.ClientConn, error) {
 
 func (t *Target) connect(address string) (*grpc.ClientConn, error) {
 	opts := []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithUserAgent("seatkeeper-bench"),
-		// As the SDK: windows that grow cost a ping beside each answer of a quiet connection.
+		// Use fixed windows like the SDK. Dynamic windows cost a ping for each response on a quiet connection.
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil))), // as the SDK
-		// A node that was killed comes back within a second or two; do not miss it.
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.NewCodec(nil))), // the same codec as the SDK
+		// Reconnect quickly, because a killed node is back within a second or two.
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: time.Second,
 			Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2, MaxDelay: 200 * time.Millisecond}})}
 	return grpc.NewClient("passthrough:///"+address, opts...)
 }
 
-// call bounds one call and signs it.
+// call returns the context for one call, with a timeout and the access token.
 func (t *Target) call(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx = t.signed(ctx)
 	return context.WithTimeout(ctx, callBound)
@@ -115,7 +115,7 @@ func (t *Target) signed(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+t.Token)
 }
 
-// Leader is the address of the node that led when last asked.
+// Leader returns the address of the most recently found leader.
 func (w *Wire) Leader() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -141,7 +141,7 @@ func (w *Wire) pipe(i int) (*client.Pipeline, error) {
 	return p, nil
 }
 
-// Find asks the nodes until one names a leader that answers for itself.
+// Find queries the nodes until one names a leader that confirms its own leadership.
 func (w *Wire) Find(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(w.target.signed(ctx), findLeader)
 	defer cancel()
@@ -166,8 +166,8 @@ func (w *Wire) Find(ctx context.Context) (string, error) {
 	}
 }
 
-// ask asks one node who leads. A node may name one that has just died: only what the
-// leader says of itself counts.
+// ask asks one node for the leader. The node may name a leader that has just died, so ask confirms the response
+// with that leader.
 func (w *Wire) ask(ctx context.Context, address string) (string, error) {
 	cc, err := w.to(address, 0)
 	if err != nil {
@@ -199,8 +199,8 @@ func (w *Wire) ask(ctx context.Context, address string) (string, error) {
 	return named, nil
 }
 
-// reasoned turns an error of a raw call into one that the load counts by its reason.
-// It finds the new leader first when the old one is gone.
+// reasoned converts the error of a raw call to a load.Reasoned, so that it is counted by reason. If the leader
+// has changed, it first finds the new one.
 func (w *Wire) reasoned(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -215,10 +215,10 @@ func (w *Wire) reasoned(ctx context.Context, err error) error {
 	return r
 }
 
-// transportReason begins the reason of a status that no server gave one for.
+// transportReason is the prefix of the reason for a gRPC error that carries no reason from a server.
 const transportReason = "grpc_"
 
-// reasonOf reads the reason out of a status; a "no" of the server names its own.
+// reasonOf extracts the server's reason from a gRPC error, or derives one from the status code.
 func reasonOf(err error) *load.Reasoned {
 	st, _ := status.FromError(err)
 	for _, d := range st.Details() {

@@ -10,25 +10,25 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// CreateToken adds an access token; First asks for the one that begins it all, Reset for an
-// admin's in the place of lost ones. Only the digest of the token is in the command. It is
-// not for the ledger.
+// CreateToken adds an access token. First marks the initial admin token, which enables authentication. Reset
+// marks an admin token that replaces lost ones. The command contains only the token's digest. The FSM handles
+// it without passing it to the ledger.
 type CreateToken struct {
 	lease.Foreign
 	Token        access.Token
 	First, Reset bool
-	By           string // who asked, for the audit trail
+	By           string // the requester, for the audit log
 }
 
-// RevokeToken takes an access token away. It is not for the ledger.
+// RevokeToken revokes an access token. The FSM handles it without passing it to the ledger.
 type RevokeToken struct {
 	lease.Foreign
 	ID string
 	By string
 }
 
-// Access returns the access tokens and the date that their ends are judged by. It takes
-// no lock: every request of the API asks.
+// Access returns the access tokens and the date against which their expiry is checked. It takes no lock,
+// because every API request calls it.
 func (f *FSM) Access() (*access.Table, lease.Calendar) {
 	return f.tokens.Load(), lease.Calendar(f.today.Load())
 }
@@ -40,7 +40,7 @@ func (f *FSM) createToken(c CreateToken) lease.Reply {
 	return f.storeTokens(f.tokens.Load().Create(c.Token, c.First, f.book.Calendar()))
 }
 
-// storeTokens puts a changed table in place, unless the change was refused.
+// storeTokens stores the updated table unless the change was refused.
 func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Reply {
 	if refusal == nil {
 		f.tokens.Store(table)
@@ -48,7 +48,7 @@ func (f *FSM) storeTokens(table *access.Table, refusal *lease.Refusal) lease.Rep
 	return lease.Reply{Refusal: refusal}
 }
 
-// toAccess encodes a command about tokens, nil for any other.
+// toAccess encodes an access token command. It returns nil for other commands.
 func toAccess(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case CreateToken:
@@ -59,7 +59,7 @@ func toAccess(cmd lease.Command) *logv1.Command {
 	return nil
 }
 
-// fromAccess gives nil for a command about something else.
+// fromAccess decodes an access token command. It returns nil for other commands.
 func fromAccess(pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
 	case *logv1.Command_CreateToken:
@@ -82,14 +82,14 @@ func fromToken(x *logv1.Token) access.Token {
 	return t
 }
 
-// putTokens writes the table, of which nothing is there as long as it is empty.
+// putTokens writes one snapshot record for each access token.
 func putTokens(w *recordWriter, t *access.Table) {
 	for _, x := range t.List() {
 		w.put(&logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Token{Token: toToken(&x)}})
 	}
 }
 
-// loadTokens makes the table of what a snapshot held; nil if it held none.
+// loadTokens builds the table from a snapshot's access tokens. It returns nil if there are none.
 func loadTokens(list []access.Token) (*access.Table, error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -106,7 +106,7 @@ func readToken(x *logv1.Token) (access.Token, error) {
 	return fromToken(x), nil
 }
 
-// auditAccess shows a command about tokens without anything that could be used.
+// auditAccess describes an access token command for the audit log. It omits the token's digest.
 func auditAccess(cmd lease.Command) (AuditCommand, bool) {
 	switch c := cmd.(type) {
 	case CreateToken:
@@ -121,21 +121,21 @@ func auditAccess(cmd lease.Command) (AuditCommand, bool) {
 	return AuditCommand{}, false
 }
 
-// KnownTokens are the access tokens as they were at one place of the log.
+// KnownTokens holds the access tokens as of one log index.
 type KnownTokens struct {
-	Index  uint64 // applied by then
+	Index  uint64 // the last applied index
 	Tokens *access.Table
 	Today  lease.Calendar
 }
 
-// KnownTokens returns the access tokens with their place in the log.
+// KnownTokens returns the current access tokens and the last applied index.
 func (f *FSM) KnownTokens() KnownTokens {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return KnownTokens{f.status.AppliedIndex, f.tokens.Load(), f.book.Calendar()}
 }
 
-// Write writes the tokens in the form of a snapshot that holds nothing else.
+// Write writes a snapshot that contains only the access tokens.
 func (k KnownTokens) Write(out io.Writer) error {
 	w := newRecordWriter(out)
 	w.write([]byte(snapshotMagic))
@@ -146,7 +146,7 @@ func (k KnownTokens) Write(out io.Writer) error {
 	return w.end()
 }
 
-// ReadKnownTokens reads what Write has written.
+// ReadKnownTokens reads the output of KnownTokens.Write.
 func ReadKnownTokens(in io.Reader) (KnownTokens, error) {
 	st, book, _, tokens, err := readSnapshot(in, LatestVersion)
 	if err != nil {

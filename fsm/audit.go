@@ -10,24 +10,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The applied log as JSON, one object a line, for people and for judges that share no
-// code with this package. 64-bit numbers are strings. Session secrets are not in the
-// log, and their digests stay out of this.
+// This file defines the audit log, which describes applied entries as one JSON object per line. It is meant for
+// people and for independent checkers that share no code with this package. 64-bit numbers are encoded as
+// strings. The audit log contains neither session secrets nor their digests.
 
 // AuditEntry is one applied entry.
 type AuditEntry struct {
 	Index uint64 `json:"index,string"`
 	Term  uint64 `json:"term,string"`
-	// NowNS is cluster time after the entry, StampNS what the proposer stamped it with.
+	// NowNS is the cluster time after the entry was applied. StampNS is the proposer's timestamp.
 	NowNS      int64 `json:"now_ns,string"`
 	StampNS    int64 `json:"stamp_ns,string"`
 	CalendarMS int64 `json:"calendar_ms,string"`
-	// Epoch is the one the entry was made for; a Lead entry begins its own.
+	// Epoch is the epoch in which the entry was proposed. For a Lead entry, it is the epoch that the entry starts.
 	Epoch uint64 `json:"epoch,string"`
 	Stale bool   `json:"stale"`
 	Hash  string `json:"hash"`
-	// Uncertain is set where only the log holds the entry and nothing shows that this
-	// node applied it: it may not be committed.
+	// Uncertain is set if the entry is in the log but there is no evidence that this node applied it. Such an
+	// entry may not have been committed.
 	Uncertain bool           `json:"uncertain,omitempty"`
 	Lead      *AuditLead     `json:"lead,omitempty"`
 	Commands  []AuditCommand `json:"commands"`
@@ -41,7 +41,7 @@ type AuditLead struct {
 	Version    string `json:"version"`
 }
 
-// AuditCommand is one command and what came of it. A stale entry has no results.
+// AuditCommand is one command and its result. Commands in a stale entry have no results.
 type AuditCommand struct {
 	Kind        string          `json:"kind"`
 	Tenant      string          `json:"tenant,omitempty"`
@@ -56,40 +56,38 @@ type AuditCommand struct {
 	WaitNS      int64           `json:"wait_ns,string,omitempty"`
 	Booking     string          `json:"booking,omitempty"`
 	Partial     bool            `json:"partial,omitempty"`
-	Ticket      uint64          `json:"ticket,string,omitempty"` // of a place in the queue
-	Handle      uint32          `json:"handle,omitempty"`        // of a cancel_waiter
-	Feature     string          `json:"feature,omitempty"`       // of a lift_fence
-	ForNS       int64           `json:"for_ns,string,omitempty"` // of a booking
+	Ticket      uint64          `json:"ticket,string,omitempty"` // identifies a queue entry
+	Handle      uint32          `json:"handle,omitempty"`        // for cancel_waiter
+	Feature     string          `json:"feature,omitempty"`       // for lift_fence
+	ForNS       int64           `json:"for_ns,string,omitempty"` // duration of a booking or note
 	Refs        []AuditRef      `json:"refs,omitempty"`
 	Rev         uint64          `json:"rev,string,omitempty"`
 	Close       bool            `json:"close,omitempty"`
-	Reason      uint32          `json:"reason,omitempty"` // of a check-in
-	By          string          `json:"by,omitempty"`     // who asked for a change
+	Reason      uint32          `json:"reason,omitempty"` // for checkin
+	By          string          `json:"by,omitempty"`     // who requested the change
 	Licence     *AuditLicence   `json:"licence,omitempty"`
 	Replace     bool            `json:"replace,omitempty"`
-	Renewals    []AuditRenewal  `json:"renewals,omitempty"` // of a renew_many
+	Renewals    []AuditRenewal  `json:"renewals,omitempty"` // for renew_many
 	Restore     *AuditRestore   `json:"restore,omitempty"`
 	Borrow      *AuditBorrow    `json:"borrow,omitempty"`
 	Result      *AuditResult    `json:"result,omitempty"`
 	// Note is the key of a note that was set or removed.
 	Note string `json:"note,omitempty"`
-	// Access is the id of a token that was made or revoked, and its role.
+	// Access is the ID of an access token that was created or revoked. For a new token, it includes the role.
 	Access string `json:"access,omitempty"`
-	// LogVersion is what the log may hold from a raise_version on.
+	// LogVersion is the new log version set by a raise_version command.
 	LogVersion uint32 `json:"log_version,omitempty"`
-	// Policy is the one applied.
+	// Policy is the policy that an apply_policy command applied.
 	Policy *AuditPolicy `json:"policy,omitempty"`
-	// Events is all that the command did to leases and places in the queue, in this order,
-	// where its result does not say all of it: seats that were reclaimed in passing, or went
-	// to somebody who waited.
+	// Events lists, in order, all changes that the command made to leases and queue entries. It is set only if Result
+	// does not show them all, for example when the command also reclaimed seats or granted them to a waiter.
 	Events []AuditEvent `json:"events,omitempty"`
 }
 
-// AuditRestore is the backup that a restore goes back to (kind restore), or the place of
-// a piece of it (kind restore_part).
+// AuditRestore identifies the backup of a restore command, or the chunk of a restore_part command.
 type AuditRestore struct {
 	Sum string `json:"sum"`
-	// Index and Hash are those of the state in the backup.
+	// Index and Hash are the log index and state hash of the backup.
 	Index     uint64 `json:"index,string,omitempty"`
 	Hash      string `json:"hash,omitempty"`
 	ClusterID string `json:"cluster_id,omitempty"`
@@ -97,18 +95,18 @@ type AuditRestore struct {
 	Size      uint64 `json:"size,string"`
 }
 
-// AuditRenewal is one session of a renew_many and what came of it; a stale entry says no
-// more than the first two.
+// AuditRenewal is one session of a renew_many command and its result. In a stale entry, only Session and
+// Incarnation are set.
 type AuditRenewal struct {
 	Session     string `json:"session"`
 	Incarnation uint64 `json:"incarnation,string,omitempty"`
-	Reason      string `json:"reason,omitempty"` // why it was refused
-	Leases      int    `json:"leases,omitempty"` // held after it
+	Reason      string `json:"reason,omitempty"` // why the renewal was refused
+	Leases      int    `json:"leases,omitempty"` // number of leases held after the renewal
 	RemainingNS int64  `json:"remaining_ns,string,omitempty"`
 	News        bool   `json:"news,omitempty"`
 }
 
-// AuditPrincipal is on whose behalf a session runs.
+// AuditPrincipal identifies the user and host that a session acts for.
 type AuditPrincipal struct {
 	User          string `json:"user,omitempty"`
 	Host          string `json:"host,omitempty"`
@@ -118,7 +116,7 @@ type AuditPrincipal struct {
 	Project       string `json:"project,omitempty"`
 }
 
-// AuditItem is one line of a checkout.
+// AuditItem is one requested feature of a checkout.
 type AuditItem struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
@@ -131,7 +129,7 @@ type AuditRef struct {
 	Token uint64 `json:"token,string"`
 }
 
-// AuditLicence is a licence without the text of its file.
+// AuditLicence is a license without the text of its file.
 type AuditLicence struct {
 	ID           string             `json:"id"`
 	Vendor       string             `json:"vendor,omitempty"`
@@ -139,7 +137,7 @@ type AuditLicence struct {
 	Entitlements []AuditEntitlement `json:"entitlements,omitempty"`
 }
 
-// AuditEntitlement is one grant line.
+// AuditEntitlement is one entitlement of a license.
 type AuditEntitlement struct {
 	Feature          string `json:"feature"`
 	Version          string `json:"version"`
@@ -154,7 +152,7 @@ type AuditEntitlement struct {
 	ShareTotal       int64  `json:"share_total,omitempty"`
 }
 
-// AuditResult is what a command came to; an empty reason means that it was done.
+// AuditResult is the result of a command. An empty Reason means that the command succeeded.
 type AuditResult struct {
 	Reason   string          `json:"reason,omitempty"`
 	Final    bool            `json:"final,omitempty"`
@@ -162,7 +160,7 @@ type AuditResult struct {
 	Leases   []AuditLease    `json:"leases,omitempty"`
 	Lost     []AuditReleased `json:"lost,omitempty"`
 	Released []AuditReleased `json:"released,omitempty"`
-	Place    *AuditPlace     `json:"place,omitempty"` // of a checkout that is queued
+	Place    *AuditPlace     `json:"place,omitempty"` // set if the checkout was queued
 }
 
 // AuditLease is one live lease.
@@ -191,7 +189,7 @@ type AuditReleased struct {
 	Reason  string `json:"reason"`
 }
 
-// AuditSnapshot is the whole state, where the log does not reach back to the first entry.
+// AuditSnapshot describes the whole state. It replaces earlier entries that are no longer in the log.
 type AuditSnapshot struct {
 	Index      uint64         `json:"index,string"`
 	Term       uint64         `json:"term,string"`
@@ -215,7 +213,7 @@ type AuditPool struct {
 	InUse   int    `json:"in_use"`
 }
 
-// AuditSession is one session that is remembered.
+// AuditSession is one session in the ledger, which may already be closed.
 type AuditSession struct {
 	ID          string          `json:"id"`
 	Tenant      string          `json:"tenant"`
@@ -227,7 +225,7 @@ type AuditSession struct {
 	Closed      bool            `json:"closed"`
 }
 
-// Audit describes one applied entry. b and events are what Options.Observe is called with.
+// Audit describes one applied entry. Its arguments are the ones passed to Options.Observe.
 func Audit(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease.Event) AuditEntry {
 	a := AuditEntry{
 		Index: l.Index, Term: l.Term, NowNS: int64(o.Now), StampNS: e.Stamp, CalendarMS: e.Calendar,
@@ -278,7 +276,7 @@ func AuditState(st Status, b *lease.Book) []byte {
 	})
 	leases, _ := b.Leases(lease.Filter{}, 0, lease.MaxLeases)
 	s.Leases = append(s.Leases, auditLeases(leases)...)
-	line, _ := json.Marshal(struct { // plain data: it cannot fail
+	line, _ := json.Marshal(struct { // cannot fail for plain data
 		Snapshot *AuditSnapshot `json:"snapshot"`
 		Hash     string         `json:"hash"`
 	}{s, hex.EncodeToString(st.StateHash[:])})

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// AuditEvent is one thing that happened to a lease or to a place in the queue.
+// AuditEvent is one change to a lease or a queue entry.
 type AuditEvent struct {
 	// Kind is checkout, release, queued or dequeued.
 	Kind    string `json:"kind"`
@@ -18,21 +18,21 @@ type AuditEvent struct {
 	Feature string `json:"feature,omitempty"`
 	Version string `json:"version,omitempty"`
 	Count   int    `json:"count,omitempty"`
-	// Seats and DeadlineNS are those of a granted lease that is live after the entry.
+	// Seats and DeadlineNS are set for a granted lease that is still active after the log entry.
 	Seats      []int `json:"seats,omitempty"`
 	DeadlineNS int64 `json:"deadline_ns,string,omitempty"`
-	// Reason is why a lease ended, or why a place ended without seats.
+	// Reason is why a lease ended, or why a waiter left the queue without seats.
 	Reason string `json:"reason,omitempty"`
 }
 
-// AuditPlace is where a checkout stands in the queue.
+// AuditPlace is the position of a checkout in the wait queue.
 type AuditPlace struct {
 	Ticket   uint64 `json:"ticket,string"`
 	Position int    `json:"position"`
 	Priority int    `json:"priority,omitempty"`
 }
 
-// AuditPolicy is a policy as the API spells it.
+// AuditPolicy is a policy with the field names that the API uses.
 type AuditPolicy struct {
 	IgnoreCase   bool               `json:"ignore_case,omitempty"`
 	IgnoreCaseOf []string           `json:"ignore_case_of,omitempty"`
@@ -76,7 +76,7 @@ func auditPolicy(p *lease.Policy) *AuditPolicy {
 	return x
 }
 
-// auditEvents lists what a command did; nil where its reply says the same.
+// auditEvents lists the events of a command. It returns nil if the reply already shows all of them.
 func auditEvents(b *lease.Book, events []lease.Event, r *lease.Reply) (list []AuditEvent) {
 	told := true
 	for _, e := range events {

@@ -16,28 +16,28 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// A backup file is a magic, the length of a header (4 bytes, big endian), the header as
-// JSON, a snapshot of the state, and the SHA-256 of all before it.
+// A backup file consists of a magic string, the header length (4 bytes, big endian), a JSON header, a snapshot
+// of the state, and the SHA-256 of all preceding bytes.
 const (
 	backupMagic  = "SKBACKUP"
 	backupFormat = 1
-	// maxBackupHeader bounds the header on reading: it has a handful of short fields.
+	// maxBackupHeader limits the header size when reading. A real header has only a few short fields.
 	maxBackupHeader = 64 << 10
 )
 
-// ErrDamaged is returned when a backup is not what was written.
+// ErrDamaged is returned for a backup that is corrupt or truncated.
 var ErrDamaged = errors.New("the backup is damaged: its checksum does not match, or its end is missing")
 
-// BackupHeader says what is in a backup.
+// BackupHeader describes the contents of a backup.
 type BackupHeader struct {
 	Format    int    `json:"format"`
 	ClusterID string `json:"cluster_id"`
-	// Index, Term and StateHash are of the last entry in the backup.
+	// Index, Term and StateHash describe the last log entry included in the backup.
 	Index       uint64     `json:"raft_index,string"`
 	Term        uint64     `json:"term,string"`
 	StateHash   string     `json:"state_hash"`
 	ClusterTime lease.Time `json:"cluster_time_ns,string"`
-	// MadeAt is by the wall clock of the node that made it.
+	// MadeAt is the wall-clock time on the node that created the backup.
 	MadeAt     time.Time `json:"made_at"`
 	MadeBy     string    `json:"made_by"`
 	Version    string    `json:"version,omitempty"`
@@ -45,16 +45,16 @@ type BackupHeader struct {
 	Sessions   int       `json:"sessions"`
 	Leases     int       `json:"leases"`
 	SeatsInUse int       `json:"seats_in_use"`
-	// LogVersion is what a build must understand to restore it; left out where it is the first.
+	// LogVersion is the log version that a build must support to restore the backup. It is omitted for FirstVersion.
 	LogVersion uint32 `json:"log_version,omitempty"`
 }
 
-// Backup is a backup: one of this node's state about to be written, or one that was read.
+// Backup is either this node's state, ready to be written, or a backup that has been read.
 type Backup struct {
 	Header BackupHeader
 	// Sum is the SHA-256 at the end of a backup that was read.
 	Sum [32]byte
-	// LogVersion is what a build must understand to restore it.
+	// LogVersion is the log version that a build must support to restore the backup.
 	LogVersion uint32
 
 	snap       *snapshot
@@ -63,7 +63,7 @@ type Backup struct {
 	recoveries uint64
 }
 
-// Backup freezes the state. Writing it out happens beside later applies.
+// Backup freezes the current state. The result can be written while later entries are applied.
 func (f *FSM) Backup(madeBy, version string, now time.Time) *Backup {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -83,7 +83,7 @@ func (f *FSM) Backup(madeBy, version string, now time.Time) *Backup {
 	return &Backup{Header: h, LogVersion: st.LogVersion, snap: &snapshot{status: st, frozen: f.book.Freeze(), tokens: f.tokens.Load()}}
 }
 
-// WriteTo writes the backup of a frozen state in pieces of some 64 KiB.
+// WriteTo writes the backup in chunks of about 64 KiB.
 func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	header, err := json.Marshal(b.Header)
 	if err != nil {
@@ -102,9 +102,8 @@ func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	return c.n + int64(n), err
 }
 
-// ReadBackup reads a whole backup and checks all of it: checksum, form, and that the
-// state is one that the rules could have made. Its errors are one line; ErrDamaged is
-// among them.
+// ReadBackup reads a whole backup and verifies its checksum, its format and the ledger's invariants. It returns
+// ErrDamaged if the file is corrupt. Error messages fit on one line.
 func ReadBackup(r io.Reader) (*Backup, error) { return readWholeBackup(r, LatestVersion) }
 
 func readWholeBackup(r io.Reader, understands uint32) (*Backup, error) {
@@ -122,7 +121,7 @@ func readWholeBackup(r io.Reader, understands uint32) (*Backup, error) {
 	return b, nil
 }
 
-// CheckBackup reads the header of a backup and checks the checksum over all of it.
+// CheckBackup reads the header of a backup and verifies the checksum of the whole file.
 func CheckBackup(r io.Reader) (*Backup, error) {
 	return readBackup(r, LatestVersion, func(_ io.Reader, b *Backup) error {
 		b.LogVersion = max(b.Header.LogVersion, FirstVersion)
@@ -131,7 +130,7 @@ func CheckBackup(r io.Reader) (*Backup, error) {
 }
 
 func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) error) (*Backup, error) {
-	in := &summed{r: bufio.NewReaderSize(r, 64<<10), h: sha256.New()}
+	in := &checksumReader{r: bufio.NewReaderSize(r, 64<<10), h: sha256.New()}
 	b := &Backup{}
 	foreign, err := readBackupHeader(in, b, understands)
 	if foreign {
@@ -140,7 +139,7 @@ func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) 
 	if err == nil {
 		err = state(in, b)
 	}
-	// Damage explains whatever else is wrong.
+	// Verify the checksum even after an error, because corruption would be the real cause of that error.
 	if _, rest := io.Copy(io.Discard, in); rest != nil {
 		return nil, rest
 	}
@@ -150,7 +149,7 @@ func readBackup(r io.Reader, understands uint32, state func(io.Reader, *Backup) 
 	return b, nil
 }
 
-// readBackupHeader also says whether the file is no backup at all.
+// readBackupHeader reads the header into b. The result foreign is true if the file is not a backup.
 func readBackupHeader(in io.Reader, b *Backup, understands uint32) (foreign bool, err error) {
 	head := make([]byte, len(backupMagic)+4)
 	if _, err := io.ReadFull(in, head); err != nil || string(head[:len(backupMagic)]) != backupMagic {
@@ -176,13 +175,13 @@ func readBackupHeader(in io.Reader, b *Backup, understands uint32) (foreign bool
 	return false, nil
 }
 
-// summed reads all but the last 32 bytes, and adds up what it reads.
-type summed struct {
+// checksumReader reads and hashes everything except the last 32 bytes, which hold the checksum.
+type checksumReader struct {
 	r *bufio.Reader
 	h hash.Hash
 }
 
-func (s *summed) Read(p []byte) (int, error) {
+func (s *checksumReader) Read(p []byte) (int, error) {
 	ahead, err := s.r.Peek(min(len(p)+sha256.Size, 64<<10))
 	if len(ahead) <= sha256.Size {
 		if err == nil || errors.Is(err, bufio.ErrBufferFull) {
@@ -196,8 +195,8 @@ func (s *summed) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// sum compares the checksum at the end. err is what was wrong before.
-func (s *summed) sum(err error) (sum [32]byte, _ error) {
+// sum verifies the trailing checksum. It returns ErrDamaged on a mismatch, and the earlier error err otherwise.
+func (s *checksumReader) sum(err error) (sum [32]byte, _ error) {
 	if _, rerr := io.ReadFull(s.r, sum[:]); rerr != nil || string(s.h.Sum(nil)) != string(sum[:]) {
 		return sum, ErrDamaged
 	}

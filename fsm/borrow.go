@@ -8,9 +8,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The commands and records of borrowing.
+// This file encodes the commands and snapshot records for borrowing.
 
-// toBorrowCommand gives nil for a command of another kind.
+// toBorrowCommand encodes a borrow command. It returns nil for other commands.
 func toBorrowCommand(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case lease.Borrow:
@@ -33,7 +33,7 @@ func toBorrowCommand(cmd lease.Command) *logv1.Command {
 	return nil
 }
 
-// fromBorrowCommand gives nil for a kind that is not of borrowing.
+// fromBorrowCommand decodes a borrow command. It returns nil for other commands.
 func fromBorrowCommand(pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
 	case *logv1.Command_Borrow:
@@ -60,8 +60,8 @@ func fromBorrowCommand(pb *logv1.Command) lease.Command {
 	return nil
 }
 
-// auditBorrow describes a command of borrowing; false: it is none. The private half of a
-// key stays out of it.
+// auditBorrow describes a borrow command for the audit log, omitting any private key. It returns false for
+// other commands.
 func auditBorrow(cmd lease.Command) (AuditCommand, bool) {
 	switch c := cmd.(type) {
 	case lease.Borrow:
@@ -80,7 +80,7 @@ func auditBorrow(cmd lease.Command) (AuditCommand, bool) {
 	return AuditCommand{}, false
 }
 
-// AuditBorrow is what commands of borrowing have beside the others.
+// AuditBorrow holds the audit fields that are specific to borrow commands.
 type AuditBorrow struct {
 	TermNS int64  `json:"term_ns,string,omitempty"` // borrow, renew_borrow
 	AtOnce bool   `json:"at_once,omitempty"`        // revoke_borrow
@@ -88,7 +88,7 @@ type AuditBorrow struct {
 	IfNone bool   `json:"if_none,omitempty"`
 }
 
-// appendLent encodes what a token will say, for the state hash.
+// appendLent appends a borrow token's key ID and issue date to the input of the state hash.
 func appendLent(buf []byte, x *lease.Lent) []byte {
 	if x == nil {
 		return buf
@@ -97,7 +97,7 @@ func appendLent(buf []byte, x *lease.Lent) []byte {
 	return binary.BigEndian.AppendUint64(buf, uint64(x.Issued))
 }
 
-// putBorrowing writes the records of borrowing that stand in no other table.
+// putBorrowing writes the snapshot records for leases with a fixed end, borrow keys and reclaimed borrowed seats.
 func putBorrowing(w *recordWriter, f *lease.Frozen) {
 	f.Pins(func(p *lease.PinRecord) bool { return w.put(pinRecord(p)) })
 	for _, k := range f.BorrowKeys() {

@@ -16,40 +16,39 @@ import (
 
 // Limits of one log entry.
 const (
-	// MaxBatch is how many commands one entry carries: enough to share one fsync among
-	// all that wait, few enough that an entry stays small and its apply short.
+	// MaxBatch is the maximum number of commands in one entry. It is large enough for all waiting commands to
+	// share one fsync, and small enough for an entry to be applied quickly.
 	MaxBatch = 512
-	// MaxEntryBytes bounds an entry; raft's transport and log stores are happy below it.
+	// MaxEntryBytes limits an entry to a size that Raft's transport and log stores handle well.
 	MaxEntryBytes = 512 << 10
 )
 
-// entryVersion is the first byte of every entry. A node that meets a version it does
-// not know stops: skipping the entry would make it another replica.
+// entryVersion is the first byte of every entry. A node stops if it reads an unknown version, because skipping
+// the entry would make its state diverge.
 const entryVersion = 1
 
-// envelope is version (1 byte), CRC-32C of the payload (4 bytes, big endian), payload.
-// raft-boltdb hands back a flipped bit as good data; the CRC finds it.
+// envelope is the size of an entry's header: the version (1 byte) and the CRC-32C of the payload (4 bytes, big
+// endian). The checksum is needed because raft-boltdb does not detect flipped bits.
 const envelope = 5
 
 // CRCTable is for CRC-32C, the checksum of entries, snapshots and the files of a data directory.
 var CRCTable = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrCorrupt is wrapped by decoding errors: the entry is not what was proposed.
+// ErrCorrupt is wrapped by decoding errors. It means that the entry differs from the one that was proposed.
 var ErrCorrupt = errors.New("corrupt log entry")
 
 // Lead is the content of the entry that starts an epoch.
 type Lead struct{ Node, APIAddress, ClusterID, Version string }
 
-// EncodeLead makes the log entry that starts an epoch. cal is the wall clock of the
-// new leader.
+// EncodeLead encodes the log entry that starts an epoch. cal is the new leader's wall-clock time.
 func EncodeLead(l Lead, cal lease.Calendar) ([]byte, error) {
 	return seal(&logv1.Entry{Calendar: int64(cal), Lead: &logv1.Lead{
 		Node: l.Node, ApiAddress: l.APIAddress, ClusterId: l.ClusterID, Version: l.Version,
 	}})
 }
 
-// EncodeBatch makes one log entry of up to MaxBatch commands, stamped with cluster time
-// and the proposer's wall clock, valid in one epoch only.
+// EncodeBatch encodes up to MaxBatch commands as one log entry. The entry carries the cluster time and the
+// proposer's wall-clock time, and is valid only in the given epoch.
 func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []lease.Command) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands in one entry; at most %d are possible", len(cmds), MaxBatch)
@@ -73,7 +72,7 @@ func seal(e *logv1.Entry) ([]byte, error) {
 	return finish(buf)
 }
 
-// Decode opens an entry. Its errors wrap ErrCorrupt, or say that the version is unknown.
+// Decode verifies and decodes an entry. An error either wraps ErrCorrupt or reports an unknown version.
 func Decode(data []byte) (*logv1.Entry, error) {
 	e := &logv1.Entry{}
 	if err := decode(data, e); err != nil {
@@ -82,7 +81,7 @@ func Decode(data []byte) (*logv1.Entry, error) {
 	return e, nil
 }
 
-// decode reads an entry into an empty one.
+// decode decodes data into an empty Entry.
 func decode(data []byte, into *logv1.Entry) error {
 	if len(data) < envelope {
 		return fmt.Errorf("%w: %d bytes", ErrCorrupt, len(data))
@@ -105,7 +104,7 @@ func fromRef(r *logv1.Ref) lease.Ref {
 	return lease.Ref{ID: lease.ID(r.GetId()), Token: lease.Token(r.GetToken())}
 }
 
-// toRefs appends to an empty list, which may have had others before.
+// toRefs appends rs to an empty list, reusing its capacity.
 func toRefs(list []*logv1.Ref, rs []lease.Ref) []*logv1.Ref {
 	list = slices.Grow(list, len(rs))
 	for _, r := range rs {
@@ -145,7 +144,7 @@ func toPrincipal(p lease.Principal) *logv1.Principal {
 	return x
 }
 
-// FillPrincipal sets the message of a principal, as entries, snapshots and the history store it.
+// FillPrincipal copies p into the protobuf message that log entries, snapshots and the history use.
 func FillPrincipal(x *logv1.Principal, p lease.Principal) {
 	x.User, x.Host, x.Ip, x.Display, x.VendorDefined, x.Project = p.User, p.Host, p.IP, p.Display, p.VendorDefined, p.Project
 }
@@ -155,7 +154,7 @@ func FromPrincipal(p *logv1.Principal) lease.Principal {
 	return lease.Principal{User: p.GetUser(), Host: p.GetHost(), IP: p.GetIp(), Display: p.GetDisplay(), VendorDefined: p.GetVendorDefined(), Project: p.GetProject()}
 }
 
-// toCommand makes the message of a command. It comes from a pool, and may be returned there.
+// toCommand converts a command to its protobuf message. The caller may return the message to its memory pool.
 func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	pb := logv1.CommandFromVTPool()
 	switch c := cmd.(type) {
@@ -224,7 +223,7 @@ func toCommand(cmd lease.Command) (*logv1.Command, error) {
 	return pb, nil
 }
 
-// toOther makes the messages of commands that have a file of their own.
+// toOther converts the commands whose encoders are in other files.
 func toOther(cmd lease.Command) (*logv1.Command, error) {
 	if pb := toBorrowCommand(cmd); pb != nil {
 		return pb, nil
@@ -241,18 +240,18 @@ func toOther(cmd lease.Command) (*logv1.Command, error) {
 	return nil, fmt.Errorf("command %T has no encoding", cmd)
 }
 
-// fromCommand gives nil for a kind this build does not know.
-func fromCommand(pb *logv1.Command) lease.Command { return commandIn(&roomForMany{}, pb) }
+// fromCommand decodes a command. It returns nil for a kind that this build does not know.
+func fromCommand(pb *logv1.Command) lease.Command { return commandIn(&renewBuffers{}, pb) }
 
-// roomForMany is memory that the sessions of a RenewMany or RenewAt stand in.
-type roomForMany struct {
+// renewBuffers holds reusable memory for the sessions of a RenewMany or RenewAt.
+type renewBuffers struct {
 	beats  []lease.Heartbeat
 	places []lease.SessionAt
 }
 
-// commandIn is fromCommand for a command that is done with before the next one is read: what
-// many sessions need stands in room, which it takes with it.
-func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
+// commandIn is like fromCommand but stores the sessions of a batch renewal in buffers. The result is valid only
+// until the next call with the same buffers.
+func commandIn(buffers *renewBuffers, pb *logv1.Command) lease.Command {
 	switch k := pb.GetKind().(type) {
 	case *logv1.Command_Checkout:
 		c := k.Checkout
@@ -268,21 +267,21 @@ func commandIn(room *roomForMany, pb *logv1.Command) lease.Command {
 	case *logv1.Command_Renew:
 		return lease.Renew{Session: fromSession(k.Renew.Session), Held: fromRefs(k.Renew.Held), Idle: time.Duration(k.Renew.Idle)}
 	case *logv1.Command_RenewMany:
-		list, ok := unpackSessions(room.beats, k.RenewMany.Sessions)
+		list, ok := unpackSessions(buffers.beats, k.RenewMany.Sessions)
 		if !ok {
 			return nil
 		}
 		if list != nil {
-			room.beats = list
+			buffers.beats = list
 		}
 		return lease.RenewMany{Sessions: list}
 	case *logv1.Command_RenewAt:
-		list, ok := unpackPlaces(room.places, k.RenewAt.Sessions)
+		list, ok := unpackPlaces(buffers.places, k.RenewAt.Sessions)
 		if !ok {
 			return nil
 		}
 		if list != nil {
-			room.places = list
+			buffers.places = list
 		}
 		return lease.RenewAt{Sessions: list}
 	case *logv1.Command_CheckIn:

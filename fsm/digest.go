@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// maxDigests is how many past state hashes are kept. Nodes compare the hashes of half a second ago,
-// which is a thousand entries at full load, and a healthy follower is at most as many behind.
+// maxDigests is how many past state hashes are kept. Nodes compare hashes that are half a second old, which is
+// about a thousand entries at full load. A healthy follower lags by at most as many again.
 const maxDigests = 4096
 
 // Digest is the state hash after one entry.
@@ -20,7 +20,7 @@ type Digest struct {
 	Hash  [32]byte // Status.StateHash after that entry
 }
 
-// digests are the last ones, in the order of the log; once there are maxDigests the oldest stands at next.
+// digests is a ring buffer of recent state hashes in log order. When it is full, next is the index of the oldest.
 type digests struct {
 	kept []Digest
 	next int
@@ -35,32 +35,32 @@ func (d *digests) add(x Digest) {
 	d.next = (d.next + 1) % maxDigests
 }
 
-// upTo returns the newest one at or before an index, or the oldest if all are behind it.
+// upTo returns the newest digest at or before index. If all digests are newer, it returns the oldest.
 func (d *digests) upTo(index uint64) Digest {
 	at := func(i int) Digest { return d.kept[(d.next+i)%len(d.kept)] }
 	after := sort.Search(len(d.kept), func(i int) bool { return at(i).Index > index })
 	return at(max(0, after-1))
 }
 
-// Digest returns the state hash at an index. The result has a lower index if that entry is not
-// applied yet, and a higher one if its hash is no longer kept. Different hashes at one index mean
-// that the ledgers differ from there on.
+// Digest returns the state hash at a log index. The result has a lower index if that entry has not been applied
+// yet, and a higher one if its hash is no longer kept. If two nodes have different hashes for the same index,
+// their states have diverged.
 func (f *FSM) Digest(upTo uint64) Digest {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.digests.upTo(upTo)
 }
 
-// keptChain is the largest buffer that is kept for hashing replies: more than twice what an entry
-// full of renewals needs.
-const keptChain = 256 << 10
+// maxHashBuffer is the size of the largest hash buffer that is kept for reuse. It is more than twice the size
+// needed for an entry full of renewals.
+const maxHashBuffer = 256 << 10
 
-// extendHash extends the state hash by the entry and by what came of it, so that replicas
-// that read the same log and judged it differently are found out too.
+// extendHash adds an entry and its results to the state hash. Including the results detects replicas that
+// applied the same entry differently.
 func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Event) {
 	h := sha256.New()
 	h.Write(f.status.StateHash[:])
-	buf := f.chained[:0]
+	buf := f.hashBuffer[:0]
 	buf = binary.BigEndian.AppendUint64(buf, l.Index)
 	buf = binary.BigEndian.AppendUint64(buf, l.Term)
 	buf = binary.BigEndian.AppendUint64(buf, uint64(f.book.Now()))
@@ -73,16 +73,16 @@ func (f *FSM) extendHash(l *raft.Log, replies []lease.Reply, events []lease.Even
 	h.Write(l.Data)
 	h.Write(buf)
 	h.Sum(f.status.StateHash[:0])
-	if f.chained = buf; cap(buf) > keptChain {
-		f.chained = nil
+	if f.hashBuffer = buf; cap(buf) > maxHashBuffer {
+		f.hashBuffer = nil
 	}
 }
 
 // widerHashVersion is the log version from which the state hash includes appendSideEffects.
 const widerHashVersion = 5
 
-// appendSideEffects encodes what an entry changed without saying so in a reply: the grants from the queue
-// and other events, and the pools and seats of all bookings.
+// appendSideEffects encodes the changes that an entry's replies do not show: its events, such as grants from
+// the queue, and the pools and seats of all bookings.
 func appendSideEffects(buf []byte, b *lease.Book, replies []lease.Reply, events []lease.Event) []byte {
 	for i := range events {
 		e := &events[i]
@@ -100,8 +100,8 @@ func appendSideEffects(buf []byte, b *lease.Book, replies []lease.Reply, events 
 	return binary.BigEndian.AppendUint64(buf, b.BookingsDigest())
 }
 
-// appendReply encodes what a reply says that another replica must say too, whatever its build: a node
-// whose hash differs ends.
+// appendReply encodes the parts of a reply that must be identical on all replicas, even across builds. A node
+// whose state hash differs from the others shuts down.
 func appendReply(buf []byte, r *lease.Reply) []byte {
 	if r.Refusal != nil {
 		buf = append(buf, r.Refusal.Reason...)

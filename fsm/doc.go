@@ -1,16 +1,17 @@
-// Package fsm turns the ledger into a replicated state machine. It is the only package that
-// knows both raft and lease: it encodes commands into log entries, checks on apply that an
-// entry belongs to the current epoch, lets the Book judge the commands, and writes and
-// reads snapshots.
+// Package fsm turns the ledger (lease.Book) into a Raft state machine. It encodes commands as log entries,
+// checks that each entry belongs to the current epoch, applies the commands to the ledger, and writes and reads
+// snapshots. It is the only link between Raft and the licensing rules.
 //
-// Its words: an entry is one raft log entry, a batch of commands under one stamp of
-// cluster time; an epoch is one leadership, named by the index of its Lead entry; the
-// state hash is a chain over all entries that had an effect and what came of them.
+// Terms:
 //
-// Its one rule: Apply is total and deterministic. It does no I/O, reads no clock and
-// follows no map's order. What it cannot read (a flipped bit, an unknown version) stops
-// the node rather than making it another replica.
+//	entry       one Raft log entry, which is a batch of commands with one cluster timestamp
+//	epoch       one period of leadership, identified by the index of the Lead entry that started it
+//	state hash  a hash chain over all entries that had an effect, and their results
 //
-// Its clock assumption: none. Time comes in the entries, from the leader's Clock; the
-// epoch check makes sure that only one clock is listened to at a time.
+// Apply is deterministic and handles every entry. It does no I/O, reads no clock and does not depend on map
+// iteration order. If it cannot read an entry because of corruption or an unknown version, it stops the node,
+// because skipping the entry would make the replica diverge.
+//
+// Time comes only from the timestamps that the leader puts into entries. The epoch check ensures that only one
+// leader's clock is in effect at a time.
 package fsm

@@ -13,28 +13,27 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Encoded is one command as it stands in an entry, its field number and length before
-// it. Whoever brings a command encodes it, beside the others; joining a batch is then a
-// copy for the one goroutine that makes entries.
+// Encoded is one command as it appears in an entry, including its protobuf tag and length. Callers encode their
+// commands in parallel, so the single goroutine that builds entries only has to copy bytes.
 type Encoded []byte
 
-// message is what has generated code for its encoding: the same bytes as the library's in a quarter
-// of the time, and no look whether a string is UTF-8.
+// message is a protobuf message with a generated marshaler. That marshaler produces the same bytes as the
+// protobuf library in a quarter of the time, but does not check that strings are valid UTF-8.
 type message interface {
 	SizeVT() int
 	MarshalToSizedBufferVTStrict(buf []byte) (int, error)
 }
 
-// appended appends a message of size bytes whose strings are known to be UTF-8: the API looked, or
-// they are the ledger's own.
-func appended(buf []byte, m message, size int) ([]byte, error) {
+// appendMessage appends a message of size bytes to buf. Its strings must be valid UTF-8, which holds for
+// strings that the API has validated or that come from the ledger.
+func appendMessage(buf []byte, m message, size int) ([]byte, error) {
 	buf = slices.Grow(buf, size)[:len(buf)+size]
 	_, err := m.MarshalToSizedBufferVTStrict(buf[len(buf)-size:])
 	return buf, err
 }
 
-// frequent are the commands that the API sends by the thousand and reads word by word. The strings
-// of the others may come out of files, and the library refuses what is not UTF-8.
+// frequent reports whether a command is a high-volume one whose strings the API has already validated. Other commands
+// may contain text from files, so they are encoded by the protobuf library, which rejects invalid UTF-8.
 func frequent(pb *logv1.Command) bool {
 	switch pb.Kind.(type) {
 	case *logv1.Command_Checkout, *logv1.Command_Renew, *logv1.Command_RenewMany, *logv1.Command_RenewAt, *logv1.Command_CheckIn,
@@ -44,7 +43,7 @@ func frequent(pb *logv1.Command) bool {
 	return false
 }
 
-// commandsField is the number of Entry.commands.
+// commandsField is the protobuf field number of Entry.commands.
 const commandsField = 5
 
 // EncodeCommand encodes one command. It fails for a command that has no encoding.
@@ -59,24 +58,24 @@ func EncodeCommand(cmd lease.Command) (Encoded, error) {
 	buf = protowire.AppendTag(buf, commandsField, protowire.BytesType)
 	buf = protowire.AppendVarint(buf, uint64(size))
 	if frequent(pb) {
-		return appended(buf, pb, size)
+		return appendMessage(buf, pb, size)
 	}
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(buf, pb)
 }
 
-// JoinBatch makes one log entry of up to MaxBatch encoded commands: byte for byte what
-// EncodeBatch makes of the commands themselves.
+// JoinBatch builds one log entry from up to MaxBatch encoded commands. The result is identical to the output of
+// EncodeBatch for the same commands.
 func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encoded) ([]byte, error) {
 	if len(cmds) > MaxBatch {
 		return nil, fmt.Errorf("%d commands in one entry; at most %d are possible", len(cmds), MaxBatch)
 	}
-	const head = 64 // more than the envelope and the three numbers need
+	const head = 64 // enough for the envelope, epoch, stamp and calendar
 	size := head
 	for _, c := range cmds {
 		size += len(c)
 	}
 	e := &logv1.Entry{Epoch: epoch, Stamp: int64(stamp), Calendar: int64(cal)}
-	buf, err := appended(make([]byte, envelope, size), e, e.SizeVT())
+	buf, err := appendMessage(make([]byte, envelope, size), e, e.SizeVT())
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +85,7 @@ func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encode
 	return finish(buf)
 }
 
-// finish fills the envelope in front of a payload.
+// finish writes the version and checksum into the space reserved at the start of buf.
 func finish(buf []byte) ([]byte, error) {
 	if len(buf) > MaxEntryBytes {
 		return nil, fmt.Errorf("log entry of %d bytes; at most %d are possible", len(buf), MaxEntryBytes)
@@ -96,10 +95,10 @@ func finish(buf []byte) ([]byte, error) {
 	return buf, nil
 }
 
-// packedSession is the width of one session in RenewMany.sessions.
+// packedSession is the size in bytes of one session in RenewMany.sessions.
 const packedSession = len(lease.SessionID{}) + len(lease.SecretDigest{}) + 8
 
-// packSessions appends to an empty buffer, which may have been another's.
+// packSessions encodes sessions into an empty buffer, reusing its capacity.
 func packSessions(buf []byte, list []lease.Heartbeat) []byte {
 	buf = slices.Grow(buf, len(list)*packedSession)
 	for i := range list {
@@ -110,8 +109,8 @@ func packSessions(buf []byte, list []lease.Heartbeat) []byte {
 	return buf
 }
 
-// unpackSessions uses the room it is given, if that is large enough.
-func unpackSessions(room []lease.Heartbeat, buf []byte) (list []lease.Heartbeat, ok bool) {
+// unpackSessions decodes the sessions of a RenewMany. It reuses the memory of scratch if that is large enough.
+func unpackSessions(scratch []lease.Heartbeat, buf []byte) (list []lease.Heartbeat, ok bool) {
 	if len(buf)%packedSession != 0 {
 		return nil, false
 	}
@@ -119,7 +118,7 @@ func unpackSessions(room []lease.Heartbeat, buf []byte) (list []lease.Heartbeat,
 		return nil, true
 	}
 	n := len(buf) / packedSession
-	list = slices.Grow(room[:0], n)[:n]
+	list = slices.Grow(scratch[:0], n)[:n]
 	for i := range list {
 		s, b := &list[i], buf[i*packedSession:]
 		copy(s.ID[:], b)
@@ -129,10 +128,10 @@ func unpackSessions(room []lease.Heartbeat, buf []byte) (list []lease.Heartbeat,
 	return list, true
 }
 
-// placedSession is the least width of one session in RenewAt.sessions.
+// placedSession is the minimum size in bytes of one session in RenewAt.sessions.
 const placedSession = 4 + 8 + 1
 
-// packPlaces appends to an empty buffer, which may have been another's.
+// packPlaces encodes the sessions of a RenewAt into an empty buffer, reusing its capacity.
 func packPlaces(buf []byte, list []lease.SessionAt) []byte {
 	buf = slices.Grow(buf, len(list)*(placedSession+1))
 	for _, s := range list {
@@ -143,9 +142,9 @@ func packPlaces(buf []byte, list []lease.SessionAt) []byte {
 	return buf
 }
 
-// Weight is how many bytes a command counts as at least where entries are bounded by bytes: a
-// RenewAt is as much work as the RenewMany that it stands for, and an entry full of them must
-// not keep others from the state for longer.
+// Weight returns the minimum number of bytes that a command counts toward the size limit of an entry. A RenewAt
+// is smaller than the equivalent RenewMany but takes as long to apply. Counting it at the larger size limits
+// how long one entry holds the state lock.
 func Weight(cmd lease.Command) int {
 	if at, ok := cmd.(lease.RenewAt); ok {
 		return len(at.Sessions) * packedSession
@@ -153,12 +152,12 @@ func Weight(cmd lease.Command) int {
 	return 0
 }
 
-// unpackPlaces uses the room it is given, if that is large enough.
-func unpackPlaces(room []lease.SessionAt, buf []byte) (list []lease.SessionAt, ok bool) {
+// unpackPlaces decodes the sessions of a RenewAt. It reuses the memory of scratch if that is large enough.
+func unpackPlaces(scratch []lease.SessionAt, buf []byte) (list []lease.SessionAt, ok bool) {
 	if len(buf) == 0 {
 		return nil, true
 	}
-	list = slices.Grow(room[:0], len(buf)/placedSession)
+	list = slices.Grow(scratch[:0], len(buf)/placedSession)
 	for len(buf) >= placedSession {
 		s := lease.SessionAt{Slot: binary.BigEndian.Uint32(buf), Mark: binary.BigEndian.Uint64(buf[4:])}
 		incarnation, n := binary.Uvarint(buf[12:])

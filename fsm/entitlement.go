@@ -9,10 +9,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Encoding and decoding of entitlements. Zero fields take no bytes, so older entries and snapshots
-// read as before.
+// This file encodes and decodes entitlements. Protobuf omits zero fields, so adding a field does not change how
+// older entries and snapshots are read.
 
-// toInstall picks the oldest kind of command of which no build would skip a part in silence.
+// toInstall encodes an InstallLicence as the oldest kind of command that can represent all of it. An older
+// build then stops at the unknown kind instead of silently ignoring a field.
 func toInstall(c lease.InstallLicence) *logv1.Command {
 	x := &logv1.InstallLicence{Licence: toLicence(&c.Licence), Replace: c.Replace, By: c.By}
 	switch {
@@ -28,11 +29,11 @@ func toInstall(c lease.InstallLicence) *logv1.Command {
 	return &logv1.Command{Kind: &logv1.Command_InstallLicence{InstallLicence: x}}
 }
 
-// lineNeedsVersion5 reports whether older builds would skip a term of the entitlement.
+// lineNeedsVersion5 reports whether builds before log version 5 would ignore a term of the entitlement.
 func lineNeedsVersion5(e lease.Entitlement) bool { return e.MaxLeaseTime != 0 || e.NoBorrowReclaim }
 
-// lineNeedsVersion4 reports whether older builds would skip or refuse a part of the entitlement, or misread
-// a rule that names it.
+// lineNeedsVersion4 reports whether builds before log version 4 would ignore or reject part of the entitlement,
+// or misread a rule that refers to it.
 func lineNeedsVersion4(e lease.Entitlement) bool {
 	const componentsV3, newInNames = 64, "/:#"
 	return len(e.Attributes) > 0 || len(e.Package.Components) > componentsV3 || strings.ContainsAny(e.Feature, newInNames) ||

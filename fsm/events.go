@@ -6,18 +6,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// keepEvents is how many Dequeued events a node keeps for waiting requests. A reader that falls
-// further behind asks the ledger.
+// keepEvents is how many Dequeued events a node keeps for waiting requests. A reader that falls further behind
+// must query the ledger instead.
 const keepEvents = 8 << 10
 
 // ring holds the events of the last entry, and the latest Dequeued events.
 type ring struct {
 	last  []lease.Event
-	kept  []lease.Event // Dequeued
-	next  uint64        // events ever kept; kept[next%keepEvents] is written next
-	gaps  uint64        // how often the state was replaced
-	more  chan struct{} // closed when there is more to read
-	asked atomic.Bool   // somebody waits for more
+	kept  []lease.Event // ring buffer of Dequeued events
+	next  uint64        // total number of events added; kept[next%keepEvents] is written next
+	gaps  uint64        // number of times the state was replaced
+	more  chan struct{} // closed when new events are available
+	asked atomic.Bool   // a reader is waiting on the more channel
 }
 
 func newRing() ring { return ring{more: make(chan struct{})} }
@@ -41,7 +41,7 @@ func (r *ring) add(events []lease.Event) {
 	}
 }
 
-// gap notes that the state was replaced: places may have ended unseen.
+// gap records that the state was replaced. Queue entries may have disappeared without a Dequeued event.
 func (r *ring) gap() {
 	r.gaps++
 	r.wake()
@@ -54,22 +54,22 @@ func (r *ring) wake() {
 	}
 }
 
-// Mark is a place in the events of a node: what is before it was read.
+// Mark is a reader's position in a node's stream of Dequeued events.
 type Mark struct {
 	Next uint64 // the number of the next event
-	Gaps uint64 // how often the state was replaced
+	Gaps uint64 // number of times the state was replaced
 }
 
-// Mark gives the place behind the newest event.
+// Mark returns the position after the newest event.
 func (f *FSM) Mark() Mark {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return Mark{f.events.next, f.events.gaps}
 }
 
-// DequeuedSince gives the places in the queue that ended since a mark, and the mark
-// behind them; more is closed when there are others. whole is false when some were
-// missed: the reader was too slow, or the state was replaced meanwhile.
+// DequeuedSince returns the Dequeued events since m and the position after them. The more channel is closed
+// when further events arrive. It returns whole == false if events were missed, because the reader was too slow
+// or the state was replaced.
 func (f *FSM) DequeuedSince(m Mark) (events []lease.Event, to Mark, whole bool, more <-chan struct{}) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

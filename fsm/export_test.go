@@ -21,10 +21,10 @@ const KeepEvents = keepEvents
 func FromCommand(pb *logv1.Command) lease.Command { return fromCommand(pb) }
 
 // RoomForMany is what CommandIn needs.
-type RoomForMany = roomForMany
+type RoomForMany = renewBuffers
 
 // Beats is for how many heartbeats there is room.
-func (r *roomForMany) Beats() int { return cap(r.beats) }
+func (r *renewBuffers) Beats() int { return cap(r.beats) }
 
 // CommandIn decodes one command of an entry whose sessions stand in room.
 func CommandIn(room *RoomForMany, pb *logv1.Command) lease.Command { return commandIn(room, pb) }

@@ -15,70 +15,70 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// Epoch is one leadership, named by the index of its Lead entry.
+// Epoch is one period of leadership, identified by the index of its Lead entry.
 type Epoch struct {
 	Index, Term      uint64
 	Node, APIAddress string
 }
 
-// Outcome is what one log entry came to; Apply returns it by value as the raft response.
+// Outcome is the result of one log entry. Apply returns it by value as the Raft response.
 type Outcome struct {
 	Index, Term uint64
 	Now         lease.Time
-	// Stale: the entry was of another epoch or term and changed nothing.
+	// Stale is set if the entry belonged to another epoch or term and therefore changed nothing.
 	Stale   bool
 	Epoch   Epoch         // the current epoch after the entry
 	Replies []lease.Reply // one per command
-	// Steps is how many of the entry's events there were after each command, if somebody
-	// observes.
+	// Steps holds the number of events that the entry had produced after each command. It is set only if
+	// Options.Observe is set.
 	Steps []int
-	// StateHash is the chain over all entries that had an effect, this one included.
+	// StateHash is the hash chain over all entries that had an effect, including this one.
 	StateHash [32]byte
 }
 
-// Status is what the FSM knows of itself.
+// Status describes the current state of the FSM.
 type Status struct {
 	ClusterID string
 	Epoch     Epoch
-	// AppliedIndex and AppliedTerm are of the last entry that had an effect; entries of a
-	// deposed leader and raft's own entries do not count.
+	// AppliedIndex and AppliedTerm identify the last entry that had an effect. That excludes stale entries from
+	// a deposed leader and Raft's internal entries.
 	AppliedIndex, AppliedTerm uint64
-	// StateHash is equal on all nodes that stand at one AppliedIndex.
+	// StateHash is equal on all nodes that have the same AppliedIndex.
 	StateHash [32]byte
 	Now       lease.Time
 	Calendar  lease.Calendar
-	// LogVersion is what the log may hold; every member has said that it understands it.
+	// LogVersion determines which commands the log may contain. Every member has confirmed that it
+	// supports this version.
 	LogVersion uint32
-	// Recoveries is how often the cluster was recovered from the loss of its majority, or
-	// taken over by a new one from a backup, and Lineage names the last time. What was written
-	// before is of another cluster.
+	// Recoveries counts how often the cluster was recovered after losing quorum or was replaced by a new
+	// cluster restored from a backup. Lineage identifies the most recent such event. Data written before that
+	// event is treated as belonging to a different cluster.
 	Recoveries uint64
 	Lineage    string
 }
 
-// Options of an FSM; the zero value serves.
+// Options configures an FSM. The zero value is valid.
 type Options struct {
-	// Fatal is called when an entry or snapshot cannot be trusted. It should not return:
-	// a node that goes on would be another replica. The default panics.
+	// Fatal is called when an entry or snapshot is corrupt or unsupported. It should not return, because the
+	// node's state would diverge if it continued. The default panics.
 	Fatal func(error)
-	// Observe, if set, is called after every entry with the lock held: the simulator
-	// checks the invariants there. The next entry is read into the memory of e: nothing of
-	// it may be kept. The events are the observer's.
+	// Observe, if set, is called after every entry with the lock held. The simulator uses it to check invariants. It
+	// must not retain any part of e, whose memory is reused for the next entry. It may retain the events.
 	Observe func(l *raft.Log, e *logv1.Entry, o Outcome, b *lease.Book, events []lease.Event)
-	// Step, if set, is called after every command of an entry, before the next one, with the
-	// lock held: what one command does can be judged there, and what several do in one entry
-	// cannot be told apart afterwards. Nothing of pb may be kept.
+	// Step, if set, is called after each command of an entry with the lock held. It lets tests check the effect
+	// of a single command, which cannot be isolated once the whole entry has been applied. It must not retain
+	// any part of pb.
 	Step func(l *raft.Log, pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event)
-	// Named has Observe and Step see a RenewAt as the RenewMany that it stood for.
+	// Named makes Observe and Step receive each RenewAt as the equivalent RenewMany, with session IDs.
 	Named bool
 	// Restored, if set, is called after the state was replaced by a snapshot, with the
 	// lock held.
 	Restored func(s Status, b *lease.Book)
-	// Persisting, if set, is called before a snapshot is written out, without the lock: once
-	// it counts, the entries up to it are not applied again after a restart.
+	// Persisting, if set, is called without the lock before a snapshot is written. Once the snapshot is stored,
+	// the entries that it covers are not applied again after a restart.
 	Persisting func(s Status)
-	// Understands is the highest log version that this state machine takes; 0 means
-	// LatestVersion. Tests make older nodes with it.
+	// Understands is the highest log version that this state machine supports. 0 means LatestVersion. Tests use
+	// it to simulate older nodes.
 	Understands uint32
 }
 
@@ -87,21 +87,21 @@ type FSM struct {
 	opts Options
 
 	mu       sync.RWMutex
-	status   Status // Now, Calendar and LogVersion are the book's
+	status   Status // Now, Calendar and LogVersion are read from book instead
 	book     *lease.Book
-	version  atomic.Uint32 // the book's log version, to be asked without the lock
+	version  atomic.Uint32 // copy of book's log version, for reading without the lock
 	events   ring
 	digests  digests
-	stage    stage // of a backup that is being restored
+	stage    stage // chunks of a backup that is being restored
 	tokens   atomic.Pointer[access.Table]
-	today    atomic.Int64  // the book's calendar, for tokens
-	replaced []lease.Event // taken earlier in this entry, also of a ledger that a restore replaced
-	reported int           // of replaced: how many Step has seen
+	today    atomic.Int64  // copy of book's calendar date, for access token expiry
+	replaced []lease.Event // events already collected in this entry, including from a ledger that a restore replaced
+	reported int           // how many events in replaced have been passed to Step
 	unsaved  atomic.Int64
 
-	// Memory that the next entry uses again.
-	many    roomForMany // at most lease.MaxRenewMany
-	chained []byte      // at most keptChain
+	// These buffers are reused for each entry.
+	many       renewBuffers // holds at most lease.MaxRenewMany sessions
+	hashBuffer []byte       // at most maxHashBuffer bytes
 }
 
 // New returns an empty state machine.
@@ -113,12 +113,12 @@ func New(opts Options) *FSM {
 		opts.Understands = LatestVersion
 	}
 	f := &FSM{opts: opts, book: lease.NewBook(), events: newRing()}
-	f.digests.add(Digest{}) // of nothing
+	f.digests.add(Digest{}) // the hash of the empty log
 	f.setVersion(FirstVersion)
 	return f
 }
 
-// Apply carries out one log entry; raft calls it in log order.
+// Apply applies one log entry. Raft calls it in log order.
 func (f *FSM) Apply(l *raft.Log) any {
 	e := logv1.EntryFromVTPool()
 	defer e.ReturnToVTPool()
@@ -139,7 +139,7 @@ func (f *FSM) Apply(l *raft.Log) any {
 	return o
 }
 
-// applyEntry carries out an entry. named are its commands as Step is to see them.
+// applyEntry applies an entry. named holds its commands in the form to pass to Options.Step.
 func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Outcome {
 	o := Outcome{Index: l.Index, Term: l.Term}
 	f.events.last = nil
@@ -182,7 +182,7 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 	return o
 }
 
-// applyCommand carries out the state machine's own commands and gives all others to the ledger.
+// applyCommand applies the state machine's own commands and passes all others to the ledger.
 func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	switch c := cmd.(type) {
 	case RestorePart:
@@ -203,8 +203,9 @@ func (f *FSM) applyCommand(l *raft.Log, cmd lease.Command) lease.Reply {
 	return f.book.Apply(l.Index, cmd)
 }
 
-// named are the commands of an entry as Options.Named wants them told, before the entry ends one
-// of the sessions. What is carried out are the entry's own, on every replica.
+// named returns an entry's commands in the form that Options.Named selects. It must run before the entry is
+// applied, because the entry may close one of the sessions. The result is only for observers: every replica
+// applies the original commands.
 func (f *FSM) named(e *logv1.Entry) []*logv1.Command {
 	if !f.opts.Named || !slices.ContainsFunc(e.Commands, func(pb *logv1.Command) bool { return pb.GetRenewAt() != nil }) {
 		return e.Commands
@@ -212,14 +213,14 @@ func (f *FSM) named(e *logv1.Entry) []*logv1.Command {
 	named := slices.Clone(e.Commands)
 	for i, pb := range named {
 		if at, ok := fromCommand(pb).(lease.RenewAt); ok {
-			named[i], _ = toCommand(f.book.Named(at)) // it has an encoding
+			named[i], _ = toCommand(f.book.Named(at)) // cannot fail for a RenewMany
 		}
 	}
 	return named
 }
 
-// Located is the command as it is best proposed: a RenewMany without the names of its sessions,
-// if all of them are there.
+// Located returns the most compact form of a command for proposing. It converts a RenewMany to a RenewAt if all
+// of its sessions are in the ledger, and returns any other command unchanged.
 func (f *FSM) Located(cmd lease.Command) lease.Command {
 	many, ok := cmd.(lease.RenewMany)
 	if !ok {
@@ -240,18 +241,18 @@ func (f *FSM) reportStep(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	f.reported = len(f.replaced)
 }
 
-// beginEpoch starts the epoch of a new leader. Time does not move: the new leader counts on
-// from the last committed time.
+// beginEpoch starts the epoch of a new leader. It does not advance cluster time, because the new leader
+// continues from the last committed time.
 func (f *FSM) beginEpoch(l *raft.Log, e *logv1.Entry) {
 	f.status.Epoch = Epoch{Index: l.Index, Term: l.Term, Node: e.Lead.Node, APIAddress: e.Lead.ApiAddress}
 	if f.status.ClusterID == "" {
 		f.status.ClusterID = e.Lead.ClusterId
 	}
-	f.stage = stage{} // what another leader had begun to restore
+	f.stage = stage{} // discard any restore that the previous leader had started
 	f.book.Advance(f.book.Now(), lease.Calendar(e.Calendar))
 }
 
-// Read calls fn with the ledger as it is; fn must not change or keep it.
+// Read calls fn with the current ledger under the read lock. fn must not modify or retain the ledger.
 func (f *FSM) Read(fn func(b *lease.Book)) Status {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -262,15 +263,15 @@ func (f *FSM) Read(fn func(b *lease.Book)) Status {
 // freezing serializes calls of Book.Freeze by readers, which share the FSM's lock.
 var freezing sync.Mutex
 
-// Freeze returns a frozen view of the ledger that Read passed to its callback. The callback takes constant
-// time, and the caller computes its report from the view afterward, without delaying log entries.
+// Freeze returns a read-only snapshot of the ledger, for use inside a Read callback. It takes constant time, so
+// the caller can compute a report after Read returns without delaying log entries.
 func Freeze(b *lease.Book) *lease.Frozen {
 	freezing.Lock()
 	defer freezing.Unlock()
 	return b.Freeze()
 }
 
-// Status says where the FSM stands.
+// Status returns the current status of the FSM.
 func (f *FSM) Status() Status {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -283,9 +284,9 @@ func (f *FSM) statusLocked() Status {
 	return s
 }
 
-// Due returns up to limit expirations whose time has come, for the leader to propose.
-// It puts the due index in order as it goes, which no answer ever depends on, and lets
-// entries be applied in between.
+// Due returns up to limit expiration commands that are due, for the leader to propose. It also corrects
+// outdated keys in the deadline index, which does not affect any response. It releases the lock between steps
+// so that entries can be applied.
 func (f *FSM) Due(limit int) []lease.Command {
 	for {
 		f.mu.Lock()
@@ -297,11 +298,11 @@ func (f *FSM) Due(limit int) []lease.Command {
 	}
 }
 
-// Unsaved returns how many bytes of entries were applied since the state was last taken for
-// a snapshot or restored from one: what a restart would replay.
+// Unsaved returns the total size of the entries applied since the last snapshot was taken or restored. A
+// restart would have to replay that many bytes.
 func (f *FSM) Unsaved() int64 { return f.unsaved.Load() }
 
-// Snapshot freezes the state; writing it out happens beside later applies.
+// Snapshot freezes the current state. The result can be written while later entries are applied.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -309,8 +310,8 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapshot{status: f.statusLocked(), frozen: f.book.Freeze(), stage: f.stage, tokens: f.tokens.Load(), persisting: f.opts.Persisting}, nil
 }
 
-// Restore replaces the state by a snapshot. The old state stays whole if that fails. One
-// of a later version ends the process: raft would send it for ever.
+// Restore replaces the state with a snapshot. If that fails, the old state is unchanged. A snapshot with an
+// unsupported log version stops the process, because Raft would otherwise resend it forever.
 func (f *FSM) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	status, book, staged, tokens, err := readSnapshot(r, f.opts.Understands)

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// policyNeedsVersion4 reports whether older builds would skip a part of the policy.
+// policyNeedsVersion4 reports whether builds before log version 4 would ignore part of the policy.
 func policyNeedsVersion4(p *lease.Policy) bool {
 	return len(p.FoldCaseOf) > 0 || slices.ContainsFunc(p.Groups, func(g lease.PolicyGroup) bool { return g.Vendor != "" }) ||
 		slices.ContainsFunc(p.Rules, func(r lease.Rule) bool { return r.Vendor != "" || r.Per != lease.Everybody })

@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// How the queue and the bookings stand in the log and in snapshots.
+// This file encodes the commands and snapshot records for the wait queue and for bookings.
 
 func toItems(list []lease.Item) (out []*logv1.Item) {
 	for _, it := range list {
@@ -37,7 +37,7 @@ func fromMakeBooking(x *logv1.MakeBooking) lease.MakeBooking {
 	}
 }
 
-// toQueueCommand gives nil for a command that is not of the queue or the bookings.
+// toQueueCommand encodes a queue or booking command. It returns nil for other commands.
 func toQueueCommand(cmd lease.Command) *logv1.Command {
 	switch c := cmd.(type) {
 	case lease.Leave:
@@ -88,8 +88,8 @@ func writeQueue(w *recordWriter, f *lease.Frozen) {
 	f.BookedLeases(func(slot uint32, x lease.BookedLease) bool { return w.put(bookedLeaseRecord(slot, x)) })
 }
 
-// loadQueue hands a record of the queue or the bookings to the loader; ok is false if it
-// is none, or stands at an impossible place.
+// loadQueue passes a queue or booking record to the loader. It returns false if the record is of another kind
+// or has an invalid slot.
 func loadQueue(load *lease.Loader, rec *logv1.SnapshotRecord) (ok bool) {
 	bad := func(slot uint32) bool { return slot == 0 || slot > lease.MaxLeases }
 	switch k := rec.Kind.(type) {

@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The two directions of each snapshot record stand side by side.
+// This file has the encoder and the decoder for each kind of snapshot record.
 
 func headerRecord(st Status, h lease.Header) *logv1.SnapshotRecord {
 	return &logv1.SnapshotRecord{Kind: &logv1.SnapshotRecord_Header{Header: &logv1.SnapshotHeader{
@@ -66,8 +66,8 @@ func sessionRecord(slot uint32, s *lease.SessionRecord) *logv1.SnapshotRecord {
 	return new(sessionMessage).of(slot, s)
 }
 
-// sessionMessage, groupMessage and leaseMessage are the records of which a snapshot has
-// millions. One of each serves for all; it is good until the next one is made of it.
+// sessionMessage, groupMessage and leaseMessage are reusable buffers for the records that a snapshot can
+// contain millions of. The record returned by the of method is valid only until the next call.
 type sessionMessage struct {
 	record    logv1.SnapshotRecord
 	kind      logv1.SnapshotRecord_Session
@@ -183,9 +183,9 @@ func fromNote(x *logv1.Note) lease.Note {
 	return lease.Note{Tenant: x.GetTenant(), Key: x.GetKey(), Text: x.GetText(), Author: x.GetAuthor()}
 }
 
-// emptied is a record to read the next one into: those of which a snapshot has millions, and of
-// whose memory the ledger keeps nothing, need no other. nil: this one is not such a record.
-func emptied(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
+// resetForReuse clears a session, group or lease record so that the next record can be decoded into it. That is
+// safe because the ledger retains none of their memory. It returns nil for other kinds of records.
+func resetForReuse(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
 	switch k := rec.Kind.(type) {
 	case *logv1.SnapshotRecord_Session:
 		k.Session.ResetVT()
@@ -199,8 +199,8 @@ func emptied(rec *logv1.SnapshotRecord) *logv1.SnapshotRecord {
 	return rec
 }
 
-// loadRecord hands one record to the loader. Slots are bounded before they are used as
-// an index: a damaged record must not make the node allocate without end.
+// loadRecord passes one record to the loader. It checks slots before they are used as indexes, so that a
+// corrupt record cannot make the node allocate unlimited memory.
 func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	bad := func(slot uint32) bool { return slot == 0 || slot > lease.MaxLeases }
 	switch k := rec.Kind.(type) {

@@ -12,20 +12,20 @@ import (
 	logv1 "github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1"
 )
 
-// Recovery is the recovery of a cluster from the loss of its majority, on the state of one
-// node that is left. It is no entry of a log: there is nobody to agree with. The state
-// after it goes into a snapshot, which all nodes that join later begin from.
+// Recovery describes how to recover a cluster that has lost quorum, using the state of one surviving node. It
+// cannot be a log entry, because there is no quorum to commit it. The recovered state is saved as a snapshot,
+// and all nodes that join later start from that snapshot.
 type Recovery struct {
-	// Index and Term are the place of that snapshot, above all that the lost nodes may
-	// have reached.
+	// Index and Term are the log position of that snapshot. They must be higher than any position that the lost
+	// nodes may have reached.
 	Index, Term uint64
-	// Lineage names the recovery.
+	// Lineage is a unique ID for this recovery.
 	Lineage string
-	// Fence is for how long checkouts wait; 0 means what lease.Book.Recover takes then.
+	// Fence is how long checkouts are blocked after the recovery. 0 selects the default of lease.Book.Recover.
 	Fence time.Duration
 }
 
-// Recover makes the state that of a cluster that knows of no others.
+// Recover turns the current state into the starting state of a recovered cluster with a new lineage.
 func (f *FSM) Recover(r Recovery) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -34,7 +34,7 @@ func (f *FSM) Recover(r Recovery) {
 	f.status.Recoveries++
 	f.status.Lineage = r.Lineage
 	f.status.AppliedIndex, f.status.AppliedTerm = r.Index, r.Term
-	f.status.Epoch = Epoch{Index: r.Index, Term: r.Term} // what was proposed before is stale
+	f.status.Epoch = Epoch{Index: r.Index, Term: r.Term} // makes all earlier proposals stale
 	h := sha256.New()
 	h.Write(f.status.StateHash[:])
 	h.Write([]byte("recovered " + r.Lineage))
@@ -43,7 +43,7 @@ func (f *FSM) Recover(r Recovery) {
 	f.events.gap()
 }
 
-// ReadStatus reads what a snapshot says of itself at its beginning.
+// ReadStatus reads the status from a snapshot's header.
 func ReadStatus(in io.Reader) (Status, error) {
 	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
 	magic := make([]byte, len(snapshotMagic))

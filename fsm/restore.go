@@ -15,23 +15,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A backup is restored by entries of the log: its pieces first, which are only staged,
-// then one entry that makes it the state. So every replica goes over at one place of the
-// log or none does, whatever leader or disk fails meanwhile. Raft's own Restore has the
-// leader go over before the others: if it fails between, it is another replica.
+// A backup is restored through the log. The leader first proposes the backup in chunks, which are only staged,
+// and then one entry that replaces the state. All replicas therefore switch at the same log index or not at
+// all, even if a leader or disk fails. Raft's own Restore is not used, because it switches the leader first,
+// and a failure at that point would leave the leader's state diverged.
 
 // Limits of a restore.
 const (
-	// MaxPart is how much of a backup one entry carries: small beside MaxEntryBytes, so
-	// that heartbeats fit beside it and a slow follower is never long at one entry.
+	// MaxPart is the size of the backup chunk in one entry. It is well below MaxEntryBytes, so that heartbeats
+	// fit in the same entry and no single entry occupies a slow follower for long.
 	MaxPart = 256 << 10
-	// MaxBackup bounds a backup: every node holds it in memory for as long as a restore
-	// takes, beside the old and the new state. A million leases take about a third of it.
+	// MaxBackup limits the size of a backup. During a restore, every node holds the backup in memory in
+	// addition to the old and the new state. A million leases need about a third of this limit.
 	MaxBackup = 512 << 20
 )
 
-// RestorePart stages a piece of the backup with the checksum Sum. Pieces come in order;
-// one at offset 0 begins anew, and an empty one drops what was staged. It is not for the ledger.
+// RestorePart stages one chunk of the backup whose checksum is Sum. Chunks must arrive in order. A chunk at
+// offset 0 discards the chunks staged before, so an empty one cancels the restore. The FSM handles this command
+// without passing it to the ledger.
 type RestorePart struct {
 	lease.Foreign
 	Sum    [32]byte
@@ -39,25 +40,25 @@ type RestorePart struct {
 	Data   []byte
 }
 
-// Restore makes the staged backup the state: sessions, leases and licences are those of
-// the backup, continued by lease.Book.Resume. It begins an epoch, so that every entry
-// proposed before it and not yet applied has no effect. It is not for the ledger.
+// Restore replaces the state with the staged backup, adjusted by lease.Book.Resume. It starts a new epoch, so
+// entries that were proposed earlier but not yet applied have no effect. The FSM handles this command without
+// passing it to the ledger.
 type Restore struct {
 	lease.Foreign
 	Sum  [32]byte
 	Size uint64
-	// ClusterID is what the cluster is called from now on.
+	// ClusterID is the cluster's ID after the restore.
 	ClusterID string
-	// BackupIndex and BackupHash say what state is gone back to, for the audit.
+	// BackupIndex and BackupHash identify the restored state in the audit log.
 	BackupIndex uint64
 	BackupHash  [32]byte
-	By          string // who asked, for the audit trail
+	By          string // the requester, for the audit log
 }
 
-// stage is what there is of a backup so far. It ends with the epoch.
+// stage holds the chunks of a backup received so far. It is discarded when the epoch ends.
 type stage struct {
 	sum   [32]byte
-	parts [][]byte // never written into
+	parts [][]byte // the chunks are never modified
 	size  uint64
 }
 
@@ -100,9 +101,9 @@ func notStaged(format string, args ...any) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Invalid, Message: "not restored: " + fmt.Sprintf(format, args...), Final: true}
 }
 
-// restore replaces the ledger. A backup that is not staged whole is refused on every
-// node; one that cannot be read although it is whole was written by a later version than
-// this one, and this node must not go on without it.
+// restore replaces the ledger with the staged backup. If the backup is incomplete, every node refuses the
+// command. If it is complete but unreadable, a newer build must have written it. This node then stops, because
+// other nodes may have restored it.
 func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	if f.stage.sum != c.Sum || f.stage.size != c.Size {
 		return notStaged("%d of %d bytes are staged", f.stage.size, c.Size)
@@ -117,13 +118,13 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	}
 	old, known := f.book, backup.Header.ClusterID == f.status.ClusterID
 	f.book, f.stage = backup.book, stage{}
-	f.book.Handles = max(f.book.Handles, old.Handles)    // so that the leases of an old backup get new ones
-	f.setVersion(max(old.LogVersion, backup.LogVersion)) // it never falls: what is in the log stays there
+	f.book.Handles = max(f.book.Handles, old.Handles)    // so that leases from an old backup get unused handles
+	f.setVersion(max(old.LogVersion, backup.LogVersion)) // never lower the version, because the log may already use it
 	f.book.Resume(old, known)
 	f.tokens.Store(f.tokens.Load().After(backup.tokens, known))
 	f.replaced = append(f.replaced, old.TakeEvents()...)
 	if !known {
-		f.status.Recoveries, f.status.Lineage = max(f.status.Recoveries, backup.recoveries)+1, takenOver(l, c, f.status.ClusterID)
+		f.status.Recoveries, f.status.Lineage = max(f.status.Recoveries, backup.recoveries)+1, newLineage(l, c, f.status.ClusterID)
 	}
 	f.status.ClusterID = c.ClusterID
 	f.status.Epoch.Index, f.status.Epoch.Term = l.Index, l.Term
@@ -131,10 +132,10 @@ func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	return nil
 }
 
-// takenOver names the lineage of a cluster that replaces the one that a backup is of. Should nodes
-// of the old one come back, they have the same cluster id and another lineage. The new cluster's own
-// id is random, so no two lineages are equal.
-func takenOver(l *raft.Log, c Restore, own string) string {
+// newLineage returns the lineage ID for a cluster that replaces another by restoring its backup. If nodes of
+// the old cluster return, they have the same cluster ID but a different lineage. The lineage is unique because
+// it is derived from the new cluster's own random ID.
+func newLineage(l *raft.Log, c Restore, own string) string {
 	h := sha256.New()
 	h.Write([]byte("taken over by " + own))
 	h.Write(c.Sum[:])
@@ -142,7 +143,7 @@ func takenOver(l *raft.Log, c Restore, own string) string {
 	return hex.EncodeToString(h.Sum(nil)[:lineageBytes])
 }
 
-// lineageBytes keeps the name of a lineage short: it travels in gossip's 512 bytes.
+// lineageBytes keeps a lineage ID short, because it must fit in the 512 bytes of gossip metadata.
 const lineageBytes = 4
 
 func toPart(p RestorePart) *logv1.RestorePart {
@@ -166,7 +167,7 @@ func fromRestore(x *logv1.Restore) Restore {
 	return r
 }
 
-// Fence is how long the longest fence after a restore still lasts, or 0.
+// Fence returns the remaining time of the longest fence after a restore, or 0 if there is no fence.
 func (f *FSM) Fence() (left time.Duration) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

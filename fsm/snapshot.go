@@ -18,15 +18,15 @@ import (
 
 const (
 	snapshotMagic = "SKSNAP01"
-	// maxRecord bounds one record on reading: a licence of 256 KiB is the largest.
+	// maxRecord limits the size of a record when reading. The largest real record holds a license file of 256 KiB.
 	maxRecord = 4 << 20
-	// seatsPerRecord splits the seats of a large pool.
+	// seatsPerRecord is the maximum number of seats in one record. Larger pools use several records.
 	seatsPerRecord = 4096
 )
 
 var errNoSnapshot = errors.New("this is not a Seatkeeper snapshot of a version this build knows")
 
-// snapshot is a frozen state on its way to the disk.
+// snapshot is a frozen state that is waiting to be written.
 type snapshot struct {
 	status Status
 	frozen *lease.Frozen
@@ -36,7 +36,7 @@ type snapshot struct {
 	persisting func(Status) // may be nil
 }
 
-// Persist writes the snapshot. Equal states give equal bytes.
+// Persist writes the snapshot. Equal states produce identical bytes.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	if s.persisting != nil {
 		s.persisting(s.status)
@@ -48,10 +48,10 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-// Release does nothing: the frozen pages go with the garbage.
+// Release does nothing, because the garbage collector frees the frozen pages.
 func (s *snapshot) Release() {}
 
-// WriteTo writes the state as a snapshot, as raft would store it.
+// WriteTo writes the state in the snapshot format that Raft stores.
 func (f *FSM) WriteTo(w io.Writer) (int64, error) {
 	snap, err := f.Snapshot()
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *counter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// recordWriter writes records one after another and keeps the checksum over them.
+// recordWriter writes a sequence of records and computes their checksum.
 type recordWriter struct {
 	w       *bufio.Writer
 	crc     hash.Hash32
@@ -92,7 +92,7 @@ func (w *recordWriter) put(r *logv1.SnapshotRecord) bool {
 	if w.err != nil {
 		return false
 	}
-	body, err := appended(w.buf[:0], r, r.SizeVT())
+	body, err := appendMessage(w.buf[:0], r, r.SizeVT())
 	if err != nil {
 		w.err = err
 		return false
@@ -175,8 +175,8 @@ func writePool(w *recordWriter, slot uint32, p *lease.PoolRecord) bool {
 	return flush()
 }
 
-// readSnapshot decodes a whole snapshot before anything is done with it. One of a version
-// beyond what is understood is a *NewerError.
+// readSnapshot decodes and verifies a whole snapshot without touching the current state. It returns a
+// *NewerError if the snapshot's log version is higher than understands.
 func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book, staged stage, tokens *access.Table, err error) {
 	crc := crc32.New(CRCTable)
 	r := &recordReader{r: bufio.NewReaderSize(in, 64<<10), crc: crc}
@@ -231,7 +231,7 @@ func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book
 			if err := loadRecord(load, rec); err != nil {
 				return Status{}, nil, stage{}, nil, err
 			}
-			r.into = emptied(rec)
+			r.into = resetForReuse(rec)
 		}
 	}
 }
@@ -242,7 +242,7 @@ type recordReader struct {
 	records uint64
 	buf     []byte
 	one     [1]byte
-	into    *logv1.SnapshotRecord // for the next one; nil: a new one
+	into    *logv1.SnapshotRecord // record to reuse for the next read, or nil to allocate one
 }
 
 func (r *recordReader) full(p []byte) error {
@@ -253,7 +253,7 @@ func (r *recordReader) full(p []byte) error {
 	return nil
 }
 
-// ReadByte serves binary.ReadUvarint.
+// ReadByte implements io.ByteReader for binary.ReadUvarint.
 func (r *recordReader) ReadByte() (byte, error) {
 	b, err := r.r.ReadByte()
 	if err == nil {

@@ -13,15 +13,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// FirstVersion of the log is what every build understands, the log of a cluster that has
-// raised nothing. LatestVersion is the highest that this build understands; it grows by one
-// in a build that can write what the build before it cannot read, or whose rules judge
-// otherwise.
+// FirstVersion is the log version that every build supports and that a cluster starts with. LatestVersion is
+// the highest version that this build supports. It increases by one when a release writes something that the
+// previous release cannot read, or when a rule produces different results.
 const FirstVersion = 1
 
-// since says from which log version on a command may be proposed, by its number in
-// Command.kind of log.proto. Every kind has a row. Nothing was released before version 1,
-// so all that was there then has it.
+// since maps each kind of command to the first log version in which it may be proposed. The keys are the field
+// numbers of Command.kind in log.proto. Every kind must be listed. Kinds from the first release have version 1.
 var since = map[protowire.Number]uint32{
 	1:   1, // checkout
 	2:   1, // renew
@@ -64,8 +62,8 @@ var since = map[protowire.Number]uint32{
 	152: 5, // lift_fence
 }
 
-// Needs is the log version that a cluster must have before the command may be proposed.
-// A kind without a row is never proposed.
+// Needs returns the log version that a cluster must have before the command may be proposed. A kind that is
+// missing from the since table can never be proposed.
 func (e Encoded) Needs() uint32 {
 	_, _, n := protowire.ConsumeTag(e)
 	if n < 0 {
@@ -82,10 +80,10 @@ func (e Encoded) Needs() uint32 {
 	return unproposable
 }
 
-// unproposable is a version that no cluster has.
+// unproposable is higher than any real log version.
 const unproposable = 1 << 31
 
-// NewerError is returned for what needs a log version that this build does not understand.
+// NewerError reports that data needs a higher log version than this build supports.
 type NewerError struct {
 	What               string
 	Needs, Understands uint32
@@ -95,23 +93,25 @@ func (e *NewerError) Error() string {
 	return fmt.Sprintf("%s needs log version %d and this build understands %d: run the version that wrote it, or a later one", e.What, e.Needs, e.Understands)
 }
 
-// RaiseVersion makes Version what the log may hold from here on, once every member has
-// said that it understands it. It never falls. It is not for the ledger.
+// RaiseVersion raises the cluster's log version to Version. The leader proposes it once every member has
+// confirmed that it supports that version. The log version never decreases. The FSM handles this command
+// without passing it to the ledger.
 type RaiseVersion struct {
 	lease.Foreign
 	Version uint32
 	Told    []ToldVersion
 }
 
-// ToldVersion is what a member said of itself before the version was raised.
+// ToldVersion is the log version and build that a member reported before the version was raised.
 type ToldVersion struct {
-	ID      string // server id
+	ID      string // server ID
 	Version uint32
 	Build   string
 }
 
-// raise is the last line of defence: a node that was not asked, or lied, stops here, before
-// the first entry that it could not read.
+// raise applies a RaiseVersion. As a last safeguard, a node that does not support the new version stops here,
+// before it reaches an entry that it cannot read. This happens only if the node was not asked or reported a
+// wrong version.
 func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 	if c.Version > f.opts.Understands {
 		f.opts.Fatal(fmt.Errorf("log index %d: %w", l.Index, &NewerError{"the cluster", c.Version, f.opts.Understands}))
@@ -120,7 +120,7 @@ func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 	f.setVersion(max(f.book.LogVersion, c.Version))
 }
 
-// setVersion has the ledger judge by the rules of a log version.
+// setVersion switches the ledger to the rules of log version v.
 func (f *FSM) setVersion(v uint32) {
 	if err := f.book.SetLogVersion(v); err != nil {
 		f.opts.Fatal(fmt.Errorf("log version %d: the ledger is not one that the rules could have made: %w", v, err))
@@ -128,13 +128,13 @@ func (f *FSM) setVersion(v uint32) {
 	f.version.Store(v)
 }
 
-// LogVersion is what the log may hold now. It takes no lock: every proposal asks.
+// LogVersion returns the cluster's current log version. It takes no lock, because every proposal calls it.
 func (f *FSM) LogVersion() uint32 { return f.version.Load() }
 
-// Understands is the highest log version that this state machine takes.
+// Understands returns the highest log version that this state machine supports.
 func (f *FSM) Understands() uint32 { return f.opts.Understands }
 
-// SnapshotVersion reads from the beginning of a snapshot which log version it needs.
+// SnapshotVersion reads the log version from a snapshot's header.
 func SnapshotVersion(in io.Reader) (uint32, error) {
 	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
 	magic := make([]byte, len(snapshotMagic))
@@ -148,8 +148,8 @@ func SnapshotVersion(in io.Reader) (uint32, error) {
 	return rec.GetHeader().GetVersion(), nil
 }
 
-// toVersionCommand encodes a command of this file or of the build tagged nextversion, nil
-// for any other.
+// toVersionCommand encodes a RaiseVersion or the test command of a "nextversion" build. It returns nil for
+// other commands.
 func toVersionCommand(cmd lease.Command) *logv1.Command {
 	c, ok := cmd.(RaiseVersion)
 	if !ok {
@@ -162,7 +162,7 @@ func toVersionCommand(cmd lease.Command) *logv1.Command {
 	return &logv1.Command{Kind: &logv1.Command_RaiseVersion{RaiseVersion: x}}
 }
 
-// fromVersionCommand gives nil for a command of another file.
+// fromVersionCommand is the inverse of toVersionCommand. It returns nil for other commands.
 func fromVersionCommand(pb *logv1.Command) lease.Command {
 	k, ok := pb.GetKind().(*logv1.Command_RaiseVersion)
 	if !ok {
@@ -175,14 +175,14 @@ func fromVersionCommand(pb *logv1.Command) lease.Command {
 	return c
 }
 
-// AuthorsVersion is the log version from which changes of licences and policies say who asked.
-// Earlier builds would leave the name out of their audit logs, which must agree.
+// AuthorsVersion is the first log version in which license and policy changes record who requested them.
+// Earlier builds would omit the name from their audit logs, which must be identical on all nodes.
 const AuthorsVersion = 4
 
-// clusterKeyVersion is the log version from which a cluster has a key.
+// clusterKeyVersion is the first log version that supports a cluster key.
 const clusterKeyVersion = 3
 
-// NeedsClusterKey says that the cluster could have a key and has none.
+// NeedsClusterKey reports whether the log version supports a cluster key but the cluster has none yet.
 func (f *FSM) NeedsClusterKey() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -9,18 +9,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Builds with the tag "nextversion" are what tests upgrade to: they know one command more.
+// Upgrade tests use a build with the "nextversion" tag to simulate a future release. It has one extra command.
 
-// LatestVersion of the log that this build understands.
+// LatestVersion is the highest log version that this build supports.
 const LatestVersion = lease.LatestLogVersion + 1
 
-// noteKind is the number of Note among the commands. It is not in log.proto, so that a
-// build without the tag meets it as it will meet what comes after it.
+// noteKind is the field number of the Note command. It is deliberately missing from log.proto, so that a normal
+// build treats it like a command from a future release.
 const noteKind = 139
 
 func init() { since[noteKind] = LatestVersion }
 
-// Note puts a text into the log and changes nothing. It is not for the ledger.
+// Note is a test command that puts text into the log and changes nothing. It is not passed to the ledger.
 type Note struct {
 	lease.Foreign
 	Text string
@@ -49,7 +49,7 @@ func fromNext(pb *logv1.Command) lease.Command {
 	return Note{Text: text}
 }
 
-// isNext says whether the command is one that changes nothing.
+// isNext reports whether cmd is the test command of a "nextversion" build.
 func isNext(cmd lease.Command) bool {
 	_, ok := cmd.(Note)
 	return ok

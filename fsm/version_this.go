@@ -7,14 +7,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// LatestVersion of the log that this build understands; see FirstVersion.
+// LatestVersion is the highest log version that this build supports; see FirstVersion. Each version added:
 //
-//	1  everything up to the first release
-//	2  the corrected rules of package lease, and licences that bound a user's sessions
-//	3  the cluster key, and licences that name their customer
-//	4  notes, bookings that wait, who changed a licence or policy, and the version that a lease was asked for with;
+//	1  everything in the first release
+//	2  corrected rules in package lease; licenses that limit a user's total sessions
+//	3  the cluster key; licenses that name their customer
+//	4  notes; bookings that wait; the author of license and policy changes; the requested version of a lease;
 //	   rules for vendors, packages, attributes and each user; feature names with "/", ":" and "#"
-//	5  one admission path, fences by feature, vendor bounds on lease time and reclaiming, cancelling a waiter
+//	5  a single admission path; per-feature fences; vendor limits on lease time and reclaiming;
+//	   canceling a waiter
 const LatestVersion = lease.LatestLogVersion
 
 func toNext(lease.Command) *logv1.Command   { return nil }

@@ -1,18 +1,17 @@
-// Package load makes load and measures it, whatever is measured: Seatkeeper's own
-// benchmarks and those of the systems it is compared with use the same loop, the same
-// histogram and the same report.
+// Package load generates load and measures latency and throughput. It does not depend on the system under test,
+// so benchmarks of Seatkeeper and of other systems use the same loop, histogram and report format.
 //
-// Its words: a Worker is one client that does one operation after another; a Step is
-// one stretch of load with a number of clients; a Row is what a step showed; a Report
-// is all rows of one system with the machine they were measured on.
+// A Worker is one client that performs operations in sequence. A Step is a period of load with a fixed number
+// of clients, and a Row holds its results. A Report holds all rows for one system and describes the machine.
 //
-// Its rule is honesty about time. In a closed loop (no rate) every client sends its
-// next request when the last one is answered, so a slow server is asked less; such a
-// row says how fast it goes, not what users of a fixed load would feel. In an open loop
-// (a rate) every operation has a moment at which it should begin, and its latency
-// counts from that moment, also when the client was still busy (Gil Tene, "How NOT to
-// Measure Latency": coordinated omission). What should have begun and never did is
-// counted as unsent. Warm-up is run, thrown away, and said.
+// In a closed loop, each client sends its next request when it gets the previous response. A slow server
+// therefore receives fewer requests, so the results show throughput but not the latency that users would see
+// under a fixed load.
 //
-// Its clock is the process's monotonic one.
+// In an open loop, operations are scheduled at a fixed rate. Latency is measured from the scheduled start, even
+// if the client was still busy then. This avoids coordinated omission (Gil Tene, "How NOT to Measure Latency").
+// Operations that were scheduled but never started are counted as unsent.
+//
+// Results from the warm-up are discarded, and the report states its length. All times come from the process's
+// monotonic clock.
 package load

@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	// MaxClients bounds the workers of one step; each has histograms of some 100 KiB.
+	// MaxClients limits the workers in one step, because each has about 100 KiB of histograms.
 	MaxClients = 20_000
-	// MaxRate bounds an open loop: beyond it this loop itself would be what is measured.
+	// MaxRate limits the rate of an open loop. Above it, the load generator itself would be the bottleneck.
 	MaxRate = 5_000_000
-	// drainTime is how long operations under way at the end may take to answer.
+	// drainTime is how long operations that are in flight at the end of a step may take to finish.
 	drainTime = 15 * time.Second
 )
 
-// Step is one stretch of load.
+// Step is one period of load.
 type Step struct {
-	// Name of the row.
+	// Name is the name of the resulting row.
 	Name string
-	// Clients work at the same time.
+	// Clients is the number of concurrent workers.
 	Clients int
-	// Warmup is run first and thrown away; Duration is measured.
+	// The step runs for Warmup without recording results, and is then measured for Duration.
 	Warmup, Duration time.Duration
-	// Rate is operations a second over all clients; 0 is a closed loop.
+	// Rate is the total number of operations per second for an open loop. 0 selects a closed loop.
 	Rate float64
-	// Progress, if not nil, counts operations as they end, warm-up included.
+	// Progress, if not nil, counts completed operations, including those in the warm-up.
 	Progress *atomic.Int64
 }
 
@@ -44,31 +44,29 @@ func (s Step) validate() error {
 	return nil
 }
 
-// Worker is one client. It is called by one goroutine.
+// Worker is one client. Its methods are never called concurrently.
 type Worker interface {
-	// Do does one operation. It may note parts of it by name and count more than one
-	// unit of work. An error is counted by its reason and does not end the step; an
-	// error that is Fatal does.
+	// Do performs one operation. It may use m to time named parts of the operation or to count more than one
+	// unit of work. Errors are counted by reason. Only an error created by Fatal stops the step.
 	Do(ctx context.Context, m *Meter) error
-	// Close ends the worker, under a context that outlives the step.
+	// Close releases the worker's resources. Its context outlives the step.
 	Close(ctx context.Context)
 }
 
-// Maker makes worker i of a step.
+// Maker creates worker i of a step.
 type Maker func(ctx context.Context, i int) (Worker, error)
 
-// Fatal makes an error that ends the step.
+// Fatal wraps err so that it stops the step.
 func Fatal(err error) error { return &fatal{err} }
 
 type fatal struct{ error }
 
 func (f *fatal) Unwrap() error { return f.error }
 
-// Reasoned is an error that is counted under a reason of its own and that may ask the
-// worker to stay away for a while.
+// Reasoned is an error that is counted under its Reason. It can also make the worker back off.
 type Reasoned struct {
 	Reason string
-	// Pause is waited before the next operation of this worker.
+	// Pause is how long the worker waits before its next operation.
 	Pause time.Duration
 	Err   error
 }
@@ -76,8 +74,8 @@ type Reasoned struct {
 func (r *Reasoned) Error() string { return fmt.Sprintf("%s: %v", r.Reason, r.Err) }
 func (r *Reasoned) Unwrap() error { return r.Err }
 
-// Run runs one step and returns its rows: the operations, then their parts. Workers
-// are made first, so that opening sessions and connections is not measured.
+// Run runs one step. It returns a row for the whole operation, followed by a row for each named part. Workers
+// are created beforehand, so that opening sessions and connections is not measured.
 func Run(ctx context.Context, s Step, makeWorker Maker) ([]Row, error) {
 	if err := s.validate(); err != nil {
 		return nil, err
@@ -90,7 +88,7 @@ func Run(ctx context.Context, s Step, makeWorker Maker) ([]Row, error) {
 	r := &running{step: s, begin: time.Now().Add(time.Millisecond)}
 	r.from = r.begin.Add(s.Warmup)
 	r.until = r.from.Add(s.Duration)
-	// Operations under way at the end may finish; their answers no longer count.
+	// Operations in flight at the end may finish, but their results are not counted.
 	ctx, cancel := context.WithDeadlineCause(ctx, r.until.Add(drainTime), errors.New("the step is over"))
 	defer cancel()
 	r.stop = cancel
@@ -107,7 +105,7 @@ func Run(ctx context.Context, s Step, makeWorker Maker) ([]Row, error) {
 	return rows(s, meters), nil
 }
 
-// makeAll makes the workers, several at a time: opening a session costs an fsync.
+// makeAll creates the workers in parallel, because opening a session costs an fsync.
 func makeAll(ctx context.Context, n int, makeWorker Maker) ([]Worker, error) {
 	const atOnce = 32
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -149,7 +147,7 @@ func closeAll(ctx context.Context, workers []Worker) {
 	wg.Wait()
 }
 
-// running is one step on its way.
+// running is the state of a step in progress.
 type running struct {
 	step               Step
 	begin, from, until time.Time
@@ -173,7 +171,7 @@ func (r *running) fail(err error) {
 	r.stop()
 }
 
-// work is one client's life.
+// work runs one worker until the step ends.
 func (r *running) work(ctx context.Context, w Worker, m *Meter, i int) {
 	schedule := newSchedule(r.step, r.begin, i)
 	for {
@@ -218,17 +216,17 @@ func (r *running) work(ctx context.Context, w Worker, m *Meter, i int) {
 	}
 }
 
-// interrupted says why the step ended before its time, if it did.
+// interrupted records the cause as the step's error if the step was canceled early.
 func (r *running) interrupted(ctx context.Context) {
 	if time.Now().Before(r.until) {
 		r.fail(context.Cause(ctx))
 	}
 }
 
-// schedule says when one client's operations should begin.
+// schedule computes the start times of one client's operations.
 type schedule struct {
 	at    time.Time
-	every time.Duration // 0: at once
+	every time.Duration // interval between operations; 0 in a closed loop
 }
 
 // newSchedule spreads the clients evenly, so that they do not all send together.
@@ -240,7 +238,7 @@ func newSchedule(s Step, begin time.Time, i int) *schedule {
 	return &schedule{at: begin.Add(every * time.Duration(i) / time.Duration(s.Clients)), every: every}
 }
 
-// next returns when the next operation should begin, and false after the end.
+// next returns the start time of the next operation, or false if the step has ended.
 func (s *schedule) next(until time.Time) (time.Time, bool) {
 	if s.every == 0 {
 		now := time.Now()
@@ -254,8 +252,8 @@ func (s *schedule) next(until time.Time) (time.Time, bool) {
 	return at, at.Before(until)
 }
 
-// left counts the operations, the current one included, that should begin before the
-// end. It is called once, when no more begin.
+// left counts the operations that were scheduled before the end but not started, including the current one. It
+// is called once, when the worker stops.
 func (s *schedule) left(until time.Time) int64 {
 	if s.every == 0 {
 		return 0
@@ -267,7 +265,7 @@ func (s *schedule) left(until time.Time) int64 {
 	return n
 }
 
-// waitUntil waits for t; false if the end or ctx comes first.
+// waitUntil waits until t. It returns false if the step ends or ctx is done first.
 func waitUntil(ctx context.Context, t, until time.Time) bool {
 	d := time.Until(t)
 	if d <= 0 {

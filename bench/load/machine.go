@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Machine is what numbers depend on.
+// Machine describes the hardware and software on which a benchmark ran.
 type Machine struct {
 	CPU    string `json:"cpu"`
 	Cores  int    `json:"cores"`
@@ -17,15 +17,15 @@ type Machine struct {
 	OS     string `json:"os"`
 	Arch   string `json:"arch"`
 	Kernel string `json:"kernel"`
-	// FileSystem holds the servers' data.
+	// FileSystem is the type of the file system that holds the servers' data.
 	FileSystem string `json:"file_system"`
 	Go         string `json:"go"`
-	// LoadBefore is the machine's load average when the run began: near 0 on a quiet one.
+	// LoadBefore is the load average at the start of the run. It is near 0 on an idle machine.
 	LoadBefore string `json:"load_before,omitempty"`
 }
 
-// ThisMachine describes the machine; dir is where the servers write. What cannot be
-// found out stays empty.
+// ThisMachine describes the local machine. dir is the servers' data directory. Fields that cannot be determined
+// are left empty.
 func ThisMachine(dir string) Machine {
 	m := Machine{Cores: runtime.NumCPU(), OS: runtime.GOOS, Arch: runtime.GOARCH, Go: runtime.Version()}
 	m.Kernel, m.FileSystem, m.Memory = system(dir)
@@ -52,19 +52,18 @@ func procField(file, key string) string {
 	return ""
 }
 
-// pageBytes is about what one small log entry comes to on disk.
+// pageBytes is roughly the size of the disk write for one small log entry.
 const pageBytes = 4096
 
-// Disk is a file whose pages are written over, each with an fsync: the least that a
-// durable answer costs.
+// Disk overwrites pages of a file with an fsync after each. That is the minimum cost of a durable response.
 type Disk struct {
 	f    *os.File
 	page []byte
 	n    int
 }
 
-// OpenDisk makes the file in dir. Its pages are there before the first is written over, so
-// that it does not grow.
+// OpenDisk creates the file in dir. It writes all pages in advance, so that the file does not grow
+// during the measurement.
 func OpenDisk(dir string) (*Disk, error) {
 	f, err := os.Create(filepath.Join(dir, "fsync.bench"))
 	if err != nil {
@@ -83,7 +82,7 @@ func OpenDisk(dir string) (*Disk, error) {
 
 const diskPages = 256
 
-// Write returns when the next page is on the disk.
+// Write overwrites the next page and waits for the fsync.
 func (d *Disk) Write() error {
 	d.n++
 	d.page[0] = byte(d.n)
@@ -99,7 +98,7 @@ func (d *Disk) Close() {
 	_ = os.Remove(d.f.Name())
 }
 
-// Repeat measures op over and over for d.
+// Repeat calls op repeatedly for the duration d and returns its latencies.
 func Repeat(ctx context.Context, name string, d time.Duration, op func() error) (Row, error) {
 	s := NewSample()
 	for time.Since(s.began) < d && ctx.Err() == nil {

@@ -10,17 +10,16 @@ import (
 )
 
 const (
-	// Latencies are held in microseconds from 1 µs to 5 min with three digits; what is
-	// longer counts as 5 min.
+	// Latencies are recorded in microseconds with three significant digits, from 1 µs to 5 minutes. Longer ones
+	// are recorded as 5 minutes.
 	shortest, longest = 1, int64(5 * time.Minute / time.Microsecond)
 	digits            = 3
 )
 
-// Meter is where one worker notes what it did. Nothing outside the measured stretch
-// is kept: an operation counts if it ended within it.
+// Meter records the results of one worker. An operation is counted only if it finishes within the measured period.
 type Meter struct {
 	from, until time.Time
-	start       time.Time // of the operation: the intended one in an open loop
+	start       time.Time // start of the current operation; in an open loop, its scheduled start
 	units       int64
 
 	whole  *hdrhistogram.Histogram
@@ -37,16 +36,16 @@ func newMeter(from, until time.Time) *Meter {
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(shortest, longest, digits) }
 
 func note(h *hdrhistogram.Histogram, d time.Duration) {
-	// It fails only outside the bounds.
+	// RecordValue fails only for values out of range, and the value is clamped.
 	_ = h.RecordValue(min(max(d.Microseconds(), shortest), longest))
 }
 
 func (m *Meter) measured(t time.Time) bool { return !t.Before(m.from) && t.Before(m.until) }
 
-// Start is when the present operation began, or in an open loop should have begun.
+// Start returns when the current operation started. In an open loop, it returns the scheduled start.
 func (m *Meter) Start() time.Time { return m.start }
 
-// Part notes a part of the operation that took from began until now.
+// Part records the time from began until now as a named part of the current operation.
 func (m *Meter) Part(name string, began time.Time) {
 	now := time.Now()
 	if !m.measured(now) {
@@ -60,14 +59,14 @@ func (m *Meter) Part(name string, began time.Time) {
 	note(h, now.Sub(began))
 }
 
-// Sent says when the operation that ends now began, for a worker that has several on
-// their way at once. It has no meaning in an open loop.
+// Sent sets the start time of the operation that is about to complete. It is for workers with several requests
+// in flight, and must not be used in an open loop.
 func (m *Meter) Sent(t time.Time) { m.start = t }
 
-// Units says how much the present operation counts for in the rate; 1 unless said.
+// Units sets how many units of work the current operation adds to the throughput. The default is 1.
 func (m *Meter) Units(n int) { m.units = int64(n) }
 
-// Error counts something that went wrong without failing the operation.
+// Error counts an error without failing the current operation.
 func (m *Meter) Error(reason string) {
 	if m.measured(time.Now()) {
 		m.errors[reason]++
@@ -91,7 +90,7 @@ func (m *Meter) ended(now time.Time, err error) {
 	m.errors[reason]++
 }
 
-// rows joins what all workers noted.
+// rows merges the results of all workers.
 func rows(s Step, meters []*Meter) []Row {
 	total := newMeter(time.Time{}, time.Time{})
 	for _, m := range meters {
@@ -127,19 +126,19 @@ func rows(s Step, meters []*Meter) []Row {
 	return list
 }
 
-// Sample collects single durations outside a step.
+// Sample collects individual durations outside of a step.
 type Sample struct {
 	h     *hdrhistogram.Histogram
 	began time.Time
 }
 
-// NewSample begins a sample.
+// NewSample returns an empty Sample.
 func NewSample() *Sample { return &Sample{h: newHistogram(), began: time.Now()} }
 
 // Note adds one duration. Not safe for concurrent use.
 func (s *Sample) Note(d time.Duration) { note(s.h, d) }
 
-// Row is what the sample shows; its rate is over the time since NewSample.
+// Row summarizes the sample. The rate is computed over the time since NewSample.
 func (s *Sample) Row(name string, clients int) Row {
 	took := time.Since(s.began).Seconds()
 	return Row{Name: name, Clients: clients, Seconds: took, Count: s.h.TotalCount(),

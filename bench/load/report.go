@@ -4,47 +4,47 @@ import (
 	"time"
 )
 
-// Schema names the form of a Report. A form that readers of the old one would
-// misread gets a new number.
+// Schema identifies the JSON format of a Report. Increase its number for any change that existing
+// readers would misinterpret.
 const Schema = "seatkeeper-bench/1"
 
-// Report is everything one run of one benchmark on one system showed.
+// Report holds the results of one run of one benchmark on one system.
 type Report struct {
 	Schema string `json:"schema"`
-	// Bench is what was measured (cycle, heartbeat …), System on what.
+	// Bench is the name of the benchmark, such as "cycle". System is the name of the system under test.
 	Bench   string    `json:"bench"`
 	System  string    `json:"system"`
 	Version string    `json:"version"`
 	Started time.Time `json:"started"`
 	Machine Machine   `json:"machine"`
-	// Settings are what the run was told, by name.
+	// Settings holds the parameters of the run, by name.
 	Settings map[string]string `json:"settings,omitempty"`
 	Rows     []Row             `json:"rows"`
 	Values   []Value           `json:"values,omitempty"`
-	// Notes say what a reader must know to read the numbers right.
+	// Notes explain how to interpret the results.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// NewReport begins a report now, on this machine; dir is where the servers write.
+// NewReport starts a report for the current time and machine. dir is the servers' data directory.
 func NewReport(bench, system, version, dir string) *Report {
 	return &Report{Schema: Schema, Bench: bench, System: system, Version: version, Started: time.Now().UTC().Truncate(time.Second),
 		Machine: ThisMachine(dir), Settings: map[string]string{}, Rows: []Row{}}
 }
 
-// Row is one measured stretch of load.
+// Row holds the results of one measured period of load.
 type Row struct {
 	Name          string  `json:"name"`
 	Clients       int     `json:"clients"`
 	Seconds       float64 `json:"seconds"`
 	WarmupSeconds float64 `json:"warmup_seconds"`
-	// Rate is what an open loop was to send each second; 0 is a closed loop.
+	// Rate is the target number of operations per second of an open loop, or 0 for a closed loop.
 	Rate float64 `json:"rate"`
-	// Count is the units of work done: operations, or what each says it counts for.
+	// Count is the number of completed units of work. An operation is one unit unless it calls Meter.Units.
 	Count     int64   `json:"count"`
 	PerSecond float64 `json:"per_second"`
-	// Unsent is what an open loop should have begun and did not.
+	// Unsent counts the operations that an open loop scheduled but never started.
 	Unsent int64 `json:"unsent"`
-	// Errors counts operations that failed, by reason; they are in no latency.
+	// Errors counts failed operations by reason. They are excluded from Latency.
 	Errors  map[string]int64 `json:"errors,omitempty"`
 	Latency Latency          `json:"latency_us"`
 }
@@ -58,7 +58,7 @@ func (r Row) Failed() int64 {
 	return n
 }
 
-// Latency is in microseconds, from an HDR histogram with three digits.
+// Latency holds statistics in microseconds, from an HDR histogram with three significant digits.
 type Latency struct {
 	Min  float64 `json:"min"`
 	Mean float64 `json:"mean"`
@@ -70,7 +70,7 @@ type Latency struct {
 	Max  float64 `json:"max"`
 }
 
-// Value is a single number beside the rows.
+// Value is a named measurement that does not belong to a row.
 type Value struct {
 	Name  string  `json:"name"`
 	Value float64 `json:"value"`
@@ -82,7 +82,7 @@ func (r *Report) Add(name string, value float64, unit string) {
 	r.Values = append(r.Values, Value{name, value, unit})
 }
 
-// Row finds a row by name and clients; clients 0 takes any.
+// Row finds a row by name and number of clients. If clients is 0, any number matches.
 func (r *Report) Row(name string, clients int) (Row, bool) {
 	for _, row := range r.Rows {
 		if row.Name == name && (clients == 0 || row.Clients == clients) {

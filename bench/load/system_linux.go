@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// system is kernel, file system below dir and memory in bytes.
+// system returns the kernel version, the type of the file system that holds dir, and the total memory in bytes.
 func system(dir string) (kernel, fileSystem string, memory uint64) {
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
@@ -22,7 +22,7 @@ func system(dir string) (kernel, fileSystem string, memory uint64) {
 	return kernel, mountType(dir), memory
 }
 
-// CPU is the processor time this process has taken so far.
+// CPU returns the CPU time that this process has used so far.
 func CPU() time.Duration {
 	var u unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &u) != nil {
@@ -31,7 +31,7 @@ func CPU() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// mountType is the type of the file system with the longest mount point above dir.
+// mountType returns the type of the file system that holds dir, which has the longest matching mount point.
 func mountType(dir string) string {
 	f, err := os.Open("/proc/self/mounts")
 	if err != nil {
@@ -52,7 +52,7 @@ func mountType(dir string) string {
 	return kind
 }
 
-// Pin keeps this process, all its threads, on some CPUs.
+// Pin restricts all threads of this process to the given CPUs.
 func Pin(cpus []int) error {
 	var set unix.CPUSet
 	for _, c := range cpus {
@@ -61,18 +61,16 @@ func Pin(cpus []int) error {
 	return eachThread(func(tid int) error { return unix.SchedSetaffinity(tid, &set) })
 }
 
-// GiveWay lets other processes on the same CPU go first: this one, all its threads, gets
-// what they leave, and its turn ends when one of them wakes up (SCHED_IDLE; being nice would let it
-// finish its slice, milliseconds each time). It is for load whose own speed is not what is
-// measured.
+// GiveWay gives all threads of this process idle priority (SCHED_IDLE), so that other processes preempt them as
+// soon as they wake up. A high nice value would not be enough, because a thread could still finish its time
+// slice of several milliseconds. Use it for background load whose own speed is not measured.
 func GiveWay() error {
 	return eachThread(func(tid int) error { return unix.SchedSetAttr(tid, &unix.SchedAttr{Policy: unix.SCHED_IDLE}, 0) })
 }
 
 // eachThread calls set for each thread of this process.
 func eachThread(set func(tid int) error) error {
-	// Threads made while we go through the list inherit from one that was not
-	// reached yet: a second round finds them.
+	// A thread created during the first pass may inherit the old setting, so a second pass is needed.
 	for range 2 {
 		threads, err := os.ReadDir("/proc/self/task")
 		if err != nil {
@@ -91,8 +89,8 @@ func eachThread(set func(tid int) error) error {
 	return nil
 }
 
-// PinThread keeps the calling thread on some CPUs and returns what undoes that. Lock
-// the goroutine to its thread first; processes that it starts inherit the CPUs.
+// PinThread restricts the calling thread to the given CPUs and returns a function that undoes this. Call
+// runtime.LockOSThread first. Processes started from the thread inherit the restriction.
 func PinThread(cpus []int) (undo func(), err error) {
 	var before, set unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &before); err != nil {

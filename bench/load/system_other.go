@@ -12,14 +12,14 @@ func system(string) (kernel, fileSystem string, memory uint64) { return runtime.
 
 var errPin = errors.New("keeping processes on chosen CPUs works on Linux only: leave the flag out")
 
-// Pin is refused: see errPin.
+// Pin returns an error, because CPU pinning is supported only on Linux.
 func Pin([]int) error { return errPin }
 
-// GiveWay changes nothing here.
+// GiveWay does nothing on this platform.
 func GiveWay() error { return nil }
 
-// PinThread is refused: see errPin.
+// PinThread returns an error, because CPU pinning is supported only on Linux.
 func PinThread([]int) (undo func(), err error) { return nil, errPin }
 
-// CPU is not measured here.
+// CPU returns 0, because CPU time is measured only on Linux.
 func CPU() time.Duration { return 0 }

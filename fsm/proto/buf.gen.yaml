@@ -8,7 +8,7 @@ plugins:
     opt:
       - module=github.com/seatkeeper/seatkeeper
       - features=marshal_strict+unmarshal+size+pool
-      # What an entry of checkouts, renewals and check-ins is decoded into is used again.
+      # Pool the messages used to decode checkouts, renewals and check-ins, to avoid allocations.
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.Entry
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.Command
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.Checkout
@@ -18,7 +18,7 @@ plugins:
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.RenewAt
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.SessionRef
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.Principal
-      # So is what a snapshot has millions of.
+      # Also pool the records that a snapshot can contain millions of.
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.SessionRecord
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.DoneRecord
       - pool=github.com/seatkeeper/seatkeeper/fsm/proto/seatkeeper/log/v1.GroupRecord

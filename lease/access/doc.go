@@ -1,18 +1,17 @@
-// Package access says who may ask a cluster for what: access tokens, their roles and the
-// table that holds them. It is not about seats, so it stands beside the rules and not
-// among them, and it is as pure: no clock, no input or output, no randomness; time and
-// the random bytes of a token are arguments.
+// Package access implements access tokens, their roles and the table that stores them. It is separate from the
+// licensing rules because it does not deal with seats. Like those rules it is deterministic: it reads no clock,
+// does no I/O and generates no random numbers. Callers pass in the time and a token's random bytes.
 //
-// Its words:
+// Terms:
 //
-//	token      what a caller shows: "skt_", an id, "_" and a secret of 32 random bytes
-//	id         names the token to people: in lists, audits and revocations; it is no secret
-//	digest     SHA-256 of the whole token text. Only it is replicated and stored: nobody
-//	           who reads a log, a snapshot or a backup can call with what is there. The
-//	           secret is random and long, so a slow hash would add nothing but load.
-//	role       what a token is for; package rpc says which calls each role may make
-//	bound      a token with a tenant or a user acts for that one only
+//	token   the credential that a caller presents: "skt_", an ID, "_" and a secret of 32 random bytes
+//	ID      the public name of a token, used in lists, audit logs and revocations
+//	digest  the SHA-256 of the whole token text
+//	role    a set of permissions; package rpc defines which calls each role may make
+//	scoped  a token that names a tenant or a user can act only for that tenant or user
 //
-// Its one rule: a table is never changed. Each change returns another table, so readers
-// need no lock and a snapshot costs nothing.
+// Only the digest is replicated and stored, so a log, snapshot or backup contains no usable access token.
+// The secret is long and random, so a slow password hash would add load without adding security.
+//
+// A Table is immutable. Each change returns a new table, so readers need no lock and a snapshot needs no copy.
 package access

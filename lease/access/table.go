@@ -12,23 +12,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// MaxTokens bounds a table: each costs some 300 bytes on every node, and an installation
-// has tens. One token per end user is what certificates are for.
+// MaxTokens limits the number of access tokens. Each takes about 300 bytes on every node, and a typical
+// installation has a few dozen. To identify each end user, use client certificates instead.
 const MaxTokens = 10_000
 
-// resets is how many admins' tokens beyond MaxTokens a reset may make: a full table whose
-// admin is lost could not be emptied otherwise.
-const resets = 10
+// resetHeadroom is how many admin tokens a reset may create beyond MaxTokens. Without it, an operator who lost
+// the admin token of a full table could never revoke any tokens.
+const resetHeadroom = 10
 
-// Table is all tokens of a cluster. A nil table is empty.
+// Table holds all access tokens of a cluster. A nil table is empty.
 type Table struct{ tokens map[string]*Token }
 
-// Enforced says whether calls need a token: from the first token on. The last admin's
-// token cannot be revoked, so this is never taken back.
+// Enforced reports whether calls require an access token, which is the case once the first token exists. The
+// last admin token cannot be revoked, so authentication cannot be disabled again.
 func (t *Table) Enforced() bool { return t != nil && len(t.tokens) > 0 }
 
-// Judge returns the token that this text is, or nil and why it is not accepted. The
-// comparison takes the same time wherever the two differ.
+// Judge authenticates the text of an access token. It returns the token, or nil and the reason for rejecting
+// it. Digests are compared in constant time.
 func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem string) {
 	id, digest, ok := Parse(text)
 	if !ok {
@@ -47,8 +47,8 @@ func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem st
 	return found, ""
 }
 
-// Create adds a token. first asks for the one that begins it all: an admin's, and only
-// while there is none. The same token again changes nothing.
+// Create adds an access token. If first is set, the token must be an admin token and the table must be empty.
+// Adding the same token again changes nothing.
 func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
@@ -56,7 +56,7 @@ func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.
 	x.Created = now
 	if old := t.tokens[x.ID]; old != nil {
 		if old.Digest == x.Digest {
-			return t, nil // sent twice
+			return t, nil // the request is a retry
 		}
 		return t, refuse(lease.Invalid, "there is a token with this id: create another one")
 	}
@@ -76,9 +76,9 @@ func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.
 	return t.with(x), nil
 }
 
-// Reset adds an admin's token when all others are lost. Whoever asks has shown that the
-// machine of the leader is theirs; the tokens that are there stay, to be listed and revoked.
-// The same token again changes nothing.
+// Reset adds an admin token when all others have been lost. The caller must already have proved access to the
+// leader's machine. Existing tokens are kept, so that they can be listed and revoked. Adding the same token
+// again changes nothing.
 func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil {
 		t = &Table{}
@@ -86,12 +86,12 @@ func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	x.Created = now
 	switch old := t.tokens[x.ID]; {
 	case old != nil && old.Digest == x.Digest:
-		return t, nil // sent twice
+		return t, nil // the request is a retry
 	case old != nil:
 		return t, refuse(lease.Invalid, "there is a token with this id: create another one")
-	case !x.rules() || x.User != "":
+	case !x.isPermanentAdmin() || x.User != "":
 		return t, refuse(lease.Invalid, "a reset makes an admin's token, of no tenant or user, that does not expire")
-	case len(t.tokens) >= MaxTokens+resets:
+	case len(t.tokens) >= MaxTokens+resetHeadroom:
 		return t, refuse(lease.Invalid, "there are %d tokens, more are not kept: revoke those that have expired", len(t.tokens))
 	}
 	if problem := x.check(now); problem != "" {
@@ -100,7 +100,7 @@ func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	return t.with(x), nil
 }
 
-// with is the table and one token more.
+// with returns a copy of the table with x added.
 func (t *Table) with(x Token) *Table {
 	next := &Table{tokens: maps.Clone(t.tokens)}
 	if next.tokens == nil {
@@ -128,16 +128,16 @@ func (x *Token) check(now lease.Calendar) string {
 	return ""
 }
 
-// Revoke takes a token away. The last token of an admin for the whole cluster stays: with
-// it everybody would be shut out for good.
+// Revoke removes an access token. It refuses to remove the last permanent cluster-wide admin token, because
+// that would lock out all administrators.
 func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil || t.tokens[id] == nil {
 		return t, refuse(lease.Invalid, "no token has the id %.40q", id)
 	}
-	if x := t.tokens[id]; x.rules() {
+	if x := t.tokens[id]; x.isPermanentAdmin() {
 		left := 0
 		for _, other := range t.tokens {
-			if other.rules() {
+			if other.isPermanentAdmin() {
 				left++
 			}
 		}
@@ -150,8 +150,8 @@ func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 	return next, nil
 }
 
-// rules says whether the token can make others, now and for ever.
-func (x *Token) rules() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
+// isPermanentAdmin reports whether x is a cluster-wide admin token that never expires.
+func (x *Token) isPermanentAdmin() bool { return x.Role == Admin && x.Tenant == "" && x.Expires == 0 }
 
 // List returns all tokens, the oldest first.
 func (t *Table) List() []Token {
@@ -168,7 +168,7 @@ func (t *Table) List() []Token {
 	return list
 }
 
-// Load makes a table of what a snapshot holds.
+// Load builds a table from the tokens in a snapshot.
 func Load(list []Token) (*Table, error) {
 	t := &Table{tokens: make(map[string]*Token, len(list))}
 	for i := range list {
@@ -178,15 +178,15 @@ func Load(list []Token) (*Table, error) {
 		}
 		t.tokens[x.ID] = &x
 	}
-	if len(list) > 0 && !slices.ContainsFunc(list, func(x Token) bool { return x.rules() }) {
-		return nil, fmt.Errorf("snapshot: %d tokens, and none of an admin", len(list)) // how many is no matter: a cluster that takes another's place has those of both
+	if len(list) > 0 && !slices.ContainsFunc(list, func(x Token) bool { return x.isPermanentAdmin() }) {
+		return nil, fmt.Errorf("snapshot: %d tokens, and none of an admin", len(list))
 	}
 	return t, nil
 }
 
-// After is the table after a restore. Within one cluster the tokens of now stay: a backup
-// must not bring back what was revoked. A cluster that takes the place of another one
-// takes over its tokens too, beside its own.
+// After returns the table to use after a restore. If the backup comes from the same cluster, the current tokens
+// are kept, because a restore must not bring back revoked tokens. A cluster that replaces another one gets the
+// backup's tokens in addition to its own, so the result may exceed MaxTokens.
 func (t *Table) After(backup *Table, same bool) *Table {
 	if same && t.Enforced() || !backup.Enforced() {
 		return t

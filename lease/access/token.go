@@ -9,19 +9,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Role is what a token is for. The numbers are stored and never change.
+// Role determines what an access token may do. The numeric values are stored and must never change.
 type Role uint8
 
 const (
-	// Viewer looks, and changes nothing.
+	// Viewer has read-only access.
 	Viewer Role = 1
-	// Operator also runs things from day to day: kills, policies, seats for others.
+	// Operator can also kill leases, apply policies and manage seats for other users.
 	Operator Role = 2
 	// Admin may do everything.
 	Admin Role = 3
-	// Vendor brings and takes away licences, and reads their use.
+	// Vendor installs and removes licenses, and reads their usage.
 	Vendor Role = 4
-	// Client takes seats and returns them.
+	// Client checks seats out and in.
 	Client Role = 5
 )
 
@@ -34,7 +34,7 @@ func (r Role) String() string {
 	return fmt.Sprintf("role %d", uint8(r))
 }
 
-// ParseRole reads a role's name.
+// ParseRole returns the role with the given name.
 func ParseRole(name string) (Role, error) {
 	for r, n := range roleNames {
 		if n == name {
@@ -44,41 +44,41 @@ func ParseRole(name string) (Role, error) {
 	return 0, fmt.Errorf("role %.40q: use viewer, operator, admin, vendor or client", name)
 }
 
-// Digest is what is kept of a token.
+// Digest is the SHA-256 of a token's text. The text itself is never stored.
 type Digest [sha256.Size]byte
 
-// Token is what the cluster knows of one.
+// Token is the cluster's record of an access token.
 type Token struct {
 	// ID is 16 hexadecimal digits.
 	ID     string
 	Digest Digest
 	Role   Role
-	// Tenant and User are whom it acts for; empty means anybody.
+	// Tenant and User restrict the token to one tenant or user. An empty value means no restriction.
 	Tenant, User string
 	Description  string
 	Created      lease.Calendar
-	// Expires is when it stops being accepted; 0: never.
+	// Expires is when the token expires, or 0 if it never does.
 	Expires lease.Calendar
 }
 
-// Expired says whether the token's time is over.
+// Expired reports whether the token has expired.
 func (t *Token) Expired(now lease.Calendar) bool { return t.Expires != 0 && now >= t.Expires }
 
-// Limits of a token.
+// These constants define the format of a token's text.
 const (
 	// IDBytes and SecretBytes are how many random bytes go into a token.
 	IDBytes     = 8
 	SecretBytes = 32
-	prefix      = "skt_" // lets scanners for lost secrets find it
+	prefix      = "skt_" // lets secret scanners detect leaked tokens
 	textLen     = len(prefix) + 2*IDBytes + 1 + 2*SecretBytes
 )
 
-// Text makes the text of a token from random bytes.
+// Text builds the text of a token from random bytes.
 func Text(id [IDBytes]byte, secret [SecretBytes]byte) string {
 	return prefix + hex.EncodeToString(id[:]) + "_" + hex.EncodeToString(secret[:])
 }
 
-// Parse takes the text of a token apart: its id, and the digest of the whole.
+// Parse returns a token's ID and the digest of its whole text.
 func Parse(text string) (id string, digest Digest, ok bool) {
 	if len(text) != textLen || !strings.HasPrefix(text, prefix) {
 		return "", Digest{}, false

@@ -1,5 +1,5 @@
-// Package flexnet holds FlexNet's error numbers and its spelling of names, for logs and tools that
-// are read by programs made for FlexNet.
+// Package flexnet provides FlexNet's error codes and name formats. They are used in logs and command output
+// that programs written for FlexNet parse.
 package flexnet
 
 import (
@@ -7,7 +7,7 @@ import (
 	"unicode"
 )
 
-// Error is a refusal as FlexNet's programs report it.
+// Error is a denial as FlexNet tools report it.
 type Error struct {
 	Code, Detail int
 	Text         string
@@ -31,11 +31,11 @@ var errorsByReason = map[string]Error{
 	"borrow_too_long":     {-104, 358, "Borrow period too long."},
 }
 
-// otherCode stands for reasons that FlexNet does not know.
+// otherCode is used for reasons that have no FlexNet equivalent.
 const otherCode = -12
 
-// ErrorOf translates the text of a lease.Reason. A reason that FlexNet does not know gets a general
-// code and its own name as the text.
+// ErrorOf translates a lease.Reason into a FlexNet error. A reason without a FlexNet equivalent gets a generic
+// code, and its own name as the text.
 func ErrorOf(reason string) (e Error, known bool) {
 	if e, known = errorsByReason[reason]; known {
 		return e, true
@@ -43,8 +43,8 @@ func ErrorOf(reason string) (e Error, known bool) {
 	return Error{Code: otherCode, Text: strings.ReplaceAll(reason, "_", " ") + "."}, false
 }
 
-// Word writes a name in one word: blanks, control characters, quotes, commas, "@" and
-// parentheses become "_"; an empty one becomes "unknown".
+// Word turns a name into a single word. It replaces spaces, control characters, quotes, commas, "@" and
+// parentheses with "_". An empty name becomes "unknown".
 func Word(s string) string {
 	if s == "" {
 		return "unknown"
@@ -57,12 +57,12 @@ func Word(s string) string {
 	}, s)
 }
 
-// Host writes a host in letters, digits, dashes and dots; all else becomes a dash.
+// Host replaces every character of a host name other than letters, digits, dashes and dots with a dash.
 func Host(s string) string {
 	return restrict(s, '-', func(r rune) bool { return r == '-' || r == '.' || alphanumeric(r) })
 }
 
-// Name writes a vendor or group in letters, digits and "_".
+// Name replaces every character of a vendor or group name other than letters and digits with "_".
 func Name(s string) string {
 	return restrict(s, '_', func(r rune) bool { return r == '_' || alphanumeric(r) })
 }

@@ -6,14 +6,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Check says whether a licence is of use to the cluster at calendar time now. It
-// returns nil if at least one feature is valid or in its days of grace, and otherwise a *Error:
+// Check reports whether the cluster can use a license at calendar time now. It returns nil if at least one
+// feature is valid or in its grace days. Otherwise it returns an *Error with one of these codes:
 //
-//	WrongCluster  it is bound to another cluster (also when clusterID is empty)
+//	WrongCluster  the license is bound to another cluster (even if clusterID is empty)
 //	NotStarted    no feature is valid now, but at least one will be
 //	Expired       no feature is valid now and none will be
 //
-// For a cluster that has a key, clusterID is what ClusterName picks.
+// If the cluster has a key, pass the result of ClusterName as clusterID.
 func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	if l.Cluster != "" && l.Cluster != clusterID {
 		return failf(WrongCluster, "licence %s is bound to cluster %q, this is %q: ask %s for one for this cluster, with the output of seatkeeper license request", l.ID, l.Cluster, clusterID, l.Vendor)
@@ -37,9 +37,9 @@ func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	return failf(Expired, "licence %s ended after %s (UTC): ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
 }
 
-// CheckInstall says whether a licence may be installed, as Check does, but for one thing: ahead of
-// its time it may be, so that nobody has to be there when it begins. It may not take the place of
-// one that is in use; current is how the lines of the licence with its id stand, if there is one.
+// CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has not started
+// yet, so that operators can install it in advance. Such a license must not replace one that is currently valid.
+// current holds the status of each entitlement of the installed license with the same ID, if any.
 func CheckInstall(l lease.Licence, clusterID string, now lease.Calendar, current []lease.Standing) error {
 	err := Check(l, clusterID, now)
 	if CodeOf(err) != NotStarted {

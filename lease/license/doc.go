@@ -1,8 +1,8 @@
-// Package license reads and writes signed licence files: bytes in, entitlements out.
+// Package license parses, writes, signs and verifies license files.
 //
-// A vendor writes a document, signs it with its own key and sends the file to a
-// customer; the customer's cluster accepts it when a key it trusts signed it. The
-// file is text, so that a person can read what was bought and see where it is wrong:
+// A vendor writes a license document, signs it with its private key and sends the file to a customer. The
+// customer's cluster accepts the file if it is signed with a trusted key. The file is plain text, so that
+// people can read what was bought and locate errors:
 //
 //	seatkeeper-license/1
 //	license: acme-2026-001
@@ -25,84 +25,81 @@
 //
 // # Grammar
 //
-// The first line names the format and its version. Then come "key: value" lines:
-// first the header, then one block per feature, which begins with its "feature" line.
-// Inside the header and inside a block the order is free; a key given twice, an
-// unknown one and a missing one are refused, with line and column. Empty lines and
-// lines that begin with "#" may stand anywhere after the first. Lines neither begin nor end
-// with a space, because mail programs change such lines, and the signature with them.
+// The first line names the format and its version. It is followed by "key: value" lines: first the header, then
+// one block per feature. Each block starts with its "feature" line. Within the header or a block, keys may
+// appear in any order. A duplicate, unknown or missing key is reported with its line and column. Empty lines
+// and lines that begin with "#" may appear anywhere after the first line. A line must not begin or end with a
+// space, because mail programs alter such lines and would invalidate the signature.
 //
-//	license, serial   a name; no two blocks of a file have the same serial. Two vendors may
-//	                  use the same names
-//	vendor            letters, digits and "_" only, as lmstat readers expect
-//	tenant, feature   a name: letters, digits, "_", "-", ".", not beginning with "-" or ".";
-//	                  inside a feature also "/", ":" and "#"
-//	customer          any text, which programs may show; it may be left out
-//	cluster           "any", or the one cluster that may use the file: its key, as in a
-//	                  Request, or its id
-//	issued            a date, 2026-02-10
-//	version           a decimal number, 2026.0
-//	count             seats, 1 to lease.MaxCount
-//	start             first day of validity; without it the feature is valid at once
-//	expiry            last day of validity, or "never"; never left out, so that a
-//	                  forgotten line cannot make a licence last for ever
-//	profile           default, lan, wan, ci, or "lifespan 45s grace 15s" (units ms, s, m, h);
-//	                  without it default
-//	share             "none", or fields of user, host, display, vendor with the most
-//	                  sessions on a seat, "user+host max 4": the next one begins the next
-//	                  seat. "total 8" behind it bounds the sessions on all seats together.
-//	                  Without it lease.DefaultShareRule
+//	license, serial   A name. Serials must be unique within a file. Different vendors may use
+//	                  the same names.
+//	vendor            Letters, digits and "_" only, because lmstat parsers expect that.
+//	tenant, feature   A name: letters, digits, "_", "-" and ".", not starting with "-" or ".".
+//	                  A feature may also contain "/", ":" and "#" after its first character.
+//	customer          Optional free text that programs may display.
+//	cluster           "any", or the only cluster that may use the file. Give the cluster's
+//	                  key (see Request) or its ID.
+//	issued            A date, such as 2026-02-10.
+//	version           A decimal number, such as 2026.0.
+//	count             The number of seats, from 1 to lease.MaxCount.
+//	start             The first valid day. If omitted, the feature is valid immediately.
+//	expiry            The last valid day, or "never". It is required, so that a forgotten
+//	                  line cannot make a license perpetual.
+//	profile           The lease TTL and grace period: default, lan, wan, ci, or explicit values
+//	                  such as "lifespan 45s grace 15s" (units ms, s, m, h). Optional.
+//	share             "none", or a rule such as "user+host max 4". Up to 4 sessions with the
+//	                  same user and host then share a seat, and the next session takes another.
+//	                  The fields are user, host, display and vendor. Append "total 8" to limit
+//	                  those sessions across all seats. The default is lease.DefaultShareRule.
 //
-// A block that begins with "package" or "suite" names a bundle instead, with one
-// "component" line for each feature in it. The seats of a package are seats of its
-// components, count times over. Those of a suite are charged by the components: one seat
-// covers what one session, or share group, uses of them at a time.
+// A block that starts with "package" or "suite" defines a bundle and has one "component" line for each
+// feature in it. A package provides seats of each component, multiplied by the package's count. In a suite,
+// the components use the suite's seats: one seat covers all the components that one session or share group
+// uses at the same time.
 //
-//	component         NAME, NAME:VERSION or NAME:VERSION:COUNT; without a version that of
-//	                  the package; COUNT is how many seats one of the package brings
+//	component         NAME, NAME:VERSION or NAME:VERSION:COUNT. VERSION defaults to the package's
+//	                  version. COUNT is the number of seats per seat of the package.
 //
-// What few features have, in blocks of all kinds:
+// Any kind of block may also use these less common settings:
 //
-//	count             "uncounted" stands for no limit; each use is still leased and shown
-//	tokens            "5 of units": each seat takes five of the pool of the feature units,
-//	                  of the same vendor; with count uncounted, only the tokens are a limit
-//	grace             "14 days": usable so long after the expiry day, with an alarm
-//	tz                the offset from UTC of the place whose days start and expiry mean,
-//	                  +05:30; without it UTC
-//	overdraft         seats above count that a policy may allow, flagged
-//	borrow            the longest time to borrow a seat for, "96h", or "off"; without it off
-//	linger            least time a seat stays charged after its check-in
-//	idle-floor        least idle time before a policy may take a seat back
-//	min-checkout      least time a checkout is charged for
-//	max-lease-time    upper bound on a lease's TTL plus grace period, whatever a policy sets
-//	borrow-reclaim    "off" forbids operators to free a borrowed seat before its term ends
-//	issued            the date of issue of this line, if not that of the file
-//	supersedes        names of features of this vendor and tenant: their lines with an
-//	                  earlier date of issue count no more from this line's start on
-//	variant           any text; seats of different variants are kept in pools of their own
-//	#@attribute       KEY=value, by which rules may select the line; there may be several
+//	count             "uncounted" means unlimited seats. Each use still gets a lease and is reported.
+//	tokens            A price such as "5 of units": each seat also uses five seats of the same
+//	                  vendor's feature "units". If count is uncounted, only those tokens limit use.
+//	grace             How long the feature stays usable after expiry, such as "14 days". An alarm
+//	                  is raised during that time.
+//	tz                The UTC offset for the start and expiry dates, such as +05:30. Default: UTC.
+//	overdraft         How many seats above count a policy may allow. They are flagged as overdraft.
+//	borrow            The longest borrow period, such as "96h", or "off" (the default).
+//	linger            The minimum time that a seat stays in use after it is checked in.
+//	idle-floor        The minimum idle time before a policy may reclaim a seat.
+//	min-checkout      The minimum time for which a checkout occupies its seat.
+//	max-lease-time    The upper bound on a lease's TTL plus grace period. It overrides any policy.
+//	borrow-reclaim    "off" stops operators from freeing a borrowed seat before its term ends.
+//	issued            The issue date of this block, if it differs from the file's.
+//	supersedes        Names of features of the same vendor and tenant. Once this block starts, it
+//	                  replaces their entitlements that have an earlier issue date.
+//	variant           Free text. Seats of different variants are kept in separate pools.
+//	#@attribute       KEY=value, which policy rules can use to select the block. Repeatable.
 //
 // A signed file spells two of these keys "#@max-lease-time" and "#@borrow-reclaim", so that
 // earlier SDKs skip them as comments. Sign adds the prefix.
 //
 // # Dates
 //
-// A date is a whole day where tz says, in UTC if nothing does, on every machine: a
-// feature is valid from the first instant of its start day to the last instant of its
-// expiry day, and usable for its days of grace, of 24 hours each, after that. An offset is
-// a number and not a place's name, so that no machine's time zone database decides when
-// a licence ends.
+// A date means a whole day at the UTC offset given by tz, regardless of the machine's time zone. A feature is
+// valid from the first instant of its start day to the last instant of its expiry day. It then remains usable
+// for its grace days, which last 24 hours each. tz takes an offset instead of a zone name, so that expiry does
+// not depend on a machine's time zone database.
 //
 // # Signature
 //
-// Signed files are signed notes (golang.org/x/mod/sumdb/note) with one Ed25519
-// signature. The name of a key is its vendor, and a key speaks for that vendor only.
-// What is signed and verified is the normalised text: without a byte order mark, with
-// LF for CRLF and with one newline at the end. So a file still verifies after it went
-// through Windows or an editor that ends files its own way; any other change breaks it.
+// A signed file is a signed note (golang.org/x/mod/sumdb/note) with one Ed25519 signature. Each key is named
+// after a vendor and is valid only for that vendor's licenses. The signature covers the normalized text, which
+// has no byte order mark, LF line endings and one final newline. A file therefore still verifies after Windows
+// or an editor has changed its line endings. Any other change invalidates the signature.
 //
-// Its one rule: nothing of a file is believed, and nothing but its signature line is
-// read, before the signature is verified; Inspect, which trusts nobody, is for people.
+// Verify parses only the signature line until it has verified the signature. Inspect skips verification, so
+// its result is only suitable for display.
 //
-// Its clock assumption: there is none in here. Check is given the calendar.
+// The package never reads a clock. Callers pass the date to Check.
 package license

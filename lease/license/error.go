@@ -5,33 +5,32 @@ import (
 	"fmt"
 )
 
-// Code says what is wrong. Programs compare codes, never messages.
+// Code identifies the kind of error. Programs should compare codes, never messages.
 type Code string
 
-// The codes. Each is returned when the words beside it hold.
+// Error codes.
 const (
-	BadSyntax         Code = "bad_syntax"         // the text breaks the grammar; Line and Column say where
-	UnsupportedFormat Code = "unsupported_format" // a format version this program does not know
-	DuplicateSerial   Code = "duplicate_serial"   // two features of the file have one serial
-	TooLarge          Code = "too_large"          // more than MaxFileBytes
+	BadSyntax         Code = "bad_syntax"         // the text has a syntax error at Line and Column
+	UnsupportedFormat Code = "unsupported_format" // this build does not support the file's format
+	DuplicateSerial   Code = "duplicate_serial"   // two features in the file have the same serial
+	TooLarge          Code = "too_large"          // the file exceeds MaxFileBytes
 	NotSigned         Code = "not_signed"         // there is no signature line
-	BadSignature      Code = "bad_signature"      // the signature is damaged, not alone, or of another text
+	BadSignature      Code = "bad_signature"      // the signature is damaged, is not the only one, or does not match the text
 	UntrustedKey      Code = "untrusted_key"      // no trusted key signed the file
-	WrongVendor       Code = "wrong_vendor"       // the key belongs to another vendor than the document names
-	BadKey            Code = "bad_key"            // a signer or verifier key cannot be read
-	WrongCluster      Code = "wrong_cluster"      // the licence is bound to another cluster
-	Expired           Code = "expired"            // every feature is past its last day
-	NothingToImport   Code = "nothing_to_import"  // no line of the files licenses anything
-	NotStarted        Code = "not_started"        // no feature is valid yet, some will be
+	WrongVendor       Code = "wrong_vendor"       // the key's vendor differs from the document's vendor
+	BadKey            Code = "bad_key"            // a private or public key cannot be parsed
+	WrongCluster      Code = "wrong_cluster"      // the license is bound to another cluster
+	Expired           Code = "expired"            // every feature has expired
+	NothingToImport   Code = "nothing_to_import"  // no line in the FlexNet files grants any seats
+	NotStarted        Code = "not_started"        // no feature is valid yet, but at least one will be
 )
 
 // Error is the error type of this package.
 type Error struct {
 	Code Code
-	// Line and Column count from 1, in characters; both are 0 when the error is not
-	// about one place in the file.
+	// Line and Column start at 1, and Column counts characters. Both are 0 if the error has no position.
 	Line, Column int
-	// Message is one line for a person and says what to do. It never holds a key.
+	// Message is a single human-readable line that says what to do. It never contains a key.
 	Message string
 }
 
@@ -42,7 +41,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Message)
 }
 
-// CodeOf returns the code of err, or "" if err is not of this package.
+// CodeOf returns the code of err, or "" if err is not an *Error.
 func CodeOf(err error) Code {
 	var e *Error
 	if errors.As(err, &e) {

@@ -12,26 +12,25 @@ import (
 )
 
 const (
-	// MaxFileBytes bounds a signed file after normalisation. The file and the
-	// entitlements read from it, which are never longer, share one log entry of
-	// 512 KiB.
+	// MaxFileBytes limits the size of a signed file after normalization. One log entry of 512 KiB must hold
+	// both the file and its parsed entitlements, which are never larger than the file.
 	MaxFileBytes = 256 << 10
-	// maxRawBytes bounds what is normalised at all: at worst every byte of a file is
-	// a newline that arrives as CRLF, after a byte order mark.
+	// maxRawBytes limits the size of a file before normalization. In the worst case the file has a byte order
+	// mark, and every other byte of the normalized text is a newline that arrives as CRLF.
 	maxRawBytes = 2*MaxFileBytes + len(utf8BOM)
 	// maxLineBytes keeps lines below the 998 characters that mail can carry unbroken
 	// (RFC 5322), with room for the ">" of a quoted reply.
 	maxLineBytes = 990
 
 	utf8BOM = "\xef\xbb\xbf"
-	// signatureMark begins a signature line of a signed note: em dash, space.
+	// signatureMark, an em dash and a space, starts the signature line of a signed note.
 	signatureMark = "\u2014 "
-	// signatureBytes is a key hash and an Ed25519 signature.
+	// signatureBytes is the length of a key hash plus an Ed25519 signature.
 	signatureBytes = 4 + 64
 )
 
-// normalise gives the one form of a file that is signed, verified and kept: no byte
-// order mark, LF line ends, exactly one newline at the end.
+// normalise returns the canonical form of a file, which is the form that is signed, verified and stored. It has
+// no byte order mark, LF line endings and exactly one final newline.
 func normalise(file []byte) (string, error) {
 	if len(file) > maxRawBytes {
 		return "", tooLarge(len(file))
@@ -46,7 +45,7 @@ func normalise(file []byte) (string, error) {
 		return "", tooLarge(len(text))
 	}
 	if i := strings.IndexByte(text, '\r'); i >= 0 {
-		line, column := placeOf(text, i)
+		line, column := lineAndColumn(text, i)
 		return "", failAt(BadSyntax, line, column, "carriage return inside a line: end lines with LF or CRLF")
 	}
 	if !strings.HasPrefix(text, formatName) && isFlexNet(text) {
@@ -63,24 +62,24 @@ func tooMany(line int) error {
 	return failAt(BadSyntax, line, 1, "more than %d features, the limit of one licence: split it into several, each with its own id", lease.MaxEntitlements)
 }
 
-// placeOf gives line and column of the byte at offset.
-func placeOf(text string, offset int) (line, column int) {
+// lineAndColumn returns the line and column of the byte at offset.
+func lineAndColumn(text string, offset int) (line, column int) {
 	before := text[:offset]
 	start := strings.LastIndexByte(before, '\n') + 1
 	return strings.Count(before, "\n") + 1, utf8.RuneCountInString(before[start:]) + 1
 }
 
-// signature is a parsed signature line. It says who is meant to have signed.
+// signature is a parsed signature line. It names the claimed signer and has not been verified.
 type signature struct {
 	vendor string
 	hash   uint32
 }
 
-// key names the signing key as it begins in its verifier key: vendor+hash.
+// key returns "vendor+hash", the prefix of the signer's public key.
 func (s *signature) key() string { return fmt.Sprintf("%s+%08x", s.vendor, s.hash) }
 
-// split cuts normalised text into the document and its signature, which is nil if
-// there is none. It checks the form of the signature line only.
+// split separates normalized text into the document and its signature, which is nil if the text is unsigned. It
+// checks only the syntax of the signature line.
 func split(text string) (document string, sig *signature, err error) {
 	at := 0
 	if !strings.HasPrefix(text, signatureMark) {
@@ -89,7 +88,7 @@ func split(text string) (document string, sig *signature, err error) {
 			return text, nil, nil
 		}
 	}
-	line, _ := placeOf(text, at)
+	line, _ := lineAndColumn(text, at)
 	document, ok := strings.CutSuffix(text[:at], "\n")
 	if !ok || !strings.HasSuffix(document, "\n") {
 		return "", nil, failAt(BadSyntax, line, 1, "the signature must follow the document after one empty line: get the file again")
@@ -108,8 +107,7 @@ func split(text string) (document string, sig *signature, err error) {
 	return document, sig, nil
 }
 
-// parseSignature reads "vendor base64". Base64 is read strictly, so that one
-// signature has one spelling.
+// parseSignature parses "vendor base64". It uses strict Base64, so that each signature has only one encoding.
 func parseSignature(s string) (*signature, error) {
 	vendor, encoded, ok := strings.Cut(s, " ")
 	if !ok || checkVendor(vendor) != nil {

@@ -14,7 +14,7 @@ import (
 
 // feature reads a FEATURE, INCREMENT or UPGRADE line.
 func (m *importer) feature(a *LineAccount, words []flexWord) {
-	fields, form := leastWords[a.Keyword], "name vendor version expiry count"
+	fields, form := minWords[a.Keyword], "name vendor version expiry count"
 	if a.Keyword == "UPGRADE" {
 		form = "name vendor from_version version expiry count"
 	}
@@ -48,7 +48,7 @@ func (m *importer) feature(a *LineAccount, words []flexWord) {
 	m.features = append(m.features, f)
 }
 
-// positional reads the fields that every such line begins with.
+// positional parses the positional fields at the start of a FEATURE, INCREMENT or UPGRADE line.
 func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 	a := f.account
 	bad := func(w flexWord, err error) bool {
@@ -101,7 +101,8 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 	return true
 }
 
-// flexAttributes reads what follows the fields: KEY, KEY=value, an old key of digits.
+// flexAttributes parses the words after the positional fields: KEY, KEY=value, or an old-style
+// hexadecimal license key.
 type flexAttributes struct {
 	account    *LineAccount
 	feature    *flexFeature
@@ -112,21 +113,22 @@ type flexAttributes struct {
 	sn         string
 	borrowMax  int
 	supersedes flexWord
-	signed     bool     // the old format's key was there
-	locked     flexWord // what ties the line to a machine
+	signed     bool     // the line has an old-style license key
+	locked     flexWord // the word that locks the line to a machine
 }
 
-// defaultRank is the sort= of a line that has none.
+// defaultRank is the sort order of a line without a sort= attribute.
 const defaultRank = 100
 
-// anyHost says whether a host id means every machine; ID= names the customer's licence.
+// anyHost reports whether a host ID matches every machine. An "ID=" value identifies the customer's license,
+// not a machine.
 func anyHost(id string) bool {
 	id = strings.ToUpper(id)
 	return id == "ANY" || id == "DEMO" || strings.HasPrefix(id, "ID=")
 }
 
-// flexVariant are the keys that are part of FlexNet's pool key and that Seatkeeper only
-// keeps apart; of those with a remark, more is meant than that.
+// flexVariant lists the keys that put seats into separate pools in FlexNet. Seatkeeper separates the pools too,
+// but does not enforce the keys. Each value is a note for the import report about what is not enforced.
 var flexVariant = map[string]string{
 	"HOSTID":        "Seatkeeper ties no seat to a machine: a policy can (INCLUDE feature HOST name)",
 	"FLOAT_OK":      "Seatkeeper knows no dongles: the seats float",
@@ -138,31 +140,31 @@ var flexVariant = map[string]string{
 	"VENDOR_STRING": "",
 }
 
-// flexSilent are the keys that need no remark: signatures, names and their like.
+// flexSilent lists the keys that need no note in the import report, such as signatures and names.
 var flexSilent = []string{"SIGN", "SIGN2", "AUTH", "V7.1_LK", "V8.1_LK", "CK", "ISSUER", "NOTICE", "SORT", "TS_OK", "ONE_TS_OK", "SN"}
 
-// flexRestricting are the keys that count in lower case too; other lower-case keys are informative.
+// flexRestricting lists the keys that take effect even in lower case. Other lower-case keys are informational.
 var flexRestricting = []string{"HOSTID", "START", "ISSUED", "SUPERSEDE", "SUPERSEDE_SIGN", "USER_BASED", "HOST_BASED", "PLATFORMS"}
 
-// oldHostIDs are kinds of host ids, which the old format has without HOSTID= before them.
+// oldHostIDs lists the host ID types that the old FlexNet format writes without a "HOSTID=" prefix.
 var oldHostIDs = []string{"ID", "ID_STRING", "HOSTNAME", "USER", "DISPLAY", "INTERNET", "DISK_SERIAL_NUM", "FLEXID", "COMPOSITE"}
 
-// unknownWord is why a line with a word of unknown meaning is not taken over.
+// unknownWord returns the error that rejects a line because of an unrecognized word.
 func unknownWord(w flexWord) error {
 	if directive.MatchString(w.text) {
 		return fmt.Errorf("another %s begins here: end the line before it", strings.ToUpper(w.text))
 	}
-	return fmt.Errorf("%q is not understood, and may restrict the licence: correct it, or remove it if the vendor agrees", shown(w.text))
+	return fmt.Errorf("%q is not understood, and may restrict the licence: correct it, or remove it if the vendor agrees", printable(w.text))
 }
 
-// take reads one word, or says why the line cannot be taken over.
+// take parses one word. It returns an error if the word prevents the line from being imported.
 func (l *flexAttributes) take(w flexWord) error {
 	name, value, keyed := strings.Cut(w.text, "=")
 	key := strings.ToUpper(name)
 	_, flag := flexVariant[key]
 	flag = flag || slices.Contains(flexSilent, key) || key == "BORROW" || key == "SUPERSEDE"
 	if !keyed && !flag || checkName(key) != nil {
-		return l.odd(w)
+		return l.bareWord(w)
 	}
 	if keyed && name == strings.ToLower(name) && name != key && !slices.Contains(flexRestricting, key) {
 		if n, err := strconv.Atoi(value); name == "sort" && err == nil {
@@ -173,7 +175,7 @@ func (l *flexAttributes) take(w flexWord) error {
 	}
 	if first, twice := l.seen[key]; twice {
 		if first != value {
-			return fmt.Errorf("%s stands twice on this line, with different values: is the beginning of another line missing?", shown(key))
+			return fmt.Errorf("%s stands twice on this line, with different values: is the beginning of another line missing?", printable(key))
 		}
 		return nil
 	}
@@ -182,18 +184,18 @@ func (l *flexAttributes) take(w flexWord) error {
 	return l.set(key, value, keyed, w)
 }
 
-// odd is a word without a key: the signature of old formats, or something unknown.
-func (l *flexAttributes) odd(w flexWord) error {
+// bareWord handles a word without a key. It is either a positional value of the old FlexNet format or unknown.
+func (l *flexAttributes) bareWord(w flexWord) error {
 	const shortestKey = 8
 	switch {
 	case isHex(w.text) && len(w.text) >= shortestKey && !w.quoted && !l.signed:
 		l.signed = true
 		l.feature.keep("KEY", w.text)
-	case isHex(w.text) && len(w.text) >= shortestKey && !w.quoted: // the old format's place for a host id
+	case isHex(w.text) && len(w.text) >= shortestKey && !w.quoted: // in the old format, a second hex word is the host ID
 		return l.other("HOSTID", w.text, true, w)
 	case anyHost(w.text):
 	case w.quoted:
-		l.addVariant("VENDOR_STRING", w.text) // the old format's place for it
+		l.addVariant("VENDOR_STRING", w.text) // in the old format, a quoted word is the vendor string
 		l.feature.keep("VENDOR_STRING", w.text)
 	default:
 		return unknownWord(w)
@@ -231,7 +233,7 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 	case "SUITE_DUP_GROUP":
 		l.feature.suite, err = suiteShare(l.account, value, w)
 	case "BORROW":
-		e.BorrowHours = 168 // FlexNet's own limit where none is named: a week
+		e.BorrowHours = 168 // FlexNet's default limit is one week
 		if keyed {
 			e.BorrowHours, err = l.hours(key, value, w)
 		}
@@ -240,7 +242,7 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 	case "LINGER":
 		n, bad := strconv.ParseInt(value, 10, 32)
 		if bad != nil || n < 0 || time.Duration(n)*time.Second > lease.MaxFloor {
-			return fmt.Errorf("LINGER: %q is not a number of seconds up to %d", shown(value), int(lease.MaxFloor.Seconds()))
+			return fmt.Errorf("LINGER: %q is not a number of seconds up to %d", printable(value), int(lease.MaxFloor.Seconds()))
 		}
 		e.LingerMin = time.Duration(n) * time.Second
 	default:
@@ -295,7 +297,7 @@ func (l *flexAttributes) date(key, value string, w flexWord) (lease.Calendar, er
 func (l *flexAttributes) hours(key, value string, w flexWord) (int, error) {
 	n, err := strconv.Atoi(value)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("%s: %q is not a number of hours", key, shown(value))
+		return 0, fmt.Errorf("%s: %q is not a number of hours", key, printable(value))
 	}
 	if n > lease.MaxBorrowHours {
 		l.account.note(w, "%d hours are more than the %d of a licence, which count", n, lease.MaxBorrowHours)
@@ -304,7 +306,7 @@ func (l *flexAttributes) hours(key, value string, w flexWord) (int, error) {
 	return n, nil
 }
 
-// finish puts together what several keys say.
+// finish computes the settings that depend on several keys.
 func (l *flexAttributes) finish(o ImportOptions) {
 	f, e := l.feature, &l.feature.e
 	e.Start = zoned(l.start, o.Zone)
@@ -312,7 +314,7 @@ func (l *flexAttributes) finish(o ImportOptions) {
 		f.issued = l.start
 	}
 	if e.Issued = f.issued; e.Issued == 0 {
-		// Neither date: older than any line that has one.
+		// A line with neither ISSUED nor START is treated as older than any dated line.
 		e.Issued = lease.CalendarOf(time.Date(firstYear, 1, 1, 0, 0, 0, 0, time.UTC))
 	}
 	if len(e.Supersedes) > 0 && f.issued == 0 {
@@ -334,7 +336,8 @@ func (l *flexAttributes) finish(o ImportOptions) {
 	e.Variant = fit(strings.Join(l.variant, " "))
 }
 
-// fit makes a variant printable and short; one that is cut stays a name of its own.
+// fit makes a variant printable and short enough. If it changes the text, it appends a digest so that different
+// variants remain distinct.
 func fit(s string) string {
 	const room = 100
 	clean := strings.Map(func(r rune) rune {
@@ -352,7 +355,8 @@ func fit(s string) string {
 	return clean + "~" + digest(s)
 }
 
-// identityOf is the line without what signs or describes it: two that agree are one.
+// identityOf returns the line without its signatures and informational keys. Two lines with the same identity
+// are duplicates.
 func identityOf(keyword string, words []flexWord) string {
 	parts := []string{keyword}
 	for _, w := range words[1:] {
@@ -365,8 +369,8 @@ func identityOf(keyword string, words []flexWord) string {
 	return strings.Join(parts, "\x00")
 }
 
-// serialOf is the same for the same line wherever it stands, so that the ledger never
-// counts it twice.
+// serialOf derives a serial from a line's content. The same line gets the same serial in any file, so the
+// ledger never counts it twice.
 func serialOf(sn, identity string) string {
 	serial := "flex-" + digest(identity)
 	if sn != "" && checkName(sn) == nil && len(sn) <= 64 {

@@ -16,49 +16,49 @@ type Source struct {
 	Data []byte
 }
 
-// ImportOptions say what a FlexNet file does not.
+// ImportOptions supplies the settings that a FlexNet file does not contain.
 type ImportOptions struct {
-	// ID is the id of the licence; with several vendors, each gets "ID-vendor".
+	// ID is the license ID. If the files have several vendors, each license gets the ID "ID-vendor".
 	ID, Tenant, Cluster string
 	// Issued is the date of issue, a whole UTC day.
 	Issued lease.Calendar
-	// Zone is where the days of the file's dates are, in minutes ahead of UTC: FlexNet means
-	// the server's own place.
+	// Zone is the UTC offset, in minutes, for the dates in the files. FlexNet uses the server's local time.
 	Zone int
-	// Profile is given to every feature; zero: the default.
+	// Profile applies to every feature. The zero value selects the default profile.
 	Profile lease.Profile
-	// Policy is what the site's options files say, if they are known. Lines that its rules tell apart get
-	// pools of their own.
+	// Policy holds the rules from the site's options files, if available. License lines that those rules treat
+	// differently get separate pools.
 	Policy *lease.Policy
 }
 
-// Outcome says what became of one line.
+// Outcome is the result of importing one line.
 type Outcome string
 
-// Outcomes. A line that is not imported says why in its notes.
+// Possible outcomes. If a line is not imported, its notes give the reason.
 const (
-	Imported  Outcome = "imported"   // it is in the document
-	NotNeeded Outcome = "not_needed" // it says nothing that Seatkeeper needs
-	Replaced  Outcome = "replaced"   // another line counts in its place
-	NotTaken  Outcome = "rejected"   // it cannot be taken over
-	NotKnown  Outcome = "unknown"    // it is no line of a licence file
+	Imported  Outcome = "imported"   // the line is included in the document
+	NotNeeded Outcome = "not_needed" // Seatkeeper does not need the line
+	Replaced  Outcome = "replaced"   // another line replaces it
+	NotTaken  Outcome = "rejected"   // the line cannot be imported
+	NotKnown  Outcome = "unknown"    // the line does not start with a FlexNet keyword
 )
 
-// maxSources bounds the files of one import: more are a whole tree by mistake.
+// maxSources limits the number of files in one import. More files usually mean that a whole directory tree was
+// passed by mistake.
 const maxSources = 64
 
-// MaxImportBytes bounds the files of one import together. Files of a hundred vendors are
-// a tenth of it.
+// MaxImportBytes limits the total size of the files in one import. It is about ten times the size of the
+// license files of a hundred vendors.
 const MaxImportBytes = 16 << 20
 
-// Note is a remark on a line, at the place it is about.
+// Note is a remark in the import report, with the position that it refers to.
 type Note struct {
 	Line   int    `json:"line"`
 	Column int    `json:"column"`
 	Text   string `json:"text"`
 }
 
-// LineAccount is what became of one logical line.
+// LineAccount is the import report's entry for one logical line.
 type LineAccount struct {
 	File    string  `json:"file"`
 	Line    int     `json:"line"`
@@ -71,25 +71,25 @@ type LineAccount struct {
 	Notes   []Note  `json:"notes"`
 }
 
-// Document is the unsigned licence of one vendor. Its key signs it (Sign).
+// Document is the unsigned license of one vendor. Pass it to Sign with a key for that vendor.
 type Document struct {
 	Vendor  string
 	Licence lease.Licence
 	Text    []byte
 }
 
-// Import is what FlexNet files come to.
+// Import is the result of importing FlexNet files.
 type Import struct {
 	Documents []Document
-	// Account has every logical line that is no comment, in order.
+	// Account is the import report. It lists every logical line except comments, in order.
 	Account []LineAccount
 	// Comments counts the lines that are comments.
 	Comments int
 }
 
-// ImportFlexNet reads FlexNet licence files. It fails as a whole only when they are too
-// large or nothing in them can be licensed; the account is there all the same. Signatures
-// in them are not checked: no key is known for them.
+// ImportFlexNet converts FlexNet license files into license documents. The whole import fails only if the files
+// are too large or grant no seats. In the latter case the import report is still returned. FlexNet signatures
+// are not verified, because the vendors' keys are not available.
 func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 	size := 0
 	for _, s := range sources {
@@ -121,31 +121,31 @@ func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 	return m.out, err
 }
 
-// importer holds the lines between their reading and the document.
+// importer holds the parsed lines until the documents are written.
 type importer struct {
 	options  ImportOptions
 	out      Import
 	accounts []*LineAccount
-	features []*flexFeature               // FEATURE, INCREMENT and UPGRADE lines that could be read
+	features []*flexFeature               // FEATURE, INCREMENT and UPGRADE lines that were parsed successfully
 	packages map[[2]string][]*flexPackage // by vendor and name
 	order    []*flexPackage
-	source   int // the file that is read
+	source   int // index of the file being read
 }
 
-// flexFeature is a line that licenses something.
+// flexFeature is a parsed FEATURE, INCREMENT or UPGRADE line.
 type flexFeature struct {
 	account          *LineAccount
 	e                lease.Entitlement
 	vendor           string
-	first            bool             // FEATURE: only the first of a name counts
-	source           int              // the file it is in
-	rank             int              // sort=
+	first            bool             // set for a FEATURE line; only the first one for each name takes effect
+	source           int              // index of the file that contains the line
+	rank             int              // value of sort=
 	suite            *lease.ShareRule // SUITE_DUP_GROUP
 	from             string
-	issued           lease.Calendar // ISSUED, else START; 0: neither
+	issued           lease.Calendar // ISSUED, or else START, or 0 if the line has neither
 	site             bool
 	gone             bool
-	as               string   // the package it became
+	as               string   // describes the package that the line licenses, if any
 	identical        string   // the line without its signatures
 	supersedesSigned []string // SUPERSEDE_SIGN
 }
@@ -154,7 +154,7 @@ func (a *LineAccount) note(w flexWord, format string, args ...any) {
 	a.Notes = append(a.Notes, Note{Line: w.line, Column: w.column, Text: fmt.Sprintf(format, args...)})
 }
 
-// reject notes why the line cannot be taken over.
+// reject marks the line as not imported and records the reason.
 func (a *LineAccount) reject(w flexWord, format string, args ...any) {
 	a.Outcome, a.Became = NotTaken, "not imported"
 	a.note(w, format, args...)
@@ -162,22 +162,22 @@ func (a *LineAccount) reject(w flexWord, format string, args ...any) {
 
 func (a *LineAccount) start() flexWord { return flexWord{line: a.Line, column: a.Column} }
 
-// place names the line in a remark on another one.
+// place returns "file:line", so that notes on other lines can refer to this one.
 func (a *LineAccount) place() string { return fmt.Sprintf("%s:%d", a.File, a.Line) }
 
 // line reads one logical line.
 func (m *importer) line(file string, l flexLine) {
 	head := l.words[0]
-	a := &LineAccount{File: file, Line: l.line, Last: l.last, Column: head.column, Keyword: strings.ToUpper(shown(head.text)), Notes: []Note{}}
+	a := &LineAccount{File: file, Line: l.line, Last: l.last, Column: head.column, Keyword: strings.ToUpper(printable(head.text)), Notes: []Note{}}
 	if len(l.words) > 1 {
-		a.Name = shown(l.words[1].text)
+		a.Name = printable(l.words[1].text)
 	}
 	m.accounts = append(m.accounts, a)
 	if l.openLine != 0 {
 		a.reject(flexWord{line: l.openLine, column: l.openColumn}, "this quote is not closed before line %d ends: close it", l.last)
 		return
 	}
-	if last := l.words[len(l.words)-1]; l.cut && leastWords[a.Keyword] > 0 {
+	if last := l.words[len(l.words)-1]; l.cut && minWords[a.Keyword] > 0 {
 		if key, _, _ := strings.Cut(last.text, "="); !isSignature(key) { // a signature ends a line
 			a.reject(last, "a backslash follows, but the rest of the line is missing: get the whole line, or remove the backslash")
 			return
@@ -199,7 +199,7 @@ func (m *importer) line(file string, l flexLine) {
 		m.pack(a, l.words)
 	default:
 		a.Outcome, a.Became = NotKnown, "not imported"
-		a.note(head, "%q begins no line of a licence file: nothing of it was taken over", shown(head.text))
+		a.note(head, "%q begins no line of a licence file: nothing of it was taken over", printable(head.text))
 	}
 }
 
@@ -211,7 +211,7 @@ func (m *importer) server(a *LineAccount, words []flexWord) {
 	}
 	for _, w := range words[3:] {
 		if !isDigits(w.text) && !strings.Contains(w.text, "=") && !strings.EqualFold(w.text, "PRIMARY_IS_MASTER") {
-			a.note(w, "%q is neither a port nor a KEY=VALUE", shown(w.text))
+			a.note(w, "%q is neither a port nor a KEY=VALUE", printable(w.text))
 		}
 	}
 }
@@ -227,19 +227,19 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 		key, value, keyed := strings.Cut(w.text, "=")
 		switch {
 		case keyed && strings.EqualFold(key, "options"):
-			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", shown(value))
+			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", printable(value))
 		case keyed && strings.EqualFold(key, "port"), keyed && strings.EqualFold(key, "path"), isDigits(w.text), n == 0:
 		case n == 1:
-			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", shown(w.text))
+			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", printable(w.text))
 		default:
-			a.note(w, "%q is not known on this line", shown(w.text))
+			a.note(w, "%q is not known on this line", printable(w.text))
 		}
 	}
 }
 
-// replaceSuperseded drops lines that a later one supersedes. The document says it too, for
-// licences that are installed already and for the day on which a later one begins: until then
-// both are needed.
+// replaceSuperseded drops lines that a later-issued line supersedes. The document also keeps the "supersedes"
+// key, for two reasons. It must apply to licenses that are already installed, and if the superseding line
+// starts in the future, both lines are needed until then.
 func (m *importer) replaceSuperseded() {
 	type latest struct {
 		issued lease.Calendar
@@ -263,8 +263,9 @@ func (m *importer) replaceSuperseded() {
 	}
 }
 
-// replaceBySignature ends the lines that a SUPERSEDE_SIGN names, as SIGNATURE or FEATURE:SIGNATURE. A
-// line that is not in these files may be installed already, and both would count.
+// replaceBySignature retires the lines that a SUPERSEDE_SIGN key names as SIGNATURE or FEATURE:SIGNATURE. If a
+// named line is not in the imported files, the superseding line is rejected. The named line may already be
+// installed, and the seats of both would then be counted.
 func (m *importer) replaceBySignature() {
 	signed := map[[2]string][]*flexFeature{}
 	for _, f := range m.features {
@@ -279,7 +280,7 @@ func (m *importer) replaceBySignature() {
 		for _, named := range f.supersedesSigned {
 			found := signed[[2]string{f.vendor, attributeValue("SIGN", named[strings.LastIndexAny(named, ":=")+1:])}]
 			if old = append(old, found...); len(found) == 0 || slices.Contains(found, f) {
-				f.rejected("SUPERSEDE_SIGN: no other line is signed %q: import the older file with this one, or remove the key if that line is not installed", shown(named))
+				f.rejected("SUPERSEDE_SIGN: no other line is signed %q: import the older file with this one, or remove the key if that line is not installed", printable(named))
 				old = nil
 				break
 			}
@@ -301,15 +302,14 @@ func (f *flexFeature) rejected(format string, args ...any) {
 	f.account.reject(f.account.start(), format, args...)
 }
 
-// replaced says which other line counts instead.
+// replaced drops the line and records which other line replaces it.
 func (f *flexFeature) replaced(format string, args ...any) {
 	f.gone = true
 	f.account.Outcome, f.account.Became = Replaced, fmt.Sprintf(format, args...)
 }
 
-// keepFirstFeatures drops lines that are there twice, and of the FEATURE lines of a name all but
-// the first that counts at a time. First in a file is the one with the lowest sort=, then the one
-// issued last, as FlexNet's rules of sorting have it.
+// keepFirstFeatures drops duplicate lines. Among FEATURE lines with the same name and overlapping validity, it keeps
+// only the first. As in FlexNet, the lines of a file are ordered by lowest sort= value and then by latest issue date.
 func (m *importer) keepFirstFeatures() {
 	same, counted := map[string]*flexFeature{}, []*flexFeature{}
 	for _, f := range m.features {
@@ -331,7 +331,7 @@ func (m *importer) keepFirstFeatures() {
 	first := map[[2]string][]*flexFeature{}
 	for _, f := range counted {
 		k := [2]string{f.vendor, f.e.Feature}
-		if at := slices.IndexFunc(first[k], f.meets); at >= 0 {
+		if at := slices.IndexFunc(first[k], f.overlaps); at >= 0 {
 			x, why := first[k][at], ""
 			switch {
 			case x.source != f.source || x.account.Line < f.account.Line:
@@ -347,13 +347,13 @@ func (m *importer) keepFirstFeatures() {
 	}
 }
 
-// meets says whether there is a time at which both lines are valid.
-func (f *flexFeature) meets(x *flexFeature) bool {
+// overlaps reports whether there is a time at which both lines are valid.
+func (f *flexFeature) overlaps(x *flexFeature) bool {
 	return (x.e.Expiry == 0 || f.e.Start < x.e.Expiry) && (f.e.Expiry == 0 || x.e.Start < f.e.Expiry)
 }
 
-// upgrade moves seats of older versions to the version of an UPGRADE line. It is about
-// the lines before it, the closest first.
+// upgrade moves seats from older versions to the version of each UPGRADE line. It takes them from the preceding
+// lines, starting with the nearest.
 func (m *importer) upgrade() {
 	for n, up := range m.features {
 		if up.from == "" || up.gone {
@@ -396,7 +396,7 @@ func (m *importer) upgrade() {
 	}
 }
 
-// write makes one document of each vendor.
+// write creates one document for each vendor.
 func (m *importer) write() error {
 	var vendors []string
 	by := map[string][]*flexFeature{}
@@ -422,7 +422,7 @@ func (m *importer) write() error {
 			l.ID += "-" + v
 		}
 		text := formatImported(l, by[v])
-		if len(text)+maxLineBytes > MaxFileBytes { // with its signature
+		if len(text)+maxLineBytes > MaxFileBytes { // leave room for the signature line
 			m.dropUnusedAttributes(by[v])
 			text = formatImported(l, by[v])
 		}
@@ -445,17 +445,17 @@ func formatImported(header lease.Licence, lines []*flexFeature) []byte {
 	formatHeader(&b, &header)
 	b.WriteString("\n# Imported from FlexNet licence lines, whose signatures were not checked.\n")
 	for _, f := range lines {
-		fmt.Fprintf(&b, "\n# %s of %s\n", f.account.Keyword, shown(f.account.place()))
+		fmt.Fprintf(&b, "\n# %s of %s\n", f.account.Keyword, printable(f.account.place()))
 		for _, n := range f.account.Notes {
-			fmt.Fprintf(&b, "# %s\n", shownLong(n.Text))
+			fmt.Fprintf(&b, "# %s\n", printableNote(n.Text))
 		}
 		formatBlock(&b, &f.e)
 	}
 	return b.Bytes()
 }
 
-// shownLong is shown for remarks, which are made here and short but for what they quote.
-func shownLong(s string) string {
+// printableNote shortens a note so that it fits on a comment line. Only quoted input can make a note too long.
+func printableNote(s string) string {
 	const limit = 500
 	if len(s) > limit {
 		s = strings.ToValidUTF8(s[:limit], "") + "..."
@@ -472,7 +472,7 @@ func (m *Import) Summary() map[Outcome]int {
 	return n
 }
 
-// text says what the line is in the document.
+// text summarizes the entitlement that the line became.
 func (f *flexFeature) text() string {
 	e := &f.e
 	return fmt.Sprintf("%s %s, %s, until %s, serial %s%s", e.Feature, e.Version, seatsText(e), formatLastDay(zoned(e.Expiry, -e.Zone)), e.Serial, f.as)
@@ -488,7 +488,7 @@ func seatsText(e *lease.Entitlement) string {
 	return fmt.Sprintf("%d seats", e.Count)
 }
 
-// Keep drops the documents of other vendors; "" keeps all.
+// Keep drops the documents of all other vendors. An empty vendor keeps all documents.
 func (m *Import) Keep(vendor string) {
 	if vendor != "" {
 		m.Documents = slices.DeleteFunc(m.Documents, func(d Document) bool { return d.Vendor != vendor })

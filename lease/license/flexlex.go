@@ -11,25 +11,25 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Reading FlexNet's licence and options files into logical lines of words. Nothing is judged
-// here but the quotes; every word knows where it stands, so that what is said of it can be found.
+// This file splits FlexNet license and options files into logical lines of words. The only error it detects is
+// an unclosed quote. Each word records its position for use in messages.
 
-// foreignText gives a file of another program in UTF-8 and in lines: Windows saves "Unicode" as
-// UTF-16 with a mark, and some files end their lines with CR alone.
-func foreignText(file []byte) string {
+// decodeText converts a file from another program to UTF-8 with LF line endings. Windows saves "Unicode" as
+// UTF-16 with a byte order mark, and some files end their lines with CR alone.
+func decodeText(file []byte) string {
 	decoded, _, err := transform.Bytes(textunicode.BOMOverride(transform.Nop), file)
-	if err != nil { // never: what cannot be decoded becomes U+FFFD
+	if err != nil { // cannot happen, because invalid input becomes U+FFFD
 		decoded = file
 	}
 	return plainLines.Replace(string(decoded))
 }
 
-// plainLines also drops what joined files and web pages leave in a text: marks of byte order, DOS's end
-// of file, spaces without width.
+// plainLines normalizes line endings. It also removes byte order marks, DOS end-of-file characters and
+// zero-width spaces, which come from concatenating files or copying from web pages.
 var plainLines = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n", "\ufeff", "", "\x1a", "", "\u200b", "")
 
-// legacyText keeps bytes that are no UTF-8 apart, as characters of their own: in an old code page
-// two lines may differ in them alone, and both count.
+// legacyText maps each invalid UTF-8 byte to a distinct character. In a legacy code page, two lines may differ
+// only in such bytes, and they must not be mistaken for duplicates.
 func legacyText(text string) string {
 	if utf8.ValidString(text) {
 		return text
@@ -46,10 +46,10 @@ func legacyText(text string) string {
 	return b.String()
 }
 
-// flexWord is one word of a logical line. Quotes are taken off; a word of KEY="a b" is one.
+// flexWord is one word of a logical line, with its quotes removed. KEY="a b" is a single word.
 type flexWord struct {
 	text         string
-	quoted       bool // some of it was in quotes
+	quoted       bool // part of the word was quoted
 	line, column int
 }
 
@@ -57,19 +57,19 @@ type flexWord struct {
 type flexLine struct {
 	words      []flexWord
 	line, last int // the first and last physical line
-	// A quote that is not closed; 0: none.
+	// openLine and openColumn locate an unclosed quote. They are 0 if there is none.
 	openLine, openColumn int
-	// cut says that it ends in a backslash and nothing continues it.
+	// cut is set if the line ends in a backslash but no continuation line follows.
 	cut bool
 }
 
-// flexLines cuts a licence file into logical lines. Comments and empty lines are counted only.
+// flexLines splits a license file into logical lines. It skips empty lines and only counts comments.
 func flexLines(file []byte) (lines []flexLine, comments int) {
-	return cutLines(legacyText(foreignText(file)), (*flexLexer).nextOfLicence)
+	return cutLines(legacyText(decodeText(file)), (*flexLexer).nextOfLicence)
 }
 
-// cutLines cuts a text into logical lines. A # that begins a word begins a comment. next returns the
-// index of the physical line that continues a line, or 0.
+// cutLines splits text into logical lines. A "#" at the start of a word begins a comment. The next function
+// returns the index of the physical line that continues the current line, or 0.
 func cutLines(text string, next func(l *flexLexer, physical []string) int) (lines []flexLine, comments int) {
 	physical := strings.Split(text, "\n")
 	for i := 0; i < len(physical); i++ {
@@ -112,7 +112,8 @@ func firstWord(text string) string {
 	return ""
 }
 
-// nextOfOptions continues a line after a backslash, unless another option begins.
+// nextOfOptions finds the continuation of a line that ends in a backslash. A line that starts another option is
+// not a continuation.
 func (l *flexLexer) nextOfOptions(physical []string) int {
 	for at := l.last; l.cut && at < len(physical); at++ {
 		switch {
@@ -127,23 +128,23 @@ func (l *flexLexer) nextOfOptions(physical []string) int {
 }
 
 var (
-	// directive is the first word of a line of a licence file.
+	// directive matches the keywords that start a line of a license file.
 	directive = regexp.MustCompile(`(?i)^(SERVER|VENDOR|DAEMON|USE_SERVER|FEATURESET|FEATURE|INCREMENT|UPGRADE|PACKAGE)$`)
-	// licensing is a line that grants something, also with a misspelt keyword or made a comment.
+	// licensing matches a line that grants seats, even if its keyword is misspelled or it is commented out.
 	licensing = regexp.MustCompile(`(?i)^[\s#]*\w+\s+[^\s=]+\s+\w+\s+(([\d.]+\s+){1,2}(permanent|\d+-[a-z]{3}-\d+)\s|([\d.]+\s+)?COMPONENTS=)`)
-	// attributeLike tells the rest of a line from the text of the mail that it came in.
+	// attributeLike distinguishes a continuation line from the text of an email that surrounds the license.
 	attributeLike = regexp.MustCompile(`(^|[\s\pZ])([A-Za-z][\w.]* ?=|(?i:supersede)\b|(BORROW|CAPACITY|[A-Z]+_[A-Z_]+)\b)|^[\s\pZ]*("|[[:xdigit:]]{8,}\b)`)
 )
 
-// leastWords is how many words a line that grants something has at least.
-var leastWords = map[string]int{"FEATURE": 6, "INCREMENT": 6, "UPGRADE": 7, "PACKAGE": 4}
+// minWords is the minimum number of words in each kind of line that grants seats.
+var minWords = map[string]int{"FEATURE": 6, "INCREMENT": 6, "UPGRADE": 7, "PACKAGE": 4}
 
-// nextOfLicence continues a line until another one begins: FlexNet needs no backslash since its
-// version 7. Only text after the last attribute is left out.
+// nextOfLicence finds the continuation of a license line. Since version 7, FlexNet needs no backslash, so a
+// line continues until the next one starts. Only text after the last attribute is excluded.
 func (l *flexLexer) nextOfLicence(physical []string) int {
 	least := 0
 	if len(l.words) > 0 {
-		least = leastWords[strings.ToUpper(l.words[0].text)]
+		least = minWords[strings.ToUpper(l.words[0].text)]
 	}
 	if least == 0 && !l.cut {
 		return 0
@@ -154,7 +155,7 @@ func (l *flexLexer) nextOfLicence(physical []string) int {
 		switch word := firstWord(text); {
 		case len(l.words) >= least && licensing.MatchString(text):
 			return 0
-		case directive.MatchString(word) && (!l.inQuote || strings.Count(text, `"`)%2 == 0 && word == strings.ToUpper(word)): // a notice may go on with "Server"
+		case directive.MatchString(word) && (!l.inQuote || strings.Count(text, `"`)%2 == 0 && word == strings.ToUpper(word)): // a quoted notice may continue with a word such as "Server"
 			return 0
 		case isSkipped(text):
 			continue
@@ -172,14 +173,14 @@ func (l *flexLexer) nextOfLicence(physical []string) int {
 
 type flexLexer struct {
 	flexLine
-	reaches                int // index of a later physical line that is known to belong to it
+	reaches                int // index of a later physical line that is known to be part of this logical line
 	word                   strings.Builder
 	in, quoted, inQuote    bool
 	wordLine, wordColumn   int
 	quoteLine, quoteColumn int
 }
 
-// read takes in one physical line; it says whether it ends in a backslash.
+// read consumes one physical line and reports whether it ends in a backslash.
 func (l *flexLexer) read(text string, number int) (more bool) {
 	text = strings.TrimRightFunc(text, unicode.IsSpace)
 	text, more = strings.CutSuffix(text, `\`)
@@ -226,8 +227,8 @@ func (l *flexLexer) endWord() {
 	l.in, l.quoted = false, false
 }
 
-// shown makes a piece of a foreign file fit to be shown in one line.
-func shown(s string) string {
+// printable truncates text from an imported file and replaces unprintable characters, for use in a one-line message.
+func printable(s string) string {
 	const limit = 60
 	s = strings.Map(func(r rune) rune {
 		if r == utf8.RuneError || !unicode.IsPrint(r) {

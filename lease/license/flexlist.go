@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// ListedLine is a FEATURE, INCREMENT or UPGRADE line of a FlexNet licence file, with its
+// ListedLine is a FEATURE, INCREMENT or UPGRADE line of a FlexNet license file, with its
 // fields as they were written.
 type ListedLine struct {
 	Keyword, Feature, Vendor, Version, Expiry, Count string
-	// Line is where it begins. Problem says what is wrong with it; empty: nothing.
+	// Line is the number of the first physical line. Problem describes a syntax error, or is empty.
 	Line    int
 	Problem string
 }
 
-// ListFlexNet lists the lines of a FlexNet licence file that count seats. Nothing is judged
-// but that the fields are there.
+// ListFlexNet lists the lines of a FlexNet license file that grant seats. It checks only that the required
+// fields are present.
 func ListFlexNet(data []byte) (list []ListedLine) {
 	lines, _ := flexLines(data)
 	for _, l := range lines {
@@ -36,7 +36,7 @@ func ListFlexNet(data []byte) (list []ListedLine) {
 		}
 		w := make([]string, len(l.words))
 		for i := range l.words {
-			w[i] = shown(l.words[i].text)
+			w[i] = printable(l.words[i].text)
 		}
 		x.Feature, x.Vendor = w[1], w[2]
 		x.Version, x.Expiry, x.Count = w[fields-2], w[fields-1], w[fields]
@@ -45,15 +45,15 @@ func ListFlexNet(data []byte) (list []ListedLine) {
 	return list
 }
 
-// isFlexNet says whether a file has lines that license something with FlexNet.
+// isFlexNet reports whether the text contains FlexNet lines that grant seats.
 func isFlexNet(text string) bool {
 	return slices.ContainsFunc(ListFlexNet([]byte(text)), func(l ListedLine) bool { return l.Problem == "" })
 }
 
-// ListedServer is a SERVER line of a FlexNet licence file. Port is empty where there is none.
+// ListedServer is a SERVER line of a FlexNet license file. Port is empty if the line has no port.
 type ListedServer struct{ Host, Port string }
 
-// ListFlexNetServers lists the servers that a FlexNet licence file names.
+// ListFlexNetServers lists the servers that a FlexNet license file names.
 func ListFlexNetServers(data []byte) (list []ListedServer) {
 	lines, _ := flexLines(data)
 	for _, l := range lines {
@@ -61,7 +61,7 @@ func ListFlexNetServers(data []byte) (list []ListedServer) {
 			continue
 		}
 		x := ListedServer{Host: l.words[1].text}
-		if strings.EqualFold(x.Host, "this_host") { // whatever the machine is called
+		if strings.EqualFold(x.Host, "this_host") { // FlexNet's placeholder for the local machine
 			x.Host = "localhost"
 		}
 		if len(l.words) > 3 && isDigits(l.words[3].text) {

@@ -73,7 +73,7 @@ func (m *importer) pack(a *LineAccount, words []flexWord) {
 	m.order = append(m.order, p)
 }
 
-// suiteShare reads SUITE_DUP_GROUP, of a PACKAGE line or of the one that licenses it.
+// suiteShare parses SUITE_DUP_GROUP, which may appear on a PACKAGE line or on the line that licenses the package.
 func suiteShare(a *LineAccount, value string, w flexWord) (*lease.ShareRule, error) {
 	rule, site, err := flexShare(value)
 	if site {
@@ -110,7 +110,7 @@ func (p *flexPackage) take(w flexWord) (err error) {
 				p.suite = true
 				p.account.note(w, "SUITE_RESERVED is taken as SUITE")
 			default:
-				return fmt.Errorf("the option %s is not known, and may restrict the package: ask the vendor", shown(option))
+				return fmt.Errorf("the option %s is not known, and may restrict the package: ask the vendor", printable(option))
 			}
 		}
 	case key == "SUITE_DUP_GROUP":
@@ -127,7 +127,7 @@ func (p *flexPackage) take(w flexWord) (err error) {
 	return err
 }
 
-// open makes packages of the lines that license a package's name.
+// open attaches each package's components to the FEATURE and INCREMENT lines that license the package.
 func (m *importer) open() {
 	rejected := map[string]*LineAccount{}
 	for _, a := range m.accounts {
@@ -167,7 +167,7 @@ func (m *importer) open() {
 	}
 }
 
-// findPackage finds the package of a version, "" is one without.
+// findPackage returns the package with the given version. An empty version matches a package without a version.
 func findPackage(list []*flexPackage, version string) *flexPackage {
 	for _, p := range list {
 		if p.version == version || p.version != "" && version != "" && lease.CompareVersions(p.version, version) == 0 {

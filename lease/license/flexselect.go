@@ -9,13 +9,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// How a rule of an options file finds its licence lines: both readers spell attributes alike.
+// This file matches rules in options files to license lines. Both parsers normalize attributes the same way.
 
 func isSignature(key string) bool {
 	return strings.HasPrefix(key, "SIGN") || key == "KEY" || key == "AUTH"
 }
 
-// attributeValue spells a value in one way, however it was wrapped. A long signature becomes its digest.
+// attributeValue normalizes a value so that line wrapping does not affect it. A long signature is
+// replaced by its digest.
 func attributeValue(key, value string) string {
 	const longSignature = 24
 	words := strings.Fields(value)
@@ -28,24 +29,25 @@ func attributeValue(key, value string) string {
 	return fit(value)
 }
 
-// keep makes a key of the line an attribute.
+// keep stores a key and its value as an attribute of the entitlement.
 func (f *flexFeature) keep(key, value string) {
 	if value = attributeValue(key, value); value != "" {
 		f.e.Attributes = append(f.e.Attributes, key+"="+value)
 	}
 }
 
-// selectorKeys can stand in a selector, and so can those of flexVariant and flexSilent.
+// selectorKeys lists the keys that a selector may use, in addition to those in flexVariant and flexSilent.
 var selectorKeys = []string{"VENDOR", "KEY", "START", "ISSUED", "DUP_GROUP", "SUITE_DUP_GROUP", "BORROW", "MAX_BORROW_HOURS", "OVERDRAFT", "LINGER",
 	"SUPERSEDE", "ASSET_INFO", "DIST_INFO", "USER_INFO", "VENDOR_INFO"}
 
-// selector reads what names the seats of a rule: a feature, "feature:KEY=VALUE", or the same with
-// a blank for the colon and in quotes. It refuses what no line could match, since a ban would be void.
+// selector parses the part of a rule that selects seats: a feature name, "feature:KEY=VALUE", or the quoted
+// form "feature KEY=VALUE". It rejects a selector that no license line could match, because an exclusion with
+// that selector would silently have no effect.
 func selector(w flexWord) (string, error) {
 	text := strings.TrimSpace(w.text)
 	if name, rest, blank := strings.Cut(text, " "); blank && !strings.Contains(name, "=") {
 		if !strings.Contains(rest, "=") {
-			return "", fmt.Errorf("%q is neither a name nor NAME:KEY=VALUE", shown(text))
+			return "", fmt.Errorf("%q is neither a name nor NAME:KEY=VALUE", printable(text))
 		}
 		text = strings.TrimSuffix(name, ":") + ":" + strings.TrimSpace(rest)
 	}
@@ -71,12 +73,12 @@ func selectorValue(key, value string) (string, error) {
 		}
 		return strings.ToLower(day.Format("2-Jan-2006")), err
 	case !varies && !slices.Contains(flexSilent, key) && !slices.Contains(selectorKeys, key):
-		return "", fmt.Errorf("%q is no key of a licence line: use one such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info", shown(key))
+		return "", fmt.Errorf("%q is no key of a licence line: use one such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info", printable(key))
 	}
 	return attributeValue(key, value), nil
 }
 
-// selectors returns one rule for each way in which the site's rules name seats.
+// selectors returns one rule for each distinct selector in the site's policy.
 func (m *importer) selectors() []lease.Rule {
 	if m.options.Policy == nil {
 		return nil
@@ -85,8 +87,8 @@ func (m *importer) selectors() []lease.Rule {
 	return slices.CompactFunc(rules, func(a, b lease.Rule) bool { return a.Feature == b.Feature })
 }
 
-// keepSelectedApart gives a line another variant if a rule selects it, and not all other lines of its
-// pool. Lines that the same rules select stay together.
+// keepSelectedApart moves a line into a separate pool, by changing its variant, if a rule selects it but not
+// every line of its pool. Lines selected by the same rules stay in one pool.
 func (m *importer) keepSelectedApart() {
 	type pool struct{ vendor, feature, version, variant string }
 	pools := map[pool][]*flexFeature{}
@@ -117,11 +119,11 @@ func (m *importer) keepSelectedApart() {
 	for f, selectors := range apart {
 		names := strings.Join(selectors, ",")
 		f.e.Variant = fit(strings.TrimSpace(f.e.Variant + " RULES=" + names))
-		f.account.note(f.account.start(), "rules select it as %s: these seats are kept in a pool of their own", shown(names))
+		f.account.note(f.account.start(), "rules select it as %s: these seats are kept in a pool of their own", printable(names))
 	}
 }
 
-// dropUnusedAttributes makes a document smaller by the attributes that no known rule names.
+// dropUnusedAttributes shrinks a document by removing the attributes that no known rule refers to.
 func (m *importer) dropUnusedAttributes(lines []*flexFeature) {
 	named := map[string]bool{}
 	for _, r := range m.selectors() {

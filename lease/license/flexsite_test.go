@@ -149,7 +149,7 @@ func TestARuleSelectsLinesByAnyAttribute(t *testing.T) {
 		`"tower ISSUER=Acme Inc."`: `ISSUER="Acme Inc."`, "tower:NOTICE=Büro": "NOTICE=B\xfcro", "tower:SN=a:1": "SN=a:1",
 		"tower:asset_info=1": "asset_info=1", "tower:dist_info=1": "dist_info=1", "tower:user_info=1": "user_info=1",
 	} {
-		t.Run(shown(selector), func(t *testing.T) {
+		t.Run(printable(selector), func(t *testing.T) {
 			line, p := "INCREMENT tower acme 1.0 1-jan-2028 5 "+attribute+"\n", policyOf(t, "EXCLUDE "+selector+" USER eve")
 			alone, both := newSite(t, line, nil), newSite(t, line+tower+"1", &p)
 			alone.must(lease.ApplyPolicy{Policy: p})

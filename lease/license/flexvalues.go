@@ -9,14 +9,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The values of FlexNet's licence lines.
+// This file parses the values in FlexNet license lines.
 
 var flexMonths = []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}
 
-// flexDate reads d-mmm-yyyy. never is true for "permanent" and for the year 0. note says
-// what had to be guessed.
+// flexDate parses a date of the form d-mmm-yyyy. "permanent" and the year 0 mean that the line never expires.
+// If the year has only two digits, note says which century was assumed.
 func flexDate(s string) (day time.Time, never bool, note string, err error) {
-	bad := fmt.Errorf("%q is not a date: want 31-dec-2027, or permanent", shown(s))
+	bad := fmt.Errorf("%q is not a date: want 31-dec-2027, or permanent", printable(s))
 	if strings.EqualFold(s, "permanent") {
 		return day, true, "", nil
 	}
@@ -51,7 +51,7 @@ func flexDate(s string) (day time.Time, never bool, note string, err error) {
 	return day, false, note, nil
 }
 
-// flexVersion spells a version out: ".5" is 0.5, "5." is 5.
+// flexVersion normalizes a version: ".5" becomes "0.5" and "5." becomes "5".
 func flexVersion(s string) (string, error) {
 	v := s
 	if strings.HasPrefix(v, ".") {
@@ -59,12 +59,12 @@ func flexVersion(s string) (string, error) {
 	}
 	v = strings.TrimSuffix(v, ".")
 	if checkVersion(v) != nil {
-		return "", fmt.Errorf("version %q is not a decimal number, and others cannot be compared", shown(s))
+		return "", fmt.Errorf("version %q is not a decimal number, and others cannot be compared", printable(s))
 	}
 	return v, nil
 }
 
-// flexCount reads a number of seats; uncounted is true for the word and for 0.
+// flexCount parses a number of seats. Both "uncounted" and 0 mean unlimited seats.
 func flexCount(s string) (n int, uncounted bool, err error) {
 	if strings.EqualFold(s, uncountedWord) {
 		return 0, true, nil
@@ -72,14 +72,14 @@ func flexCount(s string) (n int, uncounted bool, err error) {
 	n, err = strconv.Atoi(s)
 	switch {
 	case err != nil || n < 0:
-		return 0, false, fmt.Errorf("%q is not a number of seats, nor \"uncounted\"", shown(s))
+		return 0, false, fmt.Errorf("%q is not a number of seats, nor \"uncounted\"", printable(s))
 	case n > lease.MaxCount:
 		return 0, false, fmt.Errorf("%d seats are more than the %d of one line", n, lease.MaxCount)
 	}
 	return n, n == 0, nil
 }
 
-// flexShare reads the value of DUP_GROUP. site means that everybody shares one seat.
+// flexShare parses the value of DUP_GROUP. The result site is true if all users share one seat.
 func flexShare(s string) (rule lease.ShareRule, site bool, err error) {
 	switch strings.ToUpper(s) {
 	case "NONE", "":
@@ -90,7 +90,7 @@ func flexShare(s string) (rule lease.ShareRule, site bool, err error) {
 	for _, r := range strings.ToUpper(s) {
 		at := strings.IndexRune("UHDV", r)
 		if at < 0 {
-			return rule, false, fmt.Errorf("DUP_GROUP %q is neither NONE nor SITE nor some of UHDV", shown(s))
+			return rule, false, fmt.Errorf("DUP_GROUP %q is neither NONE nor SITE nor some of UHDV", printable(s))
 		}
 		rule.By |= []lease.Mask{lease.MaskUser, lease.MaskHost, lease.MaskDisplay, lease.MaskVendor}[at]
 	}
@@ -104,20 +104,20 @@ func flexComponents(s string) (list []lease.Component, err error) {
 		parts := strings.Split(word, ":")
 		c := lease.Component{Feature: parts[0], Count: 1}
 		if len(parts) > 3 {
-			return nil, fmt.Errorf("component %q is not NAME[:VERSION[:COUNT]]", shown(word))
+			return nil, fmt.Errorf("component %q is not NAME[:VERSION[:COUNT]]", printable(word))
 		}
 		if err := checkFeature(c.Feature); err != nil {
-			return nil, fmt.Errorf("component %q: %w", shown(word), err)
+			return nil, fmt.Errorf("component %q: %w", printable(word), err)
 		}
 		if len(parts) > 1 && parts[1] != "" {
 			if c.Version, err = flexVersion(parts[1]); err != nil {
-				return nil, fmt.Errorf("component %q: %w", shown(word), err)
+				return nil, fmt.Errorf("component %q: %w", printable(word), err)
 			}
 		}
 		if len(parts) > 2 {
 			n, uncounted, err := flexCount(parts[2])
 			if err != nil || uncounted {
-				return nil, fmt.Errorf("component %q: %q is not a number of seats", shown(word), shown(parts[2]))
+				return nil, fmt.Errorf("component %q: %q is not a number of seats", printable(word), printable(parts[2]))
 			}
 			c.Count = n
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Format writes the unsigned document of a licence; equal licences give equal bytes.
-// Parse reads it back, if the licence keeps the grammar's limits and its dates are
-// whole UTC days; Format itself judges nothing, Sign does. A zero profile or share rule
-// is left out, which means the default. Text is not used.
+// Format returns the unsigned document for a license. Equal licenses produce equal bytes. Parse can read the
+// document if the license is within the format's limits and its dates are whole UTC days. Format does not
+// validate the license; Sign does. A zero profile or share rule is omitted, which selects the default. The Text
+// field is ignored.
 func Format(l lease.Licence) []byte {
 	var b bytes.Buffer
 	formatHeader(&b, &l)
@@ -68,7 +68,7 @@ func blockOf(e *lease.Entitlement) string {
 	return "feature"
 }
 
-// formatTerms writes what few features have.
+// formatTerms writes the optional terms that are set.
 func formatTerms(e *lease.Entitlement, line func(key, value string)) {
 	some := func(is bool, key, value string) {
 		if is {

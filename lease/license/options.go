@@ -11,39 +11,39 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// MaxOptionsBytes bounds an options file: the largest in use have some thousand lines.
+// MaxOptionsBytes limits the size of an options file. The largest real files have a few thousand lines.
 const MaxOptionsBytes = 1 << 20
 
-// Fate says what becomes of a line of a foreign file.
+// Fate is the result of importing one line of a third-party file.
 type Fate string
 
-// Fates.
+// Possible results for a line.
 const (
-	Used      Fate = "used"     // it becomes part of the policy
-	NotUsed   Fate = "not used" // a known keyword that means nothing here
-	Unknown   Fate = "unknown"  // no keyword of the grammar
-	Malformed Fate = "wrong"    // a known keyword with something wrong behind it
+	Used      Fate = "used"     // the line becomes part of the policy
+	NotUsed   Fate = "not used" // the keyword is known but has no effect in Seatkeeper
+	Unknown   Fate = "unknown"  // the keyword is not recognized
+	Malformed Fate = "wrong"    // the keyword is known but its arguments are invalid
 )
 
-// OptionsLine is the account of one logical line.
+// OptionsLine is the import report's entry for one logical line.
 type OptionsLine struct {
-	// Line and Column, from 1 and in characters, are where it begins; of a wrong line,
-	// where it is wrong.
+	// Line and Column give the start of the line, or the position of the error in a malformed line. Both start
+	// at 1, and Column counts characters.
 	Line, Column int
-	// Text is the line, its parts separated by single spaces, cut if it is long.
+	// Text is the line with single spaces between its words, truncated if it is long.
 	Text string
 	Fate Fate
-	// Becomes says in plain words what the line becomes, or what is wrong with it.
+	// Becomes describes the effect of the line, or what is wrong with it.
 	Becomes string
 }
 
-// Options is a FlexNet options file, read.
+// Options is a parsed FlexNet options file.
 type Options struct {
 	Policy lease.Policy
 	// Lines are all lines that are neither empty nor comments, in order.
 	Lines []OptionsLine
-	// OfRule and OfGroup give for each rule and group of Policy the index in Lines of the
-	// line (the first, for a group) that it comes from.
+	// OfRule and OfGroup map each rule and group of Policy to the index of its source line in Lines. For a
+	// group that is defined on several lines, the first line is used.
 	OfRule, OfGroup []int
 }
 
@@ -57,16 +57,16 @@ func (o *Options) Count(f Fate) (n int) {
 	return n
 }
 
-// ParseOptions reads a FlexNet options file. What is wrong with a line stands in the
-// account; the error is for a file that is none at all.
+// ParseOptions parses a FlexNet options file. Errors in individual lines are reported in Options.Lines. It
+// returns an error only if the file is too large or is not text.
 //
-// One option stands on a line; a backslash at its end continues it, # begins a comment,
-// quotes keep spaces. Keywords and types are read in any case.
+// Each line holds one option. A trailing backslash continues the line, "#" starts a comment, and quotes
+// preserve spaces. Keywords and types are case-insensitive.
 func ParseOptions(file []byte) (*Options, error) {
 	if len(file) > MaxOptionsBytes {
 		return nil, failf(TooLarge, "the options file has %d bytes; at most %d are possible", len(file), MaxOptionsBytes)
 	}
-	text := foreignText(file)
+	text := decodeText(file)
 	if line, column, ok := firstBadByte(text); !ok {
 		return nil, failAt(BadSyntax, line, column, "a character that is no text: save the file as UTF-8")
 	}
@@ -78,18 +78,18 @@ func ParseOptions(file []byte) (*Options, error) {
 	r.keepLastSettings()
 	r.expandAllGroups()
 	r.matchShortHostNames()
-	r.judge()
+	r.validate()
 	if r.Count(Unknown) == len(r.Lines) && (len(r.Lines) > 0 || strings.TrimSpace(text) == "") {
-		// An export that failed, or a file of another kind: to take it would lift every rule.
+		// The file is probably a failed export or the wrong file. Applying it would remove every rule.
 		r.Lines = append(r.Lines, OptionsLine{Line: 1, Column: 1, Text: wholeFile, Fate: Malformed, Becomes: "there is no option in this file: name the options file of the vendor"})
 	}
 	return &r.Options, nil
 }
 
-// wholeFile stands for a line where something is wrong with all of them.
+// wholeFile is shown instead of a line's text when a problem concerns the whole file.
 const wholeFile = "(the whole file)"
 
-// firstBadByte finds the first byte that is no text.
+// firstBadByte returns the position of the first NUL or invalid UTF-8 byte. If there is none, ok is true.
 func firstBadByte(text string) (line, column int, ok bool) {
 	line, column = 1, 1
 	for len(text) > 0 {
@@ -106,18 +106,18 @@ func firstBadByte(text string) (line, column int, ok bool) {
 	return 0, 0, true
 }
 
-// optionsReader turns lines into a policy and an account.
+// optionsReader turns lines into a policy and an import report.
 type optionsReader struct {
 	Options
 	groups     map[string]int // index in Policy.Groups, by kind and name
-	afterGroup bool           // the line before lists members
-	lenient    bool           // FQDN_MATCHING
+	afterGroup bool           // the previous line lists group members
+	lenient    bool           // FQDN_MATCHING is set to lenient
 }
 
-// option is what is known of a keyword: the kind of rule and which parts follow.
+// option describes a keyword: the kind of rule that it creates and the arguments that it takes.
 type option struct {
 	kind  lease.RuleKind
-	parts string // f feature, n number, s seconds, w type and name
+	parts string // one letter per argument: f (feature), n (number), s (seconds), w (type and name)
 }
 
 var options = map[string]option{
@@ -139,7 +139,7 @@ var options = map[string]option{
 	"BORROW_LOWWATER":   {lease.RuleBorrowLow, "fn"},
 }
 
-// notUsed are keywords that mean something to FlexNet and nothing here, and why.
+// notUsed maps FlexNet keywords that have no effect in Seatkeeper to an explanation.
 var notUsed = map[string]string{
 	"DEBUGLOG":                 "the debug log is set in the config file",
 	"REPORTLOG":                "usage records take its place: seatkeeper usage",
@@ -152,13 +152,13 @@ var notUsed = map[string]string{
 	"TRANSIENT_LINGER_TIMEOUT": "nothing of this kind is kept",
 }
 
-// notUsedPrefix and notUsedSuffix are families of such keywords.
+// Keywords with this prefix or suffix also have no effect in Seatkeeper.
 const (
 	notUsedPrefix = "ACTIVATION_"
 	notUsedSuffix = "_ENTITLEMENT"
 )
 
-// maxShownLine is how much of a line a message shows: about two of a terminal.
+// maxShownLine is how many characters of a line a message quotes, which is about two terminal lines.
 const maxShownLine = 160
 
 func (r *optionsReader) line(logical flexLine) {
@@ -328,13 +328,13 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 	r.OfRule = append(r.OfRule, len(r.Lines))
 }
 
-// maxOptionNumber bounds the numbers of an options file; as seconds it is eleven days
-// more than the longest time that a policy takes.
+// maxOptionNumber limits the numbers in an options file. As a number of seconds, it is about eleven days more
+// than the longest duration that a policy accepts.
 const maxOptionNumber = 3_600_000
 
-// judge notes at their lines what is wrong with the policy as a whole: a group that is
-// not defined is known only at the end of the file.
-func (r *optionsReader) judge() {
+// validate checks the complete policy and reports each problem at its source line. Some problems, such as an
+// undefined group, can be detected only after the whole file has been read.
+func (r *optionsReader) validate() {
 	for _, f := range r.Policy.Faults() {
 		at := -1
 		switch {
@@ -353,7 +353,7 @@ func (r *optionsReader) judge() {
 	}
 }
 
-// shorten cuts a text that is too long to be shown, and what could not be printed.
+// shorten truncates s to at most the given number of characters and replaces unprintable ones.
 func shorten(s string, most int) string {
 	s = strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {

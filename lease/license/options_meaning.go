@@ -10,14 +10,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// What a line of an options file means only together with others, and what an unknown line may mean.
+// This file handles options whose meaning depends on other lines, and decides whether an unknown line
+// is safe to ignore.
 
 var groupKeywords = []string{"GROUP", "USER_GROUP", "HOST_GROUP"}
 
-// effectiveKeywords are those that change who gets a seat.
+// effectiveKeywords lists the keywords that affect who gets a seat.
 var effectiveKeywords = slices.Concat(slices.Collect(maps.Keys(options)), groupKeywords, []string{"GROUPCASEINSENSITIVE", "FQDN_MATCHING"})
 
-// everyone holds the names that stand for each of a type in MAX.
+// everyone holds the special names that make a MAX rule apply to each group, user or host.
 var (
 	allGroups = lease.Subject{Type: lease.SubjectGroup, Name: "ALL_GROUPS"}
 	everyone  = map[lease.Subject]bool{allGroups: true, {Type: lease.SubjectUser, Name: "ALL_USERS"}: true, {Type: lease.SubjectHost, Name: "ALL_HOSTS"}: true}
@@ -30,8 +31,8 @@ func subjectType(word string) (lease.SubjectType, bool) {
 	return lease.SubjectTypeOf(strings.ToLower(word))
 }
 
-// beginsOption reports whether a physical line after a backslash is an option of its own. GROUP may be
-// the type in a rule instead, and max a member of a group.
+// beginsOption reports whether the physical line after a backslash starts a new option. Two keywords are
+// ambiguous: GROUP may be the type argument of the previous rule, and "max" may be a user in a group.
 func beginsOption(text string, before []flexWord) bool {
 	words := strings.Fields(strings.ToUpper(text))
 	switch {
@@ -46,8 +47,8 @@ func beginsOption(text string, before []flexWord) bool {
 	return slices.Contains(effectiveKeywords, words[0])
 }
 
-// mayRestrict reports whether a line with an unknown keyword names somebody, or begins nearly like an
-// option with an effect.
+// mayRestrict reports whether a line with an unknown keyword might be a mistyped restriction. That is the case
+// if it contains a type such as USER, or if its keyword resembles one that affects who gets a seat.
 func mayRestrict(words []flexWord) bool {
 	keyword := strings.ToUpper(words[0].text)
 	return slices.ContainsFunc(words, func(w flexWord) bool { _, ok := subjectType(w.text); return ok }) ||
@@ -56,7 +57,7 @@ func mayRestrict(words []flexWord) bool {
 		})
 }
 
-// differingLetters counts the letters that only one of two words has, in whatever order.
+// differingLetters counts the letters that appear in only one of two words, ignoring their order.
 func differingLetters(a, b string) (n int) {
 	for _, r := range a {
 		before, after, found := strings.Cut(b, string(r))
@@ -67,7 +68,7 @@ func differingLetters(a, b string) (n int) {
 	return n + len(b)
 }
 
-// rewriteRules replaces each rule by any number of others, of the same line.
+// rewriteRules replaces each rule with the rules that rewrite returns. They keep the original's source line.
 func (r *optionsReader) rewriteRules(rewrite func(x lease.Rule, line int) []lease.Rule) {
 	rules, lines := r.Policy.Rules, r.OfRule
 	r.Policy.Rules, r.OfRule = nil, nil
@@ -78,7 +79,8 @@ func (r *optionsReader) rewriteRules(rewrite func(x lease.Rule, line int) []leas
 	}
 }
 
-// keepLastSettings drops a setting that a later line repeats: in a policy the first would count.
+// keepLastSettings drops a setting if a later line sets it again. In an options file the last setting wins,
+// whereas in a policy the first one does.
 func (r *optionsReader) keepLastSettings() {
 	last := map[lease.Rule]int{}
 	for i, x := range r.Policy.Rules {
@@ -104,7 +106,7 @@ func (r *optionsReader) expandAllGroups() {
 				each = append(each, x)
 			}
 		}
-		r.Lines[line].Becomes = fmt.Sprintf("each of the %d group(s) of this file may hold at most %d of %s", len(each), x.Seats, shown(x.Feature))
+		r.Lines[line].Becomes = fmt.Sprintf("each of the %d group(s) of this file may hold at most %d of %s", len(each), x.Seats, printable(x.Feature))
 		return each
 	})
 }
@@ -120,8 +122,8 @@ func (r *optionsReader) hostMatching(l *OptionsLine, words []flexWord, fail fail
 	}
 }
 
-// matchShortHostNames gives each host both its names. A rule for one host gets a group of the two, so
-// that a cap or reservation counts them together.
+// matchShortHostNames makes each host match by both its short and its fully qualified name. A rule for a single
+// host is changed to use a group of both names, so that a cap or reservation counts them together.
 func (r *optionsReader) matchShortHostNames() {
 	if !r.lenient {
 		return
@@ -151,8 +153,8 @@ func (r *optionsReader) matchShortHostNames() {
 	}
 }
 
-// otherHostName is a full name without its domain, or a short one with any. It is empty for addresses,
-// and where a wildcard would come to match other domains.
+// otherHostName returns the short form of a fully qualified name, or a wildcard for any domain if the name is
+// short. It returns "" for IP addresses, and for wildcards whose short form would match other domains.
 func otherHostName(name string) string {
 	short, _, full := strings.Cut(name, ".")
 	switch _, err := netip.ParsePrefix(name); {

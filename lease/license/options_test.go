@@ -153,7 +153,7 @@ func FuzzParseOptions(f *testing.F) {
 		}
 		last := 0
 		for _, l := range o.Lines {
-			if l.Fate != Malformed && l.Line <= last || l.Line < 1 || l.Column < 1 || l.Line > strings.Count(foreignText(file), "\n")+1 {
+			if l.Fate != Malformed && l.Line <= last || l.Line < 1 || l.Column < 1 || l.Line > strings.Count(decodeText(file), "\n")+1 {
 				t.Errorf("line %d, column %d behind %d", l.Line, l.Column, last)
 			}
 			last = max(last, l.Line)

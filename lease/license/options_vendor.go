@@ -8,7 +8,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// An options file belongs to one vendor's daemon; a policy holds the rules for all vendors of a tenant.
+// An options file applies to one vendor, but a policy holds the rules for all vendors of a tenant. This file
+// merges options files into a policy.
 
 // VendorNames lists the features and packages of a tenant by vendor.
 type VendorNames map[string][]string
@@ -18,8 +19,8 @@ func (v VendorNames) has(vendor string, r lease.Rule) bool {
 	return slices.Contains(v[vendor], name)
 }
 
-// Candidates returns the vendors that an options file may belong to: those that have every licensed
-// feature that it names, narrowed by a vendor's name in the name of the file.
+// Candidates returns the vendors that an options file may belong to. A candidate must have every licensed feature that
+// the file mentions. If the file name contains the names of some candidates, only those are returned.
 func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []string) {
 	for vendor := range v {
 		vendors = append(vendors, vendor)
@@ -35,7 +36,7 @@ func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []stri
 	if named := slices.DeleteFunc(slices.Clone(vendors), func(vendor string) bool { return !slices.Contains(words, strings.ToLower(vendor)) }); len(named) > 0 {
 		return named
 	}
-	// A file that names only unknown features is of a vendor whose licence is still to come.
+	// A file that mentions only unknown features belongs to a vendor whose license is not installed yet.
 	if slices.ContainsFunc(rules, func(r lease.Rule) bool { return r.Feature != "" }) && len(vendors) > 0 &&
 		!slices.ContainsFunc(rules, func(r lease.Rule) bool { return v.has(vendors[0], r) }) {
 		return nil
@@ -43,9 +44,9 @@ func (v VendorNames) Candidates(file string, rules []lease.Rule) (vendors []stri
 	return vendors
 }
 
-// Merge returns the policy in which the rules and groups of a vendor's options file replace what old says
-// about that vendor; the vendor "" stands for the rules that name none. The file's rules and groups keep
-// their indexes. removed are the rules that hold no longer.
+// Merge returns a copy of old in which the vendor's rules and groups are replaced by those of its options file.
+// An empty vendor selects the rules that have no vendor. The file's rules and groups keep their indexes. The
+// second result lists the old rules that no longer apply.
 func (v VendorNames) Merge(old, file lease.Policy, vendor string) (p lease.Policy, removed []lease.Rule) {
 	p = lease.Policy{Tenant: old.Tenant, Groups: slices.Clone(file.Groups), Rules: slices.Clone(file.Rules)}
 	var kept []lease.Rule
@@ -70,8 +71,8 @@ func (v VendorNames) Merge(old, file lease.Policy, vendor string) (p lease.Polic
 	return p, removed
 }
 
-// replaces reports whether a vendor's options file takes the place of a rule: one that such a file can
-// express, and that reaches no other vendor.
+// replaces reports whether a vendor's options file replaces an existing rule. It does so if an options file can
+// express the rule and the rule applies to no other vendor.
 func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 	switch r.Kind {
 	case lease.RuleProfile, lease.RuleMinCheckout, lease.RuleMinKill, lease.RuleSoftLimit:
@@ -88,8 +89,8 @@ func (v VendorNames) replaces(vendor string, r lease.Rule) bool {
 	return r.Feature == "" || v.has(vendor, r)
 }
 
-// mergeGroups adds to a file's policy the old groups that stay. A group of the file whose name is taken
-// by one of them gets the vendor's name as a suffix.
+// mergeGroups adds the retained old groups to the policy built from an options file. If a group in the file has
+// the same name as a retained group, the vendor's name is appended to its name.
 func mergeGroups(p *lease.Policy, old []lease.PolicyGroup, kept []lease.Rule, foldCase bool, vendor string) {
 	inUse := func(g lease.PolicyGroup) bool {
 		return slices.ContainsFunc(kept, func(r lease.Rule) bool {

@@ -13,8 +13,8 @@ const (
 	formatName    = "seatkeeper-license/"
 	formatVersion = "1"
 	formatLine    = formatName + formatVersion
-	// attributeKey is a comment to programs with an earlier SDK, which refuse a licence with an unknown
-	// key. They lose nothing, because an attribute neither grants nor restricts.
+	// attributeKey starts with "#" so that earlier SDKs, which reject licenses with unknown keys, treat it as a
+	// comment. That is safe because an attribute neither grants nor restricts anything.
 	attributeKey = "#@attribute"
 
 	// The keys of these terms have the same prefix in a signed file. Sign adds it. An earlier SDK skips
@@ -56,8 +56,8 @@ func checkPrefixes(text string) error {
 	return nil
 }
 
-// Parse reads an unsigned document. Text of the licence stays empty. An error is a
-// *Error: BadSyntax, UnsupportedFormat, DuplicateSerial or TooLarge.
+// Parse parses an unsigned document and leaves the license's Text field empty. Errors are of type *Error, with
+// the code BadSyntax, UnsupportedFormat, DuplicateSerial or TooLarge.
 func Parse(document []byte) (lease.Licence, error) {
 	text, err := normalise(document)
 	if err != nil {
@@ -66,7 +66,7 @@ func Parse(document []byte) (lease.Licence, error) {
 	return parse(text)
 }
 
-// key is one word that may stand before a colon.
+// key describes one allowed key of a "key: value" line.
 type key[T any] struct {
 	name     string
 	optional bool
@@ -120,21 +120,21 @@ var featureKeys = []key[lease.Entitlement]{
 	{name: "variant", optional: true, set: func(e *lease.Entitlement, v string) (err error) { e.Variant, err = parseVariant(v); return err }},
 }
 
-// beginsBlock says whether a key begins a block, of a feature, a package or a suite.
+// beginsBlock reports whether a key starts a feature, package or suite block.
 func beginsBlock(key string) bool { return key == "feature" || key == "package" || key == "suite" }
 
-// section is the header or one feature block while it is read.
+// section tracks the header or feature block that is being parsed.
 type section[T any] struct {
 	name string
 	keys []key[T]
-	line int // where it begins
+	line int // first line of the section
 	seen map[string]bool
 }
 
 // pair is one "key: value" line.
 type pair struct {
 	key, value   string
-	line, column int // column is that of the value
+	line, column int // column is where the value starts
 }
 
 func (s *section[T]) set(to *T, p pair) error {
@@ -162,7 +162,7 @@ func (s *section[T]) known() string {
 	return strings.Join(names, " ")
 }
 
-// complete is nil when no required key is missing.
+// complete returns an error if a required key is missing.
 func (s *section[T]) complete() error {
 	for _, k := range s.keys {
 		if !k.optional && !s.seen[k.name] {
@@ -172,8 +172,7 @@ func (s *section[T]) complete() error {
 	return nil
 }
 
-// parser holds a licence while its lines are read. An entitlement is added to it when
-// its block ends.
+// parser builds a license line by line. It adds an entitlement at the end of each block.
 type parser struct {
 	licence lease.Licence
 	header  section[lease.Licence]
@@ -182,7 +181,7 @@ type parser struct {
 	serials map[string]int // serial → line
 }
 
-// parse reads normalised text.
+// parse parses normalized text.
 func parse(text string) (lease.Licence, error) {
 	p := &parser{
 		header:  section[lease.Licence]{name: "header", keys: headerKeys, line: 1, seen: map[string]bool{}},
@@ -264,7 +263,7 @@ func (p *parser) beginBlock(number int, kind string) error {
 	return nil
 }
 
-// endBlock judges what needs the whole block, and adds it.
+// endBlock runs the checks that need the whole block, and adds the entitlement to the license.
 func (p *parser) endBlock() error {
 	if err := p.block.complete(); err != nil {
 		return err
@@ -300,7 +299,7 @@ func checkFormat(text string) error {
 	return failAt(BadSyntax, 1, 1, "not a Seatkeeper licence: the first line must be %q", formatLine)
 }
 
-// checkLine refuses what a person cannot see or a mail program would change.
+// checkLine rejects invisible characters and anything that a mail program would alter.
 func checkLine(number int, text string) error {
 	if len(text) > maxLineBytes {
 		return failAt(BadSyntax, number, 1, "the line has %d bytes, the limit is %d: break it", len(text), maxLineBytes)
@@ -327,7 +326,7 @@ func checkLine(number int, text string) error {
 	return nil
 }
 
-// splitPair reads "key: value"; more spaces after the colon are for alignment.
+// splitPair parses "key: value". Extra spaces after the colon are allowed for alignment.
 func splitPair(number int, text string) (pair, error) {
 	name, rest, ok := strings.Cut(text, ":")
 	if !ok || name == "" {

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// MaxRequestBytes bounds a request with the mail around it.
+	// MaxRequestBytes limits the size of a license request, including any email text around it.
 	MaxRequestBytes = 1 << 20
-	// keyPrefix sets a cluster's key apart from its id, which is hexadecimal.
+	// keyPrefix distinguishes a cluster's key from its ID, which is hexadecimal.
 	keyPrefix = "key-"
 )
 
-// KeyName writes the public half of a cluster key as it stands in the cluster line. It ends with a
-// checksum, so that no licence is signed for a key that was copied wrongly.
+// KeyName formats a cluster's public key for the "cluster" line of a license. The name ends with a checksum, so
+// that a vendor cannot sign a license for a miscopied key.
 func KeyName(public ed25519.PublicKey) string {
 	raw := binary.BigEndian.AppendUint32(bytes.Clone(public), crc32.ChecksumIEEE(public))
 	return keyPrefix + base64.RawURLEncoding.EncodeToString(raw)
 }
 
-// ParseKeyName reads what KeyName wrote.
+// ParseKeyName is the inverse of KeyName.
 func ParseKeyName(name string) (public ed25519.PublicKey, ok bool) {
 	raw, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(name, keyPrefix))
 	if err != nil || len(raw) < ed25519.PublicKeySize || KeyName(raw[:ed25519.PublicKeySize]) != name {
@@ -36,8 +36,8 @@ func ParseKeyName(name string) (public ed25519.PublicKey, ok bool) {
 	return raw[:ed25519.PublicKeySize], true
 }
 
-// ClusterName picks what the cluster line of a licence is compared with: the cluster's key if the line
-// names a key and the cluster has one, else its id.
+// ClusterName returns the value to compare with the "cluster" line of a license. That is the cluster's key if
+// the line names a key and the cluster has one, and the cluster's ID otherwise.
 func ClusterName(line, id, key string) string {
 	if strings.HasPrefix(line, keyPrefix) && key != "" {
 		return key
@@ -45,22 +45,22 @@ func ClusterName(line, id, key string) string {
 	return id
 }
 
-// Request writes the text that a customer sends to a vendor to get a licence for one cluster.
+// Request writes the text that a customer sends to a vendor to get a license for one cluster.
 func Request(keyName, clusterID string) []byte {
 	return fmt.Appendf(nil, "seatkeeper-request/1\n# Of cluster %s. Nothing in it is secret.\n"+
 		"# The vendor runs: seatkeeper license sign DOCUMENT --for THIS-FILE\ncluster: %s\n", clusterID, keyName)
 }
 
-// requestedKey finds the key whatever a mail program put before the line, or where it broke it.
+// requestedKey matches the key even if a mail program has quoted the line or wrapped it after the colon.
 var requestedKey = regexp.MustCompile(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
 
-// ParseRequest finds the name of the cluster's key in a request, which may be quoted in a mail or saved
-// as UTF-16. An error is a *Error: BadSyntax or TooLarge.
+// ParseRequest extracts the cluster's key name from a license request. The request may be quoted in an email or
+// saved as UTF-16. Errors are of type *Error, with the code BadSyntax or TooLarge.
 func ParseRequest(request []byte) (keyName string, err error) {
 	if len(request) > MaxRequestBytes {
 		return "", failf(TooLarge, "the request is larger than %d bytes: keep only what seatkeeper license request printed", MaxRequestBytes)
 	}
-	// The line is ASCII, to which UTF-16 of either byte order only adds zeros.
+	// The line is ASCII, so removing zero bytes decodes UTF-16 of either byte order.
 	text := strings.ReplaceAll(string(request), "\x00", "")
 	for _, found := range requestedKey.FindAllStringSubmatch(text, -1) {
 		if _, ok := ParseKeyName(found[1]); !ok {
@@ -77,9 +77,9 @@ func ParseRequest(request []byte) (keyName string, err error) {
 	return keyName, nil
 }
 
-// SignFor signs a document for the cluster of a request, whose key takes the place of "any" in the
-// cluster line. Its errors are those of ParseRequest and Sign, and WrongCluster if the document names
-// another cluster.
+// SignFor binds a document to the cluster in a license request and signs it. The cluster's key replaces "any"
+// in the "cluster" line. SignFor returns the errors of ParseRequest and Sign, or WrongCluster if the document
+// already names another cluster.
 func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 	key, err := ParseRequest(request)
 	if err != nil {
@@ -101,7 +101,7 @@ func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 	return Sign([]byte(before+"\ncluster: "+key+"\n"+after), signerKey)
 }
 
-// checkClusterKey keeps a licence from being signed that no cluster could use.
+// checkClusterKey rejects a damaged cluster key, because no cluster could use the signed license.
 func checkClusterKey(l *lease.Licence) error {
 	if _, ok := ParseKeyName(l.Cluster); !ok && strings.HasPrefix(l.Cluster, keyPrefix) {
 		return failf(BadSyntax, "the key in the cluster line is damaged or cut off: copy it again from the customer's request")

@@ -9,9 +9,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// GenerateKey makes a key pair for a vendor. The signer key is secret and stays with
-// the vendor; the verifier key goes into the trusted_keys of its customers. An error
-// is BadKey when the vendor's name is not letters, digits and "_".
+// GenerateKey creates a key pair for a vendor. The vendor keeps the private signing key (signerKey) secret.
+// Customers add the public key (verifierKey) to trusted_keys. It returns a BadKey error if the vendor name
+// contains anything other than letters, digits and "_".
 func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
 	if err := checkVendor(vendor); err != nil {
 		return "", "", failf(BadKey, "%v", err)
@@ -19,8 +19,8 @@ func GenerateKey(vendor string) (signerKey, verifierKey string, err error) {
 	return note.GenerateKey(rand.Reader, vendor)
 }
 
-// VendorOf returns the vendor a verifier key speaks for; BadKey if it is not a
-// verifier key. Space around the key is ignored.
+// VendorOf returns the vendor that a public key belongs to, or a BadKey error if the key is invalid.
+// Surrounding whitespace is ignored.
 func VendorOf(verifierKey string) (string, error) {
 	v, err := verifier(verifierKey)
 	if err != nil {
@@ -29,9 +29,8 @@ func VendorOf(verifierKey string) (string, error) {
 	return v.Name(), nil
 }
 
-// Sign checks a document and signs it. It returns the signed file, normalised. An
-// error is a *Error: one of Parse, BadKey, or WrongVendor when the key belongs to
-// another vendor than the document names.
+// Sign validates and signs a document, and returns the normalized signed file. Errors are of type *Error. The code is
+// one of Parse's codes, BadKey, or WrongVendor if the key belongs to a different vendor than the document.
 func Sign(document []byte, signerKey string) ([]byte, error) {
 	text, err := normalise(document)
 	if err != nil {
@@ -62,10 +61,10 @@ func Sign(document []byte, signerKey string) ([]byte, error) {
 	return file, nil
 }
 
-// Verify reads a signed file that one of the trusted keys signed. Text of the licence
-// is the normalised file. It does not judge dates and cluster: Check does. An error
-// is a *Error: NotSigned, BadSignature, UntrustedKey, WrongVendor, BadKey (a trusted
-// key cannot be read) or one of Parse.
+// Verify checks that a file is signed by one of the trusted keys, and parses it. The license's Text field holds
+// the normalized file. Verify does not check the dates or the cluster binding; use Check for that. Errors are
+// of type *Error. The code is NotSigned, BadSignature, UntrustedKey, WrongVendor, BadKey (for an invalid
+// trusted key) or one of Parse's codes.
 func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	trusted, err := verifiers(trustedKeys)
 	if err != nil {
@@ -100,8 +99,8 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 	return l, nil
 }
 
-// open verifies the signature and returns the text it covers. Two trusted keys may
-// share the 32-bit hash in a signature, or one may be listed twice: each is tried.
+// open verifies the signature and returns the signed text. It tries every matching key, because two trusted
+// keys may have the same 32-bit hash, or a key may be listed twice.
 func open(text string, sig *signature, trusted []note.Verifier) (string, error) {
 	known := false
 	for _, v := range trusted {
@@ -122,10 +121,10 @@ func open(text string, sig *signature, trusted []note.Verifier) (string, error) 
 	return "", failf(UntrustedKey, "the file is signed by %s, which is not among trusted_keys: add this verifier key, if you trust it, or ask the vendor for another file", sig.key())
 }
 
-// Inspect reads a signed file or an unsigned document and trusts nobody: what it
-// returns is what the file claims. signedBy names the key in the signature line
-// (vendor+hash, unchecked), or is empty. Text is the normalised input. An error is a
-// *Error, one of Parse or BadSignature.
+// Inspect parses a signed file or an unsigned document without verifying the signature, so the result must not
+// be trusted. signedBy is the "vendor+hash" from the signature line, or empty if the file is unsigned. The
+// license's Text field holds the normalized input. Errors are of type *Error, with BadSignature or one of
+// Parse's codes.
 func Inspect(file []byte) (l lease.Licence, signedBy string, err error) {
 	text, err := normalise(file)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The words of a feature block beyond seats and dates.
+// This file parses the optional terms of a feature block.
 
 const (
 	uncountedWord = "uncounted"
@@ -39,7 +39,7 @@ func formatSeats(e *lease.Entitlement) string {
 	return strconv.Itoa(e.Count)
 }
 
-// parseNumber reads a whole number from 0 to limit, spelt without leading zeros.
+// parseNumber parses a whole number from 0 to limit, written without leading zeros.
 func parseNumber(s, what string, limit int) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n < 0 || n > limit || strconv.Itoa(n) != s {
@@ -103,7 +103,7 @@ func parseIsOff(s string) (bool, error) {
 	return s == offWord, nil
 }
 
-// parseVariant takes any short text: nobody but the vendor gives it a meaning.
+// parseVariant accepts any short text. Only the vendor interprets it.
 func parseVariant(s string) (string, error) {
 	if len(s) > lease.MaxNameLen {
 		return "", fmt.Errorf("a variant has 1 to %d bytes", lease.MaxNameLen)
@@ -121,8 +121,8 @@ func addAttribute(e *lease.Entitlement, s string) error {
 	return nil
 }
 
-// ParseZone reads an offset from UTC, "+05:30". A name such as Europe/Berlin would mean
-// what the time zone database of each machine says.
+// ParseZone parses a UTC offset such as "+05:30". Zone names such as Europe/Berlin are not accepted, because
+// their meaning depends on each machine's time zone database.
 func ParseZone(s string) (minutes int, err error) {
 	t, err := time.Parse("-07:00", s)
 	if err != nil || len(s) != len("+00:00") {
@@ -135,7 +135,7 @@ func ParseZone(s string) (minutes int, err error) {
 	return minutes, nil
 }
 
-// FormatZone writes an offset from UTC as it stands in a licence, "+05:30"; "" for UTC.
+// FormatZone formats a UTC offset for a license file, such as "+05:30". It returns "" for UTC.
 func FormatZone(minutes int) string {
 	if minutes == 0 {
 		return ""
@@ -151,7 +151,7 @@ func formatZone(minutes int) string {
 	return fmt.Sprintf("%c%02d:%02d", sign, minutes/60, minutes%60)
 }
 
-// zoned moves a UTC day to where the days are so many minutes ahead.
+// zoned converts the start of a UTC day to the start of the same date in a zone that is minutes ahead of UTC.
 func zoned(c lease.Calendar, minutes int) lease.Calendar {
 	if c == 0 {
 		return 0

@@ -17,8 +17,8 @@ const (
 	neverWord   = "never"
 	noShareWord = "none"
 	dateLayout  = time.DateOnly
-	// firstYear is the first year a date may have. Calendar 0 means "no date", so
-	// dates near 1970 must not be; and one before this year is a slip of the pen.
+	// firstYear is the earliest year that a date may have. Dates near 1970 must be excluded because Calendar 0
+	// means "no date", and any other earlier date is probably a typo.
 	firstYear = 2000
 )
 
@@ -26,8 +26,8 @@ func isWord(c byte) bool {
 	return c == '_' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
 }
 
-// checkName is for names that are typed on command lines, stand in URLs and are
-// printed where readers split at spaces, commas, colons and quotes.
+// checkName validates a name. Names must be safe on command lines, in URLs, and in output that other programs
+// split at spaces, commas, colons and quotes.
 func checkName(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {
 		return fmt.Errorf("a name has 1 to %d characters", lease.MaxNameLen)
@@ -41,7 +41,7 @@ func checkName(s string) error {
 	return nil
 }
 
-// checkFeature also takes the marks that features of FlexNet have.
+// checkFeature is like checkName but also allows the punctuation found in FlexNet feature names.
 func checkFeature(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {
 		return checkName(s)
@@ -54,7 +54,7 @@ func checkFeature(s string) error {
 	return nil
 }
 
-// checkVendor is stricter: lmstat readers take a vendor as \w+.
+// checkVendor is stricter than checkName, because lmstat parsers match a vendor name with \w+.
 func checkVendor(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {
 		return fmt.Errorf("a vendor name has 1 to %d characters", lease.MaxNameLen)
@@ -67,7 +67,7 @@ func checkVendor(s string) error {
 	return nil
 }
 
-// checkVersion takes what the ledger can compare, written out: "0.5", not ".5".
+// checkVersion accepts a version that the ledger can compare. It must start with a digit: "0.5", not ".5".
 func checkVersion(s string) error {
 	whole, _, _ := strings.Cut(s, ".")
 	if !isDigits(whole) || lease.CheckVersion(s) != nil {
@@ -107,7 +107,7 @@ func parseCount(s string) (int, error) {
 	return n, nil
 }
 
-// ParseDay gives the first instant of a UTC day.
+// ParseDay parses a date and returns the first instant of that UTC day.
 func ParseDay(s string) (lease.Calendar, error) {
 	t, err := time.Parse(dateLayout, s)
 	if err != nil || t.Year() < firstYear {
@@ -116,7 +116,7 @@ func ParseDay(s string) (lease.Calendar, error) {
 	return lease.CalendarOf(t), nil
 }
 
-// parseLastDay gives the first instant after a UTC day, or 0 for never.
+// parseLastDay parses an expiry date and returns the first instant after that UTC day, or 0 for "never".
 func parseLastDay(s string) (lease.Calendar, error) {
 	if s == neverWord {
 		return 0, nil
@@ -143,8 +143,8 @@ var units = []struct {
 	span time.Duration
 }{{"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}}
 
-// parseSpan reads a whole number of one unit; more freedom would give one span many
-// spellings.
+// parseSpan parses a duration written as a whole number with a single unit. The syntax is narrow to limit the
+// ways of writing the same duration.
 func parseSpan(s string, limit time.Duration) (time.Duration, error) {
 	digits := len(s) - len(strings.TrimLeft(s, "0123456789"))
 	n, err := strconv.ParseInt(s[:digits], 10, 64)
@@ -168,7 +168,7 @@ func formatSpan(d time.Duration) string {
 	return strconv.FormatInt(d.Milliseconds(), 10) + "ms"
 }
 
-// ProfileNames lists the profiles that a licence may name.
+// ProfileNames lists the profiles that a license may name.
 func ProfileNames() []string { return slices.Sorted(maps.Keys(lease.Profiles)) }
 
 // parseProfile reads a profile's name, or "lifespan 45s grace 15s".
@@ -200,14 +200,14 @@ func formatProfile(p lease.Profile) string {
 	return "lifespan " + formatSpan(p.Lifespan) + " grace " + formatSpan(p.Grace)
 }
 
-// shareFields are the words for the fields of a share mask.
+// shareFields maps the field names in a share rule to their mask bits.
 var shareFields = []struct {
 	name string
 	mask lease.Mask
 }{{"user", lease.MaskUser}, {"host", lease.MaskHost}, {"display", lease.MaskDisplay}, {"vendor", lease.MaskVendor}}
 
-// parseShare reads "none", "user+host max 4" or "user+host max 4 total 8". None is the rule that
-// masks nothing and has room for one session; the zero rule means "not given".
+// parseShare parses "none", "user+host max 4" or "user+host max 4 total 8". "none" becomes a rule with no
+// fields and one session per seat, because the zero rule means that no rule was given.
 func parseShare(s string) (lease.ShareRule, error) {
 	if s == noShareWord {
 		return lease.ShareRule{MaxSessions: 1}, nil
@@ -251,7 +251,7 @@ func shareMask(name string) lease.Mask {
 	return 0
 }
 
-// FormatShare writes a share rule as it stands in a licence: "user+host max 4".
+// FormatShare formats a share rule for a license file, such as "user+host max 4".
 func FormatShare(r lease.ShareRule) string {
 	var names []string
 	for _, f := range shareFields {

@@ -1,14 +1,13 @@
-// Package offline reads the token of a borrowed seat: bytes in, claims out. It is what a
-// program does that cannot ask anybody, and what the cluster does when a token comes back.
+// Package offline verifies borrow tokens and returns their claims. Programs use it when they cannot reach the
+// cluster, and the cluster uses it when a client presents a borrow token.
 //
-// A token is a JWS in compact form, signed with EdDSA (RFC 7515, RFC 8037); its claims
-// are those of a JWT (RFC 7519) and some of our own. The public keys come as a JWK set
-// (RFC 7517), as the cluster publishes it at /.well-known/jwks.json.
+// A borrow token is a compact JWS signed with EdDSA (RFC 7515, RFC 8037). It has standard JWT claims (RFC 7519)
+// and some that are specific to Seatkeeper. The cluster publishes the public keys as a JWK set (RFC 7517) at
+// /.well-known/jwks.json.
 //
-// Its one rule: a token is worth what its signature, its times and its holder say
-// together. There is one algorithm; what names another is refused, so nobody chooses how
-// a token is verified but the one who verifies it.
+// A borrow token is valid only if its signature, validity period and holder all pass their checks. Tokens that
+// name any algorithm other than EdDSA are rejected, so a sender cannot choose how a token is verified.
 //
-// Its clock assumption: the caller says what time it is. A clock that can be wound back
-// makes a token last longer: see docs/borrow.md for what can be done about that.
+// The caller supplies the current time. A user who sets the clock back can extend a borrow token's life;
+// docs/borrow.md describes the countermeasures.
 package offline

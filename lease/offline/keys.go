@@ -22,12 +22,12 @@ type Key struct {
 	X         string `json:"x"`
 }
 
-// NewKey makes the public key with this id.
+// NewKey returns the JWK for a public key and its key ID.
 func NewKey(kid string, public [32]byte) Key {
 	return Key{Type: "OKP", Curve: "Ed25519", Kid: kid, Use: "sig", Algorithm: Algorithm, X: base64.RawURLEncoding.EncodeToString(public[:])}
 }
 
-// ParseKeys reads a JWK set. Keys of other kinds in it are passed over.
+// ParseKeys parses a JWK set. Keys of other types are allowed but never used.
 func ParseKeys(data []byte) (Keys, error) {
 	var k Keys
 	if err := json.Unmarshal(data, &k); err != nil {
@@ -36,7 +36,7 @@ func ParseKeys(data []byte) (Keys, error) {
 	return k, nil
 }
 
-// find gives the public half of the key with this id.
+// find returns the public key with the given key ID.
 func (k Keys) find(kid string) (ed25519.PublicKey, bool) {
 	for _, x := range k.Keys {
 		if x.Kid != kid || x.Type != "OKP" || x.Curve != "Ed25519" || x.Algorithm != "" && x.Algorithm != Algorithm || x.Use != "" && x.Use != "sig" {

@@ -13,27 +13,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Names that a token must carry.
+// A borrow token must carry these values.
 const (
 	Algorithm = "EdDSA"
-	// Type says what kind of JWT it is, so that no other one of the same cluster is taken
-	// for a seat.
+	// Type is the JWT type. It prevents other JWTs from the same cluster from being accepted as borrow tokens.
 	Type   = "seat+jwt"
 	Issuer = "seatkeeper"
 )
 
 const (
-	// MaxToken bounds a token in bytes; a full one has about 1,500.
+	// MaxToken is the maximum size of a borrow token in bytes. A token with all claims set has about 1,500.
 	MaxToken = 8 << 10
-	// Leeway is how far behind the cluster's calendar a holder's clock may be when the
-	// token is new. It is not added to the end.
+	// Leeway is how far a holder's clock may lag behind the cluster's calendar when a borrow token is issued.
+	// It does not extend the token's expiry.
 	Leeway = lease.CalendarSlack
 )
 
-// Claims are what a token says.
+// Claims is the payload of a borrow token.
 type Claims struct {
 	Issuer string `json:"iss"`
-	// Cluster is the id of the cluster that signed it.
+	// Cluster is the ID of the cluster that signed the token.
 	Cluster string `json:"cluster"`
 	Tenant  string `json:"tenant"`
 	Vendor  string `json:"vendor"`
@@ -41,12 +40,12 @@ type Claims struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
 	Count   int    `json:"count"`
-	// InstanceID binds the token to a workload; if it is empty User and Host bind it to
-	// a person on a machine (an empty User to anybody there).
+	// InstanceID binds the token to a workload. If it is empty, User and Host bind the token to a user on a
+	// machine. An empty User allows any user on that host.
 	InstanceID string `json:"instance_id,omitempty"`
 	User       string `json:"user,omitempty"`
 	Host       string `json:"host,omitempty"`
-	// LeaseID and FencingToken name the lease that the cluster keeps for it.
+	// LeaseID and FencingToken identify the lease that holds the borrowed seat in the cluster.
 	LeaseID      lease.ID    `json:"lease_id,string"`
 	FencingToken lease.Token `json:"fencing_token,string"`
 	// Times are Unix seconds.
@@ -55,33 +54,33 @@ type Claims struct {
 	Expires   int64 `json:"exp"`
 }
 
-// Ref names the lease.
+// Ref returns a reference to the borrowed lease.
 func (c *Claims) Ref() lease.Ref { return lease.Ref{ID: c.LeaseID, Token: c.FencingToken} }
 
-// Until is the first instant at which the token is worth nothing.
+// Until returns the time at which the token expires.
 func (c *Claims) Until() time.Time { return time.Unix(c.Expires, 0).UTC() }
 
-// Term is how long it was borrowed for.
+// Term returns the length of the borrow period.
 func (c *Claims) Term() time.Duration { return time.Duration(c.Expires-c.IssuedAt) * time.Second }
 
-// Holder is who wants to use a token.
+// Holder identifies the user or workload that presents a borrow token.
 type Holder struct{ User, Host, InstanceID string }
 
-// Code says what is wrong with a token.
+// Code identifies why a borrow token cannot be used.
 type Code string
 
-// What can be wrong. Each is returned when the words beside it hold.
+// Error codes.
 const (
-	Malformed    Code = "malformed"     // it is no token of ours
-	UnknownKey   Code = "unknown_key"   // signed with a key that is not among those known
-	BadSignature Code = "bad_signature" // the signature is not of this text: it was tampered with
-	NotYet       Code = "not_yet"       // it begins later than now: the clock is wrong
-	Expired      Code = "expired"       // its end is over
-	NotYours     Code = "not_yours"     // bound to another instance, user or host
-	ClockBack    Code = "clock_back"    // the clock shows an earlier time than it did before
-	Unreadable   Code = "unreadable"    // the file cannot be read or kept
-	Unanswered   Code = "unanswered"    // the answer with the token never came
-	Revoked      Code = "revoked"       // the cluster said that it must not be used any more
+	Malformed    Code = "malformed"     // the text is not a valid borrow token
+	UnknownKey   Code = "unknown_key"   // the token was signed with an unknown key
+	BadSignature Code = "bad_signature" // the signature does not match, so the token was modified
+	NotYet       Code = "not_yet"       // the token starts in the future, so the local clock is wrong
+	Expired      Code = "expired"       // the borrow period is over
+	NotYours     Code = "not_yours"     // the token is bound to another instance, user or host
+	ClockBack    Code = "clock_back"    // the local clock has been set back
+	Unreadable   Code = "unreadable"    // the token file cannot be read or saved
+	Unanswered   Code = "unanswered"    // the response that contained the token never arrived
+	Revoked      Code = "revoked"       // the cluster has revoked the token
 	InUse        Code = "in_use"        // another program on this machine uses the seat
 )
 
@@ -93,7 +92,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// CodeOf gives the code of an error; "" if it is none of this package.
+// CodeOf returns the code of err, or "" if err is not an *Error.
 func CodeOf(err error) Code {
 	var e *Error
 	if errors.As(err, &e) {
@@ -113,8 +112,8 @@ type header struct {
 	Critical  any    `json:"crit"`
 }
 
-// Read checks form and signature of a token, and gives its claims. It looks at neither
-// times nor holder.
+// Read verifies the format and signature of a borrow token and returns its claims. It does not check the
+// validity period or the holder; use Claims.At and Claims.For for that.
 func Read(token string, keys Keys) (Claims, error) {
 	parts := strings.Split(token, ".")
 	if len(token) > MaxToken || len(parts) != 3 {
@@ -146,8 +145,8 @@ func Read(token string, keys Keys) (Claims, error) {
 	return c, nil
 }
 
-// Peek gives the claims of a token that nobody has verified, to show them. ok is false if
-// there are none to show.
+// Peek returns the claims of a borrow token without verifying it, for display. ok is false if the
+// claims cannot be parsed.
 func Peek(token string) (c Claims, ok bool) {
 	parts := strings.Split(token, ".")
 	if len(token) > MaxToken || len(parts) != 3 {
@@ -160,7 +159,7 @@ func Peek(token string) (c Claims, ok bool) {
 	return c, true
 }
 
-// At checks the token's times.
+// At returns an error unless the token is valid at the given time.
 func (c *Claims) At(now time.Time) error {
 	switch {
 	case now.Unix() >= c.Expires:
@@ -171,7 +170,7 @@ func (c *Claims) At(now time.Time) error {
 	return nil
 }
 
-// For checks whether the token is the holder's.
+// For returns an error unless the token is bound to h.
 func (c *Claims) For(h Holder) error {
 	switch {
 	case c.InstanceID != "":
@@ -184,8 +183,8 @@ func (c *Claims) For(h Holder) error {
 	return nil
 }
 
-// sameHost compares host names without case. A laptop's name has a domain in one network and
-// none in the next; two domains are two machines.
+// sameHost compares host names, ignoring case. A name without a domain matches the same name in any domain, because a
+// laptop may have a domain on one network and none on another. Names in different domains do not match.
 func sameHost(a, b string) bool {
 	x, domain, _ := strings.Cut(a, ".")
 	y, other, _ := strings.Cut(b, ".")

@@ -9,35 +9,35 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// millis is a date or a span of the calendar. Cluster time would leave outages out.
+// millis is a calendar date or a duration in milliseconds. Cluster time is unsuitable because it stops during outages.
 type millis = lease.Calendar
 
 const (
 	hour = millis(time.Hour / time.Millisecond)
 	day  = 24 * hour
-	// retryWithin is the longest pause between two tries of one session.
+	// retryWithin is the longest gap after which a session's next try still counts as a retry.
 	retryWithin = millis(usage.ServedWithin / time.Millisecond)
-	// restartWithin is that between two sessions of one person. After a longer one the person has
-	// done something else, which is no waiting.
+	// restartWithin is the same limit for a user who retries from a new session. After a longer gap, the user
+	// is assumed to have done other work instead of waiting.
 	restartWithin = hour / 6
 )
 
 type try struct {
 	at, waited millis
 	queued     bool
-	reason     lease.Reason // empty: it was served
+	reason     lease.Reason // empty if the try got its seats
 }
 
 func (t try) served() bool { return t.reason == "" }
 func (t try) end() millis  { return t.at + t.waited }
 
-// refused reports whether the try got no seat at once.
+// refused reports whether the try was denied or had to wait in the queue.
 func (t try) refused() bool { return t.queued || !t.served() }
 
-// work is what a request does with its seats.
+// work describes how long a request holds its seats and how it releases them.
 type work struct {
 	length millis
-	// returned is false if the lease ended without a check-in, after which nothing lingers.
+	// returned is false if the lease ended without a check-in. Its seats do not linger in that case.
 	returned bool
 }
 
@@ -45,7 +45,7 @@ type request struct {
 	who     *lease.Principal
 	person  int
 	session lease.SessionID
-	items   []lease.Item // always one; shared by all requests for the same
+	items   []lease.Item // always one item; the slice is shared by all requests for the same item
 	tries   []try        // as recorded
 	work    work
 }
@@ -53,17 +53,17 @@ type request struct {
 func (r *request) first() try { return r.tries[0] }
 func (r *request) last() try  { return r.tries[len(r.tries)-1] }
 
-// lacksSeats reports whether more seats would lift a refusal.
+// lacksSeats reports whether more seats would have prevented a denial.
 func lacksSeats(r lease.Reason) bool {
 	return r == lease.NoSeats || r == lease.ReservedForOthers || r == lease.TooManyRequested
 }
 
-// byPolicy reports whether a refusal is one of a rule, whatever the number of seats.
+// byPolicy reports whether a rule caused a denial, regardless of the number of seats.
 func byPolicy(r lease.Reason) bool {
 	return r == lease.Excluded || r == lease.NotIncluded || r == lease.MaxReached || r == lease.SessionsExceeded
 }
 
-// demand is the requests of a span, in the order of their first tries.
+// demand holds the requests of a time range, ordered by their first try.
 type demand struct {
 	requests []request
 	people   int
@@ -74,8 +74,8 @@ type demand struct {
 func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *demand {
 	list := singleTries(in, s, linger)
 	list = joinTries(list, retryWithin, func(r *request) (lease.SessionID, bool) { return r.session, !r.session.IsZero() })
-	// A person retries by starting the program again. A session that retries is a job of its own,
-	// of which a user may run many at once.
+	// A person retries by restarting the program, which opens a new session. A session that retries by itself
+	// is treated as a separate job, because one user may run many jobs at once.
 	list = joinTries(list, restartWithin, func(r *request) ([2]string, bool) {
 		return [2]string{r.who.User, r.who.Host}, r.who.User != "" && len(r.tries) == 1
 	})
@@ -90,7 +90,7 @@ func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *dema
 	d := &demand{requests: list, people: len(people), to: in.To, habits: learnHabits(list, len(people))}
 	for i := range list {
 		if r := &list[i]; !r.last().served() {
-			r.work = d.habits.work(r.person, dice(i, 0, forWork))
+			r.work = d.habits.work(r.person, seededRand(i, 0, forWork))
 		}
 	}
 	if len(list) > 0 {
@@ -99,7 +99,7 @@ func newDemand(in *Input, s stock, linger func(*lease.UsageRecord) millis) *dema
 	return d
 }
 
-// singleTries makes a request of each try in the records.
+// singleTries creates one request for each try in the records.
 func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []request {
 	type waitEnd struct {
 		session lease.SessionID
@@ -116,7 +116,7 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 		return try{at: at, waited: d.Date - at, queued: true, reason: reason}
 	}
 	principals := map[lease.Principal]*lease.Principal{}
-	shared := func(p lease.Principal) *lease.Principal { // so that the records can be freed
+	shared := func(p lease.Principal) *lease.Principal { // copies p so that the records can be garbage collected
 		if principals[p] == nil {
 			principals[p] = new(p)
 		}
@@ -138,7 +138,7 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 			t, version = wait(w, ""), w.Version
 		}
 		end := u.EndDate
-		if u.Reason == 0 { // it goes on
+		if u.Reason == 0 { // the lease is still active
 			end = max(end, in.To)
 		}
 		returned := u.Reason == lease.ReleasedNormal || u.Reason == lease.ReleasedClientExit || u.Reason == lease.ReleasedLingerOver
@@ -151,9 +151,9 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 		switch {
 		case d.Queued != 0 && d.Reason != "":
 			t = wait(d, lease.NoSeats)
-		case waits[waitEnd{d.Session, d.Date}] != nil: // counted with its lease, or as a wait
+		case waits[waitEnd{d.Session, d.Date}] != nil: // already counted with its lease or as a queue wait
 			continue
-		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no count and no policy would serve it
+		case !lacksSeats(d.Reason) && !byPolicy(d.Reason): // no seat count or policy would prevent this denial
 			continue
 		}
 		list = append(list, request{who: shared(d.Principal), session: d.Session, items: itemsOf(d.Version, d.Count), tries: []try{t}})
@@ -166,14 +166,14 @@ func singleTries(in *Input, s stock, linger func(*lease.UsageRecord) millis) []r
 	return list
 }
 
-// joinTries appends each request to an unserved one of the same asker shortly before it.
-func joinTries[K comparable](list []request, within millis, askerOf func(*request) (K, bool)) []request {
+// joinTries merges retries. It appends a request to an unserved request that the same requester made shortly before.
+func joinTries[K comparable](list []request, within millis, requesterOf func(*request) (K, bool)) []request {
 	unserved := map[K]int{}
 	joined := list[:0]
 	for i := range list {
-		asker, known := askerOf(&list[i])
+		requester, known := requesterOf(&list[i])
 		r := list[i]
-		at, open := unserved[asker]
+		at, open := unserved[requester]
 		if known && open && r.retries(&joined[at], within) {
 			joined[at].tries, joined[at].work = append(joined[at].tries, r.tries...), r.work
 		} else {
@@ -182,9 +182,9 @@ func joinTries[K comparable](list []request, within millis, askerOf func(*reques
 		switch {
 		case !known:
 		case r.last().served():
-			delete(unserved, asker)
+			delete(unserved, requester)
 		default:
-			unserved[asker] = at
+			unserved[requester] = at
 		}
 	}
 	return joined
@@ -196,7 +196,7 @@ func (r *request) retries(earlier *request, within millis) bool {
 	return now.Count == then.Count && 0 <= pause && pause <= within && lease.CompareVersions(then.Version, now.Version) <= 0
 }
 
-// recorded counts what really happened.
+// recorded returns the outcome that the records show, without a replay.
 func (d *demand) recorded() (o Outcome) {
 	people := map[int]bool{}
 	for i := range d.requests {

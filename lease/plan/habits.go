@@ -7,27 +7,27 @@ import (
 	"sort"
 )
 
-// giveUp stands among pauses for a refusal after which no try came.
+// giveUp is a special pause length. It means that the user did not retry after a denial.
 const giveUp millis = -1
 
-// conduct is what the records show of one person, or of all.
-type conduct struct {
+// behavior is the recorded behavior of one user or of all users.
+type behavior struct {
 	works  []work
-	queued []bool     // of each refused request
-	pauses [][]millis // after the first failed try of a request, the second, and so on
-	waits  []try      // in the queue, shortest first
-	// overlaps counts the requests that began before busyUntil, while an earlier one held a seat.
+	queued []bool     // for each refused request, whether it joined the queue
+	pauses [][]millis // pauses[n] lists the pauses after failed try number n, counted from 0
+	waits  []try      // tries that waited in the queue, shortest wait first
+	// overlaps counts the requests that started while an earlier request still held a seat.
 	overlaps  int
 	busyUntil millis
 }
 
 type habits struct {
-	of  []conduct // by person
-	all conduct
+	of  []behavior // by person
+	all behavior
 }
 
 func learnHabits(requests []request, people int) habits {
-	h := habits{of: make([]conduct, people)}
+	h := habits{of: make([]behavior, people)}
 	for i := range requests {
 		h.of[requests[i].person].learn(&requests[i])
 		h.all.learn(&requests[i])
@@ -38,7 +38,7 @@ func learnHabits(requests []request, people int) habits {
 	return h
 }
 
-func (c *conduct) learn(r *request) {
+func (c *behavior) learn(r *request) {
 	if r.first().at < c.busyUntil {
 		c.overlaps++
 	}
@@ -68,20 +68,21 @@ func (c *conduct) learn(r *request) {
 	}
 }
 
-// What dice are thrown for.
+// These constants give each kind of random decision its own seed.
 const (
 	forWork = iota
 	forQueue
 	forPause
 )
 
-// dice fall alike for one question in every replay, so that two counts differ by their seats only.
-func dice(request, try, purpose int) *rand.PCG {
-	const spread = 0x9e3779b97f4a7c15 // neighbouring seeds begin with related numbers
+// seededRand returns the random generator for one decision. It is the same in every replay, so the results for
+// two seat counts differ only because of the seats.
+func seededRand(request, try, purpose int) *rand.PCG {
+	const spread = 0x9e3779b97f4a7c15 // adjacent seeds would produce correlated first values
 	return rand.NewPCG(uint64(request)*spread, uint64(try<<2|purpose)*spread)
 }
 
-// draw picks from the first list that is not empty.
+// draw picks a random element from the first list that is not empty.
 func draw[T any](d *rand.PCG, lists ...[]T) (picked T, ok bool) {
 	for _, list := range lists {
 		if len(list) > 0 {
@@ -96,7 +97,8 @@ func (h *habits) work(person int, d *rand.PCG) work {
 	return w
 }
 
-// oneAtATime reports whether a person hardly ever asks while holding a seat, unlike a build farm.
+// oneAtATime reports whether a user rarely requests a seat while holding one. It is false for a build
+// farm, for example.
 func (h *habits) oneAtATime(person int) bool {
 	return h.of[person].overlaps*10 < len(h.of[person].works)
 }
@@ -106,7 +108,7 @@ func (h *habits) queues(person int, d *rand.PCG) bool {
 	return queued
 }
 
-// pause is how long after its failed try n a request tries again, or giveUp.
+// pause returns how long a request waits after failed try n before it retries, or giveUp.
 func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	if len(h.all.pauses) == 0 {
 		return giveUp
@@ -119,9 +121,9 @@ func (h *habits) pause(person, n int, d *rand.PCG) millis {
 	return pause
 }
 
-// patience is how long a request stays in the queue that is known to stay at least so long. A wait
-// that was served gives only a lower bound, so the draw goes on among the longer ones: this samples
-// the Kaplan-Meier estimate.
+// patience returns how long a request is willing to wait in the queue, given that it waits longer than least. A
+// recorded wait that ended with a seat is only a lower bound, so patience then samples again from the longer
+// waits. This is equivalent to sampling the Kaplan-Meier estimate.
 func (h *habits) patience(person int, least millis, d *rand.PCG) millis {
 	longer := func(waits []try) []try {
 		return waits[sort.Search(len(waits), func(i int) bool { return waits[i].waited > least }):]

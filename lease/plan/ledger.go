@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// stock is the pools of the planned feature, oldest version first.
+// stock holds the pools of the feature being planned, oldest version first.
 type stock []lease.PoolStatus
 
 func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
@@ -30,7 +30,7 @@ func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
 
 func (s stock) newest() *lease.PoolStatus { return &s[len(s)-1] }
 
-// counted is the seats of a pool that somebody has bought.
+// counted returns the number of purchased seats in a pool, which is 0 for an uncounted pool.
 func counted(p *lease.PoolStatus) int {
 	if p.Uncounted {
 		return 0
@@ -45,7 +45,7 @@ func (s stock) licensed() (seats int) {
 	return seats
 }
 
-// item is what a request asks of the stock. A version that is no longer licensed counts as the newest.
+// item returns the checkout item for a request. A version above the newest licensed version is lowered to it.
 func (s stock) item(version string, count int) lease.Item {
 	if lease.CompareVersions(version, s.newest().Version) > 0 {
 		version = s.newest().Version
@@ -53,8 +53,8 @@ func (s stock) item(version string, count int) lease.Item {
 	return lease.Item{Feature: s.newest().Feature, Version: version, Count: count}
 }
 
-// ledger makes a Book with so many seats, which never expire. Seats are added to the newest version
-// and taken from the oldest. Its leases need one heartbeat a day.
+// ledger builds a Book with the given number of seats, which never expire. Extra seats go to the newest
+// version, and seats are removed from the oldest version first. Leases in this Book need one heartbeat a day.
 func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 	var setup []lease.Command
 	extra := max(0, seats-s.licensed())
@@ -71,10 +71,10 @@ func (s stock) ledger(seats int, policy lease.Policy) (*lease.Book, error) {
 				Overdraft: min(p.LicensedOverdraft, count), Profile: lease.Profile{Lifespan: lease.MaxLifespan, Grace: lease.MaxGrace},
 			}}}})
 	}
-	// The records say when each lease was lost or taken back.
+	// Drop the rules for TTLs and kills, because the records already say when each lease expired or was reclaimed.
 	policy = withRules(policy, func(k lease.RuleKind) bool { return k != lease.RuleProfile && k != lease.RuleMinKill })
 	policy.Tenant = lease.DefaultTenant
-	if len(policy.Rules)+len(policy.Groups) > 0 { // an empty one would cost time for nothing
+	if len(policy.Rules)+len(policy.Groups) > 0 { // an empty policy would only slow the replay down
 		setup = append(setup, lease.ApplyPolicy{Policy: policy, Expected: lease.AnyVersion})
 	}
 	b := lease.NewBook()
@@ -91,8 +91,9 @@ func withRules(p lease.Policy, keep func(lease.RuleKind) bool) lease.Policy {
 	return p
 }
 
-// lingering returns a function that says how much of a record came after its check-in, which a replay
-// adds again by its own policy. It lets a ledger judge, so that the rules stay in one place.
+// lingering returns a function that computes how long a recorded lease lingered after its check-in. That time
+// must be subtracted, because a replay adds linger time according to its own policy. The function asks a
+// ledger, so that the linger rules are not duplicated here.
 func (s stock) lingering(policy lease.Policy) (func(*lease.UsageRecord) millis, error) {
 	s = slices.Clone(s)
 	for i := range s {
@@ -116,7 +117,7 @@ func (s stock) lingering(policy lease.Policy) (func(*lease.UsageRecord) millis, 
 	}, err
 }
 
-// sessionOf names the session of a request, and requestOf the request of a session.
+// sessionOf returns the session that represents a request. requestOf is its inverse.
 func sessionOf(request int) (s lease.SessionRef) {
 	binary.LittleEndian.PutUint64(s.ID[:], uint64(request)+1)
 	return s

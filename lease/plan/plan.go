@@ -15,58 +15,58 @@ import (
 )
 
 const (
-	// MaxCounts bounds the replays that one plan asks for.
+	// MaxCounts limits how many seat counts a caller can ask one plan to replay.
 	MaxCounts = 32
-	// replaysAtOnce is how many goroutines a plan takes from its node. The usual nine counts make
-	// three full rounds, so no replay is left to run alone.
+	// replaysAtOnce is how many replays run in parallel. The default of nine seat counts then takes
+	// exactly three rounds.
 	replaysAtOnce = 3
-	// tolerated is the share of refused requests that a recommended count stays below.
+	// tolerated is the refusal rate that a recommended seat count must stay below.
 	tolerated = 0.01
-	// fewRefusals is the number below which habits are a guess.
+	// fewRefusals is the number of recorded refusals below which estimates of user behavior are unreliable.
 	fewRefusals = 30
 )
 
-// Input is the records of one tenant and feature, and what to try on them.
+// Input holds the records of one tenant and feature, and the scenarios to replay.
 type Input struct {
 	Feature  string
 	From, To lease.Calendar
 	Usage    []lease.UsageRecord
-	Denials  []usage.Denial // with the waits
-	// Pools and Policy are the tenant's, as they are now.
+	Denials  []usage.Denial // includes queue waits
+	// Pools and Policy are the tenant's current pools and policy.
 	Pools  []lease.PoolStatus
 	Policy lease.Policy
 	// Trial, if set, is replayed instead of Policy.
 	Trial *lease.Policy
-	// Counts are the numbers of seats to try; none means some around the licensed count.
+	// Counts lists the seat counts to replay. If it is empty, counts around the licensed count are used.
 	Counts []int
 }
 
-// Outcome is what the demand comes to with one number of seats.
+// Outcome is the result of replaying the demand with one seat count.
 type Outcome struct {
 	Seats, Peak int
-	// Refused counts the requests whose first try found no seat, GaveUp those of them that never
-	// got one.
+	// Refused counts the requests whose first try found no free seat. GaveUp counts those of them
+	// that never got a seat.
 	Refused, GaveUp, PeopleRefused int
-	// RefusedByPolicy counts those whose first try met an exclusion or a cap.
+	// RefusedByPolicy counts the requests whose first try was denied by an exclusion or a cap.
 	RefusedByPolicy              int
 	HoursWaited, SeatHoursUnused float64
 }
 
-// Result is a plan.
+// Result is a capacity plan for one feature.
 type Result struct {
 	From, To                   lease.Calendar
 	Requests, People, Licensed int
-	// Recommended is the smallest count that refuses under 1 % of the requests; 0: none does.
+	// Recommended is the smallest seat count that refuses under 1% of the requests, or 0 if there is none.
 	Recommended int
-	// Recorded has the refusals and waits that really happened.
+	// Recorded holds the refusals and waits that actually happened.
 	Recorded Outcome
-	// Outcomes are those of the counts asked for and of the recommended one, lowest first.
+	// Outcomes holds the results for the requested and recommended seat counts, in ascending order.
 	Outcomes []Outcome
 	Notes    []string
 }
 
-// Make replays the demand once for each count, and calls progress after each, from any goroutine.
-// Its errors are about the input, or that of ctx.
+// Make replays the demand once for each seat count. It calls progress after each replay, possibly from another
+// goroutine. It returns an error if the input is invalid or ctx is done.
 func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	if len(in.Counts) > MaxCounts || slices.ContainsFunc(in.Counts, func(n int) bool { return n < 1 || n > lease.MaxCount }) {
 		return nil, fmt.Errorf("seats: give at most %d counts, each from 1 to %d", MaxCounts, lease.MaxCount)
@@ -80,7 +80,7 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 		return nil, err
 	}
 	d := newDemand(&in, s, linger)
-	in.Usage, in.Denials = nil, nil // the collector need not visit them during the replays
+	in.Usage, in.Denials = nil, nil // the garbage collector need not scan them during the replays
 	if len(d.habits.all.works) == 0 {
 		return nil, fmt.Errorf("this node has no record of a use of %s in that span: take a longer one", in.Feature)
 	}
@@ -119,7 +119,7 @@ func replayAll(counts []int, run func(seats int) (Outcome, error)) (map[int]Outc
 	list := make([]Outcome, len(counts))
 	for i, seats := range counts {
 		group.Go(func() (err error) {
-			defer func() { // the caller could not recover it, and would end
+			defer func() { // a panic in this goroutine would otherwise crash the process
 				if bug := recover(); bug != nil {
 					err = fmt.Errorf("the replay with %d seats met a bug: %v", seats, bug)
 				}
@@ -136,7 +136,7 @@ func replayAll(counts []int, run func(seats int) (Outcome, error)) (map[int]Outc
 	return outcomes, err
 }
 
-// countsAround goes from 40 % below a count to 40 % above it.
+// countsAround returns seat counts from 40% below the licensed count to 40% above it.
 func countsAround(licensed int) (counts []int) {
 	for i := -4; i <= 4; i++ {
 		if n := licensed + i*max(1, licensed/10); 1 <= n && n <= lease.MaxCount {
@@ -146,10 +146,10 @@ func countsAround(licensed int) (counts []int) {
 	return counts
 }
 
-// smallest tries all of the sorted counts, and then searches between or beyond them for the smallest
-// that is enough; 0 if none is.
+// smallest returns the smallest seat count that is enough, or 0 if there is none. It tries all of the sorted
+// counts and then searches between or above them.
 func smallest(counts []int, enough func(seats int) bool) int {
-	low, high := 0, 0 // too few, and enough
+	low, high := 0, 0 // low is too few seats; high is enough
 	for _, n := range counts {
 		if !enough(n) {
 			low, high = n, 0

@@ -10,8 +10,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// action is what is due for a request. Those of one millisecond are done in this order, which is
-// the one that explains the records: a try that was served came before one that was not.
+// action is a scheduled step of a request. Actions in the same millisecond run in the order of these constants.
+// That order reproduces the records, because a try that got a seat must have come before one that did not.
 type action uint8
 
 const (
@@ -52,37 +52,38 @@ func (a agenda) Swap(i, j int)      { a[i], a[j] = a[j], a[i] }
 func (a *agenda) Push(s any)        { *a = append(*a, s.(step)) }
 func (a *agenda) Pop() any {
 	*a = (*a)[:len(*a)-1]
-	return nil // the caller has read it already
+	return nil // the caller has already read the step
 }
 
-// course is how far a request has come in a replay.
-type course struct {
-	lease                    lease.ID // 0 while it holds none
+// requestState is the progress of one request during a replay.
+type requestState struct {
+	lease                    lease.ID // 0 while the request holds no lease
 	try                      int
 	queues, waiting, refused bool
 }
 
-// maxDrawnTries bounds the tries beyond the recorded ones, for clients that never give up.
+// maxDrawnTries limits the simulated retries after the recorded ones, because some clients never give up.
 const maxDrawnTries = 1000
 
-// yieldEvery so many commands, under a millisecond, a replay lets the real checkouts go first.
+// yieldEvery is how many commands a replay applies before it yields the CPU to real checkouts. That takes less
+// than a millisecond.
 const yieldEvery = 256
 
 // replay is one run of a demand through a ledger.
 type replay struct {
 	*demand
 	book          *lease.Book
-	events        []lease.Event // of the last command
+	events        []lease.Event // events of the last command
 	index         uint64
 	now           millis
 	agenda        agenda
-	courses       []course // by request
+	states        []requestState // by request
 	charges       usage.Charges
 	refusedPeople map[int]bool
 	outcome       Outcome
-	// contentUntil is, by person, the end of a lease that the records deny them. They would not have
-	// come back to ask before it.
-	contentUntil []millis
+	// satisfiedUntil holds, for each user, the end of a replayed lease that the user was denied in reality. The
+	// user would not have made another request before then, so the replay skips those requests.
+	satisfiedUntil []millis
 }
 
 func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Policy) (Outcome, error) {
@@ -90,14 +91,14 @@ func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Po
 	if err != nil {
 		return Outcome{}, err
 	}
-	p := &replay{demand: d, book: book, now: d.from, courses: make([]course, len(d.requests)),
-		refusedPeople: map[int]bool{}, outcome: Outcome{Seats: seats}, contentUntil: make([]millis, d.people)}
+	p := &replay{demand: d, book: book, now: d.from, states: make([]requestState, len(d.requests)),
+		refusedPeople: map[int]bool{}, outcome: Outcome{Seats: seats}, satisfiedUntil: make([]millis, d.people)}
 	for i := range d.requests {
 		first := d.requests[i].first()
 		if err := p.runUntil(ctx, step{first.at, first.action(), i}); err != nil {
 			return Outcome{}, err
 		}
-		if p.now >= p.contentUntil[d.requests[i].person] {
+		if p.now >= p.satisfiedUntil[d.requests[i].person] {
 			p.ask(i)
 		}
 	}
@@ -106,7 +107,7 @@ func (d *demand) replay(ctx context.Context, s stock, seats int, policy lease.Po
 	return p.outcome, err
 }
 
-// runUntil does all that is due before a step, and lets its time come.
+// runUntil performs all steps that are scheduled before next, and then advances the time to next.
 func (p *replay) runUntil(ctx context.Context, next step) error {
 	for len(p.agenda) > 0 && p.agenda[0].before(next) && ctx.Err() == nil {
 		s := p.agenda[0]
@@ -134,13 +135,13 @@ func (p *replay) do(a action, i int) {
 	case ask, askAsServed:
 		p.ask(i)
 	case leaveQueue:
-		if p.courses[i].waiting {
-			p.courses[i].waiting = false
+		if p.states[i].waiting {
+			p.states[i].waiting = false
 			p.apply(lease.Leave{Session: sessionOf(i)})
 			p.failed(i)
 		}
 	case heartbeat:
-		if p.courses[i].lease != 0 {
+		if p.states[i].lease != 0 {
 			p.apply(lease.Renew{Session: sessionOf(i)})
 			p.schedule(day, heartbeat, i)
 		}
@@ -153,7 +154,7 @@ func (p *replay) do(a action, i int) {
 	}
 }
 
-// apply gives the ledger a command and follows what it did, also to requests that wait.
+// apply applies a command to the ledger and processes its events, including grants to waiting requests.
 func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 	if p.index++; p.index%yieldEvery == 0 {
 		runtime.Gosched()
@@ -167,7 +168,7 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 			p.granted(requestOf(e.Session), e.Lease.ID)
 		case lease.Ended:
 			p.charges.Change(e.Charge, e.Count, false)
-			p.courses[requestOf(e.Session)].lease = 0
+			p.states[requestOf(e.Session)].lease = 0
 		}
 	}
 	p.outcome.Peak = max(p.outcome.Peak, p.charges.Seats)
@@ -175,12 +176,12 @@ func (p *replay) apply(cmd lease.Command) *lease.Refusal {
 }
 
 func (p *replay) ask(i int) {
-	r, c := &p.requests[i], &p.courses[i]
+	r, c := &p.requests[i], &p.states[i]
 	var known try
 	if c.try < len(r.tries) {
 		known = r.tries[c.try]
 	}
-	d := dice(i, c.try, forQueue)
+	d := seededRand(i, c.try, forQueue)
 	if known.refused() {
 		c.queues = known.queued
 	} else if c.try == 0 {
@@ -216,9 +217,10 @@ func (p *replay) ask(i int) {
 	}
 }
 
-// failed lets a request try again or give up: as recorded, and beyond the records by habit.
+// failed schedules a retry or abandons the request. It follows the recorded tries first, and then samples from
+// the user's recorded behavior.
 func (p *replay) failed(i int) {
-	r, c := &p.requests[i], &p.courses[i]
+	r, c := &p.requests[i], &p.states[i]
 	c.try++
 	if c.try < len(r.tries) {
 		next := r.tries[c.try]
@@ -226,7 +228,7 @@ func (p *replay) failed(i int) {
 		return
 	}
 	if r.last().served() && c.try < len(r.tries)+maxDrawnTries && p.now < r.last().at+day {
-		if pause := p.habits.pause(r.person, c.try-1, dice(i, c.try, forPause)); pause != giveUp {
+		if pause := p.habits.pause(r.person, c.try-1, seededRand(i, c.try, forPause)); pause != giveUp {
 			p.schedule(pause, ask, i)
 			return
 		}
@@ -235,25 +237,25 @@ func (p *replay) failed(i int) {
 }
 
 func (p *replay) gaveUp(i int) {
-	if p.courses[i].refused {
+	if p.states[i].refused {
 		p.outcome.GaveUp++
 	}
 	p.countWait(i)
 }
 
 func (p *replay) countWait(i int) {
-	if p.courses[i].refused {
+	if p.states[i].refused {
 		p.outcome.HoursWaited += hours(p.now - p.requests[i].first().at)
 	}
 }
 
 func (p *replay) granted(i int, id lease.ID) {
-	p.courses[i].lease, p.courses[i].waiting = id, false
+	p.states[i].lease, p.states[i].waiting = id, false
 	p.countWait(i)
 	r := &p.requests[i]
 	length := r.work.length
 	if !r.last().served() && p.habits.oneAtATime(r.person) {
-		p.contentUntil[r.person] = p.now + length
+		p.satisfiedUntil[r.person] = p.now + length
 	}
 	p.schedule(length, finish, i)
 	if length >= day {
@@ -262,7 +264,7 @@ func (p *replay) granted(i int, id lease.ID) {
 }
 
 func (p *replay) finish(i int) {
-	c := &p.courses[i]
+	c := &p.states[i]
 	if !p.requests[i].work.returned {
 		p.apply(lease.Kill{Refs: []lease.Ref{{ID: c.lease}}})
 	}

@@ -1,2 +1,2 @@
-// Package policyfile reads and writes a policy as YAML, for the command line and the API alike.
+// Package policyfile reads and writes policies in YAML. Both the CLI and the API use it.
 package policyfile

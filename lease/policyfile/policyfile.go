@@ -15,12 +15,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
-// MaxBytes bounds a policy file: some times what the ledger takes.
+// MaxBytes limits the size of a policy file. It is several times the size of the largest policy that
+// the ledger accepts.
 const MaxBytes = 2 << 20
 
-// policyFile is a policy as people write it: strict YAML, one list for each kind of rule.
-// Where several rules of one kind that is a setting fit a request, one that names the
-// feature counts before one that does not, and one for somebody before one for everybody.
+// policyFile is the YAML form of a policy, with one list for each kind of rule. If several rules set the same
+// value for a request, the most specific one wins. A rule that names the feature overrides one that does not,
+// and a rule that names a user, host or group overrides one that applies to everyone.
 type policyFile struct {
 	Tenant         string        `yaml:"tenant,omitempty"`
 	IgnoreCase     bool          `yaml:"ignore_case,omitempty"`
@@ -51,7 +52,7 @@ type policyGroup struct {
 	Vendor   string   `yaml:"vendor,omitempty"`
 }
 
-// policyRule has the keys of all kinds of rules; each kind takes some of them.
+// policyRule has the keys of all kinds of rules. Each kind uses only some of them.
 type policyRule struct {
 	Feature   string `yaml:"feature,omitempty"`
 	Vendor    string `yaml:"vendor,omitempty"`
@@ -71,12 +72,12 @@ type policyRule struct {
 	Grace     string `yaml:"grace,omitempty"`
 }
 
-// subjects gives the places of the names that a rule can be about.
+// subjects returns pointers to the fields that name a rule's subject, indexed by lease.SubjectType.
 func (r *policyRule) subjects() []*string {
 	return []*string{nil, &r.User, &r.Host, &r.Display, &r.Internet, &r.Project, &r.Group, &r.HostGroup}
 }
 
-// sections gives the list of each kind of rule.
+// section returns the list that holds the rules of kind k.
 func (f *policyFile) section(k lease.RuleKind) *[]policyRule {
 	v := reflect.ValueOf(f).Elem()
 	for i := range v.NumField() {
@@ -97,21 +98,21 @@ func Kinds() (list []lease.RuleKind) {
 	}
 }
 
-// Source is a policy and where each of its parts stands in a file.
+// Source is a parsed policy together with the file positions of its rules and groups.
 type Source struct {
 	Policy lease.Policy
-	// OfRule and OfGroup are the places of rules and groups.
+	// OfRule and OfGroup hold the position of each rule and group.
 	OfRule, OfGroup []Place
 }
 
-// Place is where something stands.
+// Place is a position in a policy file.
 type Place struct {
 	Line, Column int
 	token        *token.Token
 }
 
-// Read decodes a policy file. Unknown keys and wrong values are refused with
-// line, column and caret, always as a *strictyaml.Error.
+// Read decodes a policy file. It rejects unknown keys and invalid values with a *strictyaml.Error that includes
+// the line, the column and an excerpt.
 func Read(name string, data []byte) (*Source, error) {
 	fail := func(p strictyaml.Problem) error {
 		return &strictyaml.Error{File: name, Problems: []strictyaml.Problem{p}}
@@ -124,7 +125,7 @@ func Read(name string, data []byte) (*Source, error) {
 	if wrong != nil {
 		return nil, fail(*wrong)
 	}
-	if body == nil { // most likely the command that was to write it failed
+	if body == nil { // the command that generated the file probably failed
 		return nil, fail(strictyaml.Problem{Message: "holds no policy: write {} to take all rules away"})
 	}
 	places := map[string]*token.Token{}
@@ -164,7 +165,8 @@ func Read(name string, data []byte) (*Source, error) {
 	return s, nil
 }
 
-// PlaceOf is where the rule or else the group with this index stands; -1 means none.
+// PlaceOf returns the position of the rule with the given index, or of the group if rule is -1. If both are -1,
+// it returns the start of the file.
 func (s *Source) PlaceOf(rule, group int) Place {
 	switch {
 	case rule >= 0 && rule < len(s.OfRule):
@@ -175,7 +177,7 @@ func (s *Source) PlaceOf(rule, group int) Place {
 	return Place{Line: 1, Column: 1}
 }
 
-// ReadUntrusted is Read for a text that came over the network.
+// ReadUntrusted is like Read but first rejects text that would be expensive to decode. Use it for network input.
 func ReadUntrusted(text string) (*Source, *strictyaml.Problem) {
 	if wrong := strictyaml.CheckPlain(text); wrong != nil {
 		return nil, wrong
@@ -188,7 +190,7 @@ func ReadUntrusted(text string) (*Source, *strictyaml.Problem) {
 	return s, nil
 }
 
-// Problem is what is wrong at a place.
+// Problem returns a problem with the given message at this position.
 func (p Place) Problem(message string) strictyaml.Problem {
 	x := strictyaml.Problem{Message: message, Row: p.Line, Col: p.Column}
 	if p.token != nil {
@@ -197,7 +199,7 @@ func (p Place) Problem(message string) strictyaml.Problem {
 	return x
 }
 
-// noteTokens remembers where each value of a YAML tree stands, by its path.
+// noteTokens records the position of each value in a YAML tree, keyed by its path.
 func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 	switch n := node.(type) {
 	case *ast.MappingNode:
@@ -224,7 +226,7 @@ func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 	}
 }
 
-// rule makes a rule of the kind; key is what is wrong.
+// rule converts r to a rule of kind k. On error, key names the invalid field.
 func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error) {
 	x = lease.Rule{Kind: k, Feature: r.Feature, Vendor: r.Vendor}
 	if x.Per, _ = lease.SubjectTypeOf(r.Per); x.Per == lease.Everybody && r.Per != "" {
@@ -333,7 +335,7 @@ func spanText(d time.Duration) string {
 	return s
 }
 
-// Write writes a policy as Read reads it.
+// Write encodes a policy in the format that Read accepts.
 func Write(p lease.Policy) ([]byte, error) {
 	doc := policyFile{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {

@@ -9,38 +9,40 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// ClockLeeway is how long after the end of a licence, by the program's clock, the cluster's calendar is
-// still believed: a wrong time zone costs no seat, and a cluster whose clock stands gains a day.
+// ClockLeeway is how long a license is still accepted after it has expired according to the program's clock, if
+// the cluster's calendar says that it is valid. A wrong time zone on the client therefore does not cost a seat,
+// and stopping the cluster's clock extends a license by at most one day.
 const ClockLeeway = 24 * time.Hour
 
-// Want is what the program asked for, and the lease that it was answered. Version, Session, User and Host
-// are not compared where they are empty.
+// Want describes what the program requested and which lease it received. Version, Session, User and Host are
+// not checked if they are empty.
 type Want struct {
 	Ref                 lease.Ref
 	Item                lease.Item
 	Session, User, Host string
 }
 
-// Seat is a lease that was found genuine. Its Origin is read from what the vendor signed.
+// Seat is a lease that has passed verification. Its Origin comes from the vendor-signed licenses.
 type Seat struct {
 	lease.Ref
 	lease.Origin
 	Vendor, Feature, Version string
 	Seats                    []int
-	// BoundTo is the cluster's key if a licence of the seat names it.
+	// BoundTo is the cluster's key if one of the seat's licenses is bound to that key.
 	BoundTo string
 	// MaxLeaseTime is the vendor's bound on how long a program may use the seat after it sent its last
 	// confirmed heartbeat. It is 0 if there is none, and does not apply to a borrowed seat.
 	MaxLeaseTime time.Duration
 }
 
-// Check follows the chain for one lease of a statement that Open returned.
+// Check verifies the chain of trust for one lease in a statement that Open returned.
 func (v *Verifier) Check(s *Statement, w Want, now time.Time) (Seat, error) {
 	seat, _, err := v.check(s, w, lease.CalendarOf(now.Add(-ClockLeeway)), 0)
 	return seat, err
 }
 
-// check takes lines as ended that were so at the date past. until is the end of a borrowed seat's term, or 0.
+// check implements Check. It rejects entitlements that had already expired at the date past. For a borrowed
+// seat, until is the end of the borrow period; otherwise it is 0.
 func (v *Verifier) check(s *Statement, w Want, past, until lease.Calendar) (Seat, lease.Terms, error) {
 	l, err := s.find(w.Ref)
 	if err == nil {
@@ -76,7 +78,7 @@ func (w *Want) metBy(s *Statement, l *Lease) error {
 	return nil
 }
 
-// chain is what the lines of one lease are judged by.
+// chain holds the context for verifying the entitlements behind one lease.
 type chain struct {
 	verifier  *Verifier
 	statement *Statement
@@ -85,19 +87,19 @@ type chain struct {
 	until     lease.Calendar
 }
 
-// licensed is what the genuine lines of a pool come to.
+// licensed is the total of a pool's vendor-signed entitlements.
 type licensed struct {
 	seats   int
 	terms   lease.Terms
 	origin  lease.Origin
 	boundTo string
-	// maxLeaseTime is the strictest bound of the lines.
+	// maxLeaseTime is the strictest limit among the entitlements.
 	maxLeaseTime time.Duration
 	lines        []*lease.Entitlement
 }
 
-// pooledTerms omits the terms that servers of earlier releases skip. They put lines into one pool that
-// differ in those.
+// pooledTerms clears the terms that servers of earlier releases ignore. Such servers put entitlements that
+// differ only in those terms into the same pool.
 func pooledTerms(t lease.Terms) lease.Terms {
 	t.MaxLeaseTime, t.NoBorrowReclaim = 0, false
 	return t
@@ -110,7 +112,7 @@ func seatsOf(line *lease.Entitlement) int {
 	return line.Count + line.Overdraft
 }
 
-// payment checks the tokens, or the seat of a suite, that the vendor's line asks for.
+// payment verifies the license tokens or the suite seat that the entitlement requires for each seat.
 func (c *chain) payment(l *Lease, d lease.Draw) (licensed, error) {
 	if d.Of == "" {
 		return licensed{}, nil
@@ -121,27 +123,27 @@ func (c *chain) payment(l *Lease, d lease.Draw) (licensed, error) {
 	return c.cover(&l.Pools[1], (len(l.Seats)*d.Cost+d.Per-1)/d.Per)
 }
 
-// cover checks that the genuine lines of a pool count up to the n seats that are taken of it.
+// cover checks that the pool's vendor-signed entitlements provide enough seats for a lease that takes n of them.
 func (c *chain) cover(p *Pool, n int) (licensed, error) {
-	sum, doubt := c.add(p)
+	sum, rejection := c.add(p)
 	need := p.Highest
-	if p.InUse > 0 { // a seat keeps its number when the pool shrinks
+	if p.InUse > 0 { // a seat keeps its number when the pool shrinks, so check the seats in use instead
 		need = min(need, p.InUse)
 	}
 	switch need = max(need, n); {
 	case need <= sum.seats:
 		return sum, c.coverTerm(p, sum.lines, n, need)
-	case doubt != nil:
-		return sum, doubt
+	case rejection != nil:
+		return sum, rejection
 	case p.InUse > 0:
 		return sum, noSeat("feature %s: seat %d is left over from a licence that has ended or changed (%d in use, %d licensed)", p.Feature, p.Highest, p.InUse, sum.seats)
 	}
 	return sum, notGenuine("this is seat %d of %s, and its vendor licensed %d", need, p.Feature, sum.seats)
 }
 
-// coverTerm checks that the lines which remain after each expiry within a borrowed seat's term still cover
-// the seats that are borrowed then. If the server does not state how many those are, all need seats up to
-// the lease's own are assumed to be. Grace days do not count.
+// coverTerm handles entitlements that expire during a borrow period. After each expiry, the remaining
+// entitlements must still cover the seats that are borrowed at that time. If the server does not report that
+// number, it is assumed to be need. Grace days are not counted.
 func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) error {
 	for _, ending := range lines {
 		if ending.Expiry == 0 || ending.Expiry >= c.until {
@@ -166,34 +168,34 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 	return nil
 }
 
-// add sums the genuine lines. doubt says what is wrong with the first of the others.
-func (c *chain) add(p *Pool) (sum licensed, doubt error) {
+// add sums the pool's valid, vendor-signed entitlements. The error explains the first entitlement that was rejected.
+func (c *chain) add(p *Pool) (sum licensed, rejection error) {
 	counted := map[string]bool{}
 	for _, named := range p.Lines {
 		x := c.verifier.licence(named.Licence)
-		if err := c.judgeLicence(x, p); err != nil {
-			doubt = cmp.Or(doubt, err)
+		if err := c.checkLicense(x, p); err != nil {
+			rejection = cmp.Or(rejection, err)
 			continue
 		}
 		if counted[named.Serial] {
 			continue
 		}
-		// A package may have a component twice: with its own version and with that of the package.
+		// A package may list a component twice, once with its own version and once with the package's version.
 		lines := x.bySerial[named.Serial]
 		for i := range lines {
 			line := &lines[i]
 			if line.Feature != p.Feature || line.Version != p.Version || sum.seats > 0 && pooledTerms(line.Terms) != sum.terms {
 				continue
 			}
-			if err := c.judgeDates(x, line); err != nil {
-				doubt = cmp.Or(doubt, err)
+			if err := c.checkDates(x, line); err != nil {
+				rejection = cmp.Or(rejection, err)
 				continue
 			}
 			counted[named.Serial] = true
 			sum.include(x, line, c.statement.Key)
 		}
 	}
-	return sum, doubt
+	return sum, rejection
 }
 
 func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key string) {
@@ -205,7 +207,7 @@ func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key stri
 	sum.origin.Include(&x.Licence, line)
 }
 
-func (c *chain) judgeLicence(x *signedLicence, p *Pool) error {
+func (c *chain) checkLicense(x *signedLicence, p *Pool) error {
 	switch s := c.statement; {
 	case x == nil || x.Vendor != c.vendor:
 		return notGenuine("seat %d of %s comes from a licence that the vendor of this program did not sign", p.Highest, p.Feature)
@@ -219,7 +221,7 @@ func (c *chain) judgeLicence(x *signedLicence, p *Pool) error {
 	return nil
 }
 
-func (c *chain) judgeDates(x *signedLicence, line *lease.Entitlement) error {
+func (c *chain) checkDates(x *signedLicence, line *lease.Entitlement) error {
 	switch at := line.StandingAt(c.statement.Date); {
 	case at != lease.Valid && at != lease.InGrace:
 		return notGenuine("licence %s is not valid on the licence server's own date", x.ID)

@@ -1,19 +1,19 @@
-// Package proof shows a program that its seat is one that its vendor licensed, although the customer
-// runs the cluster and chooses whose licences it accepts.
+// Package proof lets a program verify that its vendor licensed its seat, even though the customer runs the
+// cluster and decides which signing keys it trusts.
 //
-// The program has the vendor's key built in and sends a nonce with its request. The cluster answers with
-// a statement, a compact JWS signed by the cluster key (EdDSA; RFC 7515, RFC 8037), and with the signed
-// licences that it names. A Verifier follows the chain:
+// The program embeds the vendor's public key and sends a nonce with its request. The cluster responds with a
+// statement and the signed licenses that the statement refers to. The statement is a compact JWS signed with
+// the cluster key (EdDSA; RFC 7515, RFC 8037). A Verifier checks this chain of trust:
 //
-//	vendor's key → licence → cluster key → statement → nonce and lease
+//	vendor's key → license → cluster key → statement → nonce and lease
 //
-// Its one rule: a seat is genuine if the lines that the vendor signed count up to its number. Other lines
-// in its pool count nothing, and a serial counts once. The same must hold in the pool of tokens, or of
-// the suite, that pays for the seat.
+// A seat is genuine if its number does not exceed the total seats of the pool's vendor-signed entitlements.
+// Other entitlements in the pool are ignored, and each serial is counted once. If the seat costs license tokens
+// or belongs to a suite, the same check applies to that pool.
 //
-// That a number has one holder, and which lines form a pool, is the cluster's word: docs/security.md says what
-// follows from that. A Mark notices copies of a cluster.
+// The program has to trust the cluster on two points: that each seat number has only one holder, and which
+// entitlements form a pool. docs/security.md describes the consequences. A Mark detects cloned clusters.
 //
-// Its clock assumption: dates are judged by the cluster's calendar, and the end of a licence also by the
-// caller's clock, which may be ahead by ClockLeeway.
+// Dates are checked against the cluster's calendar. License expiry is also checked against the caller's clock,
+// which may be ahead by up to ClockLeeway.
 package proof

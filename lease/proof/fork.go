@@ -6,34 +6,35 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// maxFormer bounds the histories that a mark remembers: restores are rare.
+// maxFormer limits how many earlier histories a Mark remembers. A small number is enough because restores are rare.
 const maxFormer = 16
 
-// Position is where in its log a cluster gave an answer. It is zero if the cluster cannot say, because the
-// leadership ended before the answer was signed.
+// Position is the point in the cluster's log at which a response was produced. It is zero if the node lost
+// leadership before it signed the response.
 type Position struct {
-	// History changes with each restore and recovery. A new cluster that takes a backup over begins its
-	// log anew, so indexes compare within one history only.
+	// History is an identifier that changes with each restore and recovery. A new cluster that restores a
+	// backup starts a new log, so indexes are comparable only within one history.
 	History string `json:"history"`
-	// Epoch is the index at which the leadership began, Index that of the answer.
+	// Epoch is the log index at which the leader took over. Index is the log index of the response.
 	Epoch uint64 `json:"epoch,string"`
 	Index uint64 `json:"index,string"`
-	// Run is a random name of the leader's process. Copies that start alike differ in nothing else.
+	// Run is a random ID of the leader's process. It distinguishes cloned clusters that are otherwise identical.
 	Run string `json:"run"`
 }
 
-// Mark is what a client remembers of the cluster with one key. The zero Mark has seen nothing.
+// Mark is what a client remembers about one cluster key in order to detect cloned clusters. The zero Mark means
+// that the client has seen no response yet.
 type Mark struct {
 	Latest Position `json:"latest"`
-	// Former are the histories that were seen to end.
+	// Former lists the histories that the client has seen replaced by a restore or recovery.
 	Former []string `json:"former,omitempty"`
 }
 
-// Next gives the mark after an answer. If no single cluster can have given it, the mark stays and the
-// error is a *lease.Refusal of the reason Forked.
+// Next returns the mark updated with the position of a response. If a single cluster cannot have produced that
+// position, Next returns the unchanged mark and a *lease.Refusal with the reason Forked.
 //
-// asked is the mark from before the request was sent. Answers overtake each other, so only that one
-// shows a cluster going back.
+// asked is the mark from before the request was sent. Responses can arrive out of order, so only a comparison
+// with asked can prove that the cluster went back to an earlier state.
 func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	last := m.Latest
 	switch {
@@ -45,7 +46,7 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	case last == Position{}:
 		m.Latest = p
 	case p.History != last.History:
-		if asked.Latest != (Position{}) && asked.Latest.History == last.History { // else p may be the older one
+		if asked.Latest != (Position{}) && asked.Latest.History == last.History { // otherwise p may belong to the older history
 			former := m.Former[max(0, len(m.Former)-maxFormer+1):]
 			m = Mark{Latest: p, Former: append(slices.Clone(former), last.History)}
 		}

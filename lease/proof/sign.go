@@ -14,17 +14,17 @@ import (
 // Request is what a client sends to get a proof.
 type Request struct {
 	Nonce string
-	// Known are the hashes of licences that need not be sent.
+	// Known lists the hashes of licenses that the client already has.
 	Known []string
 
 	borrowed bool
 }
 
-// ForToken is the request for the proof of a token that the cluster has just made for a borrowed seat.
+// ForToken returns the proof request for a borrow token that the cluster has just issued.
 func ForToken(token string) Request { return Request{Nonce: Hash(token), borrowed: true} }
 
-// Evidence is what a proof needs of the ledger. It stays good when the ledger goes on, so that nothing
-// is signed while the ledger is locked.
+// Evidence holds the ledger data needed for a proof. It remains valid when the ledger changes, so the proof can
+// be signed without holding the ledger's lock.
 type Evidence struct {
 	seed     lease.ClusterSeed
 	date     lease.Calendar
@@ -42,7 +42,7 @@ func Gather(b *lease.Book, leases []lease.Lease) Evidence {
 	return e
 }
 
-// KeyOf names the public half of the cluster key; "" while there is none.
+// KeyOf returns the name of the cluster's public key, or "" if the cluster has no key yet.
 func KeyOf(b *lease.Book) string {
 	if seed, ok := b.ClusterSeed(); ok {
 		return newKey(seed).name
@@ -62,23 +62,23 @@ func newKey(seed lease.ClusterSeed) *key {
 }
 
 func (k *key) sign(s *Statement) string {
-	payload, _ := json.Marshal(s) // strings and numbers only
+	payload, _ := json.Marshal(s) // cannot fail: s holds only plain data
 	text := encoding.AppendEncode([]byte(header), payload)
 	signature := ed25519.Sign(k.private, text)
 	return string(encoding.AppendEncode(append(text, '.'), signature))
 }
 
-// Signer makes the proofs of one process. It is safe for concurrent use.
+// Signer signs the proofs of one server process. It is safe for concurrent use.
 type Signer struct {
 	run string
-	// interim signs while the cluster has no key, as during an upgrade. No licence is bound to a key
-	// then, and the others are good with any.
+	// interim is the seed of a temporary key that is used while the cluster has no key, such as during an
+	// upgrade. No license can be bound to a key at that point, and unbound licenses accept any key.
 	interim lease.ClusterSeed
-	// last is kept because deriving a key costs as much as a signature.
+	// last caches the most recent key, because deriving a key costs as much as signing.
 	last atomic.Pointer[key]
 }
 
-// NewSigner returns a Signer with a Position.Run of its own.
+// NewSigner returns a Signer with a new random value for Position.Run.
 func NewSigner() *Signer {
 	s := &Signer{run: rand.Text()[:12]}
 	_, _ = rand.Read(s.interim[:]) // does not fail
@@ -97,7 +97,7 @@ func (s *Signer) key(seed lease.ClusterSeed) *key {
 	return k
 }
 
-// Sign answers a request. It fills in the Run of the position, unless that is zero.
+// Sign creates the proof for a request. It sets at.Run unless at is the zero Position.
 func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proof {
 	if at != (Position{}) {
 		at.Run = s.run
@@ -118,14 +118,14 @@ func (s *Signer) Sign(r Request, e Evidence, clusterID string, at Position) Proo
 	return Proof{Statement: k.sign(&st), Licences: named.toSend}
 }
 
-// namedLicences are those of one statement, each hashed and sent once.
+// namedLicences collects the licenses that one statement refers to, so that each is hashed and sent only once.
 type namedLicences struct {
 	known  []string
 	hashes map[*lease.Licence]string
 	toSend []string
 }
 
-// pool names all lines of a pool, because only the program knows which of them it believes.
+// pool lists all entitlements of a pool, because only the client knows which vendor keys it trusts.
 func (n *namedLicences) pool(b lease.Backing) Pool {
 	p := Pool{Feature: b.Feature, Version: b.Version, Highest: b.Highest, Lines: make([]Line, len(b.Sources))}
 	if b.LeftOver {

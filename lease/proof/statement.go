@@ -11,36 +11,38 @@ import (
 
 // Limits of requests and proofs.
 const (
-	// MinNonce and MaxNonce bound a nonce in bytes: a short one would come again.
+	// MinNonce and MaxNonce limit the length of a nonce in bytes. A shorter nonce could repeat.
 	MinNonce, MaxNonce = 16, 128
-	// MaxKnown bounds the licences that a request names as known. Others are sent again.
+	// MaxKnown limits how many licenses a request can list as known. Any others are sent again.
 	MaxKnown = 256
 	// HashLen is the length of what Hash returns.
 	HashLen = 43
-	// MaxStatement bounds a statement in bytes. A usual one has 700, one of a million seats 10 MB.
+	// MaxStatement limits the size of a statement in bytes. A typical statement has 700 bytes, and one for a
+	// million seats has 10 MB.
 	MaxStatement = 64 << 20
 )
 
-// Proof is what an answer carries.
+// Proof is the signed evidence that accompanies a response.
 type Proof struct {
 	// Statement is a signed Statement.
 	Statement string `json:"statement"`
-	// Licences are the signed files that it names, without those that the request knew.
+	// Licences holds the signed license files that the statement refers to, except those that the request
+	// listed as known.
 	Licences []string `json:"licenses,omitempty"`
 }
 
-// Statement is what a cluster says of the leases in one answer.
+// Statement is the cluster's signed description of the leases in one response.
 type Statement struct {
-	// Nonce is that of the request or, for a borrowed seat, the Hash of its token.
+	// Nonce is the request's nonce. For a borrowed seat, it is the Hash of the borrow token.
 	Nonce string `json:"nonce"`
-	// Borrowed says that the cluster made the nonce from a token of its own. Without it a client could
-	// have any token proved, by sending its hash as the nonce of a checkout.
+	// Borrowed is set if the cluster derived the nonce from a borrow token that it issued. Without this flag, a
+	// client could get a proof for a forged borrow token by sending its hash as the nonce of a checkout.
 	Borrowed bool `json:"borrowed,omitempty"`
-	// Key is the name of the key that signed (license.KeyName), Cluster the cluster's id.
+	// Key is the name of the signing key (see license.KeyName). Cluster is the cluster's ID.
 	Key      string   `json:"key"`
 	Cluster  string   `json:"cluster"`
 	Position Position `json:"position,omitzero"`
-	// Date is that of the cluster's calendar.
+	// Date is the current date on the cluster's calendar.
 	Date    lease.Calendar `json:"date_ms"`
 	Tenant  string         `json:"tenant"`
 	Session string         `json:"session"`
@@ -55,10 +57,10 @@ type Lease struct {
 	Token  lease.Token `json:"fencing_token,string"`
 	Vendor string      `json:"vendor"`
 	Seats  []int       `json:"seats"`
-	// End is when it is reclaimed unless it is renewed.
+	// End is when the lease will be reclaimed unless it is renewed.
 	End lease.Calendar `json:"end_ms"`
-	// Pools are the pool of its seats and then the one that pays for them, if any. There is none if the
-	// lease ended before the statement was made.
+	// Pools lists the pool of the lease's seats, followed by the license token or suite pool that it draws on,
+	// if any. It is empty if the lease ended before the statement was created.
 	Pools []Pool `json:"pools"`
 }
 
@@ -67,14 +69,14 @@ type Pool struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
 	Highest int    `json:"highest"`
-	// InUse is given only if the seat is left over from a time when the pool had more.
+	// InUse is set only if the seat's number is above the pool's current size, because the pool has shrunk.
 	InUse int    `json:"in_use,omitempty"`
 	Lines []Line `json:"lines"`
 	// Borrowed is lease.Backing.Borrowed. Servers of earlier releases omit it.
 	Borrowed []BorrowedSeats `json:"borrowed,omitempty"`
 }
 
-// BorrowedSeats says that at most so many seats of a pool are borrowed from a date on.
+// BorrowedSeats is the maximum number of a pool's seats that are borrowed from a given date onward.
 type BorrowedSeats struct {
 	At    lease.Calendar `json:"at_ms"`
 	Seats int            `json:"seats"`
@@ -88,21 +90,22 @@ type Line struct {
 
 var (
 	encoding = base64.RawURLEncoding.Strict()
-	// header begins every statement. It is compared, not parsed, so no sender chooses an algorithm.
+	// header starts every statement. It is compared byte for byte instead of parsed, so a sender cannot choose
+	// the algorithm.
 	header = encoding.EncodeToString([]byte(`{"alg":"EdDSA","typ":"seat-proof+jwt"}`)) + "."
 )
 
-// NewNonce makes the nonce for one request, which may be repeated with it.
+// NewNonce returns a random nonce for one request. Retries of that request may reuse it.
 func NewNonce() string { return rand.Text() }
 
-// Hash names a licence file or a token: SHA-256 in base64url.
+// Hash returns the SHA-256 of a license file or borrow token, encoded as base64url.
 func Hash[T string | []byte](text T) string {
 	sum := sha256.Sum256([]byte(text))
 	return encoding.EncodeToString(sum[:])
 }
 
-// Holds checks that a seat which was found genuine is still held, at the cluster that it was licensed
-// for. Licences are not judged again: one that ends or is replaced takes no seat from a running program.
+// Holds checks that a verified seat is still held, and by the cluster that its license is bound to. It does not
+// verify the licenses again, so a running program keeps its seat when a license expires or is replaced.
 func (s *Statement) Holds(seat Seat) error {
 	if seat.BoundTo != "" && seat.BoundTo != s.Key {
 		return notGenuine("licence %s is for another cluster than the one that answers now", seat.Licence)
@@ -129,7 +132,7 @@ func notGenuine(format string, args ...any) error {
 	return &lease.Refusal{Reason: lease.NotGenuine, Message: fmt.Sprintf(format, args...) + "; ask the administrator of the licence server", Final: true}
 }
 
-// noSeat is for what an honest cluster grants and cannot prove.
+// noSeat returns a retryable error for a seat that an honest cluster may have granted but cannot prove.
 func noSeat(format string, args ...any) error {
 	return &lease.Refusal{Reason: lease.NoSeats, Message: fmt.Sprintf(format, args...) + "; try again later"}
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/offline"
 )
 
-// Verifier checks proofs by the keys of a program's vendor. It is safe for concurrent use. The errors of
-// its methods are *lease.Refusal: NotGenuine, or NoSeats for a lease that has just ended or whose seat is
-// left over from a licence that is gone.
+// Verifier checks proofs against the public keys of a program's vendor. It is safe for concurrent use. Its
+// methods return errors of type *lease.Refusal. The reason is NoSeats if the lease has just ended or its seat
+// is left over from a removed or expired license, and NotGenuine otherwise.
 type Verifier struct {
 	vendorKeys   []string
 	requireBound bool
 
-	// Only licences that the vendor signed are kept, so nobody else can make these grow.
+	// Only vendor-signed licenses are cached, so a malicious server cannot make the cache grow without limit.
 	mu       sync.Mutex
 	licences map[string]*signedLicence // by hash
 	hashes   []string                  // the newest last
@@ -33,8 +33,8 @@ type signedLicence struct {
 	bySerial map[string][]lease.Entitlement
 }
 
-// NewVerifier takes verifier keys as license.GenerateKey makes them. With requireBound a licence counts
-// only if it names the cluster's key.
+// NewVerifier returns a Verifier for public keys created by license.GenerateKey. If requireBound is set, it
+// accepts only licenses that are bound to the cluster's key.
 func NewVerifier(vendorKeys []string, requireBound bool) (*Verifier, error) {
 	if len(vendorKeys) == 0 {
 		return nil, errors.New("no vendor key: give the line in VENDOR.verifier.key")
@@ -47,7 +47,7 @@ func NewVerifier(vendorKeys []string, requireBound bool) (*Verifier, error) {
 	return &Verifier{vendorKeys: slices.Clone(vendorKeys), requireBound: requireBound, licences: map[string]*signedLicence{}}, nil
 }
 
-// Known lists the hashes of licences that need not be sent again.
+// Known lists the hashes of licenses that need not be sent again.
 func (v *Verifier) Known() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -60,13 +60,13 @@ func (v *Verifier) licence(hash string) *signedLicence {
 	return v.licences[hash]
 }
 
-// learn keeps a licence if the vendor signed it. Any other is no error: it counts nothing.
+// learn caches a license if the vendor signed it. Other licenses are ignored without an error.
 func (v *Verifier) learn(file string) {
 	if v.licence(Hash(file)) != nil {
 		return
 	}
 	l, err := license.Verify([]byte(file), v.vendorKeys)
-	if err != nil || string(l.Text) != file { // other line ends would give one licence many hashes
+	if err != nil || string(l.Text) != file { // different line endings would give one license many hashes
 		return
 	}
 	signed := &signedLicence{l, map[string][]lease.Entitlement{}}
@@ -80,8 +80,8 @@ func (v *Verifier) learn(file string) {
 	}
 }
 
-// Open checks that a proof answers the nonce and was signed by the key that it names. Anybody can make
-// such a proof: no seat is genuine before Check says so.
+// Open checks that a proof contains the nonce and is signed by the key that it names. Anyone can create such a
+// proof, so call Check before you treat a seat as genuine.
 func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
 	if p.Statement == "" {
 		return nil, notGenuine("the seat comes without a proof, so the licence server may need an upgrade")
@@ -99,7 +99,7 @@ func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
 	return s, nil
 }
 
-// readStatement gives nil unless form and signature are right.
+// readStatement returns nil if the statement's format or signature is invalid.
 func readStatement(text string) *Statement {
 	rest, ok := strings.CutPrefix(text, header)
 	if !ok || len(text) > MaxStatement {
@@ -107,7 +107,7 @@ func readStatement(text string) *Statement {
 	}
 	body, tail, _ := strings.Cut(rest, ".")
 	signature, err := encoding.DecodeString(tail)
-	if err != nil || len(tail) != encoding.EncodedLen(ed25519.SignatureSize) { // the decoder skips line ends
+	if err != nil || len(tail) != encoding.EncodedLen(ed25519.SignatureSize) { // the decoder ignores newlines
 		return nil
 	}
 	var s Statement
@@ -121,9 +121,9 @@ func readStatement(text string) *Statement {
 	return &s
 }
 
-// Borrowed reads the token of a borrowed seat by its proof. The proof covers every byte of the token, so
-// the token's own signature and the keys for it do not matter. Like offline.Read it looks at neither
-// clock nor holder: Claims.At and Claims.For do.
+// Borrowed verifies a borrow token using its proof. The proof covers every byte of the token, so the token's
+// own signature is not checked. Like offline.Read, it does not check the validity period or the holder; use
+// Claims.At and Claims.For for that.
 func (v *Verifier) Borrowed(token string, p Proof) (offline.Claims, Seat, error) {
 	s, err := v.Open(p, Hash(token))
 	if err != nil {

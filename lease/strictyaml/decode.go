@@ -18,7 +18,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Problem is one thing wrong with a config, at a key, and in a file at a place.
+// Problem is one error in a configuration. It may identify a key and a position in a file.
 type Problem struct {
 	Key, Message string
 	Row, Col     int
@@ -35,7 +35,7 @@ func (p Problem) Line(file string) string {
 	return p.Message
 }
 
-// Error is returned when a file or a setting is wrong.
+// Error reports the problems in a file or setting.
 type Error struct {
 	File     string
 	Problems []Problem
@@ -43,9 +43,9 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Problems[0].Line(e.File) }
 
-// Decode decodes a file of one document into a struct and returns what it holds, for the places of
-// that; nil if there are only comments. Unknown keys are refused. Editors on Windows put a byte-order mark
-// before it, or save it in UTF-16.
+// Decode decodes a file with a single YAML document into a struct and rejects unknown keys. It returns the
+// syntax tree, so that callers can look up positions, or nil if the file has only comments. It accepts a byte
+// order mark and UTF-16, which Windows editors produce.
 func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	wrong := func(err error) *Problem {
 		p := yamlProblem(err, reflect.TypeFor[T]())
@@ -56,7 +56,7 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 		return nil, wrong(err)
 	}
 	data = []byte(lineEnds.Replace(string(data)))
-	if p := notText(string(data)); p != nil {
+	if p := checkEncoding(string(data)); p != nil {
 		return nil, p
 	}
 	tree, err := parser.ParseBytes(data, 0)
@@ -80,17 +80,17 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	return body, nil
 }
 
-// lineEnds are made LF, because the parser counts CRLF after a comment as two lines.
+// lineEnds converts line endings to LF, because the parser counts a CRLF after a comment as two lines.
 var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// notText finds a byte of another code page. The parser would replace it, and a garbled name matches
-// nobody. In a comment it does no harm.
-func notText(text string) *Problem {
-	const bad = "\x00\ufffd" // the second also finds what is no UTF-8
+// checkEncoding reports the first byte that is not valid UTF-8 text. The parser would silently replace it, and
+// the garbled name would never match. Such bytes are allowed in comments.
+func checkEncoding(text string) *Problem {
+	const bad = "\x00\ufffd" // searching for U+FFFD also finds invalid UTF-8
 	if !strings.ContainsAny(text, bad) {
 		return nil
 	}
-	comments := map[int]int{} // length in characters, by line
+	comments := map[int]int{} // length of each line's comment, in characters
 	for _, tk := range lexer.Tokenize(text) {
 		if tk.Type == token.CommentType {
 			comments[tk.Position.Line] = utf8.RuneCountInString(tk.Value)
@@ -104,7 +104,7 @@ func notText(text string) *Problem {
 	return nil
 }
 
-// yamlProblem puts a decoder's error into our words; of is what was to be decoded.
+// yamlProblem converts a decoder error into a readable Problem. It uses the target type to suggest valid keys.
 func yamlProblem(err error, of reflect.Type) Problem {
 	var ye yaml.Error
 	if !errors.As(err, &ye) || ye.GetToken() == nil {
@@ -123,8 +123,8 @@ func yamlProblem(err error, of reflect.Type) Problem {
 	var unknown *yaml.UnknownFieldError
 	if errors.As(err, &unknown) {
 		p.Message = fmt.Sprintf("unknown key %s", found)
-		if homes := homesOf(tk.Value, of); len(homes) > 0 {
-			p.Message = fmt.Sprintf("key %q does not belong here, but to %s", tk.Value, strings.Join(homes, " or "))
+		if sections := sectionsOf(tk.Value, of); len(sections) > 0 {
+			p.Message = fmt.Sprintf("key %q does not belong here, but to %s", tk.Value, strings.Join(sections, " or "))
 		} else if near := NearestKey(tk.Value, of); near != "" {
 			p.Message += fmt.Sprintf(": did you mean %q?", near)
 		}
@@ -132,7 +132,7 @@ func yamlProblem(err error, of reflect.Type) Problem {
 	return p
 }
 
-// kindText names what a key takes.
+// kindText describes the kind of value that a key expects.
 func kindText(k reflect.Kind) string {
 	switch k {
 	case reflect.Int:
@@ -149,17 +149,17 @@ func kindText(k reflect.Kind) string {
 	return "a text"
 }
 
-// homesOf names the places of a key that is right in itself.
-func homesOf(key string, of reflect.Type) (homes []string) {
+// sectionsOf lists the sections in which a misplaced key would be valid.
+func sectionsOf(key string, of reflect.Type) (sections []string) {
 	eachKey(of, "", func(_ reflect.StructField, name, at string) {
 		if name == key {
-			homes = append(homes, cmp.Or(at, "the top level"))
+			sections = append(sections, cmp.Or(at, "the top level"))
 		}
 	})
-	return homes
+	return sections
 }
 
-// NearestKey finds the key most like a mistyped one, if any is close.
+// NearestKey returns the valid key that is closest to a mistyped one, or "" if none is close.
 func NearestKey(typed string, of reflect.Type) string {
 	best, bestDistance := "", 3
 	eachKey(of, "", func(_ reflect.StructField, name, _ string) {
@@ -170,8 +170,7 @@ func NearestKey(typed string, of reflect.Type) string {
 	return best
 }
 
-// eachKey visits the keys of a part of the configuration and of those in it; at is the place
-// of the part.
+// eachKey recursively visits the keys of a configuration section. The section's path is given by at.
 func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name, at string)) {
 	if of.Kind() == reflect.Slice {
 		of = of.Elem()
@@ -186,7 +185,7 @@ func eachKey(of reflect.Type, at string, visit func(f reflect.StructField, name,
 	}
 }
 
-// editDistance counts the letters to insert, drop or change (Levenshtein).
+// editDistance returns the Levenshtein distance between two strings.
 func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

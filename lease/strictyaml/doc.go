@@ -1,3 +1,3 @@
-// Package strictyaml decodes the YAML that people write, config files and policies. It refuses
+// Package strictyaml decodes YAML files that people write, such as config files and policies. It rejects
 // unknown keys and reports each problem with its line and column.
 package strictyaml

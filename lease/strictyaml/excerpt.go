@@ -10,14 +10,15 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// hidden stands for what may be a secret.
+// hidden replaces text that may be a secret.
 const hidden = "***"
 
-// keyForm is what a key, or a short value, looks like. Our secrets are longer, wherever they slipped in.
+// keyForm matches keys and short values. Seatkeeper's secrets are longer, so it does not match a secret that
+// was pasted in the wrong place.
 var keyForm = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,24}$`)
 
-// Excerpt shows the line of a token and a caret under it. It may end in a log that many read, so of a
-// file that can hold secrets only the values of keys that are known, and none, are shown.
+// Excerpt returns the line that contains a token, with a caret under the token. The result may be logged. If the file
+// type can contain secrets, Excerpt therefore shows only the values of keys that are known not to be secret.
 func Excerpt(tk *token.Token, of reflect.Type) string {
 	first := tk
 	for first.Prev != nil && first.Prev.Position.Line == tk.Position.Line {
@@ -29,7 +30,7 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 	for t := first; t != nil && t.Position.Line == tk.Position.Line && t.Type != token.CommentType; t = t.Next {
 		text, _, _ := strings.Cut(strings.TrimSpace(t.Origin), "\n")
 		switch {
-		case open == nil, t.Type > token.UnknownType && t.Type < token.CommentType: // brackets, colons and such
+		case open == nil, t.Type > token.UnknownType && t.Type < token.CommentType: // punctuation, such as brackets and colons
 		case t.Next != nil && t.Next.Type == token.MappingValueType:
 			if shown = open[t.Value]; !keyForm.MatchString(t.Value) {
 				text = hidden
@@ -43,7 +44,8 @@ func Excerpt(tk *token.Token, of reflect.Type) string {
 	return head + line.String() + "\n" + strings.Repeat(" ", len(head)+tk.Position.Column-1) + "^"
 }
 
-// openKeys are the keys that hold no secret anywhere in a file; nil if the file has none at all.
+// openKeys returns the keys that are not secret in any section of a file type. It returns nil if the type has
+// no secret keys.
 func openKeys(of reflect.Type) map[string]bool {
 	open, secret := map[string]bool{}, false
 	eachKey(of, "", func(f reflect.StructField, name, _ string) {

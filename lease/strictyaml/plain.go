@@ -8,8 +8,8 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// The parser keeps the whole path of each value and the decoder expands aliases, so a small
-// text can take gigabytes. No document of ours comes near these bounds.
+// The parser stores the full path of each value and the decoder expands aliases, so a small input can use
+// gigabytes of memory. These limits prevent that, and are far above what valid documents need.
 const (
 	maxPlainBytes = 256 << 10
 	maxBrackets   = 8
@@ -17,7 +17,7 @@ const (
 	maxKeyBytes   = 64
 )
 
-// CheckPlain refuses a text that would be costly to decode. A server calls it before Decode.
+// CheckPlain rejects text that would be expensive to decode. Servers call it before Decode.
 func CheckPlain(text string) *Problem {
 	if len(text) > maxPlainBytes || !utf8.ValidString(text) {
 		return &Problem{Message: fmt.Sprintf("only UTF-8 of up to %d KiB is read here", maxPlainBytes>>10)}

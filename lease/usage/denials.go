@@ -8,24 +8,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ServedWithin is how soon a grant to the same asker cancels a denial: people and job systems take
-// their retries for one request. It is an hour because a build farm retries minutes apart.
+// ServedWithin is how soon a grant to the same requester must follow a denial to cancel it. Users and job schedulers
+// regard their retries as a single request. The window is an hour because build farms retry minutes apart.
 const ServedWithin = time.Hour
 
-// DenialID names a denial in a history: log index and place among the entry's events.
+// DenialID identifies a denial by its log index and its position among that entry's events.
 type DenialID struct {
 	Index uint64
 	Place uint32
 }
 
-// maxUnserved bounds how many denials are watched at once for being served after all: some MiB.
+// maxUnserved limits how many denials are tracked at once, which keeps memory use to a few MiB.
 const maxUnserved = 16384
 
-// Unserved watches denials for a grant to the same asker within ServedWithin, which cancels them.
-// The zero value is ready.
+// Unserved tracks recent denials, so that a grant to the same requester within ServedWithin can cancel them.
+// The zero value is ready to use.
 type Unserved struct {
-	waiting map[askerKey][]DenialID
-	order   []unservedDenial // as they came, by date and by id
+	waiting map[requesterKey][]DenialID
+	order   []unservedDenial // in arrival order, which is also the order of dates and IDs
 }
 
 type unservedDenial struct {
@@ -33,56 +33,56 @@ type unservedDenial struct {
 	date    lease.Calendar
 	count   int
 	version string
-	keys    [2]askerKey
-	gone    bool // served; its place is kept until it is the first
+	keys    [2]requesterKey
+	gone    bool // the denial was canceled; it is removed when it reaches the front of order
 }
 
-// askerKey is one asker and feature: by session, or by who it runs for.
-type askerKey struct {
+// requesterKey identifies a feature and its requester, either by session or by user and host.
+type requesterKey struct {
 	tenant, feature, user, host string
 	session                     lease.SessionID
 }
 
-// keysOf are what an asker is known by. Somebody without a name is known by the session
-// only.
-func keysOf(e *lease.Event) (keys [2]askerKey) {
+// keysOf returns the keys that identify the requester of an event. A requester without a user name is
+// identified only by its session.
+func keysOf(e *lease.Event) (keys [2]requesterKey) {
 	if !e.Session.IsZero() {
-		keys[0] = askerKey{tenant: e.Tenant, feature: e.Feature, session: e.Session}
+		keys[0] = requesterKey{tenant: e.Tenant, feature: e.Feature, session: e.Session}
 	}
 	if e.Principal.User != "" {
-		keys[1] = askerKey{tenant: e.Tenant, feature: e.Feature, user: e.Principal.User, host: e.Principal.Host}
+		keys[1] = requesterKey{tenant: e.Tenant, feature: e.Feature, user: e.Principal.User, host: e.Principal.Host}
 	}
 	return keys
 }
 
-// Denied notes a denial; a final one is not watched.
+// Denied starts tracking a denial. Final denials, which a retry cannot fix, are not tracked.
 func (u *Unserved) Denied(e *lease.Event, id DenialID) {
 	u.forget(e.Date)
 	if e.Final {
 		return
 	}
 	if u.waiting == nil {
-		u.waiting = map[askerKey][]DenialID{}
+		u.waiting = map[requesterKey][]DenialID{}
 	}
 	d := unservedDenial{id: id, date: e.Date, count: e.Count, version: e.Version, keys: keysOf(e)}
 	for _, k := range d.keys {
-		if k != (askerKey{}) {
+		if k != (requesterKey{}) {
 			u.waiting[k] = append(u.waiting[k], id)
 		}
 	}
 	u.order = append(u.order, d)
 }
 
-// maxCompared is how many of an asker's newest denials a grant is compared with. A client that keeps
-// asking for more than it gets has many.
+// maxCompared is how many of a requester's most recent denials are compared with each grant. A client that
+// keeps requesting more seats than it gets can accumulate many denials.
 const maxCompared = 256
 
-// Granted returns the denials that a grant cancels, oldest first and each once. The grant must have
-// at least the count and version that were denied.
+// Granted returns the denials that a grant cancels, oldest first and without duplicates. The grant must have at
+// least the seat count and version that were denied.
 func (u *Unserved) Granted(e *lease.Event) (served []DenialID) {
 	u.forget(e.Date)
 	for _, k := range keysOf(e) {
-		if k == (askerKey{}) {
+		if k == (requesterKey{}) {
 			continue
 		}
 		list := u.waiting[k]
@@ -99,7 +99,7 @@ func (u *Unserved) Granted(e *lease.Event) (served []DenialID) {
 	return served
 }
 
-// find is the denial that is watched; nil: it is not.
+// find returns the tracked denial with the given ID, or nil.
 func (u *Unserved) find(id DenialID) *unservedDenial {
 	i, found := slices.BinarySearchFunc(u.order, id, func(d unservedDenial, id DenialID) int { return d.id.Compare(id) })
 	if !found || u.order[i].gone {
@@ -108,7 +108,7 @@ func (u *Unserved) find(id DenialID) *unservedDenial {
 	return &u.order[i]
 }
 
-// drop stops watching a denial that was served.
+// drop stops tracking a denial that a grant has canceled.
 func (u *Unserved) drop(id DenialID) {
 	if d := u.find(id); d != nil {
 		u.unlist(d)
@@ -116,8 +116,8 @@ func (u *Unserved) drop(id DenialID) {
 	}
 }
 
-// unlist takes a denial out of its askers' lists. They are in the order of ids, so one that expires
-// is the first.
+// unlist removes a denial from its requesters' lists. The lists are sorted by ID, so an expiring denial is
+// always the first element.
 func (u *Unserved) unlist(d *unservedDenial) {
 	for _, k := range d.keys {
 		list := u.waiting[k]
@@ -134,8 +134,7 @@ func (u *Unserved) unlist(d *unservedDenial) {
 	}
 }
 
-// forget stops watching denials that are too old or too many. It copies nothing, because it runs for
-// every event.
+// forget stops tracking denials that are too old or exceed maxUnserved. It runs for every event, so it avoids copying.
 func (u *Unserved) forget(now lease.Calendar) {
 	n := 0
 	for n < len(u.order) && (u.order[n].gone || u.order[n].date+lease.Calendar(ServedWithin/time.Millisecond) < now || len(u.order)-n >= maxUnserved) {
@@ -148,7 +147,7 @@ func (u *Unserved) forget(now lease.Calendar) {
 	u.order = u.order[n:]
 }
 
-// Denial is one refused request, as it is kept for people.
+// Denial is the record of one denied request, as shown in reports.
 type Denial struct {
 	ID               DenialID
 	At               lease.Time
@@ -160,18 +159,18 @@ type Denial struct {
 	Principal        lease.Principal
 	Reason           lease.Reason
 	Final            bool
-	// Served is when the asker got the seat after all; 0: not within ServedWithin. Such a
-	// denial is no true one.
+	// Served is when the requester later got the seat, or 0 if that did not happen within ServedWithin. A
+	// denial that was served is not counted as a true denial.
 	Served lease.Calendar
-	// Queued is set in the record of a wait in the queue, which lasted from then until Date. Without
-	// a Reason the wait ended with a seat.
+	// Queued is set if the record describes a wait in the queue. The wait lasted from Queued until Date. If
+	// Reason is empty, the wait ended with a grant.
 	Queued lease.Calendar
 }
 
-// Compare orders ids as they came.
+// Compare orders IDs chronologically.
 func (d DenialID) Compare(o DenialID) int {
 	return cmp.Or(cmp.Compare(d.Index, o.Index), cmp.Compare(d.Place, o.Place))
 }
 
-// Served stops watching a denial that is known to be served.
+// Served stops tracking a denial that is already known to have been canceled by a grant.
 func (u *Unserved) Served(id DenialID) { u.drop(id) }

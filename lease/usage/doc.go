@@ -1,6 +1,6 @@
-// Package usage adds up the ledger's events for reports: seat time, peaks, and which denials were
-// true ones. Nothing here decides about a seat.
+// Package usage aggregates the ledger's events for reports. It computes seat time and peak use, and finds the
+// denials that no later grant canceled. It has no influence on who gets a seat.
 //
-// Seat time is seats × cluster time, summed over leases, and equals the pools' own counters. Peaks
-// and concurrency count what was charged, so the leases of one share group count once.
+// Seat time is seats × cluster time, summed over all leases, and matches the pools' own counters. Peaks and
+// concurrency count seats in use, so leases that share a seat are counted once.
 package usage

@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// By says what usage is summed over within a feature.
+// By selects how usage is grouped within a feature.
 type By uint8
 
-// Kinds of sums.
+// Supported groupings.
 const (
 	ByFeature By = iota
 	ByUser
@@ -21,15 +21,15 @@ const (
 	ByVersion
 )
 
-// Sum is what the records of one key come to.
+// Sum is the total usage for one key.
 type Sum struct {
-	Tenant, Feature, Key string // Key is empty by feature
-	// Checkouts counts leases, SeatMillis their seat time within the span asked for.
+	Tenant, Feature, Key string // Key is empty when grouping by feature
+	// Checkouts is the number of leases. SeatMillis is their seat time within the requested range.
 	Checkouts  int
 	SeatMillis uint64
 	// ChargedMillis is SeatMillis with a shared seat counted once.
 	ChargedMillis uint64
-	// Peak is the most seats charged at one time.
+	// Peak is the highest number of seats in use at the same time.
 	Peak int
 }
 
@@ -42,7 +42,7 @@ func (by By) keyOf(r *lease.UsageRecord) sumKey {
 	return sumKey{r.Tenant, r.Feature, by.Key(r.Principal)}
 }
 
-// Key is what a principal is summed under.
+// Key returns the key under which a principal's usage is summed.
 func (by By) Key(p lease.Principal) string {
 	switch by {
 	case ByUser:
@@ -55,9 +55,9 @@ func (by By) Key(p lease.Principal) string {
 	return ""
 }
 
-// clip clips a record to the dates from and to (0: open); ok is false if it lies
-// outside. A record that is cut keeps the share of its seat time that its dates say: the parts of a
-// span come to the whole, also where cluster time stood still in between.
+// clip restricts a record to the range from..to, where 0 means unbounded. ok is false if the record is outside
+// the range. A clipped record's seat time is prorated by date, so adjacent ranges add up to the total even if
+// cluster time stopped during the lease.
 func clip(r *lease.UsageRecord, from, to lease.Calendar) (start, end lease.Calendar, millis uint64, ok bool) {
 	start, end = r.StartDate, r.EndDate
 	if from != 0 {
@@ -75,15 +75,15 @@ func clip(r *lease.UsageRecord, from, to lease.Calendar) (start, end lease.Calen
 	return start, end, millisUntil(r, end) - millisUntil(r, start), true
 }
 
-// millisUntil is the share of the record's seat time that lies before a date within it.
+// millisUntil returns the part of a record's seat time that falls before date, which must be within the record.
 func millisUntil(r *lease.UsageRecord, date lease.Calendar) uint64 {
 	high, low := bits.Mul64(r.SeatMillis(), uint64(date-r.StartDate))
 	share, _ := bits.Div64(high, low, uint64(r.EndDate-r.StartDate))
 	return share
 }
 
-// SumBy adds records up, by tenant, feature and key. Seat time outside from and to (0:
-// open) is not counted.
+// SumBy totals records by tenant, feature and key. It ignores seat time outside the range from..to, where 0
+// means unbounded.
 func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	sums := map[sumKey]*Sum{}
 	var order []sumKey
@@ -106,7 +106,7 @@ func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	sweep(records, by, from, to, func(k sumKey, start, end lease.Calendar, charged int) {
 		if s := sums[k]; s != nil {
 			s.Peak = max(s.Peak, charged)
-			// Dates go on during an outage, seat time does not.
+			// Calendar time advances during an outage but seat time does not, so cap the result at the seat time.
 			s.ChargedMillis = min(s.ChargedMillis+uint64(charged)*uint64(max(end-start, 0)), s.SeatMillis)
 		}
 	})
@@ -120,21 +120,21 @@ func SumBy(records []lease.UsageRecord, by By, from, to lease.Calendar) []Sum {
 	return out
 }
 
-// SumByGroup adds records up as SumBy does, by tenant, feature and group. A record
-// of a principal in several groups counts in each.
+// SumByGroup is like SumBy but totals records by tenant, feature and group. If a principal belongs to several
+// groups, its usage is counted in each of them.
 func SumByGroup(records []lease.UsageRecord, g *lease.UsageGroups, from, to lease.Calendar) []Sum {
 	var each []lease.UsageRecord
 	for i := range records {
 		for _, name := range g.Of(records[i].Tenant, records[i].Principal) {
 			r := records[i]
-			r.Principal = lease.Principal{Project: name} // under which the copy is summed
+			r.Principal = lease.Principal{Project: name} // SumBy below groups the copies by this field
 			each = append(each, r)
 		}
 	}
 	return SumBy(each, ByProject, from, to)
 }
 
-// Point is how many seats of a feature were charged in one step of time.
+// Point is the number of seats of a feature that were in use during one time step.
 type Point struct {
 	Tenant, Feature string
 	Key             string // as in Sum
@@ -143,8 +143,8 @@ type Point struct {
 	Mean            float64
 }
 
-// Concurrency reports, for each feature and each step between from and to, how many seats were
-// charged. Empty steps are included, so a chart has no gaps.
+// Concurrency returns the seats in use for each feature and each time step between from and to. Steps without
+// usage are included, so that charts have no gaps.
 func Concurrency(records []lease.UsageRecord, from, to lease.Calendar, step time.Duration) []Point {
 	return ConcurrencyBy(records, ByFeature, from, to, step)
 }
@@ -184,7 +184,7 @@ func ConcurrencyBy(records []lease.UsageRecord, by By, from, to lease.Calendar, 
 	return out
 }
 
-// edge is where a record begins or ends.
+// edge is the start or the end of a usage record.
 type edge struct {
 	at     lease.Time
 	date   lease.Calendar
@@ -192,8 +192,8 @@ type edge struct {
 	record *lease.UsageRecord
 }
 
-// sweep visits each stretch of time in which the seats charged for a key stayed the same. Records
-// without length charge nothing.
+// sweep visits each interval during which the number of seats in use for a key was constant. It ignores records
+// of zero length.
 func sweep(records []lease.UsageRecord, by By, from, to lease.Calendar, visit func(k sumKey, start, end lease.Calendar, charged int)) {
 	var edges []edge
 	for i := range records {
@@ -203,7 +203,7 @@ func sweep(records []lease.UsageRecord, by By, from, to lease.Calendar, visit fu
 		}
 	}
 	slices.SortFunc(edges, func(a, b edge) int {
-		first := func(e edge) int { // at one time seats come free before they are taken
+		first := func(e edge) int { // at equal times, releases sort before grants
 			if e.begins {
 				return 1
 			}
@@ -231,13 +231,14 @@ func sweep(records []lease.UsageRecord, by By, from, to lease.Calendar, visit fu
 	}
 }
 
-// Charges counts the seats of leases, a shared seat once. The zero value is ready.
+// Charges counts the seats that leases use, counting a shared seat once. The zero value is ready to use.
 type Charges struct {
 	Seats   int
-	members map[uint32][]int // counts of the leases of each charge
+	members map[uint32][]int // seat counts of the leases that share each charge ID
 }
 
-// Change lets a lease begin or end. A charge is as large as its largest lease.
+// Change records the start or end of a lease. Leases with the same charge ID share their seats, so together
+// they use as many seats as the largest of them.
 func (c *Charges) Change(charge uint32, count int, begins bool) {
 	if c.members == nil {
 		c.members = map[uint32][]int{}

@@ -6,17 +6,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Week has the seats in use in each hour of the week, from Monday 00:00 on.
+// Week holds the seats in use for each hour of the week, starting on Monday at 00:00.
 type Week [7 * 24]struct {
 	Mean float64
 	Peak int
 }
 
-// HourOfWeek is the place of a local time in a Week.
+// HourOfWeek returns the index of a local time in a Week.
 func HourOfWeek(t time.Time) int { return (int(t.Weekday())+6)%7*24 + t.Hour() }
 
-// FoldWeek lays the weeks of a span over each other, by the clocks of a zone. The days before the
-// first record do not lower the means.
+// FoldWeek combines all weeks of a time range into one, using local time in zone. Days before the first record
+// are excluded, so that they do not lower the means.
 func FoldWeek(records []lease.UsageRecord, from, to lease.Calendar, zone *time.Location) (week Week) {
 	first := to
 	sweep(records, ByFeature, from, to, func(_ sumKey, start, end lease.Calendar, charged int) {
@@ -36,7 +36,7 @@ func FoldWeek(records []lease.UsageRecord, from, to lease.Calendar, zone *time.L
 	return week
 }
 
-// eachHour cuts a span at the full hours of a zone.
+// eachHour splits a time range at the full hours of a time zone.
 func eachHour(from, to lease.Calendar, zone *time.Location, visit func(hour int, millis float64)) {
 	for from < to {
 		t := from.Time().In(zone)

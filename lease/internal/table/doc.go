@@ -1,12 +1,12 @@
-// Package table holds the data structures of the ledger. They know slots and keys, and nothing
-// about seats.
+// Package table provides the data structures of the ledger (lease.Book). They work with slots (row numbers) and
+// keys, and contain no licensing rules.
 //
-//	Rows       rows by slot, with copies that cost a few words
-//	Numbers    the lowest free number
-//	Index      slots by a hash of their rows
-//	Due        slots by the time at which they fall due
-//	DueByPool  one Due for each pool
+//	Rows       stores rows by slot, with cheap copy-on-write snapshots
+//	Numbers    allocates the lowest free number
+//	Index      finds a slot by a hash of its row
+//	Due        orders slots by deadline
+//	DueByPool  keeps one Due for each pool
 //
-// Each grows in small steps, so that no single command pays for moving a large table. None is safe
+// Each structure grows in small steps, so that no single command has to move a large table. None is safe
 // for concurrent use.
 package table

@@ -2,23 +2,24 @@ package table
 
 import "math"
 
-// Due orders slots by the time at which they fall due. The heap is lazy: a key may be too early,
-// never too late, and is corrected when it reaches the top. So a heartbeat, which only postpones,
-// costs nothing here. Methods learn the real time of a slot from trueKey. The zero value is empty.
+// Due is a min-heap that orders slots by deadline. The heap is lazy: a stored key may be earlier than the real
+// deadline, but never later, and it is corrected when it reaches the top. A heartbeat only postpones a
+// deadline, so it does not need to update the heap. Methods call trueKey to get a slot's real deadline. The
+// zero value is an empty heap.
 type Due[T ~int64] struct {
 	n int
-	// keys and slots are the heap, in two lists because a struct of both would be padded.
+	// keys and slots form the heap. They are separate lists because a struct of both would need padding.
 	keys  list[T]
 	slots list[uint32]
-	// pos may be shared; see NewDue.
+	// pos may be shared with other heaps; see NewDue.
 	pos *Positions
 }
 
-// Positions holds for each slot its position in a heap plus one; 0 means that it is in none.
+// Positions maps each slot to its position in a heap plus one. 0 means that the slot is not in any heap.
 type Positions = list[uint32]
 
-// NewDue returns an empty heap that shares pos with others, which saves each a list as long as
-// the highest slot. A slot may be in only one of them.
+// NewDue returns an empty heap that shares pos with other heaps. Otherwise each heap would need its own list
+// with an element for every slot. A slot may be in only one of the heaps that share pos.
 func NewDue[T ~int64](pos *Positions) *Due[T] { return &Due[T]{pos: pos} }
 
 // Len is the number of slots in the heap.
@@ -57,7 +58,7 @@ func (d *Due[T]) set(i int, e dueEntry[T]) {
 	*d.pos.at(e.slot) = uint32(i + 1)
 }
 
-// position is where in the heap a slot stands; -1 if it is not there.
+// position returns the position of a slot in the heap, or -1 if it is absent.
 func (d *Due[T]) position(slot uint32) int {
 	if !d.pos.has(slot) {
 		return -1
@@ -78,7 +79,7 @@ func (d *Due[T]) Push(slot uint32, key T) {
 	d.up(d.n - 1)
 }
 
-// Remove takes a slot out, if it is there.
+// Remove removes a slot if it is present.
 func (d *Due[T]) Remove(slot uint32) {
 	i := d.position(slot)
 	if i < 0 {
@@ -93,23 +94,23 @@ func (d *Due[T]) Remove(slot uint32) {
 	d.down(d.up(i))
 }
 
-// hasten moves a slot that is there to an earlier key, if the key is earlier.
-func (d *Due[T]) hasten(slot uint32, key T) {
+// decreaseKey lowers the key of a slot in the heap. It does nothing unless the new key is earlier.
+func (d *Due[T]) decreaseKey(slot uint32, key T) {
 	if i := d.position(slot); key < *d.keys.at(uint32(i)) {
 		*d.keys.at(uint32(i)) = key
 		d.up(i)
 	}
 }
 
-// Move gives a slot that is there another key.
+// Move changes the key of a slot in the heap.
 func (d *Due[T]) Move(slot uint32, key T) {
 	i := d.position(slot)
 	*d.keys.at(uint32(i)) = key
 	d.down(d.up(i))
 }
 
-// Top gives the earliest slot whose true key is at most t, correcting the keys that
-// looked so and were not.
+// Top returns the slot with the earliest real deadline, if that deadline is at most t. It corrects outdated
+// keys along the way.
 func (d *Due[T]) Top(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	d.CorrectKeys(t, d.n, trueKey)
 	if d.n == 0 || *d.keys.at(0) > t {
@@ -118,8 +119,8 @@ func (d *Due[T]) Top(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	return *d.slots.at(0), true
 }
 
-// Earliest returns what Top returns and corrects nothing, so readers may call it. It visits only
-// entries whose keys come before the result.
+// Earliest returns the same slot as Top but does not modify the heap, so readers may call it. It visits only
+// entries whose keys precede the result.
 func (d *Due[T]) Earliest(t T, trueKey func(slot uint32) T) (slot uint32, ok bool) {
 	best := dueEntry[T]{t, math.MaxUint32}
 	var from func(i int)
@@ -138,8 +139,8 @@ func (d *Due[T]) Earliest(t T, trueKey func(slot uint32) T) (slot uint32, ok boo
 	return best.slot, ok
 }
 
-// CorrectKeys corrects up to n keys that come first and look due at t, until one really is.
-// It says how many of the n are left.
+// CorrectKeys corrects up to n outdated keys at the top of the heap. It stops when the top key is later than t
+// or is already correct, and returns the unused part of n.
 func (d *Due[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) int {
 	for ; n > 0 && d.n > 0; n-- {
 		e := d.entry(0)
@@ -156,15 +157,14 @@ func (d *Due[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) int {
 	return n
 }
 
-// DueBy gives slots whose true key is at most t, at most limit of them. It corrects the
-// keys that looked due and were not, at most corrections of them: done is false if there
-// may be more, and then slots may be too few.
+// DueBy returns up to limit slots whose real deadline is at most t. The corrections argument limits how many
+// outdated keys it corrects. If it reaches that limit first, done is false and slots may be incomplete.
 func (d *Due[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, done bool) {
 	slots, corrected := d.findDue(t, limit, corrections, trueKey)
 	return slots, len(slots) == limit || corrected < corrections
 }
 
-// findDue is DueBy, and returns how many keys it corrected.
+// findDue implements DueBy and also returns how many keys it corrected.
 func (d *Due[T]) findDue(t T, limit, corrections int, trueKey func(slot uint32) T) (slots []uint32, corrected int) {
 	var early []uint32
 	d.Walk(t, func(slot uint32) bool {
@@ -183,15 +183,15 @@ func (d *Due[T]) findDue(t T, limit, corrections int, trueKey func(slot uint32) 
 	return slots, len(early)
 }
 
-// Walk visits the slots whose key is at most t, in no order that means anything.
+// Walk visits the slots whose stored key is at most t, in no particular order.
 func (d *Due[T]) Walk(t T, visit func(slot uint32) bool) {
-	goOn := true
+	keepGoing := true
 	var from func(i int)
 	from = func(i int) {
-		if !goOn || i >= d.n || *d.keys.at(uint32(i)) > t {
+		if !keepGoing || i >= d.n || *d.keys.at(uint32(i)) > t {
 			return
 		}
-		goOn = visit(*d.slots.at(uint32(i)))
+		keepGoing = visit(*d.slots.at(uint32(i)))
 		from(2*i + 1)
 		from(2*i + 2)
 	}

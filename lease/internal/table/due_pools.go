@@ -2,22 +2,22 @@ package table
 
 import "iter"
 
-// DueByPool is the due index of all leases: a heap for each pool, and above them one of the
-// pools by the earliest key of each. So a denial that asks what is due in its own pools
-// does not look at what is due in others, however much that is.
+// DueByPool indexes all leases by deadline. It has one heap for each pool, and a top-level heap that orders the
+// pools by their earliest key. A checkout can therefore find the expired leases of its own pools without
+// scanning those of other pools.
 type DueByPool[T ~int64] struct {
 	n     int // leases in all heaps
 	heaps []*Due[T]
-	// first is lazy like the heaps: the key of a pool may be too early, never too late.
+	// first orders the pools. Like the other heaps it is lazy: a pool's key may be too early, but never too late.
 	first Due[T]
-	// pos is that of all heaps: a lease is in one of them.
+	// pos is shared by all per-pool heaps, because each lease is in exactly one of them.
 	pos *Positions
 }
 
 // Len is the number of slots in all heaps.
 func (d *DueByPool[T]) Len() int { return d.n }
 
-// heap is that of a pool; nil if the pool has no lease.
+// heap returns the heap of a pool, or nil if the pool has no leases.
 func (d *DueByPool[T]) heap(pool uint32) *Due[T] {
 	if int(pool) >= len(d.heaps) {
 		return nil
@@ -43,7 +43,7 @@ func (d *DueByPool[T]) Push(pool, slot uint32, key T) {
 	if d.first.position(pool) < 0 {
 		d.first.Push(pool, key)
 	} else {
-		d.first.hasten(pool, key)
+		d.first.decreaseKey(pool, key)
 	}
 }
 
@@ -61,13 +61,12 @@ func (d *DueByPool[T]) Remove(pool, slot uint32) {
 	}
 }
 
-// syncPool gives a pool the earliest key of its heap.
+// syncPool sets a pool's key in the top-level heap to the earliest key of its own heap.
 func (d *DueByPool[T]) syncPool(pool uint32) {
 	d.first.Move(pool, *d.heaps[pool].keys.at(0))
 }
 
-// Top gives the lease that is due longest at t in some pools; of equal ones that with
-// the lowest slot.
+// Top returns the lease in the given pools that is most overdue at t. Ties go to the lowest slot.
 func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (slot, pool uint32, ok bool) {
 	var best dueEntry[T]
 	for _, p := range pools {
@@ -84,7 +83,7 @@ func (d *DueByPool[T]) Top(t T, pools []uint32, trueKey func(slot uint32) T) (sl
 	return best.slot, pool, ok
 }
 
-// CorrectKeys corrects up to n keys that look due at t, until one really is.
+// CorrectKeys corrects up to n outdated keys that are at most t. It stops at the first lease that is really due.
 func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 	for n > 0 && d.first.n > 0 {
 		e := d.first.entry(0)
@@ -95,7 +94,7 @@ func (d *DueByPool[T]) CorrectKeys(t T, n int, trueKey func(slot uint32) T) {
 		d.syncPool(e.slot)
 		if left == n {
 			if d.first.entry(0) == e {
-				return // it really is due
+				return // the earliest lease is really due
 			}
 			left-- // correcting a pool counts as correcting a key
 		}
@@ -117,21 +116,21 @@ func (d *DueByPool[T]) DueBy(t T, limit, corrections int, trueKey func(slot uint
 	return slots, len(slots) == limit || corrected < corrections
 }
 
-// Walk visits the leases whose key is at most t, in no order that means anything.
+// Walk visits the leases whose stored key is at most t, in no particular order.
 func (d *DueByPool[T]) Walk(t T, visit func(slot uint32) bool) {
-	goOn := true
+	keepGoing := true
 	for _, pool := range d.poolsBy(t) {
 		d.heaps[pool].Walk(t, func(slot uint32) bool {
-			goOn = visit(slot)
-			return goOn
+			keepGoing = visit(slot)
+			return keepGoing
 		})
-		if !goOn {
+		if !keepGoing {
 			return
 		}
 	}
 }
 
-// poolsBy lists the pools that look as if something of theirs were due at t.
+// poolsBy lists the pools whose stored key is at most t.
 func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
 	d.first.Walk(t, func(pool uint32) bool {
 		pools = append(pools, pool)
@@ -140,19 +139,19 @@ func (d *DueByPool[T]) poolsBy(t T) (pools []uint32) {
 	return pools
 }
 
-// KeyOf is the key under which a lease of a pool stands.
+// KeyOf returns the stored key of a lease in a pool.
 func (d *DueByPool[T]) KeyOf(pool, slot uint32) (T, bool) {
 	h := d.heap(pool)
 	if h == nil {
 		return 0, false
 	}
 	if p := d.first.position(pool); p < 0 || d.first.entry(p).key > *h.keys.at(0) {
-		return 0, false // the pool would be found too late, and the lease with it
+		return 0, false // the pool's key is too late, so the lease's deadline would be missed
 	}
 	return h.KeyOf(slot)
 }
 
-// SlotsOf yields the slots of one pool in no particular order. The heap must not change meanwhile.
+// SlotsOf yields the slots of one pool in no particular order. The heap must not change during the iteration.
 func (d *DueByPool[T]) SlotsOf(pool uint32) iter.Seq[uint32] {
 	return func(yield func(slot uint32) bool) {
 		h := d.heap(pool)

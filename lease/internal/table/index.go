@@ -12,29 +12,27 @@ const (
 	MaxSlot  = 1<<SlotBits - 1
 )
 
-// Index finds a slot by a hash of what its row holds. It keeps six bytes a slot
-// where a map would keep the key a second time, and it grows a table of 256 cells at a
-// time (extendible hashing: Fagin, Nievergelt, Pippenger, Strong, 1979), so no single
-// command pays for moving the whole.
+// Index finds a slot by a hash of its row. It needs six bytes per slot, whereas a map would store a second copy
+// of each key. It grows by one table of 256 cells at a time, so no single command has to rehash the whole index
+// (extendible hashing; Fagin, Nievergelt, Pippenger and Strong, 1979).
 //
-// The hash has a seed of this process, or clients, who mint the session ids, could
-// choose ids that collide. So the places differ between replicas, and nothing may
-// depend on them: the index is never listed, only asked for one slot. It is not in the
-// snapshot.
+// The hash seed is random in each process, because clients choose session IDs and could otherwise force
+// collisions. The layout therefore differs between replicas, and no result may depend on it. The index supports
+// only lookups, not iteration, and is not stored in snapshots.
 type Index struct {
 	seed  maphash.Seed
-	depth uint     // the first depth bits of a hash choose in dir
-	dir   []uint32 // number of a table
+	depth uint     // the first depth bits of a hash select an element of dir
+	dir   []uint32 // indexes into table
 	table []*indexTable
-	used  []uint16 // by table: cells in use
-	local []uint8  // by table: how many first bits its hashes have in common
+	used  []uint16 // number of cells in use in each table
+	local []uint8  // number of leading bits that the hashes in each table share
 	n     int
 }
 
-// indexTable is an open table. A cell holds a slot and the last 8 bits of its hash, which
-// are its home in the table; 0 is empty. Its mark is the first 16 bits. So slots can be
-// moved within a table, and to another one, without looking at their rows, which are
-// anywhere in memory; and a row that is touched at is nearly always the right one.
+// indexTable is an open-addressing hash table. A cell holds a slot and the last 8 bits of its hash, which are
+// its home position in the table. A cell of 0 is empty. The matching element of marks holds the first 16 bits
+// of the hash. These bits let the index move slots within and between tables without reading their rows, which
+// would cause cache misses. They also mean that a lookup rarely reads a wrong row.
 type indexTable struct {
 	cells [indexCells]uint32
 	marks [indexCells]uint16
@@ -42,7 +40,7 @@ type indexTable struct {
 
 const (
 	indexCells = 256
-	// indexFull is where a table is split: linear probing gets slow beyond.
+	// indexFull is the number of used cells at which a table is split, because linear probing becomes slow.
 	indexFull = indexCells * 7 / 8
 	homeShift = SlotBits
 	markBits  = 16
@@ -64,7 +62,7 @@ func (x *Index) Len() int { return x.n }
 
 func (x *Index) tableOf(h uint64) uint32 { return x.dir[h>>(64-x.depth)] }
 
-// Find returns the slot with hash h for which same holds; 0 if there is none.
+// Find returns the slot with hash h for which same returns true, or 0 if there is none.
 func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 	t, home, mark := x.table[x.tableOf(h)], uint8(h), uint16(h>>(64-markBits))
 	for i := home; t.cells[i] != 0; i++ {
@@ -78,21 +76,20 @@ func (x *Index) Find(h uint64, same func(slot uint32) bool) uint32 {
 // fillBatch is how many slots Fill adds at a time.
 const fillBatch = 64
 
-// Fill adds slots that are not in the index. It leaves out and returns those that are the same as an
-// earlier one.
-func (x *Index) Fill(slots iter.Seq[uint32], hash func(slot uint32) uint64, same func(x, y uint32) bool) (twins []uint32) {
+// Fill adds slots in bulk. It skips and returns any slot whose row duplicates an earlier one.
+func (x *Index) Fill(slots iter.Seq[uint32], hash func(slot uint32) uint64, same func(x, y uint32) bool) (duplicates []uint32) {
 	some := make([]uint32, 0, fillBatch)
 	for slot := range slots {
 		if some = append(some, slot); len(some) == fillBatch {
-			twins = append(twins, x.addAll(some, hash, same)...)
+			duplicates = append(duplicates, x.addAll(some, hash, same)...)
 			some = some[:0]
 		}
 	}
-	return append(twins, x.addAll(some, hash, same)...)
+	return append(duplicates, x.addAll(some, hash, same)...)
 }
 
 // addAll reads the cells of all slots before it adds the first, so that the cache misses overlap.
-func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(x, y uint32) bool) (twins []uint32) {
+func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(x, y uint32) bool) (duplicates []uint32) {
 	var hashes [fillBatch]uint64
 	for i, slot := range slots {
 		hashes[i] = hash(slot)
@@ -102,18 +99,18 @@ func (x *Index) addAll(slots []uint32, hash func(slot uint32) uint64, same func(
 		t := x.table[x.tableOf(h)]
 		touched |= uint8(t.cells[uint8(h)]) | uint8(t.marks[uint8(h)])
 	}
-	runtime.KeepAlive(touched) // or the compiler leaves it out
+	runtime.KeepAlive(touched) // stops the compiler from removing the reads above
 	for i, slot := range slots {
 		if x.Find(hashes[i], func(other uint32) bool { return same(slot, other) }) != 0 {
-			twins = append(twins, slot)
+			duplicates = append(duplicates, slot)
 			continue
 		}
 		x.Add(hashes[i], slot, hash)
 	}
-	return twins
+	return duplicates
 }
 
-// Add puts in a slot that is not there. hash tells the hash of slots added before.
+// Add inserts a slot that is not in the index. The hash function returns the hash of a slot added earlier.
 func (x *Index) Add(h uint64, slot uint32, hash func(slot uint32) uint64) {
 	n := x.tableOf(h)
 	for x.used[n] >= indexFull {
@@ -134,7 +131,7 @@ func (x *Index) put(n, cell uint32, mark uint16) {
 	x.used[n]++
 }
 
-// split deals the slots of table n, which is where h belongs, out to two.
+// split distributes the slots of table n, to which hash h belongs, over two tables.
 func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 	if uint(x.local[n]) == x.depth {
 		wide := make([]uint32, 2*len(x.dir))
@@ -147,11 +144,11 @@ func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 	other := uint32(len(x.table))
 	*x.table[n], x.used[n] = indexTable{}, 0
 	x.local[n]++
-	bit := 64 - uint(x.local[n]) // of a hash: which of the two
+	bit := 64 - uint(x.local[n]) // the hash bit that selects between the two tables
 	x.table = append(x.table, &indexTable{})
 	x.used = append(x.used, 0)
 	x.local = append(x.local, x.local[n])
-	// The upper half of the directory entries that led to n now lead to the other.
+	// Point the upper half of the directory entries for table n at the new table.
 	first := (h>>(bit+1)<<1 | 1) << bit >> (64 - x.depth)
 	for i := range uint64(1) << (x.depth - uint(x.local[n])) {
 		x.dir[first+i] = other
@@ -172,7 +169,7 @@ func (x *Index) split(n uint32, h uint64, hash func(slot uint32) uint64) {
 	}
 }
 
-// Remove takes out a slot with hash h, and closes the gap.
+// Remove deletes a slot with hash h and shifts later cells back to close the gap.
 func (x *Index) Remove(h uint64, slot uint32) {
 	n := x.tableOf(h)
 	t := x.table[n]
@@ -184,7 +181,7 @@ func (x *Index) Remove(h uint64, slot uint32) {
 		gap++
 	}
 	for i := gap + 1; t.cells[i] != 0; i++ {
-		// A cell may go back to the gap unless its home lies behind it.
+		// A cell may move back into the gap unless its home position is after the gap.
 		if home := uint8(t.cells[i] >> homeShift); i-home >= i-gap {
 			t.cells[gap], t.marks[gap] = t.cells[i], t.marks[i]
 			gap = i

@@ -2,9 +2,8 @@ package table
 
 import "slices"
 
-// Numbers hands out the lowest free number, from 1. Which number comes next depends
-// only on which are taken, never on the order of what happened, so a Book restored
-// from a snapshot chooses as the original does.
+// Numbers allocates the lowest free number, starting at 1. The result depends only on which numbers are taken, not on
+// the order of earlier calls. A ledger restored from a snapshot therefore allocates the same numbers as the original.
 type Numbers struct {
 	next uint32   // all numbers from here on are free; 0 means 1
 	free []uint32 // a min-heap of free numbers below next
@@ -53,8 +52,8 @@ func (n *Numbers) Put(x uint32) {
 	}
 }
 
-// SetAside takes the free numbers that would come before the wanted ones or between them, so
-// that these come next, as far as they are free. The caller puts them back.
+// SetAside makes Take return the wanted numbers next, if they are free. To do so, it takes all other free
+// numbers below the highest wanted one and returns them. The caller must free them again with Put.
 func (n *Numbers) SetAside(wanted []uint32) (others []uint32) {
 	var mine []uint32
 	for most := slices.Max(append([]uint32{0}, wanted...)); ; {
@@ -74,11 +73,11 @@ func (n *Numbers) SetAside(wanted []uint32) (others []uint32) {
 	return others
 }
 
-// MarkTaken rebuilds the set. It is called for each taken number in ascending order; those that are
-// skipped are free.
+// MarkTaken rebuilds the set when loading a snapshot. Call it for each taken number in ascending order. Numbers
+// that are skipped become free.
 func (n *Numbers) MarkTaken(x uint32) {
 	for n.next = max(n.next, 1); n.next < x; n.next++ {
-		n.free = append(n.free, n.next) // ascending is a heap
+		n.free = append(n.free, n.next) // an ascending slice is a valid min-heap
 	}
 	n.next = x + 1
 }

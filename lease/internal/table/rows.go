@@ -1,22 +1,21 @@
 package table
 
-// pageSize is how many rows a page holds: the cost of the first write to a page
-// after a Freeze is one copy of it. Rows are laid out so that 64 of them fill a size
-// class of the allocator; see "Where time and memory go" in lease/DESIGN.md.
+// pageSize is the number of rows in a page. The first write to a page after a Freeze copies the whole page.
+// Rows are laid out so that 64 of them fill a size class of Go's allocator; see lease/DESIGN.md.
 const pageSize = 64
 
-// Rows is a paged vector with copy on write: a copy of the struct is a frozen view of
-// it, as long as every later write to the original is made under a new generation.
-// Rows that hold slices or pointers must replace them, never write into them.
+// Rows is a paged, copy-on-write vector. A copy of the struct is a read-only snapshot, provided that all later
+// writes to the original use a new generation number. Slices and pointers inside a row are shared with
+// snapshots, so replace them instead of modifying their contents.
 type Rows[T any] struct {
 	gen   uint64 // generation that owns the list of pages
 	pages []*[pageSize]T
-	// gens is by page the generation it was made under. Only the writer looks at it.
-	// It stands apart because a page with eight bytes more fills the next size class.
+	// gens holds the generation in which each page was created. Only the writer reads it. It is stored outside
+	// the pages, because eight more bytes would push a page into the allocator's next size class.
 	gens []uint64
 }
 
-// At returns row i for reading; nil if i was never written.
+// At returns row i for reading, or nil if its page was never written.
 func (v *Rows[T]) At(i uint32) *T {
 	p := i / pageSize
 	if int(p) >= len(v.pages) || v.pages[p] == nil {
@@ -47,10 +46,10 @@ func (v *Rows[T]) Edit(gen uint64, i uint32) *T {
 	return &v.pages[p][i%pageSize]
 }
 
-// All calls yield for every row ever written to, in order, until it returns false.
+// All calls yield for every row of every allocated page, in order, until yield returns false.
 func (v *Rows[T]) All(yield func(i uint32, r *T) bool) { v.From(0, yield) }
 
-// From does the same, beginning with row i.
+// From is like All but starts at row i.
 func (v *Rows[T]) From(i uint32, yield func(i uint32, r *T) bool) {
 	k := int(i % pageSize)
 	for p := int(i / pageSize); p < len(v.pages); p++ {
@@ -63,8 +62,8 @@ func (v *Rows[T]) From(i uint32, yield func(i uint32, r *T) bool) {
 	}
 }
 
-// list is a vector in chunks, which grows without moving its elements. Only the first chunk begins
-// small and is moved: there is a list for each pool, and most pools have few leases.
+// list is a chunked vector that grows without moving its elements. The exception is the first chunk, which
+// starts small and is reallocated, because each pool has its own lists and most pools have few leases.
 type list[T any] struct{ chunks [][]T }
 
 const (
@@ -74,7 +73,7 @@ const (
 
 func (l *list[T]) at(i uint32) *T { return &l.chunks[i/chunkSize][i%chunkSize] }
 
-// grow makes element i exist.
+// grow extends the list so that element i exists.
 func (l *list[T]) grow(i uint32) {
 	if l.has(i) {
 		return
