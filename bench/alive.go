@@ -53,7 +53,7 @@ func (m Million) alive(ctx context.Context, t *Target, r *load.Report, f *filler
 	}
 	r.Rows = append(r.Rows, rows...)
 	r.Add(ValueAlive, cores, "cores")
-	r.Notes = append(r.Notes, fmt.Sprintf("%d sessions are renewed every %s as the default profile asks, up to %d in a message as agents send them; what the leader does for it is measured in an open loop", sessions, heartbeatEvery, DefaultPerMessage))
+	r.Notes = append(r.Notes, fmt.Sprintf("%d sessions are renewed every %s, as the default profile requires, in batches of up to %d like an agent's; the leader's CPU use is measured in an open loop", sessions, heartbeatEvery, DefaultPerMessage))
 	return nil
 }
 

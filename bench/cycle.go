@@ -63,7 +63,7 @@ const (
 // Run measures every step.
 func (c Cycle) Run(ctx context.Context, t *Target, r *load.Report) error {
 	if c.Via != ViaRaw && c.Via != ViaPipeline && c.Via != ViaSDK {
-		return fmt.Errorf("clients go via %q: use %s, %s or %s", c.Via, ViaRaw, ViaPipeline, ViaSDK)
+		return fmt.Errorf("unknown client type %q: use %s, %s or %s", c.Via, ViaRaw, ViaPipeline, ViaSDK)
 	}
 	for _, n := range c.Clients {
 		if err := t.validate(n); err != nil {
@@ -128,25 +128,25 @@ func (c Cycle) measure(ctx context.Context, t *Target, r *load.Report, n int, fl
 
 func (c Cycle) explain(t *Target, r *load.Report) {
 	how := map[string]string{
-		ViaRaw:      "unary: every checkout and every check-in is a gRPC call of its own",
-		ViaPipeline: "streamed: checkouts and check-ins of the clients of one connection share one gRPC stream; each client still waits for its answer before it asks again",
-		ViaSDK:      "sessions of the Go SDK; those of one client share its connection, and a gRPC stream on it",
+		ViaRaw:      "unary: every checkout and every check-in is a separate gRPC call",
+		ViaPipeline: "streamed: the clients on each connection share one gRPC stream; each client still waits for a response before it sends its next request",
+		ViaSDK:      "Go SDK: the sessions of each SDK client share one connection and one gRPC stream",
 	}
 	r.Notes = append(r.Notes, how[c.Via],
-		fmt.Sprintf("%s of warm-up before each step are thrown away", c.Warmup),
-		"every acknowledged checkout and check-in is on the disks of a majority (fsync)",
-		fmt.Sprintf("up to %d clients are of one tenant, more are spread over tenants with %d in each, as many as a server takes at once; they share connections, %d to each",
+		fmt.Sprintf("each step starts with a warm-up of %s, which is not measured", c.Warmup),
+		"every checkout and check-in is synced to disk (fsync) on a quorum of nodes before it is acknowledged",
+		fmt.Sprintf("up to %d clients use one tenant; larger numbers are spread over tenants with %d clients each, to stay within the server's concurrency limit; %d clients share each connection",
 			aloneInTenant, sharedInTenant, clientsPerConn))
 	if c.Rate > 0 {
-		r.Notes = append(r.Notes, "open loop: latency counts from the moment a cycle should have begun")
+		r.Notes = append(r.Notes, "open loop: latency is measured from each cycle's scheduled start")
 	} else {
-		r.Notes = append(r.Notes, "closed loop: each client begins its next cycle when the last one is answered")
+		r.Notes = append(r.Notes, "closed loop: each client starts its next cycle when the previous one completes")
 	}
 	if c.Limits {
-		r.Notes = append(r.Notes, "the gRPC echo is the health check of the leader with the same clients and connections; a cycle is two calls")
-		r.Notes = append(r.Notes, "bare steps: a gRPC echo, an fsync, a round trip of raft (its own transport sends an entry to another process, which answers at once) and an fsync, one after the other; no durable and replicated answer can do without")
+		r.Notes = append(r.Notes, "the gRPC echo calls the leader's health check with the same clients and connections; one cycle equals two calls")
+		r.Notes = append(r.Notes, "bare steps are the minimum for a durable, replicated response: a gRPC echo, an fsync, a Raft round trip to a process that responds immediately, and another fsync, in sequence")
 		if t.DataDir == "" {
-			r.Notes = append(r.Notes, "the servers' disk cannot be reached from here: no fsync was measured")
+			r.Notes = append(r.Notes, "fsync was not measured, because the servers' disk is not accessible from this machine")
 		}
 	}
 }

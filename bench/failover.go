@@ -55,9 +55,9 @@ const (
 func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 	switch {
 	case t.Nodes == nil:
-		return errors.New("failover kills servers: let bench start its own (leave out --addr)")
+		return errors.New("the failover benchmark kills servers, so it must start its own cluster: omit --addr")
 	case f.Kills < 1 || f.Clients < 1:
-		return fmt.Errorf("%d kills, %d clients: use 1 or more of each", f.Kills, f.Clients)
+		return fmt.Errorf("invalid number of kills (%d) or clients (%d): use 1 or more of each", f.Kills, f.Clients)
 	}
 	if err := t.validate(f.Clients); err != nil {
 		return err
@@ -90,9 +90,9 @@ func (f Failover) Run(ctx context.Context, t *Target, r *load.Report) error {
 	r.Add(ValueLateAck, k.lateAcks, "times")
 	r.Add(ValueLateNode, k.lateNodes, "times")
 	r.Notes = append(r.Notes,
-		fmt.Sprintf("the leader is killed %d times with SIGKILL under the load of %d raw and %d SDK clients that check out and in without a pause", f.Kills, f.Clients, f.Clients),
-		"time counts from just before the signal to the first acknowledged checkout that was sent after the process was gone; a request whose answer the kill swallowed is sent again with its number until somebody answers it",
-		"the killed node is started again and follows before the next kill")
+		fmt.Sprintf("the leader is killed with SIGKILL (kills: %d) while raw clients (%d) and SDK clients (%d) check seats out and in continuously", f.Kills, f.Clients, f.Clients),
+		"failover time runs from just before the signal to the first acknowledged checkout that was sent after the process exited; a request whose response was lost is retried with the same sequence number",
+		"the killed node is restarted and rejoins the cluster before the next kill")
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (k *kills) once(ctx context.Context) error {
 	}{{k.load.raw, k.raw}, {k.load.sdk, k.sdk}} {
 		took, err := each.wait(ctx, failoverBound)
 		if err != nil {
-			return fmt.Errorf("after the end of %s: %w", leader, err)
+			return fmt.Errorf("after killing %s: %w", leader, err)
 		}
 		each.Note(took)
 		if took > lateAck {
@@ -149,14 +149,14 @@ func (k *kills) once(ctx context.Context) error {
 func (w *Wire) waitFollows(ctx context.Context, address string) error {
 	bounded, cancel := context.WithTimeout(ctx, followBound)
 	defer cancel()
-	last := "nobody was asked"
+	last := "no status was requested"
 	for {
 		s, err := w.status(bounded)
 		switch {
 		case err != nil:
 			last = err.Error()
 		default:
-			last = "it is no member"
+			last = "it is not a cluster member"
 			for _, n := range s.Nodes {
 				if n.Address != address {
 					continue
@@ -172,7 +172,7 @@ func (w *Wire) waitFollows(ctx context.Context, address string) error {
 			return ctx.Err()
 		}
 		if bounded.Err() != nil {
-			return fmt.Errorf("%s did not come back within %s: %s", address, followBound, last)
+			return fmt.Errorf("%s did not rejoin the cluster within %s: %s", address, followBound, last)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (a *firstAck) wait(ctx context.Context, bound time.Duration) (time.Duration
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	case <-time.After(bound):
-		return 0, fmt.Errorf("no checkout was acknowledged within %s; the clients were told: %s", bound, a.failureSummary())
+		return 0, fmt.Errorf("no checkout was acknowledged within %s; errors seen by the clients: %s", bound, a.failureSummary())
 	}
 }
 
@@ -253,13 +253,13 @@ func (a *firstAck) failureSummary() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.refused) == 0 {
-		return "nothing at all"
+		return "none"
 	}
 	var list []string
 	for _, reason := range slices.Sorted(maps.Keys(a.refused)) {
 		list = append(list, fmt.Sprintf("%s (%d times)", reason, a.refused[reason]))
 	}
-	return strings.Join(list, ", ") + "; at last: " + a.last
+	return strings.Join(list, ", ") + "; last error: " + a.last
 }
 
 // failoverLoad holds the clients that run throughout the benchmark.

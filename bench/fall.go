@@ -48,7 +48,7 @@ func (m Million) expire(ctx context.Context, t *Target, r *load.Report) error {
 	case at := <-gone:
 		r.Add(ValueDecay, at.Sub(due).Seconds(), "s")
 	default:
-		r.Notes = append(r.Notes, fmt.Sprintf("%s after they fell due, not all of the %d leases were gone", m.Duration, m.Expiring))
+		r.Notes = append(r.Notes, fmt.Sprintf("%s after their deadline, some of the %d leases had not been reclaimed yet", m.Duration, m.Expiring))
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func (f *filler) fillSessions(ctx context.Context, n int, feature func(int) stri
 				}
 				h := f.holder(w, int(min(before, int64(f.per))), feature)
 				if err := retry(ctx, h.checkout); err != nil {
-					cancel(fmt.Errorf("filling: %w", err))
+					cancel(fmt.Errorf("filling the cluster with leases: %w", err))
 					return
 				}
 				done.Add(int64(len(h.held)))

@@ -87,11 +87,11 @@ func (b Heartbeat) Run(ctx context.Context, t *Target, r *load.Report) error {
 	}
 	for _, form := range b.Forms {
 		if !slices.Contains(Forms, form) {
-			return fmt.Errorf("heartbeats of the form %q: use one of %v", form, Forms)
+			return fmt.Errorf("unknown heartbeat form %q: use one of %v", form, Forms)
 		}
 	}
 	if b.PerMessage < 1 || b.PerMessage > MaxPerMessage || b.Window < 1 {
-		return fmt.Errorf("%d sessions a message, %d messages on their way: use 1 to %d, and 1 or more", b.PerMessage, b.Window, MaxPerMessage)
+		return fmt.Errorf("invalid batch size (%d) or window (%d): use 1 to %d sessions per message and a window of 1 or more", b.PerMessage, b.Window, MaxPerMessage)
 	}
 	p, err := openPool(ctx, t, b.Need())
 	defer p.close(ctx)
@@ -106,9 +106,9 @@ func (b Heartbeat) Run(ctx context.Context, t *Target, r *load.Report) error {
 		}
 	}
 	r.Notes = append(r.Notes,
-		"a heartbeat is an entry of the replicated log: it is answered after fsync on a majority",
-		fmt.Sprintf("%s of warm-up before each step are thrown away; the rate is of sessions renewed, the latency that of a message", b.Warmup),
-		fmt.Sprintf("%d sessions with a lease each; batches renew %d sessions a message, streams have %d messages on their way (in an open loop 1)", p.size(), b.PerMessage, b.Window))
+		"heartbeats go through the replicated log and are acknowledged after an fsync on a quorum of nodes",
+		fmt.Sprintf("each step starts with a warm-up of %s, which is not measured; the rate counts renewed sessions, and latency is per message", b.Warmup),
+		fmt.Sprintf("sessions: %d, with one lease each; sessions per batch: %d; messages in flight per stream: %d (1 in an open loop)", p.size(), b.PerMessage, b.Window))
 	return nil
 }
 

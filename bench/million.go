@@ -67,11 +67,11 @@ const (
 func (m Million) validate(t *Target) error {
 	switch {
 	case m.PerSession < 1 || m.PerSession > MaxPerSession:
-		return fmt.Errorf("%d leases in a session: use 1 to %d", m.PerSession, MaxPerSession)
+		return fmt.Errorf("invalid number of leases per session (%d): use 1 to %d", m.PerSession, MaxPerSession)
 	case m.Few < 1 || m.Leases < m.Few:
-		return fmt.Errorf("%d leases compared with %d: the first must be more", m.Leases, m.Few)
+		return fmt.Errorf("invalid lease counts: the total (%d) must be at least the baseline (%d), which must be 1 or more", m.Leases, m.Few)
 	case m.Restart && t.Nodes == nil:
-		return errors.New("the restart kills servers: let bench start its own (leave out --addr)")
+		return errors.New("the restart measurement kills servers, so bench must start its own cluster: omit --addr")
 	}
 	return t.validate(m.Clients)
 }
@@ -107,8 +107,8 @@ func (m Million) Run(ctx context.Context, t *Target, r *load.Report) error {
 		}
 	}
 	r.Notes = append(r.Notes,
-		fmt.Sprintf("%d leases of %d tenants, %d to a session, each session opened by one numbered checkout", m.Leases, len(t.Tenants), m.PerSession),
-		"heap is what the last garbage collection of the leader left, less the same at few leases; sessions, indexes and dedupe state are in it")
+		fmt.Sprintf("leases: %d; tenants: %d; leases per session: %d; each session is opened by one checkout with a sequence number", m.Leases, len(t.Tenants), m.PerSession),
+		"heap per lease is the growth of the leader's live heap over the baseline with few leases; it includes sessions, indexes and deduplication state")
 	return nil
 }
 
@@ -159,7 +159,7 @@ func (m Million) stall(r *load.Report, before, after snapshots) {
 	n := after.count - before.count
 	r.Add(ValueSnaps, n, "times")
 	if n == 0 {
-		r.Notes = append(r.Notes, "no node made a snapshot of its log at all leases: the rows while a backup is read say what a copy of the state costs others")
+		r.Notes = append(r.Notes, "no node took a Raft snapshot while the cluster was full; the backup rows show how copying the state affects other clients")
 		return
 	}
 	r.Add(ValueSnapshot, (after.millis-before.millis)/n, "ms")
@@ -216,7 +216,7 @@ func (f *filler) collected(ctx context.Context, since time.Time) (samples, error
 			return s, nil
 		}
 		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("the leader collected no garbage within %s", collectBound)
+			return nil, fmt.Errorf("the leader did not run a garbage collection within %s", collectBound)
 		}
 		pause(ctx, 200*time.Millisecond)
 		if ctx.Err() != nil {

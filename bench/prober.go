@@ -78,7 +78,7 @@ func (p *prober) try(ctx context.Context) error {
 				p.held = append(p.held, &pb.LeaseRef{Id: l.Id, FencingToken: l.FencingToken})
 			}
 			if len(p.held) == 0 { // an earlier attempt was granted, and its lease has since expired
-				return &load.Reasoned{Reason: "lost", Err: errors.New("the seat was reclaimed before its grant was told")}
+				return &load.Reasoned{Reason: "lost", Err: errors.New("the seat was reclaimed before the client learned of the grant")}
 			}
 			return nil
 		}

@@ -84,7 +84,7 @@ func TestWhatClientsWereToldIsNamedWhenNobodyIsServed(t *testing.T) {
 		a.failed(&load.Reasoned{Reason: "sessions_exceeded", Err: errors.New("as many as may share it do")})
 	}
 	_, err := a.wait(t.Context(), time.Millisecond)
-	if err == nil || !strings.Contains(err.Error(), "sessions_exceeded (3 times); at last: sessions_exceeded: as many as may share it do") || strings.Contains(err.Error(), "before_the_kill") {
+	if err == nil || !strings.Contains(err.Error(), "sessions_exceeded (3 times); last error: sessions_exceeded: as many as may share it do") || strings.Contains(err.Error(), "before_the_kill") {
 		t.Errorf("error %v", err)
 	}
 	a.acked(time.Now().Add(time.Minute))

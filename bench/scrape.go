@@ -34,7 +34,7 @@ func (t *Target) scrape(ctx context.Context, address string) (samples, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s/metrics answered %s", address, resp.Status)
+		return nil, fmt.Errorf("%s/metrics returned %s", address, resp.Status)
 	}
 	return parseMetrics(io.LimitReader(resp.Body, maxMetrics))
 }

@@ -110,7 +110,7 @@ func (s Surge) Run(ctx context.Context, t *Target, r *load.Report) error {
 		return err
 	}
 	if len(t.Tenants) < 2 {
-		return errors.New("surge needs two tenants: name them with --tenants")
+		return errors.New("the surge benchmark needs two tenants: specify them with --tenants")
 	}
 	quiet, loud := *t, t.Tenants[1]
 	quiet.Tenants = t.Tenants[:1]
@@ -141,11 +141,11 @@ func (s Surge) Run(ctx context.Context, t *Target, r *load.Report) error {
 	r.Rows = append(r.Rows, rows...)
 	r.Add(ValueSixtyMean, part(rows, partCheckout).Latency.Mean, "us")
 	r.Notes = append(r.Notes,
-		fmt.Sprintf("the quiet tenant's %d clients send %g cycles a second in an open loop: latency counts from the moment a cycle should have begun", s.Quiet, s.QuietRate),
-		fmt.Sprintf("%d aggressors check out and in as fast as they get answers, each on its own connection (streamed ones apart), in a process of their own with idle priority: the quiet tenant's clients wait for the servers and not for their CPU", s.Aggressive),
-		"polite ones are the SDK (they wait as long as a refusal says), rude ones send again at once",
-		fmt.Sprintf("streamed ones are rude and share streams, %d to a connection", clientsPerConn),
-		fmt.Sprintf("the greedy one is a single rude client with %d requests at a time; who is measured beside it is of the same tenant", s.Aggressive))
+		fmt.Sprintf("the quiet tenant (clients: %d) sends %g cycles per second in an open loop; latency is measured from each cycle's scheduled start", s.Quiet, s.QuietRate),
+		fmt.Sprintf("aggressive clients (%d) check out and in as fast as the servers respond, each on its own connection unless streamed; they run in a separate process with idle priority, so they do not take CPU from the quiet clients", s.Aggressive),
+		"polite aggressors use the SDK, which honors the server's retry delay; rude aggressors retry immediately",
+		fmt.Sprintf("streamed aggressors retry immediately and share streams, with %d clients per connection", clientsPerConn),
+		fmt.Sprintf("the greedy aggressor is a single client that retries immediately (concurrent requests: %d); its effect is measured on quiet clients of the same tenant", s.Aggressive))
 	return nil
 }
 
@@ -301,7 +301,7 @@ func (a Aggression) Run(ctx context.Context, t *Target, r *load.Report) error {
 			return &aggressor{Worker: &sdkCycler{s, client.Item{Feature: t.Feature}}, served: &served}, err
 		}
 	default:
-		return fmt.Errorf("style %q: use one of %v", a.Style, Styles)
+		return fmt.Errorf("unknown aggressor style %q: use one of %v", a.Style, Styles)
 	}
 	if a.Working != nil {
 		a.Working()

@@ -70,13 +70,13 @@ func TenantsFor(clients int) int {
 func (t *Target) validate(clients int) error {
 	switch {
 	case len(t.Addresses) == 0:
-		return errors.New("no address of a node")
+		return errors.New("no node address was given")
 	case t.Feature == "":
-		return errors.New("no feature to check out")
+		return errors.New("no feature to check out was given")
 	case len(t.Tenants) == 0:
-		return errors.New("no tenant")
+		return errors.New("no tenant was given")
 	case clients < 1:
-		return fmt.Errorf("%d clients: use 1 or more", clients)
+		return fmt.Errorf("invalid number of clients (%d): use 1 or more", clients)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (t *Target) Measure(ctx context.Context, r *load.Report, b Benchmark) error
 func (t *Target) diskAlarm(ctx context.Context) error {
 	for _, a := range t.Addresses {
 		if s, err := t.scrape(ctx, a); err == nil && s[metricDiskAlarm] > 0 {
-			return fmt.Errorf("the disk of %s is nearly full (%.0f %% free), so it does not lead or grants no seats: free space, or name another disk with --data-dir", a, 100*s[metricDiskFree])
+			return fmt.Errorf("the disk of %s is nearly full (%.0f %% free), so the node will not lead or grant seats: free some space, or choose another disk with --data-dir", a, 100*s[metricDiskFree])
 		}
 	}
 	return nil

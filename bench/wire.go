@@ -194,7 +194,7 @@ func (w *Wire) ask(ctx context.Context, address string) (string, error) {
 		return "", err
 	}
 	if answer.Address != named {
-		return "", fmt.Errorf("%s does not say that it leads", named)
+		return "", fmt.Errorf("%s does not confirm that it is the leader", named)
 	}
 	return named, nil
 }

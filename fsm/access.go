@@ -97,7 +97,7 @@ func loadTokens(list []access.Token) (*access.Table, error) {
 	return access.Load(list)
 }
 
-var errEmptyToken = errors.New("snapshot: an empty token")
+var errEmptyToken = errors.New("snapshot: an access token record is empty or has an invalid digest")
 
 func readToken(x *logv1.Token) (access.Token, error) {
 	if x == nil || len(x.Digest) != len(access.Digest{}) {

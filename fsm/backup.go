@@ -26,7 +26,7 @@ const (
 )
 
 // ErrDamaged is returned for a backup that is corrupt or truncated.
-var ErrDamaged = errors.New("the backup is damaged: its checksum does not match, or its end is missing")
+var ErrDamaged = errors.New("the backup is damaged: its checksum does not match, or the file is truncated")
 
 // BackupHeader describes the contents of a backup.
 type BackupHeader struct {
@@ -116,7 +116,7 @@ func readWholeBackup(r io.Reader, understands uint32) (*Backup, error) {
 		return nil, err
 	}
 	if sessions, leases := b.book.Counts(); sessions != b.Header.Sessions || leases != b.Header.Leases {
-		return nil, errors.New("the backup's header does not count what is in it")
+		return nil, errors.New("the session and lease counts in the backup's header do not match its contents")
 	}
 	return b, nil
 }
@@ -164,10 +164,10 @@ func readBackupHeader(in io.Reader, b *Backup, understands uint32) (foreign bool
 		return false, ErrDamaged
 	}
 	if err := json.Unmarshal(text, &b.Header); err != nil {
-		return false, fmt.Errorf("the backup's header: %w", err)
+		return false, fmt.Errorf("cannot parse the backup's header: %w", err)
 	}
 	if b.Header.Format != backupFormat {
-		return false, fmt.Errorf("the backup has format %d, this build knows %d: use the version that made it, or a later one", b.Header.Format, backupFormat)
+		return false, fmt.Errorf("the backup has format %d, but this build supports format %d: use the Seatkeeper version that created it, or a later one", b.Header.Format, backupFormat)
 	}
 	if b.Header.LogVersion > understands {
 		return false, &NewerError{"the backup", b.Header.LogVersion, understands}

@@ -51,7 +51,7 @@ func EncodeLead(l Lead, cal lease.Calendar) ([]byte, error) {
 // proposer's wall-clock time, and is valid only in the given epoch.
 func EncodeBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []lease.Command) ([]byte, error) {
 	if len(cmds) > MaxBatch {
-		return nil, fmt.Errorf("%d commands in one entry; at most %d are possible", len(cmds), MaxBatch)
+		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
 	}
 	e := &logv1.Entry{Epoch: epoch, Stamp: int64(stamp), Calendar: int64(cal), Commands: make([]*logv1.Command, len(cmds))}
 	for i, c := range cmds {
@@ -84,10 +84,10 @@ func Decode(data []byte) (*logv1.Entry, error) {
 // decode decodes data into an empty Entry.
 func decode(data []byte, into *logv1.Entry) error {
 	if len(data) < envelope {
-		return fmt.Errorf("%w: %d bytes", ErrCorrupt, len(data))
+		return fmt.Errorf("%w: too short (length %d)", ErrCorrupt, len(data))
 	}
 	if data[0] != entryVersion {
-		return fmt.Errorf("log entry version %d is unknown to this build: run the version that wrote it, or a later one", data[0])
+		return fmt.Errorf("log entry version %d is not supported by this build: run the Seatkeeper version that wrote it, or a later one", data[0])
 	}
 	if crc32.Checksum(data[envelope:], CRCTable) != binary.BigEndian.Uint32(data[1:]) {
 		return fmt.Errorf("%w: checksum does not match", ErrCorrupt)

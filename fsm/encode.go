@@ -67,7 +67,7 @@ func EncodeCommand(cmd lease.Command) (Encoded, error) {
 // EncodeBatch for the same commands.
 func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encoded) ([]byte, error) {
 	if len(cmds) > MaxBatch {
-		return nil, fmt.Errorf("%d commands in one entry; at most %d are possible", len(cmds), MaxBatch)
+		return nil, fmt.Errorf("%d commands exceed the limit of %d per log entry", len(cmds), MaxBatch)
 	}
 	const head = 64 // enough for the envelope, epoch, stamp and calendar
 	size := head
@@ -88,7 +88,7 @@ func JoinBatch(epoch uint64, stamp lease.Time, cal lease.Calendar, cmds []Encode
 // finish writes the version and checksum into the space reserved at the start of buf.
 func finish(buf []byte) ([]byte, error) {
 	if len(buf) > MaxEntryBytes {
-		return nil, fmt.Errorf("log entry of %d bytes; at most %d are possible", len(buf), MaxEntryBytes)
+		return nil, fmt.Errorf("a log entry of %d bytes exceeds the limit of %d", len(buf), MaxEntryBytes)
 	}
 	buf[0] = entryVersion
 	binary.BigEndian.PutUint32(buf[1:], crc32.Checksum(buf[envelope:], CRCTable))

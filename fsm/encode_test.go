@@ -128,7 +128,7 @@ func TestOnlyAWholeBatchIsJoined(t *testing.T) {
 	for i := range many {
 		many[i] = tick
 	}
-	if _, err := fsm.JoinBatch(1, 1, 1, many); err == nil || !strings.Contains(err.Error(), "at most") {
+	if _, err := fsm.JoinBatch(1, 1, 1, many); err == nil || !strings.Contains(err.Error(), "exceed the limit of 512") {
 		t.Errorf("too many commands: %v", err)
 	}
 	big, err := fsm.EncodeCommand(lease.InstallLicence{Licence: lease.Licence{Text: make([]byte, fsm.MaxEntryBytes)}})

@@ -156,7 +156,7 @@ func (f *FSM) applyEntry(l *raft.Log, e *logv1.Entry, named []*logv1.Command) Ou
 		for i, pb := range e.Commands {
 			cmd := commandIn(&f.many, pb)
 			if cmd == nil {
-				f.opts.Fatal(fmt.Errorf("log index %d: a command this build does not know; run the version that wrote it, or a later one", l.Index))
+				f.opts.Fatal(fmt.Errorf("log index %d contains a command that this build does not support: run the Seatkeeper version that wrote it, or a later one", l.Index))
 				continue
 			}
 			o.Replies[i] = f.applyCommand(l, cmd)
@@ -319,7 +319,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 		f.opts.Fatal(err)
 	}
 	if err != nil {
-		return fmt.Errorf("snapshot not restored: %w", err)
+		return fmt.Errorf("cannot restore the snapshot: %w", err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -118,7 +118,7 @@ func (m *groupMessage) of(slot uint32, g *lease.GroupRecord) *logv1.SnapshotReco
 func fromGroup(x *logv1.GroupRecord) (lease.GroupRecord, error) {
 	g := lease.GroupRecord{Pool: x.Pool, Seats: x.Seats, Shared: x.Shared, N: uint8(len(x.Members))}
 	if len(x.Members) > len(g.Members) {
-		return g, fmt.Errorf("snapshot: a charge with %d members", len(x.Members))
+		return g, fmt.Errorf("snapshot: a share group has too many members (%d)", len(x.Members))
 	}
 	copy(g.Members[:], x.Members)
 	return g, nil
@@ -267,19 +267,19 @@ func loadRecord(load *lease.Loader, rec *logv1.SnapshotRecord) error {
 	if loadQueue(load, rec) {
 		return nil
 	}
-	return fmt.Errorf("snapshot holds a record this build does not know, or at an impossible place: %T", rec.Kind)
+	return fmt.Errorf("snapshot: a record has an unknown kind or an invalid slot: %T", rec.Kind)
 }
 
 func loadSeats(load *lease.Loader, x *logv1.SeatRecords) error {
 	if len(x.Group) != len(x.Number) || len(x.Last) != len(x.Number) {
-		return fmt.Errorf("snapshot: seats of pool %d are not whole", x.Pool)
+		return fmt.Errorf("snapshot: the seat lists of pool %d have different lengths", x.Pool)
 	}
 	if x.Pool == 0 || x.Pool > lease.MaxLeases {
-		return fmt.Errorf("snapshot: seats of pool %d", x.Pool)
+		return fmt.Errorf("snapshot: a seat record refers to the invalid pool %d", x.Pool)
 	}
 	for i, n := range x.Number {
 		if n == 0 || n > lease.MaxSeatNumber {
-			return fmt.Errorf("snapshot: seat number %d", n)
+			return fmt.Errorf("snapshot: invalid seat number %d", n)
 		}
 		load.Seat(x.Pool, n, lease.SeatRecord{Group: x.Group[i], Last: lease.Token(x.Last[i])})
 	}

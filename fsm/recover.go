@@ -48,7 +48,7 @@ func ReadStatus(in io.Reader) (Status, error) {
 	r := &recordReader{r: bufio.NewReader(in), crc: crc32.New(CRCTable)}
 	magic := make([]byte, len(snapshotMagic))
 	if err := r.full(magic); err != nil || string(magic) != snapshotMagic {
-		return Status{}, errors.New("this is not a Seatkeeper snapshot of a version this build knows")
+		return Status{}, errors.New("this is not a Seatkeeper snapshot, or this build does not support its format")
 	}
 	rec, err := r.next()
 	if err != nil {

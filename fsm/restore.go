@@ -68,9 +68,9 @@ func (s *stage) add(p RestorePart) *lease.Refusal {
 	}
 	switch {
 	case p.Sum != s.sum || p.Offset != s.size:
-		return notStaged("a piece at %d does not follow what is staged (%d bytes)", p.Offset, s.size)
+		return notStaged("the chunk at offset %d does not continue the upload, which is at offset %d", p.Offset, s.size)
 	case s.size+uint64(len(p.Data)) > MaxBackup:
-		return notStaged("a backup has at most %d bytes", uint64(MaxBackup))
+		return notStaged("the backup exceeds the limit of %d bytes", uint64(MaxBackup))
 	case len(p.Data) > 0:
 		s.parts = append(s.parts, p.Data)
 		s.size += uint64(len(p.Data))
@@ -106,14 +106,14 @@ func notStaged(format string, args ...any) *lease.Refusal {
 // other nodes may have restored it.
 func (f *FSM) restore(l *raft.Log, c Restore) *lease.Refusal {
 	if f.stage.sum != c.Sum || f.stage.size != c.Size {
-		return notStaged("%d of %d bytes are staged", f.stage.size, c.Size)
+		return notStaged("the upload is incomplete (%d of %d bytes are staged)", f.stage.size, c.Size)
 	}
 	backup, err := readWholeBackup(f.stage.reader(), f.opts.Understands)
 	if err == nil && backup.Sum != c.Sum {
 		return notStaged("%v", ErrDamaged)
 	}
 	if err != nil {
-		f.opts.Fatal(fmt.Errorf("log index %d: the backup cannot be restored: %w; run the version that restored it, or a later one", l.Index, err))
+		f.opts.Fatal(fmt.Errorf("log index %d: the backup cannot be restored: %w; run the Seatkeeper version that restored it, or a later one", l.Index, err))
 		return notStaged("%v", err)
 	}
 	old, known := f.book, backup.Header.ClusterID == f.status.ClusterID

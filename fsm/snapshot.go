@@ -24,7 +24,7 @@ const (
 	seatsPerRecord = 4096
 )
 
-var errNoSnapshot = errors.New("this is not a Seatkeeper snapshot of a version this build knows")
+var errNoSnapshot = errors.New("this is not a Seatkeeper snapshot, or this build does not support its format")
 
 // snapshot is a frozen state that is waiting to be written.
 type snapshot struct {
@@ -197,14 +197,14 @@ func readSnapshot(in io.Reader, understands uint32) (st Status, book *lease.Book
 				return Status{}, nil, stage{}, nil, &NewerError{"the snapshot", k.Header.Version, understands}
 			}
 			if k.Header.Version < FirstVersion {
-				return Status{}, nil, stage{}, nil, errors.New("snapshot of log version 0: the file is damaged")
+				return Status{}, nil, stage{}, nil, errors.New("snapshot is damaged: its log version is 0")
 			}
 			var h lease.Header
 			st, h = fromHeader(k.Header)
 			load = lease.NewLoader(h)
 		case *logv1.SnapshotRecord_End:
 			if load == nil || k.End.Records != r.records-1 {
-				return Status{}, nil, stage{}, nil, fmt.Errorf("snapshot has %d records where %d were written", r.records-1, k.End.Records)
+				return Status{}, nil, stage{}, nil, fmt.Errorf("snapshot is damaged: its record count is %d, but should be %d", r.records-1, k.End.Records)
 			}
 			if err := r.checksum(); err != nil {
 				return Status{}, nil, stage{}, nil, err
@@ -247,7 +247,7 @@ type recordReader struct {
 
 func (r *recordReader) full(p []byte) error {
 	if _, err := io.ReadFull(r.r, p); err != nil {
-		return fmt.Errorf("snapshot is cut short: %w", err)
+		return fmt.Errorf("snapshot is truncated: %w", err)
 	}
 	r.crc.Write(p)
 	return nil
@@ -266,10 +266,10 @@ func (r *recordReader) ReadByte() (byte, error) {
 func (r *recordReader) next() (*logv1.SnapshotRecord, error) {
 	n, err := binary.ReadUvarint(r)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot is cut short: %w", err)
+		return nil, fmt.Errorf("snapshot is truncated: %w", err)
 	}
 	if n > maxRecord {
-		return nil, fmt.Errorf("snapshot record of %d bytes: the file is damaged", n)
+		return nil, fmt.Errorf("snapshot is damaged: a record has the invalid length of %d bytes", n)
 	}
 	if uint64(cap(r.buf)) < n {
 		r.buf = make([]byte, n)
@@ -293,7 +293,7 @@ func (r *recordReader) checksum() error {
 	want := r.crc.Sum32()
 	var sum [4]byte
 	if _, err := io.ReadFull(r.r, sum[:]); err != nil {
-		return fmt.Errorf("snapshot is cut short: %w", err)
+		return fmt.Errorf("snapshot is truncated: %w", err)
 	}
 	if binary.BigEndian.Uint32(sum[:]) != want {
 		return errors.New("snapshot is damaged: its checksum does not match")

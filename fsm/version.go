@@ -90,7 +90,7 @@ type NewerError struct {
 }
 
 func (e *NewerError) Error() string {
-	return fmt.Sprintf("%s needs log version %d and this build understands %d: run the version that wrote it, or a later one", e.What, e.Needs, e.Understands)
+	return fmt.Sprintf("%s needs log version %d, but this build supports only up to %d: run the Seatkeeper version that wrote it, or a later one", e.What, e.Needs, e.Understands)
 }
 
 // RaiseVersion raises the cluster's log version to Version. The leader proposes it once every member has
@@ -123,7 +123,7 @@ func (f *FSM) raise(l *raft.Log, c RaiseVersion) {
 // setVersion switches the ledger to the rules of log version v.
 func (f *FSM) setVersion(v uint32) {
 	if err := f.book.SetLogVersion(v); err != nil {
-		f.opts.Fatal(fmt.Errorf("log version %d: the ledger is not one that the rules could have made: %w", v, err))
+		f.opts.Fatal(fmt.Errorf("cannot switch to log version %d because the replicated state is inconsistent: %w", v, err))
 	}
 	f.version.Store(v)
 }

@@ -35,11 +35,11 @@ type Step struct {
 func (s Step) validate() error {
 	switch {
 	case s.Clients < 1 || s.Clients > MaxClients:
-		return fmt.Errorf("%d clients: use 1 to %d", s.Clients, MaxClients)
+		return fmt.Errorf("invalid number of clients (%d): use 1 to %d", s.Clients, MaxClients)
 	case s.Duration <= 0 || s.Warmup < 0:
-		return fmt.Errorf("measure for %s after %s of warm-up: use more than nothing", s.Duration, s.Warmup)
+		return fmt.Errorf("invalid duration (%s) or warm-up (%s): the duration must be positive, and the warm-up must not be negative", s.Duration, s.Warmup)
 	case s.Rate < 0 || s.Rate > MaxRate:
-		return fmt.Errorf("rate %g: use up to %d operations a second", s.Rate, MaxRate)
+		return fmt.Errorf("invalid rate %g: use 0 to %d operations per second", s.Rate, MaxRate)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 func system(string) (kernel, fileSystem string, memory uint64) { return runtime.GOOS, "", 0 }
 
-var errPin = errors.New("keeping processes on chosen CPUs works on Linux only: leave the flag out")
+var errPin = errors.New("CPU pinning is supported only on Linux: omit the flag")
 
 // Pin returns an error, because CPU pinning is supported only on Linux.
 func Pin([]int) error { return errPin }

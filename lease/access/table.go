@@ -32,7 +32,7 @@ func (t *Table) Enforced() bool { return t != nil && len(t.tokens) > 0 }
 func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem string) {
 	id, digest, ok := Parse(text)
 	if !ok {
-		return nil, "this is no access token"
+		return nil, "the credential is not a valid access token"
 	}
 	var found *Token
 	if t != nil {
@@ -40,9 +40,9 @@ func (t *Table) Judge(text string, now lease.Calendar) (token *Token, problem st
 	}
 	switch {
 	case found == nil || subtle.ConstantTimeCompare(found.Digest[:], digest[:]) != 1:
-		return nil, "this token is not known: it was revoked, or is of another cluster"
+		return nil, "unknown access token: it was revoked or belongs to another cluster"
 	case found.Expired(now):
-		return nil, "this token has expired: ask for another one"
+		return nil, "the access token has expired: ask an admin for a new one"
 	}
 	return found, ""
 }
@@ -58,17 +58,17 @@ func (t *Table) Create(x Token, first bool, now lease.Calendar) (*Table, *lease.
 		if old.Digest == x.Digest {
 			return t, nil // the request is a retry
 		}
-		return t, refuse(lease.Invalid, "there is a token with this id: create another one")
+		return t, refuse(lease.Invalid, "an access token with this ID already exists: create another token")
 	}
 	switch {
 	case first && t.Enforced():
-		return t, refuse(lease.Forbidden, "the first token was made before: ask an admin for one, or use seatkeeper token create with an admin's token; if all of those are lost, seatkeeper acl bootstrap --reset on the leader's machine")
+		return t, refuse(lease.Forbidden, "authentication is already enabled: ask an admin for an access token, or run seatkeeper token create with an admin token; if all admin tokens are lost, run seatkeeper acl bootstrap --reset on the leader's machine")
 	case first && (x.Role != Admin || x.Tenant != "" || x.User != "" || x.Expires != 0):
-		return t, refuse(lease.Invalid, "the first token is an admin's, of no tenant or user, and does not expire")
+		return t, refuse(lease.Invalid, "the first access token must be an admin token without a tenant, user or expiry")
 	case !first && !t.Enforced():
-		return t, refuse(lease.Invalid, "make the first token with seatkeeper acl bootstrap")
+		return t, refuse(lease.Invalid, "authentication is not enabled: create the first access token with seatkeeper acl bootstrap")
 	case len(t.tokens) >= MaxTokens:
-		return t, refuse(lease.Invalid, "there are %d tokens, more are not kept: revoke those that have expired", MaxTokens)
+		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", MaxTokens)
 	}
 	if problem := x.check(now); problem != "" {
 		return t, refuse(lease.Invalid, "%s", problem)
@@ -88,11 +88,11 @@ func (t *Table) Reset(x Token, now lease.Calendar) (*Table, *lease.Refusal) {
 	case old != nil && old.Digest == x.Digest:
 		return t, nil // the request is a retry
 	case old != nil:
-		return t, refuse(lease.Invalid, "there is a token with this id: create another one")
+		return t, refuse(lease.Invalid, "an access token with this ID already exists: create another token")
 	case !x.isPermanentAdmin() || x.User != "":
-		return t, refuse(lease.Invalid, "a reset makes an admin's token, of no tenant or user, that does not expire")
+		return t, refuse(lease.Invalid, "a reset must create an admin token without a tenant, user or expiry")
 	case len(t.tokens) >= MaxTokens+resetHeadroom:
-		return t, refuse(lease.Invalid, "there are %d tokens, more are not kept: revoke those that have expired", len(t.tokens))
+		return t, refuse(lease.Invalid, "the cluster already has %d access tokens and cannot store more: revoke expired tokens first", len(t.tokens))
 	}
 	if problem := x.check(now); problem != "" {
 		return t, refuse(lease.Invalid, "%s", problem)
@@ -112,18 +112,18 @@ func (t *Table) with(x Token) *Table {
 
 func (x *Token) check(now lease.Calendar) string {
 	if len(x.ID) != 2*IDBytes || x.Digest == (Digest{}) {
-		return "a token needs an id and a digest"
+		return "an access token needs an ID and a digest"
 	}
 	if _, ok := roleNames[x.Role]; !ok {
-		return "a token needs a role: viewer, operator, admin, vendor or client"
+		return "an access token needs a role: viewer, operator, admin, vendor or client"
 	}
 	for _, field := range [...]struct{ name, text string }{{"tenant", x.Tenant}, {"user", x.User}, {"description", x.Description}} {
 		if len(field.text) > lease.MaxNameLen || strings.ContainsFunc(field.text, unicode.IsControl) {
-			return fmt.Sprintf("the %s has at most %d bytes and no control characters", field.name, lease.MaxNameLen)
+			return fmt.Sprintf("the %s must have at most %d bytes and no control characters", field.name, lease.MaxNameLen)
 		}
 	}
 	if x.Expired(now) {
-		return "the token would have expired already"
+		return "the access token's expiry is in the past"
 	}
 	return ""
 }
@@ -132,7 +132,7 @@ func (x *Token) check(now lease.Calendar) string {
 // that would lock out all administrators.
 func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 	if t == nil || t.tokens[id] == nil {
-		return t, refuse(lease.Invalid, "no token has the id %.40q", id)
+		return t, refuse(lease.Invalid, "no access token has the ID %.40q", id)
 	}
 	if x := t.tokens[id]; x.isPermanentAdmin() {
 		left := 0
@@ -142,7 +142,7 @@ func (t *Table) Revoke(id string, now lease.Calendar) (*Table, *lease.Refusal) {
 			}
 		}
 		if left == 1 {
-			return t, refuse(lease.Forbidden, "this is the last token of an admin that does not expire: make another one first")
+			return t, refuse(lease.Forbidden, "cannot revoke the last cluster-wide admin token that never expires: create another one first")
 		}
 	}
 	next := &Table{tokens: maps.Clone(t.tokens)}
@@ -174,12 +174,12 @@ func Load(list []Token) (*Table, error) {
 	for i := range list {
 		x := list[i]
 		if problem := x.check(min(0, x.Expires)); problem != "" || t.tokens[x.ID] != nil {
-			return nil, fmt.Errorf("snapshot: token %d is impossible or comes twice", i)
+			return nil, fmt.Errorf("snapshot: access token %d is invalid or a duplicate", i)
 		}
 		t.tokens[x.ID] = &x
 	}
 	if len(list) > 0 && !slices.ContainsFunc(list, func(x Token) bool { return x.isPermanentAdmin() }) {
-		return nil, fmt.Errorf("snapshot: %d tokens, and none of an admin", len(list))
+		return nil, fmt.Errorf("snapshot: no access token is a permanent cluster-wide admin token (%d checked)", len(list))
 	}
 	return t, nil
 }

@@ -41,7 +41,7 @@ func ParseRole(name string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("role %.40q: use viewer, operator, admin, vendor or client", name)
+	return 0, fmt.Errorf("unknown role %.40q: use viewer, operator, admin, vendor or client", name)
 }
 
 // Digest is the SHA-256 of a token's text. The text itself is never stored.

@@ -16,7 +16,7 @@ import (
 // If the cluster has a key, pass the result of ClusterName as clusterID.
 func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 	if l.Cluster != "" && l.Cluster != clusterID {
-		return failf(WrongCluster, "licence %s is bound to cluster %q, this is %q: ask %s for one for this cluster, with the output of seatkeeper license request", l.ID, l.Cluster, clusterID, l.Vendor)
+		return failf(WrongCluster, "license %s is bound to cluster %q, but this cluster is %q: send %s the output of seatkeeper license request to get a license for this cluster", l.ID, l.Cluster, clusterID, l.Vendor)
 	}
 	var first, last lease.Calendar
 	for _, e := range l.Entitlements {
@@ -32,9 +32,9 @@ func Check(l lease.Licence, clusterID string, now lease.Calendar) error {
 		}
 	}
 	if first != 0 {
-		return failf(NotStarted, "licence %s starts on %s (UTC): wait until then, or ask %s for an earlier start", l.ID, formatDay(first), l.Vendor)
+		return failf(NotStarted, "license %s starts on %s (UTC): wait until then, or ask %s for an earlier start date", l.ID, formatDay(first), l.Vendor)
 	}
-	return failf(Expired, "licence %s ended after %s (UTC): ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
+	return failf(Expired, "license %s expired after %s (UTC): ask %s for a new one", l.ID, formatLastDay(last), l.Vendor)
 }
 
 // CheckInstall reports whether a license may be installed. Unlike Check, it accepts a license that has not started
@@ -46,7 +46,7 @@ func CheckInstall(l lease.Licence, clusterID string, now lease.Calendar, current
 		return err
 	}
 	if slices.Contains(current, lease.Valid) || slices.Contains(current, lease.InGrace) {
-		return failf(NotStarted, "licence %s has not begun, and would take the place of the one with its id, which is in use: install it on the day on which it begins, or ask %s for a file with another id", l.ID, l.Vendor)
+		return failf(NotStarted, "license %s has not started yet and would replace a valid license with the same ID: install it on its start date, or ask %s for a file with a different ID", l.ID, l.Vendor)
 	}
 	return nil
 }

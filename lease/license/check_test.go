@@ -46,10 +46,10 @@ func TestCheckNamesTheDays(t *testing.T) {
 		{Start: day(2026, 3, 1), Expiry: day(2027, 1, 1)},
 		{Start: day(2026, 2, 10), Expiry: day(2028, 1, 1)},
 	}}
-	if got, want := Check(l, "c1", day(2026, 1, 1)).Error(), "licence L1 starts on 2026-02-10 (UTC): wait until then, or ask acme for an earlier start"; got != want {
+	if got, want := Check(l, "c1", day(2026, 1, 1)).Error(), "license L1 starts on 2026-02-10 (UTC): wait until then, or ask acme for an earlier start date"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	if got, want := Check(l, "c1", day(2030, 1, 1)).Error(), "licence L1 ended after 2027-12-31 (UTC): ask acme for a new one"; got != want {
+	if got, want := Check(l, "c1", day(2030, 1, 1)).Error(), "license L1 expired after 2027-12-31 (UTC): ask acme for a new one"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

@@ -49,17 +49,17 @@ func normalise(file []byte) (string, error) {
 		return "", failAt(BadSyntax, line, column, "carriage return inside a line: end lines with LF or CRLF")
 	}
 	if !strings.HasPrefix(text, formatName) && isFlexNet(text) {
-		return "", failf(UnsupportedFormat, "this is a FlexNet licence file: seatkeeper license import makes a document of it, which your own key signs")
+		return "", failf(UnsupportedFormat, "this is a FlexNet license file: convert it with seatkeeper license import, then sign the result with your own key")
 	}
 	return text, nil
 }
 
 func tooLarge(size int) error {
-	return failf(TooLarge, "the file has %d bytes, the limit is %d (and %d features): split it into several licences", size, MaxFileBytes, lease.MaxEntitlements)
+	return failf(TooLarge, "the file has %d bytes, but the limit is %d bytes and %d features: split it into several licenses", size, MaxFileBytes, lease.MaxEntitlements)
 }
 
 func tooMany(line int) error {
-	return failAt(BadSyntax, line, 1, "more than %d features, the limit of one licence: split it into several, each with its own id", lease.MaxEntitlements)
+	return failAt(BadSyntax, line, 1, "a license can have at most %d features: split it into several licenses with different IDs", lease.MaxEntitlements)
 }
 
 // lineAndColumn returns the line and column of the byte at offset.
@@ -96,7 +96,7 @@ func split(text string) (document string, sig *signature, err error) {
 	signed, rest, _ := strings.Cut(text[at:], "\n")
 	switch {
 	case strings.HasPrefix(rest, signatureMark):
-		return "", nil, failAt(BadSignature, line+1, 1, "a second signature: a licence has exactly one, get the file again from its vendor")
+		return "", nil, failAt(BadSignature, line+1, 1, "the file has a second signature, but a license must have exactly one: get the file again from its vendor")
 	case rest != "":
 		return "", nil, failAt(BadSyntax, line+1, 1, "text after the signature: remove everything below line %d", line)
 	}
@@ -115,7 +115,7 @@ func parseSignature(s string) (*signature, error) {
 	}
 	raw, err := base64.StdEncoding.Strict().DecodeString(encoded)
 	if err != nil || len(raw) != signatureBytes {
-		return nil, fmt.Errorf("the signature is damaged or cut off")
+		return nil, fmt.Errorf("the signature is damaged or truncated")
 	}
 	return &signature{vendor: vendor, hash: binary.BigEndian.Uint32(raw)}, nil
 }

@@ -35,7 +35,7 @@ func (m *importer) feature(a *LineAccount, words []flexWord) {
 	}
 	l.finish(m.options)
 	if f.e.Uncounted && l.locked.line != 0 {
-		a.reject(l.locked, "it is uncounted and only for one machine, which needs no server for it; here everybody could use it: leave the file on that machine")
+		a.reject(l.locked, "the line is uncounted and node-locked, so it needs no server, and importing it would let any machine use it: keep the file on the licensed machine")
 		return
 	}
 	f.identical = identityOf(a.Keyword, words)
@@ -152,7 +152,7 @@ var oldHostIDs = []string{"ID", "ID_STRING", "HOSTNAME", "USER", "DISPLAY", "INT
 // unknownWord returns the error that rejects a line because of an unrecognized word.
 func unknownWord(w flexWord) error {
 	if directive.MatchString(w.text) {
-		return fmt.Errorf("another %s begins here: end the line before it", strings.ToUpper(w.text))
+		return fmt.Errorf("another %s starts in the middle of this line: insert a line break before it", strings.ToUpper(w.text))
 	}
 	return fmt.Errorf("%q is not understood, and may restrict the licence: correct it, or remove it if the vendor agrees", printable(w.text))
 }
@@ -175,7 +175,7 @@ func (l *flexAttributes) take(w flexWord) error {
 	}
 	if first, twice := l.seen[key]; twice {
 		if first != value {
-			return fmt.Errorf("%s stands twice on this line, with different values: is the beginning of another line missing?", printable(key))
+			return fmt.Errorf("%s appears twice on this line with different values: check whether the start of the next line is missing", printable(key))
 		}
 		return nil
 	}

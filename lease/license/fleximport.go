@@ -96,7 +96,7 @@ func ImportFlexNet(sources []Source, o ImportOptions) (Import, error) {
 		size += len(s.Data)
 	}
 	if size > MaxImportBytes || len(sources) > maxSources {
-		return Import{}, failf(TooLarge, "%d files with %d bytes to import; at most %d files with %d bytes are possible", len(sources), size, maxSources, MaxImportBytes)
+		return Import{}, failf(TooLarge, "the import is too large (files: %d, bytes: %d): the limit is %d files and %d bytes", len(sources), size, maxSources, MaxImportBytes)
 	}
 	m := &importer{options: o, packages: map[[2]string][]*flexPackage{}}
 	for i, s := range sources {
@@ -179,10 +179,10 @@ func (m *importer) line(file string, l flexLine) {
 	}
 	if last := l.words[len(l.words)-1]; l.cut && minWords[a.Keyword] > 0 {
 		if key, _, _ := strings.Cut(last.text, "="); !isSignature(key) { // a signature ends a line
-			a.reject(last, "a backslash follows, but the rest of the line is missing: get the whole line, or remove the backslash")
+			a.reject(last, "the line ends with a backslash, but its continuation is missing: restore the whole line, or remove the backslash")
 			return
 		}
-		a.note(last, "a backslash follows and nothing continues the line: it ends here")
+		a.note(last, "the line ends with a backslash but has no continuation, so the backslash was ignored")
 	}
 	switch a.Keyword {
 	case "SERVER":
@@ -199,7 +199,7 @@ func (m *importer) line(file string, l flexLine) {
 		m.pack(a, l.words)
 	default:
 		a.Outcome, a.Became = NotKnown, "not imported"
-		a.note(head, "%q begins no line of a licence file: nothing of it was taken over", printable(head.text))
+		a.note(head, "%q is not a license file keyword, so the line was not imported", printable(head.text))
 	}
 }
 
@@ -232,7 +232,7 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 		case n == 1:
 			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", printable(w.text))
 		default:
-			a.note(w, "%q is not known on this line", printable(w.text))
+			a.note(w, "%q is not recognized on this line", printable(w.text))
 		}
 	}
 }
@@ -280,7 +280,7 @@ func (m *importer) replaceBySignature() {
 		for _, named := range f.supersedesSigned {
 			found := signed[[2]string{f.vendor, attributeValue("SIGN", named[strings.LastIndexAny(named, ":=")+1:])}]
 			if old = append(old, found...); len(found) == 0 || slices.Contains(found, f) {
-				f.rejected("SUPERSEDE_SIGN: no other line is signed %q: import the older file with this one, or remove the key if that line is not installed", printable(named))
+				f.rejected("SUPERSEDE_SIGN: no other line has the signature %q: import the older file together with this one, or remove SUPERSEDE_SIGN if that line is not installed", printable(named))
 				old = nil
 				break
 			}
@@ -291,7 +291,7 @@ func (m *importer) replaceBySignature() {
 				x.replaced("superseded by %s, which names its signature", f.account.place())
 			case x.e.Expiry == 0 || x.e.Expiry > start:
 				x.e.Expiry = start
-				x.account.note(x.account.start(), "it ends when %s begins, which names its signature", f.account.place())
+				x.account.note(x.account.start(), "the line expires when %s starts, because that line supersedes its signature", f.account.place())
 			}
 		}
 	}
@@ -336,7 +336,7 @@ func (m *importer) keepFirstFeatures() {
 			switch {
 			case x.source != f.source || x.account.Line < f.account.Line:
 			case x.rank != f.rank:
-				why = " by its sort="
+				why = ", because of its sort= value"
 			default:
 				why = ", issued later"
 			}
@@ -411,11 +411,11 @@ func (m *importer) write() error {
 		f.account.Became = f.text()
 	}
 	if len(vendors) == 0 {
-		return failf(NothingToImport, "nothing in these files can be licensed: see what is said of each line")
+		return failf(NothingToImport, "these files contain no seats that can be imported: see the import report for each line")
 	}
 	for _, v := range vendors {
 		if n := len(by[v]); n > lease.MaxEntitlements {
-			return failf(TooLarge, "vendor %s has %d features and increments, a licence has at most %d: import parts of the file one by one, each with an --id of its own", v, n, lease.MaxEntitlements)
+			return failf(TooLarge, "vendor %s has %d features and increments, but a license can have at most %d: split the file and import each part with a different --id", v, n, lease.MaxEntitlements)
 		}
 		l := lease.Licence{ID: m.options.ID, Vendor: v, Tenant: m.options.Tenant, Cluster: m.options.Cluster, Issued: m.options.Issued}
 		if len(vendors) > 1 {
@@ -430,10 +430,10 @@ func (m *importer) write() error {
 			l.Entitlements = append(l.Entitlements, f.e)
 		}
 		if len(text) > MaxFileBytes {
-			return failf(TooLarge, "the document of vendor %s would have %d bytes, a licence has at most %d: import parts of the file one by one, each with an --id of its own", v, len(text), MaxFileBytes)
+			return failf(TooLarge, "the document for vendor %s would have %d bytes, but a license can have at most %d: split the file and import each part with a different --id", v, len(text), MaxFileBytes)
 		}
 		if _, err := Parse(text); err != nil {
-			return fmt.Errorf("the document of vendor %s: %w", v, err)
+			return fmt.Errorf("the document for vendor %s is invalid: %w", v, err)
 		}
 		m.out.Documents = append(m.out.Documents, Document{Vendor: v, Licence: l, Text: text})
 	}

@@ -134,9 +134,9 @@ func TestImportSaysWhichLimitIsBroken(t *testing.T) {
 		fmt.Fprintf(&b, "INCREMENT f%d acme 1.0 permanent 1\n", i)
 	}
 	for _, c := range []struct{ data, want string }{
-		{b.String(), "2001 features and increments, a licence has at most 2000"},
-		{strings.Repeat("#\n", MaxImportBytes), "bytes are possible"},
-		{"SERVER a b\n", "nothing in these files can be licensed"},
+		{b.String(), "2001 features and increments, but a license can have at most 2000"},
+		{strings.Repeat("#\n", MaxImportBytes), "the limit is 64 files and 16777216 bytes"},
+		{"SERVER a b\n", "these files contain no seats that can be imported"},
 	} {
 		m, err := ImportFlexNet([]Source{{Name: "x", Data: []byte(c.data)}}, ImportOptions{ID: "L", Tenant: "t", Issued: day(2026, 1, 1)})
 		if err == nil || !strings.Contains(err.Error(), c.want) || len(m.Documents) != 0 {

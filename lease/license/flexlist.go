@@ -30,7 +30,7 @@ func ListFlexNet(data []byte) (list []ListedLine) {
 			continue
 		}
 		if len(l.words) <= fields {
-			x.Problem = fmt.Sprintf("%s has %d of its %d fields", x.Keyword, len(l.words)-1, fields)
+			x.Problem = fmt.Sprintf("%s has only %d of its %d required fields", x.Keyword, len(l.words)-1, fields)
 			list = append(list, x)
 			continue
 		}

@@ -77,7 +77,7 @@ func (m *importer) pack(a *LineAccount, words []flexWord) {
 func suiteShare(a *LineAccount, value string, w flexWord) (*lease.ShareRule, error) {
 	rule, site, err := flexShare(value)
 	if site {
-		a.note(w, "SUITE_DUP_GROUP=SITE is taken as NONE")
+		a.note(w, "SUITE_DUP_GROUP=SITE is treated as NONE")
 	}
 	return &rule, err
 }
@@ -110,7 +110,7 @@ func (p *flexPackage) take(w flexWord) (err error) {
 				p.suite = true
 				p.account.note(w, "SUITE_RESERVED is taken as SUITE")
 			default:
-				return fmt.Errorf("the option %s is not known, and may restrict the package: ask the vendor", printable(option))
+				return fmt.Errorf("the option %s is not recognized and may restrict the package: ask the vendor", printable(option))
 			}
 		}
 	case key == "SUITE_DUP_GROUP":

@@ -53,7 +53,7 @@ func selector(w flexWord) (string, error) {
 	}
 	name, key, value, keyed := lease.SplitSelector(text)
 	if name == "" {
-		return "", errors.New("the feature is empty")
+		return "", errors.New("the feature name is empty")
 	}
 	if err := checkFeature(name); err != nil || !keyed || value == "" {
 		return text, err // Policy.Faults reports the missing value
@@ -73,7 +73,7 @@ func selectorValue(key, value string) (string, error) {
 		}
 		return strings.ToLower(day.Format("2-Jan-2006")), err
 	case !varies && !slices.Contains(flexSilent, key) && !slices.Contains(selectorKeys, key):
-		return "", fmt.Errorf("%q is no key of a licence line: use one such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info", printable(key))
+		return "", fmt.Errorf("%q is not a license line key: use a key such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info", printable(key))
 	}
 	return attributeValue(key, value), nil
 }
@@ -119,7 +119,7 @@ func (m *importer) keepSelectedApart() {
 	for f, selectors := range apart {
 		names := strings.Join(selectors, ",")
 		f.e.Variant = fit(strings.TrimSpace(f.e.Variant + " RULES=" + names))
-		f.account.note(f.account.start(), "rules select it as %s: these seats are kept in a pool of their own", printable(names))
+		f.account.note(f.account.start(), "policy rules select this line as %s, so its seats are kept in a separate pool", printable(names))
 	}
 }
 
@@ -136,5 +136,5 @@ func (m *importer) dropUnusedAttributes(lines []*flexFeature) {
 		}
 	}
 	a := lines[0].account
-	a.note(a.start(), "the document is too large for all attributes: it keeps those that the rules of --options name")
+	a.note(a.start(), "the document would be too large with all attributes, so it keeps only those used by the rules in --options")
 }

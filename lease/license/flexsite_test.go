@@ -77,16 +77,16 @@ const (
 
 func TestALicenceLineCountsWholeOrNotAtAll(t *testing.T) {
 	for name, c := range map[string]struct{ file, pools, rejection string }{
-		"no backslash":              {tower + "uncounted\n HOSTID=0011 SIGN=0A", "", "only for one machine"},
-		"double spaced":             {tower + "uncounted \\\n\n HOSTID=0011", "", "only for one machine"},
-		"a comment between":         {tower + "uncounted\n# page 2\nHOSTID=0011", "", "only for one machine"},
+		"no backslash":              {tower + "uncounted\n HOSTID=0011 SIGN=0A", "", "uncounted and node-locked"},
+		"double spaced":             {tower + "uncounted \\\n\n HOSTID=0011", "", "uncounted and node-locked"},
+		"a comment between":         {tower + "uncounted\n# page 2\nHOSTID=0011", "", "uncounted and node-locked"},
 		"text between":              {tower + "uncounted\nPage 2\nHOSTID=0011", "", `"Page" is not understood`},
-		"lower case":                {tower + "uncounted hostid=0011", "", "only for one machine"},
-		"old host id":               {tower + "0 0123456789AB \"\" HOSTNAME=ws1", "", "only for one machine"},
+		"lower case":                {tower + "uncounted hostid=0011", "", "uncounted and node-locked"},
+		"old host id":               {tower + "0 0123456789AB \"\" HOSTNAME=ws1", "", "uncounted and node-locked"},
 		"misspelt key":              {tower + "uncounted HOSTD=0011", "", "may restrict"},
-		"a key twice":               {tower + "uncounted HOSTID=ANY HOSTID=0011", "", "stands twice"},
-		"the rest is lost":          {tower + "uncounted \\\n" + crane, "crane 1.0 7", "the rest of the line is missing"},
-		"two on one line":           {tower + "5 " + crane, "", "another INCREMENT begins here"},
+		"a key twice":               {tower + "uncounted HOSTID=ANY HOSTID=0011", "", "appears twice"},
+		"the rest is lost":          {tower + "uncounted \\\n" + crane, "crane 1.0 7", "its continuation is missing"},
+		"two on one line":           {tower + "5 " + crane, "", "another INCREMENT starts in the middle of this line"},
 		"a backslash too many":      {tower + "5 SIGN=0A \\\n" + crane, "crane 1.0 7, tower 1.0 5", ""},
 		"wrapped fields and quotes": {"INCREMENT tower acme\n1.0 permanent 5 NOTICE=\"for\nServer rooms\"", "tower 1.0 5", ""},
 		"greetings after it":        {crane + "\nKind regards\n", "crane 1.0 7", ""},
@@ -95,7 +95,7 @@ func TestALicenceLineCountsWholeOrNotAtAll(t *testing.T) {
 		"SUPERSEDE_SIGN":            {tower + "10 SIGN=\"0A 0B\"\n" + tower + "12 SUPERSEDE_SIGN=\"0A 0B\"", "tower 1.0 12", ""},
 		"SUPERSEDE_SIGN of two":     {crane + tower + "10 SIGN=0A\n" + tower + "12 SUPERSEDE_SIGN=\"tower:0a,crane:0B\"", "tower 1.0 12", ""},
 		"SUPERSEDE_SIGN later":      {tower + "10 SIGN=0A\n" + tower + "12 START=1-jan-2027 SUPERSEDE_SIGN=0A", "tower 1.0 10", ""},
-		"SUPERSEDE_SIGN unknown":    {tower + "12 SUPERSEDE_SIGN=0A", "", "no other line is signed"},
+		"SUPERSEDE_SIGN unknown":    {tower + "12 SUPERSEDE_SIGN=0A", "", "no other line has the signature"},
 		"rejected package":          {kit + " OPTIONS=SUIT", "", "its package was rejected at x:2"},
 		"UPGRADE":                   {tower + "5\nINCREMENT tower acme 1.5 permanent 5\nUPGRADE tower acme 1.0 2.0 permanent 2", "tower 1.0 5, tower 1.5 3, tower 2.0 2", ""},
 	} {

@@ -64,11 +64,11 @@ func (o *Options) Count(f Fate) (n int) {
 // preserve spaces. Keywords and types are case-insensitive.
 func ParseOptions(file []byte) (*Options, error) {
 	if len(file) > MaxOptionsBytes {
-		return nil, failf(TooLarge, "the options file has %d bytes; at most %d are possible", len(file), MaxOptionsBytes)
+		return nil, failf(TooLarge, "the options file has %d bytes, but the limit is %d", len(file), MaxOptionsBytes)
 	}
 	text := decodeText(file)
 	if line, column, ok := firstBadByte(text); !ok {
-		return nil, failAt(BadSyntax, line, column, "a character that is no text: save the file as UTF-8")
+		return nil, failAt(BadSyntax, line, column, "the file contains a character that is not valid text: save it as UTF-8")
 	}
 	r := optionsReader{groups: map[string]int{}}
 	lines, _ := cutLines(text, (*flexLexer).nextOfOptions)
@@ -81,7 +81,7 @@ func ParseOptions(file []byte) (*Options, error) {
 	r.validate()
 	if r.Count(Unknown) == len(r.Lines) && (len(r.Lines) > 0 || strings.TrimSpace(text) == "") {
 		// The file is probably a failed export or the wrong file. Applying it would remove every rule.
-		r.Lines = append(r.Lines, OptionsLine{Line: 1, Column: 1, Text: wholeFile, Fate: Malformed, Becomes: "there is no option in this file: name the options file of the vendor"})
+		r.Lines = append(r.Lines, OptionsLine{Line: 1, Column: 1, Text: wholeFile, Fate: Malformed, Becomes: "the file contains no options: specify the vendor's options file"})
 	}
 	return &r.Options, nil
 }
@@ -147,9 +147,9 @@ var notUsed = map[string]string{
 	"MAX_CONNECTIONS":          "connections are limited in the config file",
 	"AUTOMATIC_REREAD":         "nothing is read again: license apply and policy apply work at once",
 	"DAEMON_SELECT_TIMEOUT":    "there is no vendor daemon",
-	"MAX_CONSUMABLE":           "there are no consumable licences",
-	"SUSPENDED_HOST":           "nothing of this kind is kept",
-	"TRANSIENT_LINGER_TIMEOUT": "nothing of this kind is kept",
+	"MAX_CONSUMABLE":           "consumable licenses are not supported",
+	"SUSPENDED_HOST":           "Seatkeeper has no equivalent setting",
+	"TRANSIENT_LINGER_TIMEOUT": "Seatkeeper has no equivalent setting",
 }
 
 // Keywords with this prefix or suffix also have no effect in Seatkeeper.
@@ -184,7 +184,7 @@ func (r *optionsReader) line(logical flexLine) {
 	case logical.openLine != 0:
 		fail(flexWord{line: logical.openLine, column: logical.openColumn}, "this quote is not closed: close it")
 	case (known || isGroup) && curly >= 0:
-		fail(words[curly], "a typographic quote would become part of the name: write \"")
+		fail(words[curly], "a typographic quote would become part of the name: use a straight quote (\") instead")
 	case keyword == "FQDN_MATCHING":
 		r.hostMatching(&l, words, fail)
 	case isGroup:
@@ -198,9 +198,9 @@ func (r *optionsReader) line(logical flexLine) {
 	case strings.HasPrefix(keyword, notUsedPrefix) || strings.HasSuffix(keyword, notUsedSuffix):
 		l.Fate, l.Becomes = NotUsed, "there is no activation of this kind"
 	case mayRestrict(words):
-		fail(words[0], "no such option as %s, and a restriction may be meant: correct the line, or begin it with #", shorten(words[0].text, 40))
+		fail(words[0], "unknown option %s may be a mistyped restriction: correct the line, or comment it out with #", shorten(words[0].text, 40))
 	case r.afterGroup:
-		fail(words[0], "no such option as %s: if these are more members, end the line before with a backslash", shorten(words[0].text, 40))
+		fail(words[0], "unknown option %s: if this line lists more group members, end the previous line with a backslash", shorten(words[0].text, 40))
 	default:
 		l.Fate, l.Becomes = Unknown, fmt.Sprintf("no such option as %s", shorten(words[0].text, 40))
 	}
@@ -219,7 +219,7 @@ func (r *optionsReader) group(l *OptionsLine, words []flexWord, hosts bool, fail
 		return
 	}
 	if i := slices.IndexFunc(words[2:], func(w flexWord) bool { return strings.Contains(w.text, ",") && !w.quoted }); i >= 0 {
-		fail(words[2+i], "the comma would become part of a name: separate members by blanks")
+		fail(words[2+i], "the comma would become part of a name: separate members with spaces")
 		return
 	}
 	name := words[1].text
@@ -242,7 +242,7 @@ func (r *optionsReader) group(l *OptionsLine, words []flexWord, hosts bool, fail
 
 func (r *optionsReader) foldCase(l *OptionsLine, words []flexWord, fail failure) {
 	if len(words) != 2 {
-		fail(words[0], "want ON or OFF behind it")
+		fail(words[0], "expected ON or OFF after the keyword")
 		return
 	}
 	switch strings.ToUpper(words[1].text) {
@@ -317,7 +317,7 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 		return
 	}
 	if everyone[x.Who] && x.Kind != lease.RuleMax {
-		fail(words[len(words)-1], "%s is for MAX only: name them, or write *", x.Who.Name)
+		fail(words[len(words)-1], "%s is valid only in a MAX rule: give a specific name, or use *", x.Who.Name)
 		return
 	}
 	if everyone[x.Who] && x.Who != allGroups {

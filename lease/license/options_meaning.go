@@ -91,7 +91,7 @@ func (r *optionsReader) keepLastSettings() {
 		if counts == line || x.Who.Type != lease.Everybody || x.Kind == lease.RuleMax {
 			return []lease.Rule{x}
 		}
-		r.Lines[line].Fate, r.Lines[line].Becomes = NotUsed, fmt.Sprintf("line %d sets it again, and the last counts", r.Lines[counts].Line)
+		r.Lines[line].Fate, r.Lines[line].Becomes = NotUsed, fmt.Sprintf("overridden by line %d, because the last setting wins", r.Lines[counts].Line)
 		return nil
 	})
 }
@@ -106,7 +106,7 @@ func (r *optionsReader) expandAllGroups() {
 				each = append(each, x)
 			}
 		}
-		r.Lines[line].Becomes = fmt.Sprintf("each of the %d group(s) of this file may hold at most %d of %s", len(each), x.Seats, printable(x.Feature))
+		r.Lines[line].Becomes = fmt.Sprintf("each group in this file (%d in total) may hold at most %d of %s", len(each), x.Seats, printable(x.Feature))
 		return each
 	})
 }
@@ -114,7 +114,7 @@ func (r *optionsReader) expandAllGroups() {
 func (r *optionsReader) hostMatching(l *OptionsLine, words []flexWord, fail failure) {
 	switch mode := strings.ToLower(words[len(words)-1].text); {
 	case len(words) != 2 || mode != "exact" && mode != "lenient":
-		fail(words[0], "want exact or lenient behind it")
+		fail(words[0], "expected exact or lenient after the keyword")
 	case mode == "exact":
 		r.lenient, l.Fate, l.Becomes = false, NotUsed, "host names are compared exactly anyway"
 	default:

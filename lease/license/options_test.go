@@ -96,9 +96,9 @@ func TestARuleThatWouldMeanSomethingElseIsWrong(t *testing.T) {
 	for text, want := range map[string]string{
 		"GROUP banned \"joe sue\nEXCLUDE cad GROUP banned": "1:14 this quote is not closed: close it",
 		"EXCLUDE cad USER joe \"":                          "1:22 this quote is not closed: close it",
-		"INCLUDE \"cad NOTIZ=site A\" USER ann":            "1:9 \"NOTIZ\" is no key of a licence line: use one such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info",
+		"INCLUDE \"cad NOTIZ=site A\" USER ann":            "1:9 \"NOTIZ\" is not a license line key: use a key such as VERSION, EXPDATE, SN, VENDOR_STRING or asset_info",
 		"INCLUDE \"cad mesh\" USER ann":                    "1:9 \"cad mesh\" is neither a name nor NAME:KEY=VALUE",
-		"INCLUDE \" \" USER ann":                           "1:9 the feature is empty",
+		"INCLUDE \" \" USER ann":                           "1:9 the feature name is empty",
 	} {
 		o, err := ParseOptions([]byte(text))
 		if err != nil || o.Count(Malformed) == 0 {

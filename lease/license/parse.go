@@ -143,7 +143,7 @@ func (s *section[T]) set(to *T, p pair) error {
 			continue
 		}
 		if s.seen[p.key] && !k.repeated {
-			return failAt(BadSyntax, p.line, 1, "%q stands twice in the %s: remove one", p.key, s.name)
+			return failAt(BadSyntax, p.line, 1, "%q appears twice in the %s: remove one", p.key, s.name)
 		}
 		s.seen[p.key] = true
 		if err := k.set(to, p.value); err != nil {
@@ -198,7 +198,7 @@ func parse(text string) (lease.Licence, error) {
 		if err := p.header.complete(); err != nil {
 			return lease.Licence{}, err
 		}
-		return lease.Licence{}, failAt(BadSyntax, number, 1, "the licence has no feature: add a block that begins with \"feature: NAME\"")
+		return lease.Licence{}, failAt(BadSyntax, number, 1, "the license has no features: add a block that begins with \"feature: NAME\"")
 	}
 	if err := p.endBlock(); err != nil {
 		return lease.Licence{}, err
@@ -240,7 +240,7 @@ func (p *parser) line(number int, text string) error {
 	}
 	if kv.key == "serial" {
 		if before, dup := p.serials[kv.value]; dup {
-			return failAt(DuplicateSerial, kv.line, kv.column, "serial %q stands on line %d already: give each feature its own", kv.value, before)
+			return failAt(DuplicateSerial, kv.line, kv.column, "serial %q is already used on line %d: give each feature a unique serial", kv.value, before)
 		}
 		p.serials[kv.value] = number
 	}
@@ -271,7 +271,7 @@ func (p *parser) endBlock() error {
 	e := p.current
 	e.Start, e.Expiry = zoned(e.Start, e.Zone), zoned(e.Expiry, e.Zone)
 	if p.block.seen["feature"] != (len(e.Package.Components) == 0) {
-		return failAt(BadSyntax, p.block.line, 1, "the %s that begins here has %d \"component\" lines: packages and suites have some, features none", p.block.name, len(e.Package.Components))
+		return failAt(BadSyntax, p.block.line, 1, "the %s that begins here has the wrong number of \"component\" lines (%d): a package or suite needs at least one, and a feature must have none", p.block.name, len(e.Package.Components))
 	}
 	if e.Expiry != 0 && e.Expiry <= e.Start {
 		return failAt(BadSyntax, p.block.line, 1, "feature %q expires before it starts: correct one of the dates", e.Feature)
@@ -294,18 +294,18 @@ func checkFormat(text string) error {
 		return nil
 	}
 	if version, ok := strings.CutPrefix(text, formatName); ok && isDigits(version) {
-		return failAt(UnsupportedFormat, 1, 1, "licence format version %.20q is unknown here: upgrade Seatkeeper, or ask the vendor for format %s", version, formatVersion)
+		return failAt(UnsupportedFormat, 1, 1, "license format version %.20q is not supported: upgrade Seatkeeper, or ask the vendor for format %s", version, formatVersion)
 	}
-	return failAt(BadSyntax, 1, 1, "not a Seatkeeper licence: the first line must be %q", formatLine)
+	return failAt(BadSyntax, 1, 1, "not a Seatkeeper license: the first line must be %q", formatLine)
 }
 
 // checkLine rejects invisible characters and anything that a mail program would alter.
 func checkLine(number int, text string) error {
 	if len(text) > maxLineBytes {
-		return failAt(BadSyntax, number, 1, "the line has %d bytes, the limit is %d: break it", len(text), maxLineBytes)
+		return failAt(BadSyntax, number, 1, "the line has %d bytes, but the limit is %d: shorten or split it", len(text), maxLineBytes)
 	}
 	if strings.HasPrefix(text, signatureMark) {
-		return failAt(BadSyntax, number, 1, "the document is signed already: remove the signature line to sign it again")
+		return failAt(BadSyntax, number, 1, "the document is already signed: remove the signature line to sign it again")
 	}
 	column := 0
 	for i, r := range text {
@@ -318,10 +318,10 @@ func checkLine(number int, text string) error {
 		}
 	}
 	if text[0] == ' ' {
-		return failAt(BadSyntax, number, 1, "the line begins with a space: remove it, mail programs change such lines")
+		return failAt(BadSyntax, number, 1, "the line begins with a space: remove it, because mail programs alter such lines")
 	}
 	if text[len(text)-1] == ' ' {
-		return failAt(BadSyntax, number, column, "the line ends with a space: remove it, mail programs change such lines")
+		return failAt(BadSyntax, number, column, "the line ends with a space: remove it, because mail programs alter such lines")
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func ClusterName(line, id, key string) string {
 
 // Request writes the text that a customer sends to a vendor to get a license for one cluster.
 func Request(keyName, clusterID string) []byte {
-	return fmt.Appendf(nil, "seatkeeper-request/1\n# Of cluster %s. Nothing in it is secret.\n"+
+	return fmt.Appendf(nil, "seatkeeper-request/1\n# License request for cluster %s. This file contains no secrets.\n"+
 		"# The vendor runs: seatkeeper license sign DOCUMENT --for THIS-FILE\ncluster: %s\n", clusterID, keyName)
 }
 
@@ -58,16 +58,16 @@ var requestedKey = regexp.MustCompile(`cluster:\W*(` + keyPrefix + `[\w-]*)`)
 // saved as UTF-16. Errors are of type *Error, with the code BadSyntax or TooLarge.
 func ParseRequest(request []byte) (keyName string, err error) {
 	if len(request) > MaxRequestBytes {
-		return "", failf(TooLarge, "the request is larger than %d bytes: keep only what seatkeeper license request printed", MaxRequestBytes)
+		return "", failf(TooLarge, "the request is larger than %d bytes: keep only the output of seatkeeper license request", MaxRequestBytes)
 	}
 	// The line is ASCII, so removing zero bytes decodes UTF-16 of either byte order.
 	text := strings.ReplaceAll(string(request), "\x00", "")
 	for _, found := range requestedKey.FindAllStringSubmatch(text, -1) {
 		if _, ok := ParseKeyName(found[1]); !ok {
-			return "", failf(BadSyntax, "the key in the request is damaged or cut off: ask the customer for it again, as an attachment")
+			return "", failf(BadSyntax, "the key in the request is damaged or truncated: ask the customer to send it again as an attachment")
 		}
 		if keyName != "" && keyName != found[1] {
-			return "", failf(BadSyntax, "the request has the keys of two clusters: keep the one that the licence is for")
+			return "", failf(BadSyntax, "the request contains the keys of two clusters: keep only the one that the license is for")
 		}
 		keyName = found[1]
 	}
@@ -94,7 +94,7 @@ func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 		return nil, err
 	}
 	if l.Cluster != "" && l.Cluster != key {
-		return nil, failf(WrongCluster, "the document names cluster %s, the request %s: write \"cluster: any\" to have it filled in", l.Cluster, key)
+		return nil, failf(WrongCluster, "the document is for cluster %s, but the request is from %s: write \"cluster: any\" in the document to use the cluster from the request", l.Cluster, key)
 	}
 	before, rest, _ := strings.Cut(text, "\ncluster:")
 	_, after, _ := strings.Cut(rest, "\n")
@@ -104,7 +104,7 @@ func SignFor(document, request []byte, signerKey string) ([]byte, error) {
 // checkClusterKey rejects a damaged cluster key, because no cluster could use the signed license.
 func checkClusterKey(l *lease.Licence) error {
 	if _, ok := ParseKeyName(l.Cluster); !ok && strings.HasPrefix(l.Cluster, keyPrefix) {
-		return failf(BadSyntax, "the key in the cluster line is damaged or cut off: copy it again from the customer's request")
+		return failf(BadSyntax, "the key in the cluster line is damaged or truncated: copy it again from the customer's request")
 	}
 	return nil
 }

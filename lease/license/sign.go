@@ -49,7 +49,7 @@ func Sign(document []byte, signerKey string) ([]byte, error) {
 		return nil, err
 	}
 	if s.Name() != l.Vendor {
-		return nil, failf(WrongVendor, "the document is of vendor %q, the key of %q: use a key of %q or correct the vendor line", l.Vendor, s.Name(), l.Vendor)
+		return nil, failf(WrongVendor, "the document is for vendor %q, but the key belongs to %q: use a key of %q, or correct the vendor line", l.Vendor, s.Name(), l.Vendor)
 	}
 	file, err := note.Sign(&note.Note{Text: text}, s)
 	if err != nil {
@@ -79,7 +79,7 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 		return lease.Licence{}, err
 	}
 	if sig == nil {
-		return lease.Licence{}, failf(NotSigned, "the file has no signature or was cut off: get it again from its vendor, or sign the document first")
+		return lease.Licence{}, failf(NotSigned, "the file has no signature or is truncated: get it again from its vendor, or sign the document first")
 	}
 	document, err := open(text, sig, trusted)
 	if err != nil {
@@ -93,7 +93,7 @@ func Verify(file []byte, trustedKeys []string) (lease.Licence, error) {
 		return lease.Licence{}, err
 	}
 	if l.Vendor != sig.vendor {
-		return lease.Licence{}, failf(WrongVendor, "the licence is of vendor %q but signed by %q: ask %q for a file it signed itself", l.Vendor, sig.vendor, l.Vendor)
+		return lease.Licence{}, failf(WrongVendor, "the license is for vendor %q but is signed by %q: ask %q for a file signed with its own key", l.Vendor, sig.vendor, l.Vendor)
 	}
 	l.Text = []byte(text)
 	return l, nil
@@ -113,12 +113,12 @@ func open(text string, sig *signature, trusted []note.Verifier) (string, error) 
 		}
 	}
 	if known {
-		return "", failf(BadSignature, "the file was changed after %s signed it: get it again from its vendor, unchanged", sig.key())
+		return "", failf(BadSignature, "the file was changed after %s signed it: get an unmodified copy from its vendor", sig.key())
 	}
 	if len(trusted) == 0 {
-		return "", failf(UntrustedKey, "the file is signed by %s, but trusted_keys is empty: add the verifier key of the vendor", sig.key())
+		return "", failf(UntrustedKey, "the file is signed by %s, but trusted_keys is empty: add the vendor's public key", sig.key())
 	}
-	return "", failf(UntrustedKey, "the file is signed by %s, which is not among trusted_keys: add this verifier key, if you trust it, or ask the vendor for another file", sig.key())
+	return "", failf(UntrustedKey, "the file is signed by %s, which is not in trusted_keys: add that public key if you trust it, or ask the vendor for another file", sig.key())
 }
 
 // Inspect parses a signed file or an unsigned document without verifying the signature, so the result must not
@@ -162,11 +162,11 @@ func verifiers(keys []string) ([]note.Verifier, error) {
 func verifier(key string) (note.Verifier, error) {
 	key = strings.TrimSpace(key)
 	if strings.HasPrefix(key, signerKeyPrefix) {
-		return nil, failf(BadKey, "this is a secret signer key: use the verifier key (VENDOR+HASH+KEY) here and keep the other one secret")
+		return nil, failf(BadKey, "this is a private signing key: keep it secret, and use the public key (VENDOR+HASH+KEY) here")
 	}
 	v, err := note.NewVerifier(key)
 	if err != nil || checkVendor(v.Name()) != nil {
-		return nil, failf(BadKey, "not a verifier key: copy the whole line VENDOR+HASH+KEY that the vendor gave out")
+		return nil, failf(BadKey, "not a valid public key: copy the whole VENDOR+HASH+KEY line that the vendor provided")
 	}
 	return v, nil
 }
@@ -178,7 +178,7 @@ func signer(key string) (note.Signer, error) {
 	case err == nil:
 		return s, nil
 	case !strings.HasPrefix(key, signerKeyPrefix):
-		return nil, failf(BadKey, "not a signer key: it begins with %q", signerKeyPrefix)
+		return nil, failf(BadKey, "not a private signing key: use the key that begins with %q", signerKeyPrefix)
 	}
-	return nil, failf(BadKey, "the signer key is damaged: copy the whole line %sVENDOR+HASH+KEY", signerKeyPrefix)
+	return nil, failf(BadKey, "the private signing key is damaged: copy the whole line %sVENDOR+HASH+KEY", signerKeyPrefix)
 }

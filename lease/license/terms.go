@@ -61,14 +61,14 @@ func parseGrace(s string) (int, error) {
 func parseTokens(s string) (lease.Draw, error) {
 	words := strings.Split(s, " ")
 	if len(words) != 3 || words[1] != ofWord {
-		return lease.Draw{}, fmt.Errorf("%.40q is not a price: write \"5 of units\", units being a feature of the same vendor", s)
+		return lease.Draw{}, fmt.Errorf("%.40q is not a valid price in license tokens: write \"5 of units\", where units is a feature of the same vendor", s)
 	}
 	cost, err := parseNumber(words[0], "a number of tokens", lease.MaxCost)
 	if err != nil {
 		return lease.Draw{}, err
 	}
 	if cost == 0 {
-		return lease.Draw{}, errors.New("a price of 0 is none: leave the line out")
+		return lease.Draw{}, errors.New("the price must be at least 1: omit the line if the feature costs no license tokens")
 	}
 	return lease.Draw{Of: words[2], Cost: cost, Per: 1}, checkFeature(words[2])
 }
@@ -80,7 +80,7 @@ func parseBorrow(s string) (int, error) {
 	}
 	n, ok := strings.CutSuffix(s, "h")
 	if !ok {
-		return 0, fmt.Errorf("%.40q is not a time to borrow for: use hours, \"96h\", or %q", s, offWord)
+		return 0, fmt.Errorf("%.40q is not a valid borrow period: use a number of hours such as \"96h\", or %q", s, offWord)
 	}
 	return parseNumber(n, "a number of hours", lease.MaxBorrowHours)
 }
@@ -106,7 +106,7 @@ func parseIsOff(s string) (bool, error) {
 // parseVariant accepts any short text. Only the vendor interprets it.
 func parseVariant(s string) (string, error) {
 	if len(s) > lease.MaxNameLen {
-		return "", fmt.Errorf("a variant has 1 to %d bytes", lease.MaxNameLen)
+		return "", fmt.Errorf("a variant must have 1 to %d bytes", lease.MaxNameLen)
 	}
 	return s, nil
 }
@@ -130,7 +130,7 @@ func ParseZone(s string) (minutes int, err error) {
 	}
 	_, seconds := t.Zone()
 	if minutes = seconds / 60; minutes < -lease.MaxZone || minutes > lease.MaxZone || formatZone(minutes) != s {
-		return 0, fmt.Errorf("%.40q is no time zone's offset from UTC: use -14:00 to +14:00", s)
+		return 0, fmt.Errorf("%.40q is not a valid UTC offset: use -14:00 to +14:00", s)
 	}
 	return minutes, nil
 }
@@ -163,7 +163,7 @@ func zoned(c lease.Calendar, minutes int) lease.Calendar {
 func parseNames(s string) ([]string, error) {
 	names := strings.Split(s, " ")
 	if len(names) > lease.MaxSupersedes {
-		return nil, fmt.Errorf("%d features are named; at most %d are possible", len(names), lease.MaxSupersedes)
+		return nil, fmt.Errorf("%d features are listed, but the limit is %d", len(names), lease.MaxSupersedes)
 	}
 	for _, n := range names {
 		if err := checkFeature(n); err != nil {
@@ -196,10 +196,10 @@ func addComponent(e *lease.Entitlement, s string) error {
 		c.Count = n
 	}
 	if formatComponent(c) != s {
-		return fmt.Errorf("write %q", formatComponent(c))
+		return fmt.Errorf("write the component as %q", formatComponent(c))
 	}
 	if len(e.Package.Components) == lease.MaxComponents {
-		return fmt.Errorf("a package has at most %d components", lease.MaxComponents)
+		return fmt.Errorf("a package can have at most %d components", lease.MaxComponents)
 	}
 	e.Package.Components = append(e.Package.Components, c)
 	return nil

@@ -30,13 +30,13 @@ func isWord(c byte) bool {
 // split at spaces, commas, colons and quotes.
 func checkName(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {
-		return fmt.Errorf("a name has 1 to %d characters", lease.MaxNameLen)
+		return fmt.Errorf("a name must have 1 to %d characters", lease.MaxNameLen)
 	}
 	for i := range len(s) {
 		if isWord(s[i]) || i > 0 && (s[i] == '-' || s[i] == '.') {
 			continue
 		}
-		return fmt.Errorf("%.40q is not a name: use letters, digits, \"_\", \"-\" and \".\", and begin with none of the last two", s)
+		return fmt.Errorf("%.40q is not a valid name: use letters, digits, \"_\", \"-\" and \".\", and do not start with \"-\" or \".\"", s)
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func checkFeature(s string) error {
 	}
 	for i := range len(s) {
 		if !isWord(s[i]) && (i == 0 || strings.IndexByte("-./:#", s[i]) < 0) {
-			return fmt.Errorf("%.40q is not a name: use letters, digits and \"_\", after the first also - . / : #", s)
+			return fmt.Errorf("%.40q is not a valid name: start with a letter, digit or \"_\"; later characters may also be - . / : #", s)
 		}
 	}
 	return nil
@@ -57,7 +57,7 @@ func checkFeature(s string) error {
 // checkVendor is stricter than checkName, because lmstat parsers match a vendor name with \w+.
 func checkVendor(s string) error {
 	if s == "" || len(s) > lease.MaxNameLen {
-		return fmt.Errorf("a vendor name has 1 to %d characters", lease.MaxNameLen)
+		return fmt.Errorf("a vendor name must have 1 to %d characters", lease.MaxNameLen)
 	}
 	for i := range len(s) {
 		if !isWord(s[i]) {
@@ -111,7 +111,7 @@ func parseCount(s string) (int, error) {
 func ParseDay(s string) (lease.Calendar, error) {
 	t, err := time.Parse(dateLayout, s)
 	if err != nil || t.Year() < firstYear {
-		return 0, fmt.Errorf("%.40q is not a date: use year-month-day from %d-01-01 on", s, firstYear)
+		return 0, fmt.Errorf("%.40q is not a valid date: use YYYY-MM-DD, no earlier than %d-01-01", s, firstYear)
 	}
 	return lease.CalendarOf(t), nil
 }
@@ -153,7 +153,7 @@ func parseSpan(s string, limit time.Duration) (time.Duration, error) {
 			return time.Duration(n) * u.span, nil
 		}
 	}
-	return 0, fmt.Errorf("%.40q is not a time span: use a whole number with h, m, s or ms, at most %s", s, formatSpan(limit))
+	return 0, fmt.Errorf("%.40q is not a valid duration: use a whole number with h, m, s or ms, at most %s", s, formatSpan(limit))
 }
 
 func formatSpan(d time.Duration) string {
@@ -214,7 +214,7 @@ func parseShare(s string) (lease.ShareRule, error) {
 	}
 	words := strings.Split(s, " ")
 	if len(words) != 3 && (len(words) != 5 || words[3] != "total") || words[1] != "max" {
-		return lease.ShareRule{}, errors.New("not a share rule: use \"none\" or fields and a number, \"user+host max 4\", and what may be in all, \"total 8\"")
+		return lease.ShareRule{}, errors.New("not a valid share rule: use \"none\", or fields and a session limit such as \"user+host max 4\", optionally followed by an overall limit such as \"total 8\"")
 	}
 	var rule lease.ShareRule
 	for name := range strings.SplitSeq(words[0], "+") {

@@ -31,7 +31,7 @@ func NewKey(kid string, public [32]byte) Key {
 func ParseKeys(data []byte) (Keys, error) {
 	var k Keys
 	if err := json.Unmarshal(data, &k); err != nil {
-		return Keys{}, fmt.Errorf("this is no JWK set: %w", err)
+		return Keys{}, fmt.Errorf("not a valid JWK set: %w", err)
 	}
 	return k, nil
 }

@@ -117,30 +117,30 @@ type header struct {
 func Read(token string, keys Keys) (Claims, error) {
 	parts := strings.Split(token, ".")
 	if len(token) > MaxToken || len(parts) != 3 {
-		return Claims{}, fail(Malformed, "this is no token of a borrowed seat")
+		return Claims{}, fail(Malformed, "not a valid borrow token")
 	}
 	var raw [3][]byte
 	for i, p := range parts {
 		var err error
 		if raw[i], err = base64.RawURLEncoding.Strict().DecodeString(p); err != nil {
-			return Claims{}, fail(Malformed, "this is no token of a borrowed seat: it is damaged")
+			return Claims{}, fail(Malformed, "not a valid borrow token: its encoding is damaged")
 		}
 	}
 	var h header
 	if json.Unmarshal(raw[0], &h) != nil || h.Algorithm != Algorithm || h.Type != Type || h.Critical != nil {
-		return Claims{}, fail(Malformed, "this is no token of a borrowed seat: it is of another kind")
+		return Claims{}, fail(Malformed, "not a valid borrow token: its header has the wrong type or algorithm")
 	}
 	public, ok := keys.find(h.Kid)
 	if !ok {
-		return Claims{}, fail(UnknownKey, "the token was signed with the key %.40q, which is not known here", h.Kid)
+		return Claims{}, fail(UnknownKey, "the borrow token was signed with the unknown key %.40q", h.Kid)
 	}
 	if !ed25519.Verify(public, []byte(parts[0]+"."+parts[1]), raw[2]) {
-		return Claims{}, fail(BadSignature, "the token was tampered with: its signature does not match")
+		return Claims{}, fail(BadSignature, "the borrow token was tampered with: its signature does not match")
 	}
 	var c Claims
 	d := json.NewDecoder(bytes.NewReader(raw[1]))
 	if err := d.Decode(&c); err != nil || c.Issuer != Issuer || c.Feature == "" || c.Count < 1 || c.LeaseID == 0 || c.Expires <= c.NotBefore {
-		return Claims{}, fail(Malformed, "the token does not say which seat it is for")
+		return Claims{}, fail(Malformed, "the borrow token does not identify a valid seat")
 	}
 	return c, nil
 }
@@ -163,9 +163,9 @@ func Peek(token string) (c Claims, ok bool) {
 func (c *Claims) At(now time.Time) error {
 	switch {
 	case now.Unix() >= c.Expires:
-		return fail(Expired, "the seat of %s was borrowed until %s; borrow it again", c.Feature, c.Until().Format(time.RFC3339))
+		return fail(Expired, "the borrowed seat of %s expired at %s; borrow it again", c.Feature, c.Until().Format(time.RFC3339))
 	case now.Add(Leeway).Unix() < c.NotBefore:
-		return fail(NotYet, "the token begins at %s, later than this clock shows: set the clock", time.Unix(c.NotBefore, 0).UTC().Format(time.RFC3339))
+		return fail(NotYet, "the borrow token is not valid until %s, which is later than this machine's clock: correct the clock", time.Unix(c.NotBefore, 0).UTC().Format(time.RFC3339))
 	}
 	return nil
 }
@@ -175,10 +175,10 @@ func (c *Claims) For(h Holder) error {
 	switch {
 	case c.InstanceID != "":
 		if h.InstanceID != c.InstanceID {
-			return fail(NotYours, "the seat of %s is bound to instance %s, not to this one", c.Feature, c.InstanceID)
+			return fail(NotYours, "the borrowed seat of %s is bound to instance %s, not to this instance", c.Feature, c.InstanceID)
 		}
 	case c.Host == "" || !sameHost(h.Host, c.Host), c.User != "" && h.User != c.User:
-		return fail(NotYours, "the seat of %s is bound to %s@%s, not to %s@%s", c.Feature, c.User, c.Host, h.User, h.Host)
+		return fail(NotYours, "the borrowed seat of %s is bound to %s@%s, not to %s@%s", c.Feature, c.User, c.Host, h.User, h.Host)
 	}
 	return nil
 }

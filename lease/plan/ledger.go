@@ -16,14 +16,14 @@ type stock []lease.PoolStatus
 func stockOf(feature string, pools []lease.PoolStatus) (s stock, err error) {
 	for _, p := range pools {
 		if p.Draw.Of == feature {
-			return nil, fmt.Errorf("%s pays for other features and has no demand of its own: plan one of those, such as %s", feature, p.Feature)
+			return nil, fmt.Errorf("%s is a license token pool or suite and is not checked out directly: plan a feature that uses it, such as %s", feature, p.Feature)
 		}
 		if p.Feature == feature {
 			s = append(s, p)
 		}
 	}
 	if len(s) == 0 {
-		return nil, fmt.Errorf("no licence has the feature %.40q: seatkeeper status lists the features", feature)
+		return nil, fmt.Errorf("no license has the feature %.40q: run seatkeeper status to list the features", feature)
 	}
 	return s, nil
 }

@@ -82,7 +82,7 @@ func Make(ctx context.Context, in Input, progress func()) (*Result, error) {
 	d := newDemand(&in, s, linger)
 	in.Usage, in.Denials = nil, nil // the garbage collector need not scan them during the replays
 	if len(d.habits.all.works) == 0 {
-		return nil, fmt.Errorf("this node has no record of a use of %s in that span: take a longer one", in.Feature)
+		return nil, fmt.Errorf("this node has no usage records for %s in that time range: choose a longer range", in.Feature)
 	}
 	counts := slices.Compact(slices.Sorted(slices.Values(in.Counts)))
 	if len(counts) == 0 {
@@ -121,7 +121,7 @@ func replayAll(counts []int, run func(seats int) (Outcome, error)) (map[int]Outc
 		group.Go(func() (err error) {
 			defer func() { // a panic in this goroutine would otherwise crash the process
 				if bug := recover(); bug != nil {
-					err = fmt.Errorf("the replay with %d seats met a bug: %v", seats, bug)
+					err = fmt.Errorf("internal error in the replay (seat count %d): %v", seats, bug)
 				}
 			}()
 			list[i], err = run(seats)
@@ -172,9 +172,9 @@ func smallest(counts []int, enough func(seats int) bool) int {
 
 func notes(in *Input, s stock, r *Result) (list []string) {
 	if r.Recorded.Refused == 0 {
-		list = append(list, "Nobody lacked a seat in this span, so a refused request is taken to give up at once.")
+		list = append(list, "No request was refused for lack of seats in this period, so the plan assumes that refused requests give up immediately.")
 	} else if r.Recorded.Refused < fewRefusals {
-		list = append(list, "The records have few refusals, so waiting and giving up are rough estimates.")
+		list = append(list, "The records contain few refusals, so wait times and abandoned requests are rough estimates.")
 	}
 	if r.To-r.From < 7*day {
 		list = append(list, "The records cover less than a week.")
@@ -183,7 +183,7 @@ func notes(in *Input, s stock, r *Result) (list []string) {
 		list = append(list, fmt.Sprintf("Seats are added to version %s and taken from the oldest version first.", s.newest().Version))
 	}
 	if slices.ContainsFunc(s, func(p lease.PoolStatus) bool { return p.Draw.Of != "" || p.Uncounted }) {
-		list = append(list, in.Feature+" is uncounted, or paid by tokens or a suite. The plan gives it seats of its own.")
+		list = append(list, in.Feature+" is uncounted, or uses license tokens or a suite. The plan treats it as a feature with its own seats.")
 	}
 	if in.Trial != nil && slices.ContainsFunc(in.Trial.Rules, func(r lease.Rule) bool { return r.Kind == lease.RuleIdleTimeout }) {
 		list = append(list, "Idle time is not recorded, so a changed idle_timeout has no effect here.")

@@ -69,11 +69,11 @@ func TestTheLedgersRulesJudgeAReplay(t *testing.T) {
 
 func TestWhatCannotBePlannedIsRefused(t *testing.T) {
 	for want, change := range map[string]func(*plan.Input){
-		"no licence has": func(in *plan.Input) { in.Feature = "cam" },
-		"no record":      func(in *plan.Input) { in.Usage = nil },
-		"each from 1":    func(in *plan.Input) { in.Counts = []int{0} },
-		"at most 32":     func(in *plan.Input) { in.Counts = slices.Repeat([]int{1}, 33) },
-		"pays for other": func(in *plan.Input) { in.Pools[0].Draw.Of = "cad" },
+		"no license has":                   func(in *plan.Input) { in.Feature = "cam" },
+		"no usage records":                 func(in *plan.Input) { in.Usage = nil },
+		"each from 1":                      func(in *plan.Input) { in.Counts = []int{0} },
+		"at most 32":                       func(in *plan.Input) { in.Counts = slices.Repeat([]int{1}, 33) },
+		"is a license token pool or suite": func(in *plan.Input) { in.Pools[0].Draw.Of = "cad" },
 	} {
 		in := inputOf(1, use("ann", 0, 1))
 		change(&in)

@@ -118,7 +118,7 @@ func Read(name string, data []byte) (*Source, error) {
 		return &strictyaml.Error{File: name, Problems: []strictyaml.Problem{p}}
 	}
 	if len(data) > MaxBytes {
-		return nil, fail(strictyaml.Problem{Message: fmt.Sprintf("is larger than %d bytes: this is no policy", MaxBytes)})
+		return nil, fail(strictyaml.Problem{Message: fmt.Sprintf("the file is larger than %d bytes, the limit for a policy", MaxBytes)})
 	}
 	var doc policyFile
 	body, wrong := strictyaml.Decode(data, &doc)
@@ -126,7 +126,7 @@ func Read(name string, data []byte) (*Source, error) {
 		return nil, fail(*wrong)
 	}
 	if body == nil { // the command that generated the file probably failed
-		return nil, fail(strictyaml.Problem{Message: "holds no policy: write {} to take all rules away"})
+		return nil, fail(strictyaml.Problem{Message: "the file contains no policy: to remove all rules, write {}"})
 	}
 	places := map[string]*token.Token{}
 	noteTokens("", body, places)
@@ -230,14 +230,14 @@ func noteTokens(path string, node ast.Node, places map[string]*token.Token) {
 func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error) {
 	x = lease.Rule{Kind: k, Feature: r.Feature, Vendor: r.Vendor}
 	if x.Per, _ = lease.SubjectTypeOf(r.Per); x.Per == lease.Everybody && r.Per != "" {
-		return x, "per", fmt.Errorf("per %q: want user or host", r.Per)
+		return x, "per", fmt.Errorf("per %q is not valid: use user or host", r.Per)
 	}
 	for t, name := range r.subjects() {
 		if name == nil || *name == "" {
 			continue
 		}
 		if x.Who.Type != lease.Everybody {
-			return x, lease.SubjectType(t).String(), fmt.Errorf("%s: name one of user, host, display, internet, project, group, host_group, not several", k)
+			return x, lease.SubjectType(t).String(), fmt.Errorf("%s: specify only one of user, host, display, internet, project, group and host_group", k)
 		}
 		x.Who = lease.Subject{Type: lease.SubjectType(t), Name: *name}
 	}
@@ -247,7 +247,7 @@ func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error
 	}
 	switch counted := countsSeats(k); {
 	case other != nil || amount != nil && !counted:
-		return x, "seats", fmt.Errorf("%s takes no such number", k)
+		return x, "seats", fmt.Errorf("%s does not accept this seats or hours value", k)
 	case counted && amount == nil:
 		return x, "", fmt.Errorf("%s: %s is missing", k, word)
 	case counted:
@@ -257,13 +257,13 @@ func (r *policyRule) rule(k lease.RuleKind) (x lease.Rule, key string, err error
 		return r.profileRule(x)
 	}
 	if r.Profile+r.Lifespan+r.Grace != "" {
-		return x, "lifespan", fmt.Errorf("%s takes no profile, lifespan or grace", k)
+		return x, "lifespan", fmt.Errorf("%s does not accept profile, lifespan or grace", k)
 	}
 	switch timed := takesTime(k); {
 	case r.Time != "" && !timed:
-		return x, "time", fmt.Errorf("%s takes no time", k)
+		return x, "time", fmt.Errorf("%s does not accept time", k)
 	case timed && r.Time == "":
-		return x, "", fmt.Errorf("%s: time is missing, for example time: 10m", k)
+		return x, "", fmt.Errorf("%s: time is missing; add a value such as time: 10m", k)
 	case timed:
 		if x.Time, err = parseSpan(r.Time); err != nil {
 			return x, "time", fmt.Errorf("%s: %w", k, err)
@@ -292,18 +292,18 @@ func (r *policyRule) profileRule(x lease.Rule) (lease.Rule, string, error) {
 	var err error
 	switch {
 	case r.Time != "":
-		return x, "time", fmt.Errorf("profile takes no time: say lifespan and grace, or profile: lan")
+		return x, "time", fmt.Errorf("profile does not accept time: set lifespan and grace, or a named profile such as profile: lan")
 	case r.Profile != "" && r.Lifespan+r.Grace != "":
-		return x, "profile", fmt.Errorf("profile: say either a name or lifespan and grace")
+		return x, "profile", fmt.Errorf("profile: set either a profile name or lifespan and grace, not both")
 	case r.Profile != "":
 		named, known := lease.Profiles[r.Profile]
 		if !known {
-			return x, "profile", fmt.Errorf("profile %q: want default, lan, wan or ci", r.Profile)
+			return x, "profile", fmt.Errorf("unknown profile %q: use default, lan, wan or ci", r.Profile)
 		}
 		x.Time, x.Grace = named.Lifespan, named.Grace
 		return x, "", nil
 	case r.Lifespan == "" || r.Grace == "":
-		return x, "", fmt.Errorf("profile: say lifespan and grace, or profile: lan")
+		return x, "", fmt.Errorf("profile: set both lifespan and grace, or a named profile such as profile: lan")
 	}
 	if x.Time, err = parseSpan(r.Lifespan); err != nil {
 		return x, "lifespan", err
@@ -318,7 +318,7 @@ func (r *policyRule) profileRule(x lease.Rule) (lease.Rule, string, error) {
 func parseSpan(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < 0 || d%time.Millisecond != 0 {
-		return 0, fmt.Errorf("%q is no time: write 90s, 10m or 1h30m", s)
+		return 0, fmt.Errorf("%q is not a valid duration: use a value such as 90s, 10m or 1h30m", s)
 	}
 	return d, nil
 }
@@ -353,7 +353,7 @@ func Write(p lease.Policy) ([]byte, error) {
 		r := &p.Rules[i]
 		list := doc.section(r.Kind)
 		if list == nil {
-			return nil, fmt.Errorf("a rule of kind %s is not known to this program: use a newer one", r.Kind)
+			return nil, fmt.Errorf("this build does not support rules of kind %s: upgrade Seatkeeper", r.Kind)
 		}
 		x := policyRule{Feature: r.Feature, Vendor: r.Vendor, Per: r.Per.String()}
 		if names := x.subjects(); r.Who.Type != lease.Everybody && int(r.Who.Type) < len(names) {

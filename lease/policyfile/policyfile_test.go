@@ -42,7 +42,7 @@ borrow_low_water: [{feature: cad, seats: 3}]
 // A pipe whose first command failed is empty, and is not to take all rules away.
 func TestOnlyAnExplicitPolicyIsEmpty(t *testing.T) {
 	for _, text := range []string{"", "# nothing\n", "---\n"} {
-		if _, err := Read("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "write {} to take all rules away") {
+		if _, err := Read("-", []byte(text)); err == nil || !strings.Contains(err.Error(), "to remove all rules, write {}") {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -94,13 +94,13 @@ func TestAWrongPolicyFileIsRefusedWithItsPlace(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"max:\n  - {feature: cad, user: ann, seets: 1}\n", `p.yaml:2:31: unknown key "seets": did you mean "seats"?`},
 		{"maxx: []\n", `p.yaml:1:1: unknown key "maxx": did you mean "max"?`},
-		{"max:\n  - {feature: cad, user: ann, host: h, seats: 1}\n", "p.yaml:2:31: max: name one of user"},
+		{"max:\n  - {feature: cad, user: ann, host: h, seats: 1}\n", "p.yaml:2:31: max: specify only one of user"},
 		{"max:\n  - {feature: cad, user: ann}\n", "p.yaml:2:6: max: seats is missing"},
-		{"max:\n  - {feature: cad, user: ann, seats: many}\n", `p.yaml:2:38: "many" is not what stands here: want a whole number`},
+		{"max:\n  - {feature: cad, user: ann, seats: many}\n", `p.yaml:2:38: "many" is not valid here: expected a whole number`},
 		{"linger:\n  - {feature: cad}\n", "p.yaml:2:6: linger: time is missing"},
-		{"linger:\n  - {feature: cad, time: 3 days}\n", `p.yaml:2:20: linger: "3 days" is no time`},
-		{"exclude:\n  - {user: ann, seats: 1}\n", "p.yaml:2:17: exclude takes no such number"},
-		{"profile:\n  - {profile: fast}\n", `p.yaml:2:6: profile "fast": want default, lan, wan or ci`},
+		{"linger:\n  - {feature: cad, time: 3 days}\n", `p.yaml:2:20: linger: "3 days" is not a valid duration`},
+		{"exclude:\n  - {user: ann, seats: 1}\n", "p.yaml:2:17: exclude does not accept this seats or hours value"},
+		{"profile:\n  - {profile: fast}\n", `p.yaml:2:6: unknown profile "fast": use default, lan, wan or ci`},
 		{"max: []\n---\nmax: []\n", "more than one YAML document"},
 		{"max: [\n", "p.yaml:"},
 	} {
@@ -119,8 +119,8 @@ func TestATextFromTheNetworkIsBounded(t *testing.T) {
 		"max: " + strings.Repeat("[", 100):   "nested too deeply",
 		"max:\n" + strings.Repeat("- ", 100): "nested too deeply",
 		"max: &a []\nreserve: *a":            "aliases",
-		strings.Repeat("k", 100) + ": []":    "too long for a key",
-		strings.Repeat("#", 300<<10):         "up to 256 KiB",
+		strings.Repeat("k", 100) + ": []":    "the key is too long",
+		strings.Repeat("#", 300<<10):         "at most 256 KiB",
 	} {
 		if _, wrong := ReadUntrusted(text); wrong == nil || !strings.Contains(wrong.Message, want) {
 			t.Errorf("%.20q: %v, want %s", text, wrong, want)

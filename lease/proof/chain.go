@@ -69,11 +69,11 @@ func (w *Want) metBy(s *Statement, l *Lease) error {
 	differs := func(want, got string) bool { return want != "" && want != got }
 	switch p := &l.Pools[0]; {
 	case differs(w.Session, s.Session), differs(w.User, s.User), differs(w.Host, s.Host):
-		return notGenuine("the seat of %s is somebody else's", w.Item.Feature)
+		return notGenuine("the seat of %s belongs to another session, user or host", w.Item.Feature)
 	case p.Feature != w.Item.Feature, lease.CompareVersions(p.Version, w.Item.Version) < 0, len(l.Seats) < max(1, w.Item.Count):
-		return notGenuine("the licence server proves %d of %.40q version %.20q, which is not what was asked for", len(l.Seats), p.Feature, p.Version)
+		return notGenuine("the license server's proof is for %d of %.40q version %.20q, which does not match the request", len(l.Seats), p.Feature, p.Version)
 	case slices.Min(l.Seats) < 1, slices.Max(l.Seats) != p.Highest:
-		return notGenuine("the seat of %s has a number that cannot be", w.Item.Feature)
+		return notGenuine("the seat of %s has an invalid seat number", w.Item.Feature)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (c *chain) payment(l *Lease, d lease.Draw) (licensed, error) {
 		return licensed{}, nil
 	}
 	if len(l.Pools) < 2 || l.Pools[1].Feature != d.Of {
-		return licensed{}, notGenuine("a seat of %s takes seats of %s, and none was taken", l.Pools[0].Feature, d.Of)
+		return licensed{}, notGenuine("a seat of %s also requires seats of %s, but none were checked out", l.Pools[0].Feature, d.Of)
 	}
 	return c.cover(&l.Pools[1], (len(l.Seats)*d.Cost+d.Per-1)/d.Per)
 }
@@ -136,9 +136,9 @@ func (c *chain) cover(p *Pool, n int) (licensed, error) {
 	case rejection != nil:
 		return sum, rejection
 	case p.InUse > 0:
-		return sum, noSeat("feature %s: seat %d is left over from a licence that has ended or changed (%d in use, %d licensed)", p.Feature, p.Highest, p.InUse, sum.seats)
+		return sum, noSeat("feature %s: seat %d is left over from a license that has expired or changed (%d in use, %d licensed)", p.Feature, p.Highest, p.InUse, sum.seats)
 	}
-	return sum, notGenuine("this is seat %d of %s, and its vendor licensed %d", need, p.Feature, sum.seats)
+	return sum, notGenuine("the server granted seat %d of %s, but the vendor licensed only %d", need, p.Feature, sum.seats)
 }
 
 // coverTerm handles entitlements that expire during a borrow period. After each expiry, the remaining
@@ -161,7 +161,7 @@ func (c *chain) coverTerm(p *Pool, lines []*lease.Entitlement, n, need int) erro
 			}
 		}
 		if borrowed = max(borrowed, n); borrowed > left {
-			return notGenuine("the seat is borrowed beyond the end of its license: from %s on, the vendor licenses %d of %s, and %d would be borrowed",
+			return notGenuine("the seat is borrowed beyond the expiry of its license: after %s, the vendor licenses %d of %s, but %d would be borrowed",
 				date.Time().UTC().Format(time.DateTime), left, p.Feature, borrowed)
 		}
 	}
@@ -210,13 +210,13 @@ func (sum *licensed) include(x *signedLicence, line *lease.Entitlement, key stri
 func (c *chain) checkLicense(x *signedLicence, p *Pool) error {
 	switch s := c.statement; {
 	case x == nil || x.Vendor != c.vendor:
-		return notGenuine("seat %d of %s comes from a licence that the vendor of this program did not sign", p.Highest, p.Feature)
+		return notGenuine("seat %d of %s comes from a license that this program's vendor did not sign", p.Highest, p.Feature)
 	case x.Tenant != s.Tenant:
-		return notGenuine("licence %s is for tenant %s", x.ID, x.Tenant)
+		return notGenuine("license %s is for tenant %s", x.ID, x.Tenant)
 	case x.Cluster != "" && x.Cluster != license.ClusterName(x.Cluster, s.Cluster, s.Key):
-		return notGenuine("licence %s is for another cluster", x.ID)
+		return notGenuine("license %s is for another cluster", x.ID)
 	case c.verifier.requireBound && x.Cluster != s.Key:
-		return notGenuine("this program needs a licence that is bound to the cluster's key (seatkeeper license request), and %s is not", x.ID)
+		return notGenuine("this program requires a license that is bound to the cluster's key (see seatkeeper license request), but %s is not bound to it", x.ID)
 	}
 	return nil
 }
@@ -224,9 +224,9 @@ func (c *chain) checkLicense(x *signedLicence, p *Pool) error {
 func (c *chain) checkDates(x *signedLicence, line *lease.Entitlement) error {
 	switch at := line.StandingAt(c.statement.Date); {
 	case at != lease.Valid && at != lease.InGrace:
-		return notGenuine("licence %s is not valid on the licence server's own date", x.ID)
+		return notGenuine("license %s is not valid on the license server's current date", x.ID)
 	case line.StandingAt(c.past) == lease.Expired:
-		return notGenuine("licence %s has ended by the clock of this machine, so either it or the licence server's is wrong", x.ID)
+		return notGenuine("license %s has expired according to this machine's clock, so either this clock or the license server's clock is wrong", x.ID)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 	switch {
 	case p == Position{}:
 	case slices.Contains(asked.Former, p.History):
-		return m, forked("still runs although it was restored or recovered elsewhere")
+		return m, forked("is still running although it was restored or recovered elsewhere")
 	case p.History == asked.Latest.History && p.Index < asked.Latest.Index:
 		return m, forked("has gone back to an earlier state")
 	case last == Position{}:
@@ -59,6 +59,6 @@ func (m Mark) Next(asked Mark, p Position) (Mark, error) {
 }
 
 func forked(how string) error {
-	return &lease.Refusal{Reason: lease.Forked, Final: true, Message: "the licence cluster " + how +
-		", so a copy of its data is in use; ask its administrator to stop all copies but one and to restore a backup there"}
+	return &lease.Refusal{Reason: lease.Forked, Final: true, Message: "the license cluster " + how +
+		", so a copy of its data is in use; ask its administrator to stop all but one copy and restore a backup on that one"}
 }

@@ -108,7 +108,7 @@ func Hash[T string | []byte](text T) string {
 // verify the licenses again, so a running program keeps its seat when a license expires or is replaced.
 func (s *Statement) Holds(seat Seat) error {
 	if seat.BoundTo != "" && seat.BoundTo != s.Key {
-		return notGenuine("licence %s is for another cluster than the one that answers now", seat.Licence)
+		return notGenuine("license %s is bound to a different cluster than the one now responding", seat.Licence)
 	}
 	_, err := s.find(seat.Ref)
 	return err
@@ -125,11 +125,11 @@ func (s *Statement) find(ref lease.Ref) (*Lease, error) {
 		}
 		return l, nil
 	}
-	return nil, notGenuine("the licence server's proof is not about lease %d", ref.ID)
+	return nil, notGenuine("the license server's proof does not include lease %d", ref.ID)
 }
 
 func notGenuine(format string, args ...any) error {
-	return &lease.Refusal{Reason: lease.NotGenuine, Message: fmt.Sprintf(format, args...) + "; ask the administrator of the licence server", Final: true}
+	return &lease.Refusal{Reason: lease.NotGenuine, Message: fmt.Sprintf(format, args...) + "; contact the license server's administrator", Final: true}
 }
 
 // noSeat returns a retryable error for a seat that an honest cluster may have granted but cannot prove.

@@ -37,7 +37,7 @@ type signedLicence struct {
 // accepts only licenses that are bound to the cluster's key.
 func NewVerifier(vendorKeys []string, requireBound bool) (*Verifier, error) {
 	if len(vendorKeys) == 0 {
-		return nil, errors.New("no vendor key: give the line in VENDOR.verifier.key")
+		return nil, errors.New("no vendor key was given: pass the public key from VENDOR.verifier.key")
 	}
 	for i, key := range vendorKeys {
 		if _, err := license.VendorOf(key); err != nil {
@@ -84,14 +84,14 @@ func (v *Verifier) learn(file string) {
 // proof, so call Check before you treat a seat as genuine.
 func (v *Verifier) Open(p Proof, nonce string) (*Statement, error) {
 	if p.Statement == "" {
-		return nil, notGenuine("the seat comes without a proof, so the licence server may need an upgrade")
+		return nil, notGenuine("the license server sent no proof for the seat and may need an upgrade")
 	}
 	s := readStatement(p.Statement)
 	if s == nil || len(p.Licences) > lease.MaxLicences {
-		return nil, notGenuine("the licence server's proof is damaged or was changed")
+		return nil, notGenuine("the license server's proof is damaged or was modified")
 	}
 	if len(nonce) < MinNonce || s.Nonce != nonce {
-		return nil, notGenuine("the licence server's proof was made for another request")
+		return nil, notGenuine("the license server's proof was made for another request")
 	}
 	for _, file := range p.Licences {
 		v.learn(file)
@@ -131,14 +131,14 @@ func (v *Verifier) Borrowed(token string, p Proof) (offline.Claims, Seat, error)
 	}
 	c, ok := offline.Peek(token)
 	if !ok || !s.Borrowed {
-		return offline.Claims{}, Seat{}, notGenuine("the proof is not that of a borrowed seat")
+		return offline.Claims{}, Seat{}, notGenuine("the proof is not for a borrowed seat")
 	}
 	want := Want{Ref: c.Ref(), Item: lease.Item{Feature: c.Feature, Version: c.Version, Count: c.Count}}
 	seat, terms, err := v.check(s, want, s.Date, lease.CalendarOf(c.Until()))
 	switch {
 	case err != nil:
 	case c.Until().Sub(time.Unix(c.NotBefore, 0)) > time.Duration(terms.BorrowHours)*time.Hour:
-		err = notGenuine("%s is borrowed for longer than the %d hours that licence %s allows", c.Feature, terms.BorrowHours, seat.Licence)
+		err = notGenuine("%s is borrowed for longer than the %d-hour limit of license %s", c.Feature, terms.BorrowHours, seat.Licence)
 	default:
 		return c, seat, nil
 	}

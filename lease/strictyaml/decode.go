@@ -64,7 +64,7 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 		return nil, wrong(err)
 	}
 	if len(tree.Docs) > 1 {
-		return nil, &Problem{Message: "holds more than one YAML document: keep one"}
+		return nil, &Problem{Message: "the file contains more than one YAML document: keep only one"}
 	}
 	if len(tree.Docs) == 0 || tree.Docs[0].Body == nil {
 		return nil, nil
@@ -72,7 +72,7 @@ func Decode[T any](data []byte, into *T) (ast.Node, *Problem) {
 	body := tree.Docs[0].Body
 	switch body.(type) {
 	case ast.ScalarNode, *ast.SequenceNode:
-		return nil, &Problem{Message: "holds no keys with values: is it another file?"}
+		return nil, &Problem{Message: "the file contains no \"key: value\" pairs: check that it is the right file"}
 	}
 	if err := yaml.NewDecoder(bytes.NewReader(data), yaml.Strict()).Decode(into); err != nil {
 		return nil, wrong(err)
@@ -98,7 +98,7 @@ func checkEncoding(text string) *Problem {
 	}
 	for i, line := range strings.Split(text, "\n") {
 		if at := strings.IndexAny(line, bad); at >= 0 && utf8.RuneCountInString(line[at:]) > comments[i+1] {
-			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: "a character that is not UTF-8: save the file as UTF-8"}
+			return &Problem{Row: i + 1, Col: utf8.RuneCountInString(line[:at]) + 1, Message: "the file contains a character that is not UTF-8: save it as UTF-8"}
 		}
 	}
 	return nil
@@ -118,13 +118,13 @@ func yamlProblem(err error, of reflect.Type) Problem {
 	}
 	var wrong *yaml.TypeError
 	if errors.As(err, &wrong) && wrong.DstType != nil {
-		p.Message = fmt.Sprintf("%s is not what stands here: want %s", found, kindText(wrong.DstType.Kind()))
+		p.Message = fmt.Sprintf("%s is not valid here: expected %s", found, kindText(wrong.DstType.Kind()))
 	}
 	var unknown *yaml.UnknownFieldError
 	if errors.As(err, &unknown) {
 		p.Message = fmt.Sprintf("unknown key %s", found)
 		if sections := sectionsOf(tk.Value, of); len(sections) > 0 {
-			p.Message = fmt.Sprintf("key %q does not belong here, but to %s", tk.Value, strings.Join(sections, " or "))
+			p.Message = fmt.Sprintf("key %q does not belong here: move it to %s", tk.Value, strings.Join(sections, " or "))
 		} else if near := NearestKey(tk.Value, of); near != "" {
 			p.Message += fmt.Sprintf(": did you mean %q?", near)
 		}
@@ -144,9 +144,9 @@ func kindText(k reflect.Kind) string {
 	case reflect.Slice:
 		return "a list"
 	case reflect.Struct:
-		return "keys with values"
+		return "a mapping of keys to values"
 	}
-	return "a text"
+	return "a string"
 }
 
 // sectionsOf lists the sections in which a misplaced key would be valid.

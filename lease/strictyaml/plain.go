@@ -20,7 +20,7 @@ const (
 // CheckPlain rejects text that would be expensive to decode. Servers call it before Decode.
 func CheckPlain(text string) *Problem {
 	if len(text) > maxPlainBytes || !utf8.ValidString(text) {
-		return &Problem{Message: fmt.Sprintf("only UTF-8 of up to %d KiB is read here", maxPlainBytes>>10)}
+		return &Problem{Message: fmt.Sprintf("the text must be valid UTF-8 and at most %d KiB", maxPlainBytes>>10)}
 	}
 	brackets := 0
 	for _, t := range lexer.Tokenize(text) {
@@ -31,7 +31,7 @@ func CheckPlain(text string) *Problem {
 		case token.SequenceEndType, token.MappingEndType:
 			brackets = max(0, brackets-1)
 		case token.AnchorType, token.AliasType, token.TagType, token.MappingKeyType:
-			wrong = "anchors, aliases and tags are not read here: put a name that begins with &, *, ! or ? in quotes"
+			wrong = "YAML anchors, aliases and tags are not supported: quote any name that begins with &, *, ! or ?"
 		case token.SequenceEntryType:
 			indent = t.Position.Column
 		case token.MappingValueType:
@@ -39,11 +39,11 @@ func CheckPlain(text string) *Problem {
 				indent = t.Position.Column
 			}
 			if t.Prev != nil && len(t.Prev.Value) > maxKeyBytes {
-				wrong = "this is too long for a key"
+				wrong = "the key is too long"
 			}
 		}
 		if wrong == "" && (brackets > maxBrackets || indent > maxIndent) {
-			wrong = "this is nested too deeply"
+			wrong = "the YAML is nested too deeply"
 		}
 		if wrong != "" {
 			return &Problem{Message: wrong, Row: t.Position.Line, Col: t.Position.Column}
