@@ -13,39 +13,43 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Equal logs make equal ledgers, unless a rule, a memory or a disk is broken. So every node keeps
-// comparing its ledger's digest with the others'. A node that a majority contradicts ends. A leader
-// serves only once a majority agrees with it, and stops when a member differs and no majority agrees
-// any more.
+// Nodes that apply the same log reach the same state, unless there is a bug or a memory or disk fault. To detect
+// divergence, every node regularly compares its state digest with those of the other members. A node exits if a
+// quorum agrees on a different digest. A new leader starts to serve only when a quorum agrees with its digest, and
+// stops serving if a member disagrees and no quorum agrees any longer.
 
 const (
-	// compareInterval is how often a node compares, and how old the compared entry is: members that
-	// keep up have applied it by then. Raft's timeout takes its place where that is longer.
+	// compareInterval is how often a node compares digests. It is also the age of the compared entry, so that
+	// healthy members have applied it. If Raft's heartbeat timeout is longer, that is used instead.
 	compareInterval = 500 * time.Millisecond
-	// askAgain is the pause before a new leader asks a member again. The member learns meanwhile what
-	// is committed.
-	askAgain = DefaultCommitTimeout
-	// wholeLog asks for the digest after the last applied entry.
-	wholeLog = math.MaxUint64
+	// digestRetryDelay is how long a new leader waits before it asks a member for its digest again. The delay gives
+	// the member time to learn the commit index.
+	digestRetryDelay = DefaultCommitTimeout
+	// latestIndex requests the digest as of the last applied entry.
+	latestIndex = math.MaxUint64
 )
 
-// verdict is the result of comparing this node's ledger with the others'.
+// verdict is the result of comparing this node's state digest with those of the other members.
 type verdict struct {
 	voters  int
-	with    int      // voters with the same ledger, this node among them
-	against int      // the most voters that agree on another ledger
-	differ  []string // members with another ledger
+	with    int      // number of voters with the same digest, including this node
+	against int      // size of the largest group of voters that share a different digest
+	differ  []string // members with a different digest
 }
 
-// upheld says that a majority agrees with this node, and refuted that one agrees on something else.
-func (v verdict) upheld() bool  { return v.with > v.voters/2 }
-func (v verdict) refuted() bool { return v.against > v.voters/2 }
+// quorumAgrees reports whether a quorum has this node's digest. quorumDisagrees reports whether a quorum agrees on
+// a different one.
+func (v verdict) quorumAgrees() bool    { return v.with > v.voters/2 }
+func (v verdict) quorumDisagrees() bool { return v.against > v.voters/2 }
 
-// undecided reports that ledgers differ and none has a majority.
-func (v verdict) undecided() bool { return len(v.differ) > 0 && !v.upheld() && !v.refuted() }
+// undecided reports whether the digests differ and none of them has a quorum.
+func (v verdict) undecided() bool {
+	return len(v.differ) > 0 && !v.quorumAgrees() && !v.quorumDisagrees()
+}
 
-// compareLedgers compares the members' digests with those of the node self, which own returns. A build
-// too old to send a digest counts as agreeing, or no cluster could be upgraded.
+// compareLedgers compares the members' digests with those of node self, which the function own returns. A member
+// whose build is too old to send a digest counts as agreeing, because rolling upgrades would otherwise be
+// impossible.
 func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fsm.Digest, reports []report) (v verdict) {
 	votes := map[string]int{}
 	for _, s := range servers {
@@ -67,7 +71,7 @@ func compareLedgers(servers []raft.Server, self string, own func(upTo uint64) fs
 			v.differ = append(v.differ, r.ID)
 			rivals[theirs] += votes[r.ID]
 			v.against = max(v.against, rivals[theirs])
-		} // else they are too far apart in the log to compare
+		} // otherwise the two nodes are too far apart in the log to be compared
 	}
 	return v
 }
@@ -76,13 +80,13 @@ func (n *Node) compareLedgers(reports []report) verdict {
 	return compareLedgers(n.configuration().Servers, n.id, n.fsm.Digest, reports)
 }
 
-// dispute describes ledgers that differ.
+// dispute describes state divergence between nodes.
 type dispute struct {
-	members   []string // that differ from this node, or did when they were last heard
-	undecided bool     // no majority agrees on one
+	members   []string // members whose digest differed from this node's when they last responded
+	undecided bool     // no digest has a quorum
 }
 
-// disputed returns the current dispute, which is empty if all agree.
+// disputed returns the current divergence. The result is empty if all members agree.
 func (n *Node) disputed() dispute {
 	if d := n.dispute.Load(); d != nil {
 		return *d
@@ -100,11 +104,11 @@ func (d dispute) alarms() (out []string) {
 	return out
 }
 
-// watchLedgers compares this node with the others until ctx ends.
+// watchLedgers compares this node's state digest with those of the other members until ctx is done.
 func (n *Node) watchLedgers(ctx context.Context) {
-	differ := map[string]bool{} // such members end, so they are remembered until they are removed
-	for refuted := false; ; {
-		upTo := n.fsm.Digest(wholeLog).Index
+	differ := map[string]bool{} // divergent members exit, so remember them until they are removed
+	for quorumDisagrees := false; ; {
+		upTo := n.fsm.Digest(latestIndex).Index
 		select {
 		case <-time.After(max(compareInterval, n.cfg.HeartbeatTimeout)):
 		case <-ctx.Done():
@@ -112,7 +116,7 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		}
 		e := n.current.Load()
 		reports := n.askMembers(ctx, upTo)
-		n.faults.hear(reports)
+		n.faults.recordReports(reports)
 		v := n.compareLedgers(reports)
 		for _, r := range reports {
 			if r.err == nil {
@@ -125,19 +129,20 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		maps.DeleteFunc(differ, func(id string, _ bool) bool { return !n.isMember(id) })
 		n.publishDispute(dispute{slices.Sorted(maps.Keys(differ)), v.undecided()})
 
-		// One round later, so that the others have seen it too and name this node.
-		if refuted && v.refuted() {
-			n.retire(fmt.Sprintf("the ledger of this node is wrong: of %d voters %d agree on another one (entry %d)", v.voters, v.against, upTo))
+		// Exit only after a second round, so that the other nodes also see the divergence and raise an alarm about
+		// this node.
+		if quorumDisagrees && v.quorumDisagrees() {
+			n.invalidateAndExit(fmt.Sprintf("the ledger of this node is wrong: of %d voters %d agree on another one (entry %d)", v.voters, v.against, upTo))
 			return
 		}
-		refuted = v.refuted()
-		if e != nil && len(v.differ) > 0 && !v.upheld() {
+		quorumDisagrees = v.quorumDisagrees()
+		if e != nil && len(v.differ) > 0 && !v.quorumAgrees() {
 			n.restartEpoch(e)
 		}
 	}
 }
 
-// publishDispute shows a dispute, and logs what is new about it.
+// publishDispute updates the divergence alarms and metric, and logs each new alarm.
 func (n *Node) publishDispute(d dispute) {
 	known := n.disputed().alarms()
 	n.dispute.Store(&d)
@@ -149,7 +154,7 @@ func (n *Node) publishDispute(d dispute) {
 	}
 }
 
-// pollDigests keeps asking every other member for its digest until ctx ends.
+// pollDigests repeatedly asks every other member for its digest until ctx is done.
 func (n *Node) pollDigests(ctx context.Context) <-chan report {
 	answers := make(chan report)
 	for _, s := range n.configuration().Servers {
@@ -158,14 +163,14 @@ func (n *Node) pollDigests(ctx context.Context) <-chan report {
 		}
 		n.waiters.Go(func() {
 			for {
-				r := n.askServer(ctx, s, wholeLog)
+				r := n.askServer(ctx, s, latestIndex)
 				select {
 				case answers <- r:
 				case <-ctx.Done():
 					return
 				}
 				select {
-				case <-time.After(askAgain):
+				case <-time.After(digestRetryDelay):
 				case <-ctx.Done():
 					return
 				}
@@ -175,11 +180,11 @@ func (n *Node) pollDigests(ctx context.Context) <-chan report {
 	return answers
 }
 
-// awaitMajority waits until a majority agrees with this node, and says whether one did before ctx ended.
+// awaitMajority waits until a quorum agrees with this node's digest. It returns false if ctx is done first.
 func (n *Node) awaitMajority(ctx context.Context, answers <-chan report) bool {
 	reports := map[string]report{}
 	late := time.After(compareInterval)
-	for n.asker != nil && !n.compareLedgers(slices.Collect(maps.Values(reports))).upheld() {
+	for n.asker != nil && !n.compareLedgers(slices.Collect(maps.Values(reports))).quorumAgrees() {
 		select {
 		case r := <-answers:
 			reports[r.ID] = r

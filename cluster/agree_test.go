@@ -100,23 +100,23 @@ func TestWhoseLedgerIsRight(t *testing.T) {
 	same, other, third := says(50, 1), says(50, 2), says(50, 3)
 	old, silent := report{}, report{err: raft.ErrTransportShutdown}
 	for _, c := range []struct {
-		name                       string
-		reports                    []report // by voters; this node is one more
-		upheld, refuted, undecided bool
+		name                                     string
+		reports                                  []report // by voters; this node is one more
+		quorumAgrees, quorumDisagrees, undecided bool
 	}{
-		{name: "alone", upheld: true},
-		{name: "all agree", reports: []report{same, same}, upheld: true},
-		{name: "one is away", reports: []report{same, silent}, upheld: true},
+		{name: "alone", quorumAgrees: true},
+		{name: "all agree", reports: []report{same, same}, quorumAgrees: true},
+		{name: "one is away", reports: []report{same, silent}, quorumAgrees: true},
 		{name: "all are away", reports: []report{silent, silent}},
-		{name: "another one differs", reports: []report{same, other}, upheld: true},
-		{name: "this one differs", reports: []report{other, other}, refuted: true},
+		{name: "another one differs", reports: []report{same, other}, quorumAgrees: true},
+		{name: "this one differs", reports: []report{other, other}, quorumDisagrees: true},
 		{name: "each has its own", reports: []report{other, third}, undecided: true},
 		{name: "one differs and one is away", reports: []report{other, silent}, undecided: true},
 		{name: "two against two", reports: []report{same, other, other}, undecided: true},
 		{name: "two against two, and one is away", reports: []report{same, other, other, silent}, undecided: true},
-		{name: "three of five", reports: []report{same, other, other, other}, refuted: true},
-		{name: "older builds do not say", reports: []report{old, old}, upheld: true},
-		{name: "an older build lets an upgrade go on", reports: []report{other, old}, upheld: true},
+		{name: "three of five", reports: []report{same, other, other, other}, quorumDisagrees: true},
+		{name: "older builds do not say", reports: []report{old, old}, quorumAgrees: true},
+		{name: "an older build lets an upgrade go on", reports: []report{other, old}, quorumAgrees: true},
 		{name: "too long ago to compare", reports: []report{says(5, 2), says(5, 2)}},
 		{name: "too far ahead to compare", reports: []report{says(95, 2), says(95, 2)}},
 	} {
@@ -126,14 +126,14 @@ func TestWhoseLedgerIsRight(t *testing.T) {
 				h.ID = strings.Repeat("v", i+1)
 				servers, reports = append(servers, raft.Server{ID: raft.ServerID(h.ID)}), append(reports, h)
 			}
-			if v := compareLedgers(servers, "self", own, reports); v.upheld() != c.upheld || v.refuted() != c.refuted || v.undecided() != c.undecided {
-				t.Errorf("upheld %t, refuted %t, unsettled %t: %+v", v.upheld(), v.refuted(), v.undecided(), v)
+			if v := compareLedgers(servers, "self", own, reports); v.quorumAgrees() != c.quorumAgrees || v.quorumDisagrees() != c.quorumDisagrees || v.undecided() != c.undecided {
+				t.Errorf("upheld %t, refuted %t, unsettled %t: %+v", v.quorumAgrees(), v.quorumDisagrees(), v.undecided(), v)
 			}
 		})
 	}
 	learner := report{Answer: transport.Answer{ID: "learner", Index: 50, Hash: other.Hash}}
 	v := compareLedgers([]raft.Server{{ID: "self"}, {ID: "learner", Suffrage: raft.Nonvoter}}, "self", own, []report{learner})
-	if !v.upheld() || !slices.Equal(v.differ, []string{"learner"}) {
+	if !v.quorumAgrees() || !slices.Equal(v.differ, []string{"learner"}) {
 		t.Errorf("a member without a vote is named and decides nothing: %+v", v)
 	}
 }

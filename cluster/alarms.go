@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The kinds of alarms about nodes. Those of the ledger are in package lease.
+// Kinds of alarms about nodes. Package lease defines the alarms about licenses and seats.
 const (
 	AlarmDisk        = "disk"
 	AlarmJoin        = "join"
@@ -19,10 +19,10 @@ const (
 	AlarmTrustedKeys = "trusted_keys"
 )
 
-// Alarms lists the texts of Raised.
+// Alarms returns the texts of the alarms that Raised returns.
 func (n *Node) Alarms() []string { return lease.AlarmTexts(n.Raised()) }
 
-// Raised lists what an operator should look at on this node and, as far as it knows, on the others.
+// Raised returns the active alarms of this node, and those of other nodes that it knows about.
 func (n *Node) Raised() (out []lease.Alarm) {
 	raise := func(kind string, texts ...string) {
 		for _, text := range texts {
@@ -49,7 +49,8 @@ func (n *Node) Raised() (out []lease.Alarm) {
 	return slices.Concat(out, n.faults.alarms(n.id), nameAlarms(n.gossiped()))
 }
 
-// subjectOf returns the server id of an alarm about one node, which begins with "node ID".
+// subjectOf returns the server ID from an alarm text that begins with "node ID". Every alarm about a single node
+// must begin that way.
 func subjectOf(text string) (id string) {
 	_, _ = fmt.Sscanf(text, "node %s", &id)
 	return strings.TrimSuffix(id, ":")

@@ -12,8 +12,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A fault is an alarm that only the node's own process can find. Nodes pass on its kind with their
-// answers, so that each shows those of all; the error stays on the node, because it names its files.
+// Kinds of faults. A fault is an alarm that only the affected node can detect. Nodes include the kinds of their
+// faults in query responses, so every node can show the faults of all members. The error text is not sent because
+// it contains local file names.
 const (
 	FaultCertificate = "certificate"
 	FaultConfig      = "config"
@@ -32,15 +33,15 @@ var faultTexts = map[string]string{
 	FaultNotify:      "its notices are not delivered",
 }
 
-// faults are what this node says of its own state, and what the members last said of theirs.
+// faults holds this node's own faults and those that the other members last reported.
 type faults struct {
 	mu     sync.Mutex
 	own    map[string]string // errors by kind
 	keysID string
-	said   map[string]transport.Answer // by server id
+	said   map[string]transport.Answer // by server ID
 }
 
-// SetFault raises the alarm of a kind for this node, or ends it if err is nil.
+// SetFault raises this node's alarm of the given kind, or clears it if err is nil.
 func (n *Node) SetFault(kind string, err error) {
 	n.faults.mu.Lock()
 	defer n.faults.mu.Unlock()
@@ -56,7 +57,7 @@ func (n *Node) SetFault(kind string, err error) {
 	}
 }
 
-// SetTrustedKeys names the vendors' keys that this node trusts, for comparison with the other nodes.
+// SetTrustedKeys records which vendor keys this node trusts, so that a mismatch with other nodes raises an alarm.
 func (n *Node) SetTrustedKeys(keys []string) {
 	sum := sha256.Sum256(fmt.Append(nil, slices.Compact(slices.Sorted(slices.Values(keys)))))
 	n.faults.mu.Lock()
@@ -70,8 +71,9 @@ func (f *faults) ofSelf() (byKind map[string]string, keysID string) {
 	return maps.Clone(f.own), f.keysID
 }
 
-// hear keeps the last answer of each member, so that a missed one ends no alarm.
-func (f *faults) hear(reports []report) {
+// recordReports stores the latest response of each member. If a member did not respond, its previous response is
+// kept so that its alarms do not clear.
+func (f *faults) recordReports(reports []report) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	said := map[string]transport.Answer{}
@@ -107,7 +109,8 @@ func (f *faults) alarms(self string) (out []lease.Alarm) {
 	return out
 }
 
-// nameAlarms find running nodes of one name. At the same address it is a node that came back empty.
+// nameAlarms returns an alarm for each pair of running nodes that share a name. Two IDs at the same address are not
+// reported, because they are one node that restarted with an empty data directory.
 func nameAlarms(members []Member) (out []lease.Alarm) {
 	for i, m := range members {
 		for _, o := range members[:i] {

@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// askTimeout bounds one question: a member that takes longer counts as away.
+	// askTimeout limits one query to another node. A member that takes longer counts as unreachable.
 	askTimeout = time.Second
-	// askTrips round trips connect, shake hands and ask. They count where Raft's timeout is long,
-	// because nodes may then be as far apart.
-	askTrips = 4
+	// askRoundTrips is how many round trips a query needs, including the TCP and TLS handshakes. It extends
+	// askTimeout when the Raft timeout is long, because the nodes may then be far apart.
+	askRoundTrips = 4
 )
 
-// asker puts questions to other nodes; see transport.Dialer.Ask. A simulated transport cannot, so
-// its cluster never raises the log version, and compares ledgers only with Parts.Digest.
+// asker sends queries to other nodes (see transport.Dialer.Ask). The simulator's transport does not implement it,
+// so a simulated cluster never raises its log version automatically and compares digests only through Parts.Digest.
 type asker interface {
 	Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error)
 }
 
-// digestAsker answers with a digest only; see Parts.Digest.
+// digestAsker is an asker whose responses contain only a state digest. See Parts.Digest.
 type digestAsker func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
 
 func (ask digestAsker) Ask(ctx context.Context, to raft.Server, q transport.Question) (transport.Answer, error) {
@@ -37,14 +37,14 @@ func (ask digestAsker) Ask(ctx context.Context, to raft.Server, q transport.Ques
 	return transport.Answer{ID: string(to.ID), Index: d.Index, Hash: d.Hash[:]}, err
 }
 
-// report is a member's answer, or why there was none.
+// report is a member's response to a query, or the error that the query failed with.
 type report struct {
 	transport.Answer
 	err error
 }
 
-// askMembers asks every server of the raft configuration, voter or not, about its build, and for its
-// digest at an index unless that is 0.
+// askMembers queries every server in the Raft configuration, including non-voters, for its build information. If
+// upTo is not 0, it also requests the state digest at that index.
 func (n *Node) askMembers(ctx context.Context, upTo uint64) []report {
 	servers := n.configuration().Servers
 	reports := make([]report, len(servers))
@@ -65,7 +65,7 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 	q := questionFrom(n.self())
 	q.LogVersion, q.UpTo = n.fsm.LogVersion(), upTo
 	answer, err := n.asker.Ask(ctx, s, q)
-	n.retireIfOutdated(answer)
+	n.exitIfOutdated(answer)
 	if err == nil && answer.ID != string(s.ID) {
 		err = fmt.Errorf("%s answers", answer.ID)
 	}
@@ -73,23 +73,25 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 	return report{answer, err}
 }
 
-func (n *Node) askBound() time.Duration { return max(askTimeout, askTrips*n.cfg.HeartbeatTimeout) }
+func (n *Node) askBound() time.Duration { return max(askTimeout, askRoundTrips*n.cfg.HeartbeatTimeout) }
 
 func questionFrom(self Member) transport.Question {
 	return transport.Question{From: self.ID, ClusterID: self.ClusterID, Recoveries: self.Recoveries}
 }
 
-// senderOf is what a question shows of the node that asks. Only members are asked by their id.
+// senderOf returns what a query reveals about its sender. Nodes address only their own members by server ID, so
+// byID implies that the sender counts this node as a member.
 func senderOf(q transport.Question, byID bool) transport.Answer {
 	return transport.Answer{ID: q.From, ClusterID: q.ClusterID, Recoveries: q.Recoveries, KnowsAsker: byID}
 }
 
-// shortAnswer says only which server this is, and of which cluster.
+// shortAnswer returns a response that only identifies the server and its cluster.
 func shortAnswer(m Member, knowsAsker bool) transport.Answer {
 	return transport.Answer{ID: m.ID, ClusterID: m.ClusterID, Recoveries: m.Recoveries, KnowsAsker: knowsAsker}
 }
 
-// fullAnswer adds this node's build, its clock and, if it is asked for, its digest.
+// fullAnswer extends shortAnswer with this node's build, wall clock and faults, and with its digest if q requests
+// it.
 func (n *Node) fullAnswer(q transport.Question) transport.Answer {
 	a := shortAnswer(n.self(), n.isMember(q.From))
 	a.LogVersion, a.Build, a.Wall = n.fsm.Understands(), n.cfg.Version, n.clocks.Wall().UnixMilli()
@@ -110,11 +112,12 @@ func (n *Node) respond(q transport.Question, byID bool, reply func(transport.Ans
 	} else {
 		reply(shortAnswer(n.self(), n.isMember(q.From)))
 	}
-	n.retireIfOutdated(senderOf(q, byID))
+	n.exitIfOutdated(senderOf(q, byID))
 }
 
-// startingResponder answers from the data directory while the node starts. A question by id gets
-// no answer yet, because one without a digest would count as agreeing with any ledger.
+// startingResponder responds to queries while the node starts, using information from the data directory. It
+// ignores queries addressed to this node's ID, because a response without a digest would count as agreeing with any
+// state.
 func startingResponder(cfg Config, self Member, members []raft.Server) transport.Responder {
 	return func(q transport.Question, byID bool, reply func(transport.Answer)) {
 		if !byID {

@@ -14,28 +14,30 @@ import (
 )
 
 const (
-	// resumeTimeout bounds the wait for the epoch after a restore: several elections fit.
+	// resumeTimeout limits the wait for a new epoch after a restore. It allows for several elections.
 	resumeTimeout = 5 * time.Second
-	// pieceTimeout bounds one piece of a restore. The batcher takes it within
-	// milliseconds; a disk may be slow.
+	// pieceTimeout limits the commit of one chunk of a backup. That normally takes milliseconds, but a disk may be
+	// slow.
 	pieceTimeout = 5 * time.Second
-	// restoreTimeout bounds the last entry of a restore, together with loadRate.
+	// restoreTimeout limits the final entry of a restore. It is extended by the time needed to load the backup at
+	// loadRate.
 	restoreTimeout = 10 * time.Second
-	// loadRate is how many bytes of a backup even a busy machine loads in a second. The last entry of
-	// a restore is answered when all of it is loaded.
+	// loadRate is how many bytes of a backup even a busy machine loads per second. The final entry of a restore
+	// completes only when the whole backup is loaded.
 	loadRate = 4 << 20
 )
 
-// Errors of Restore, in addition to those of Propose. Except after ErrUnknown nothing has changed.
+// Errors that Restore returns in addition to those of Propose. The state is unchanged after any error except
+// ErrUnknown.
 var (
-	// ErrBadBackup is wrapped when the backup cannot be restored here, so a retry does not help.
+	// ErrBadBackup is wrapped by errors about a backup that this cluster cannot restore. Retrying does not help.
 	ErrBadBackup = errors.New("not restored")
-	// ErrRestoring is returned while another restore is under way.
+	// ErrRestoring is returned while another restore is in progress.
 	ErrRestoring = errors.New("another restore is under way")
 )
 
-// Backup returns a backup of the state, ready to be written, that has every write
-// acknowledged before it was asked for. Elsewhere than on the leader: *NotLeaderError.
+// Backup returns a backup that contains every write acknowledged before the call. On a node that is not the leader,
+// it returns a *NotLeaderError.
 func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
@@ -53,26 +55,25 @@ func (n *Node) Backup(ctx context.Context) (*fsm.Backup, error) {
 	return b, nil
 }
 
-// RestoreOptions say how a backup is restored.
+// RestoreOptions are the options of Restore.
 type RestoreOptions struct {
-	// TakeClusterID restores a backup of another cluster, whose id this one takes.
+	// TakeClusterID allows restoring a backup of another cluster. This cluster then takes that cluster's ID.
 	TakeClusterID bool
-	By            string // who asked, for the audit trail
+	By            string // who requested the restore, for the audit log
 }
 
-// Restored is what a restore came to.
+// Restored is the result of a restore.
 type Restored struct {
 	Backup fsm.BackupHeader
 	Sum    [32]byte
-	Index  uint64 // of the entry that made the backup the state
-	// Fence is for how long no checkout is served from then on.
+	Index  uint64 // index of the log entry that installed the backup
+	// Fence is how long checkouts are refused after the restore.
 	Fence time.Duration
 }
 
-// Restore makes the backup the state of the cluster. It reads and checks all of the
-// backup before anything changes, then commits it piece by piece and at last the entry
-// that makes it the state, on every node at one place of the log. After any error but
-// one that wraps ErrUnknown nothing has changed.
+// Restore replaces the cluster's state with a backup. It first reads and validates the whole backup, then
+// replicates it in chunks. A final entry installs it on every node at the same log index. The state is unchanged
+// after any error that does not wrap ErrUnknown.
 func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) (Restored, error) {
 	if !n.restoring.CompareAndSwap(false, true) {
 		return Restored{}, ErrRestoring
@@ -90,20 +91,20 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 		file.Close()
 		os.Remove(file.Name())
 	}()
-	n.raiseVersionNow(ctx, e) // the backup may need it
+	n.raiseVersionNow(ctx, e) // the backup may require a higher log version
 	b, err := n.checkBackup(file, o)
 	if err != nil {
 		return Restored{}, err
 	}
 	r := Restored{Backup: b.Header, Sum: b.Sum}
 	if err := n.stageBackup(ctx, e, file, b.Sum); err != nil {
-		n.dropStage(e)
+		n.discardStaged(e)
 		return r, err
 	}
 	cmd := fsm.Restore{Sum: b.Sum, Size: size, ClusterID: b.Header.ClusterID, BackupIndex: b.Header.Index, By: o.By}
 	hash, _ := hex.DecodeString(b.Header.StateHash)
 	copy(cmd.BackupHash[:], hash)
-	// A caller that goes away must not make the outcome unknown.
+	// Ignore the caller's cancellation from here on, because it would make the outcome unknown.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout+time.Duration(size/loadRate)*time.Second)
 	defer cancel()
 	applied, err := e.proposer.submit(ctx, cmd)
@@ -121,8 +122,8 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 	return r, nil
 }
 
-// bufferBackup writes the backup to a file of this node: it is read twice, and a slow
-// sender must not hold up the log.
+// bufferBackup copies the backup to a local file, because it is read twice and a slow sender must not block the
+// log.
 func (n *Node) bufferBackup(backup io.Reader) (*os.File, uint64, error) {
 	file, err := storage.CreateRestoreFile(n.cfg.DataDir)
 	if err != nil {
@@ -140,7 +141,7 @@ func (n *Node) bufferBackup(backup io.Reader) (*os.File, uint64, error) {
 	return file, uint64(size), nil
 }
 
-// checkBackup reads all of the backup.
+// checkBackup reads the whole backup and verifies that this cluster can restore it.
 func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error) {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
@@ -158,7 +159,8 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 	return b, nil
 }
 
-// stageBackup commits the pieces. They change nothing visible, so no error here is an unknown outcome.
+// stageBackup commits the backup in chunks. Staged chunks have no visible effect, so a failure here is never an
+// unknown outcome.
 func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32]byte) error {
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadBackup, err)
@@ -187,15 +189,15 @@ func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32
 	}
 }
 
-// dropStage frees what was staged, if this node still leads; a new leader's first entry
-// does it otherwise.
-func (n *Node) dropStage(e *epoch) {
+// discardStaged discards the staged chunks if this node is still the leader. Otherwise, the next leader's first
+// entry discards them.
+func (n *Node) discardStaged(e *epoch) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_, _ = e.proposer.submit(ctx, fsm.RestorePart{})
 }
 
-// awaitEpoch waits until this node serves in the epoch after a restore, for a while.
+// awaitEpoch waits up to resumeTimeout for this node to serve in the epoch that follows a restore.
 func (n *Node) awaitEpoch(ctx context.Context, restored uint64) {
 	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()

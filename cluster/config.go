@@ -20,137 +20,135 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Defaults of one node, each with its reason.
+// Default settings and limits of a node.
 const (
-	// DefaultRaftTimeout is how long a follower waits for its leader, and a candidate for votes. It
-	// keeps failover on a local network short, and is long enough that a slow sync causes no election.
+	// DefaultRaftTimeout is Raft's heartbeat and election timeout. It is short enough for fast failover on a local
+	// network, and long enough that a slow fsync does not trigger an election.
 	DefaultRaftTimeout = 200 * time.Millisecond
-	// DefaultCommitTimeout is how long an idle leader waits before it tells followers
-	// what is committed: it costs two messages.
+	// DefaultCommitTimeout is how long an idle leader waits before it sends the commit index to followers. Each
+	// such update costs two messages.
 	DefaultCommitTimeout = 50 * time.Millisecond
-	// DefaultSnapshotThreshold: 32k entries of one command each replay in about a second.
+	// DefaultSnapshotThreshold is the number of log entries that triggers a snapshot. Replaying that many
+	// single-command entries takes about a second.
 	DefaultSnapshotThreshold = 32768
-	// DefaultSnapshotBytes bounds the replay after a restart when entries are full: some 80,000
-	// commands. With much more, a restarted node could be elected long before it can serve.
+	// DefaultSnapshotBytes is the log size that triggers a snapshot. It limits the replay after a restart to about
+	// 80,000 commands. With a much longer replay, a restarted node could be elected long before it can serve.
 	DefaultSnapshotBytes = 8 << 20
-	// minSnapshotBytes: less, and a node writes its state all the time.
+	// minSnapshotBytes prevents a setting so low that the node writes snapshots constantly.
 	minSnapshotBytes = 64 << 10
-	// DefaultSnapshotInterval is how often raft looks at the threshold: at full speed
-	// that is some thousand entries.
+	// DefaultSnapshotInterval is how often Raft checks the snapshot threshold. At full load, a few thousand entries
+	// are written in that time.
 	DefaultSnapshotInterval = 10 * time.Second
-	// DefaultTrailingLogs must be larger than all that a leader can hold uncommitted:
-	// otherwise a follower with a divergent tail needs a snapshot that raft cannot
-	// install, and never catches up.
+	// DefaultTrailingLogs is how many entries are kept after a snapshot. It must exceed the number of uncommitted
+	// entries that a leader can hold. Otherwise a follower whose log has diverged would need a snapshot that Raft
+	// cannot install, and would never catch up.
 	DefaultTrailingLogs = 10240
-	// MaxEntriesInFlight is the highest EntriesInFlight accepted, a tenth of
-	// DefaultTrailingLogs.
+	// MaxEntriesInFlight is the maximum for Config.EntriesInFlight. It is a tenth of DefaultTrailingLogs.
 	MaxEntriesInFlight = 1024
-	// DefaultEntriesInFlight: one entry is on the disks while the next one is sent.
-	// More would only make smaller batches.
+	// DefaultEntriesInFlight lets one entry be written to disk while the next is sent. A higher value would only
+	// make batches smaller.
 	DefaultEntriesInFlight = 2
-	// DefaultMaxQueue is how many commands wait for a batch: eight full entries. More
-	// would wait longer than their clients do.
+	// DefaultMaxQueue is how many commands may wait for a batch: eight full entries. In a longer queue, clients
+	// would time out before their commands were proposed.
 	DefaultMaxQueue = 8 * fsm.MaxBatch
-	// DefaultTick is how often cluster time moves when nothing else moves it, and how
-	// often due leases are looked for.
+	// DefaultTick is how often the leader looks for expired leases, and how often it advances cluster time when the
+	// cluster is idle.
 	DefaultTick = time.Second
-	// MaxStep is the most cluster time that passes between two commits. A leader that
-	// could not commit for longer forgets the rest. It is three ticks, so that one
-	// slow commit costs nobody anything.
+	// MaxStep is the most that cluster time advances between two commits. If a leader cannot commit for longer, the
+	// excess time is not counted. MaxStep is three ticks, so a single slow commit loses no time.
 	MaxStep = 3 * time.Second
-	// MaxBootstrapExpect: a cluster has three to five nodes, and two more allow a rolling replacement.
-	// Beyond that every write waits for too many disks.
+	// MaxBootstrapExpect allows the usual three to five nodes, plus two for a rolling replacement. In a larger
+	// cluster, every write would wait for too many disks.
 	MaxBootstrapExpect = 7
-	// DefaultWatchdog: a leader that commits nothing of its own for so long has a hung
-	// disk: without a majority it would have stepped down long before. It is far above
-	// any fsync, and low enough that no client's shortest lifespan runs out meanwhile.
+	// DefaultWatchdog is how long a leader may fail to commit its entries before it assumes that its disk is hung
+	// and exits. (A leader that lost its quorum would have stepped down much earlier.) The value is far above any
+	// normal fsync time, and low enough that even short lease TTLs do not run out in the meantime.
 	DefaultWatchdog = 4 * time.Second
-	// watchdogElections is how many election timeouts the watchdog waits at least: a leader is not
-	// to end itself because others took long to follow.
+	// watchdogElections is the minimum watchdog timeout, in election timeouts. It keeps a leader from exiting only
+	// because its followers were slow.
 	watchdogElections = 10
-	// ReadTimeout bounds the leader check of a Read or Backup.
+	// ReadTimeout limits the leadership check of Read and Backup.
 	ReadTimeout = 5 * time.Second
-	// enqueueTimeout bounds the hand-over of an entry to raft's main loop: if it takes longer, raft hangs.
+	// enqueueTimeout limits the wait for Raft's main loop to accept an entry. A longer wait means that Raft is
+	// stuck.
 	enqueueTimeout = 2 * time.Second
-	// maxNameLen keeps gossip metadata far below its 512 bytes.
+	// maxNameLen keeps gossip metadata well below its limit of 512 bytes.
 	maxNameLen = 63
-	// maxAddressLen holds the longest name of DNS, 255 bytes, and a port.
+	// maxAddressLen allows for the longest DNS name (255 bytes) and a port.
 	maxAddressLen = 255 + len(":65535")
 	// gossipKeyLen selects AES-256.
 	gossipKeyLen = 32
 )
 
-// Config holds the settings of one node. Zero values of the fields after Fatal mean the defaults
-// above.
+// Config holds the settings of one node. For the fields after Fatal, a zero value selects the default.
 type Config struct {
-	// Name is the node's name for people; letters, digits, '.', '_' and '-'.
+	// Name is the node's human-readable name. It may contain letters, digits, '.', '_' and '-'.
 	Name string
-	// ClusterName keeps clusters that share a network apart; empty means "seatkeeper".
+	// ClusterName separates clusters that share a network. The default is "seatkeeper".
 	ClusterName string
 	// DataDir holds everything that must survive a restart. It is created if its
 	// parent exists.
 	DataDir string
-	// RaftAddr and GossipAddr are host:port to listen on; port 0 picks a free one.
+	// RaftAddr and GossipAddr are the host:port addresses to listen on. Port 0 picks a free port.
 	RaftAddr, GossipAddr string
-	// RaftAdvertise and GossipAdvertise are host:port by which others reach this node;
-	// empty means the listening address.
+	// RaftAdvertise and GossipAdvertise are the host:port addresses that other nodes use to reach this node. They
+	// default to the listen addresses.
 	RaftAdvertise, GossipAdvertise string
-	// APIAddress is the host:port to which clients are sent when this node leads.
+	// APIAddress is the host:port that clients are redirected to while this node is the leader.
 	APIAddress string
-	// Join lists gossip addresses of other members. Any one that answers will do.
+	// Join lists the gossip addresses of other members. One reachable address is enough.
 	Join []string
-	// BootstrapExpect is how many empty nodes found a new cluster together; 0 means "only ever
-	// join". The highest among the members is how many voters the cluster keeps.
+	// BootstrapExpect is how many empty nodes bootstrap a new cluster together. If it is 0, the node only joins an
+	// existing cluster. The highest value among the members is the target number of voters.
 	BootstrapExpect int
-	// GossipKeys are keys of 32 bytes shared by all members; the first one encrypts, all
-	// of them decrypt. They may be missing on loopback only, or with Insecure.
+	// GossipKeys are 32-byte keys shared by all members. The first key encrypts, and all of them decrypt. Keys are
+	// required unless gossip listens on loopback or Insecure is set.
 	GossipKeys [][]byte
-	// RaftTLS gives the settings of a Raft connection when it is made, for the end that
-	// dials and the end that accepts; both must show who they are. Nil means plain TCP.
+	// RaftTLS returns the client and server TLS settings for each new Raft connection. Both sides must
+	// authenticate. If it is nil, Raft uses plain TCP.
 	RaftTLS func() (dial, accept *tls.Config)
-	// Insecure accepts gossip without a key on any address.
+	// Insecure allows unencrypted gossip on any address.
 	Insecure bool
-	// AuditLog is a file that what this node applies is appended to, one JSON object a
-	// line; empty means none. It is for judging a node afterwards.
+	// AuditLog is the path of a file to which the node appends each applied entry as one line of JSON. If it is
+	// empty, no audit log is written.
 	AuditLog string
-	// History is how much of usage and denials is kept.
+	// History limits the disk space for usage and denial records.
 	History records.HistorySize
-	// DebugLog is a file that what this node applies is appended to in the words of
-	// FlexNet's debug log; empty means none.
+	// DebugLog is the path of a log in the format of FlexNet's debug log. If it is empty, no debug log is written.
 	DebugLog string
-	// LowSpace is when the disk of the data directory counts as nearly full.
+	// LowSpace sets the thresholds below which the data directory's disk counts as nearly full.
 	LowSpace LowSpace
-	// DiskSpace measures the file system of a directory; nil means the real one.
+	// DiskSpace returns the free and total space of a directory's file system. The default is storage.DiskSpace.
 	DiskSpace func(dir string) (free, total uint64, err error)
-	// SyncProbe times a few small synced writes in a directory; nil means real ones.
+	// SyncProbe measures a few small synced writes in a directory. The default is storage.SyncProbe.
 	SyncProbe func(dir string) ([]time.Duration, error)
-	// Version is this build's version, for the log and for other nodes.
+	// Version is this build's version. It is written to the Raft log and reported to other nodes.
 	Version string
-	// Understands is the highest log version that this node takes; 0 means all that its
-	// build knows. Tests make older nodes with it.
+	// Understands is the highest log version that this node supports. The default is the latest version of this
+	// build. Tests lower it to imitate older nodes.
 	Understands uint32
-	// wall is the node's wall clock; nil: the system's. Tests set wrong ones.
+	// wall overrides the system's wall clock. Tests use it to simulate a wrong clock.
 	wall func() time.Time
-	// listenRaft and startGossip open the ports; nil: real ones. Tests on virtual time set their own.
+	// listenRaft and startGossip open the ports. Tests that run on virtual time override them.
 	listenRaft  func(string, transport.RaftConfig) (*transport.Raft, error)
 	startGossip func(transport.GossipConfig, Member) (*transport.Gossip, error)
 	// Logger may be nil.
 	Logger hclog.Logger
-	// Tracer makes spans of what becomes of commands whose calls are traced; nil: none.
+	// Tracer records spans for the commands of traced requests. If it is nil, tracing is off.
 	Tracer trace.Tracer
 	// Metrics may be nil.
 	Metrics prometheus.Registerer
-	// Fatal is called at most once, from its own goroutine, when this node must stop
-	// because it leads and cannot do its work; it should log the reason and end the
-	// process. Nil means panic.
+	// Fatal is called at most once, in its own goroutine, when the node cannot continue. It should log the reason
+	// and exit the process. The default panics.
 	Fatal func(reason string)
 
-	// HeartbeatTimeout is how long a follower waits for its leader. The other two are the same
-	// unless given: how long a candidate waits for votes, and a leader for a majority.
+	// HeartbeatTimeout is how long a follower waits to hear from the leader. ElectionTimeout is how long a
+	// candidate waits for votes, and LeaderLeaseTimeout is how long a leader waits to hear from a quorum. Both
+	// default to HeartbeatTimeout.
 	HeartbeatTimeout, ElectionTimeout, LeaderLeaseTimeout time.Duration
 	CommitTimeout, SnapshotInterval                       time.Duration
 	SnapshotThreshold, TrailingLogs                       uint64
-	// SnapshotBytes is how large the log since the last snapshot may become; see snapshotBySize.
+	// SnapshotBytes is how much the log may grow before a snapshot is taken. See snapshotBySize.
 	SnapshotBytes             int64
 	EntriesInFlight, MaxQueue int
 	Tick, Watchdog            time.Duration
@@ -158,7 +156,7 @@ type Config struct {
 
 var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// withDefaults fills in what was left zero.
+// withDefaults returns c with defaults in place of zero values.
 func (c Config) withDefaults() Config {
 	set := func(d *time.Duration, v time.Duration) {
 		if *d == 0 {
@@ -217,7 +215,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate says in one line what is wrong with the settings that every node needs.
+// Validate checks the settings that both New and Start need. Its errors are one line long.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
@@ -254,8 +252,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// ValidateStart is Validate and what else keeps Start from beginning: addresses, keys and the data
-// directory. It changes nothing.
+// ValidateStart runs Validate and also checks the addresses, keys and data directory that Start needs. It has no
+// side effects.
 func (c Config) ValidateStart() error {
 	c = c.withDefaults()
 	if err := c.Validate(); err != nil {

@@ -12,30 +12,31 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Licence dates follow the wall clocks of the nodes. One of them may be wrong by years, so the leader
-// asks the others, proposes the median, and raises an alarm for each clock that is off.
+// License dates depend on the nodes' wall clocks, and any one clock may be wrong by years. The leader therefore
+// queries all voters, proposes the median time, and raises an alarm for each clock that deviates from it.
 
 const (
-	// dateInterval is how often the leader compares the clocks: quartz drifts by less than a
-	// millisecond meanwhile.
+	// dateInterval is how often the leader compares the clocks. A quartz clock drifts by less than a millisecond in
+	// that time.
 	dateInterval = 10 * time.Second
-	// dateTolerance is how far clocks may be apart to agree: far less than licence dates are
-	// about, far more than a question takes.
+	// dateTolerance is the largest difference at which two clocks still agree. It is negligible for license dates,
+	// but much longer than a query takes.
 	dateTolerance = time.Minute
 )
 
-// dates is what the leader has found out by comparing clocks.
+// dates holds the result of the leader's last clock comparison.
 type dates struct {
 	off   atomic.Int64             // nanoseconds to add to this node's wall clock
-	wrong atomic.Pointer[[]string] // alarms: whose clock is off
+	wrong atomic.Pointer[[]string] // alarms about wrong clocks
 }
 
-// date is the wall clock that is proposed: this node's, corrected by those of the others while it
-// leads.
+// date returns the wall-clock time to put in proposals. While this node is the leader, that is its own clock
+// corrected to the median of the voters' clocks.
 func (n *Node) date() time.Time { return n.clocks.Wall().Add(time.Duration(n.dates.off.Load())) }
 
-// watchDates compares the clocks while this node leads. If the ledger holds back a jump of the date on
-// which a majority agrees, as after all nodes were off for a weekend, it confirms the jump.
+// watchDates compares the voters' clocks while this node is the leader. The state machine holds back large jumps of
+// the date, for example after all nodes were off for a weekend. If a quorum of clocks agrees on the new date,
+// watchDates confirms the jump.
 func (n *Node) watchDates(ctx context.Context) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -93,13 +94,13 @@ func (n *Node) askClocks(ctx context.Context) []ahead {
 }
 
 type comparison struct {
-	middle time.Duration // how far the clock in the middle is ahead of this node's
-	agreed bool          // a majority of the voters is within dateTolerance of it
+	middle time.Duration // how far the median clock is ahead of this node's
+	agreed bool          // a quorum of voters is within dateTolerance of the median
 	wrong  []string      // alarms
 }
 
-// compareClocks finds the median clock; of two it takes the earlier, which ends no licence too soon.
-// Without answers from a majority this node's own clock counts.
+// compareClocks finds the median clock. With an even number of clocks it takes the earlier of the middle two, so
+// that no license expires early. If no quorum responded, this node's own clock is used.
 func compareClocks(list []ahead) (c comparison) {
 	var known []time.Duration
 	for _, a := range list {

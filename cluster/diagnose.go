@@ -15,26 +15,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// Facts describe a node for diagnosis. They contain no secret.
+// Facts describes a node for diagnostics. It contains no secrets.
 type Facts struct {
 	ClusterName, DataDir           string
 	RaftBind, RaftAdvertise        string
 	GossipBind, GossipAdvertise    string
-	GossipKeyID                    string   // equal where the gossip key is; empty: none
-	GossipMembers                  []string // server ids, sorted
+	GossipKeyID                    string   // fingerprint of the gossip key; empty if there is no key
+	GossipMembers                  []string // server IDs, sorted
 	State                          string   // follower, candidate, leader or shutdown
-	Leader                         string   // server id; empty: none is known
+	Leader                         string   // server ID; empty if no leader is known
 	Term                           uint64
 	LastLog, Commit, Applied, Snap uint64
-	RaftTimeout                    time.Duration // how long it waits for its leader
-	LastContact                    time.Duration // since the leader was heard of
-	Heard                          bool          // a leader was ever heard of
+	RaftTimeout                    time.Duration // Raft's heartbeat timeout
+	LastContact                    time.Duration // time since the last message from the leader
+	Heard                          bool          // the node has heard from a leader at least once
 	Match                          map[string]uint64
 	HistoryTrouble                 string
 	Faults                         map[string]string // errors by kind; see SetFault
 }
 
-// Facts describes this node; it does not block.
+// Facts describes this node. It does not block.
 func (n *Node) Facts() Facts {
 	f := Facts{ClusterName: n.cfg.ClusterName, DataDir: n.cfg.DataDir,
 		RaftBind: n.cfg.RaftAddr, RaftAdvertise: n.raftAddress, GossipBind: n.cfg.GossipAddr, GossipAdvertise: n.cfg.GossipAdvertise,
@@ -65,32 +65,32 @@ func (n *Node) Facts() Facts {
 	return f
 }
 
-// RaftStats are raft's own numbers.
+// RaftStats returns the Raft library's statistics.
 func (n *Node) RaftStats() map[string]string { return n.raft.Stats() }
 
-// Clocks reads the node's two clocks.
+// Clocks returns the current readings of the node's wall clock and monotonic clock.
 func (n *Node) Clocks() (wall time.Time, mono time.Duration) {
 	return n.clocks.Wall(), n.clocks.Mono()
 }
 
-// DiskTried is what became of trying the disk of the data directory.
+// DiskTried is the result of probing the data directory's disk.
 type DiskTried struct {
 	Dir         string
 	Free, Total uint64
-	NearlyFull  bool            // what the node goes by; see LowSpace
+	NearlyFull  bool            // the node currently treats the disk as nearly full; see LowSpace
 	Syncs       []time.Duration // sorted
 	Err         error
 }
 
-// TryDisk syncs a few small writes in the data directory and looks at its space. Callers at the same
-// time share one try, so a disk that hangs costs one goroutine until it is back, and an error now.
+// TryDisk measures the free space and the fsync latency of the data directory. Concurrent callers share one probe.
+// If the disk is hung, TryDisk returns an error and only one goroutine stays blocked.
 func (n *Node) TryDisk(ctx context.Context) DiskTried {
 	d := tryDir(ctx, n.cfg, &n.tryingDisk)
 	d.NearlyFull = fullness(n.disk.Load()) != hasSpace
 	return d
 }
 
-// TryDir is TryDisk for a directory whose node does not run.
+// TryDir is like TryDisk, for the data directory of a node that is not running.
 func TryDir(ctx context.Context, dir string) DiskTried {
 	return tryDir(ctx, Config{DataDir: dir}.withDefaults(), new(singleflight.Group))
 }
@@ -114,7 +114,7 @@ func tryDir(ctx context.Context, cfg Config, trying *singleflight.Group) DiskTri
 	}
 }
 
-// Reach tries the ports of the other members and the join addresses from this node.
+// Reach tests whether this node can reach the other members' ports and the join addresses.
 func (n *Node) Reach(ctx context.Context) []transport.Reached {
 	if n.gossip == nil {
 		return nil

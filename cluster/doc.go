@@ -1,28 +1,24 @@
-// Package cluster is one node: it keeps the replicated state machine of package fsm
-// going on hashicorp/raft, finds the other nodes by gossip, and turns the commands of
-// many clients into few log entries.
+// Package cluster implements one Seatkeeper node. It replicates the state machine of package fsm with
+// hashicorp/raft, discovers other nodes through gossip, and batches the commands of many clients into few log
+// entries.
 //
-// Its words: a node has a name and an incarnation, which lives in its data directory;
-// together they are its server id. Winning an election starts an epoch: the leader
-// commits a Lead entry, and only when that entry is applied does it propose, stamp or
-// serve. An epoch has a clock, a proposer, a verifier, an expirer and a watchdog, all
-// under one context; when leadership ends, all of them have stopped before the next
-// epoch begins.
+// A node's server ID consists of its name and its incarnation, a random value stored in its data directory. An
+// epoch is one period of leadership. A newly elected leader commits a Lead entry, and does not propose commands,
+// timestamp them or serve requests until that entry is applied. Each epoch runs a clock, a proposer, a leadership
+// verifier, an expiration loop and a watchdog under one context. They all stop before the next epoch begins.
 //
-// Its one rule: say what is known and nothing more. A proposal is done, certainly not
-// in the log, or unknown (see ErrUnknown), and a read is answered only after a
-// majority has confirmed the leader after the read.
+// A node never reports more than it knows. A proposal is either applied, certainly not in the log, or of unknown
+// outcome (see ErrUnknown). The result of a read is returned only after a quorum has confirmed that the node was
+// still the leader after the read.
 //
-// Its clock assumption: the leader's monotonic clock runs at most one part in
-// lease.MarginParts too fast. It may stop, and it may be as slow as it likes. Wall clocks
-// are passed on for licence dates and decide nothing here.
+// The package assumes that the leader's monotonic clock runs fast by at most one part in lease.MarginParts. The
+// clock may stop or run arbitrarily slowly. Wall clocks are used only for license dates.
 //
-// Packages below it have the data directory (storage), the ports for nodes (transport) and the
-// history and logs (records).
+// Subpackages manage the data directory (storage), the node-to-node ports (transport), and the usage history and
+// log files (records).
 //
-// There are two ways in. Start opens a data directory and ports. New takes the parts
-// ready-made: the simulator gives it disks, networks and clocks of its own and runs
-// whole clusters on virtual time. Therefore the package has no package-level state,
-// starts no goroutine that outlives Shutdown, opens no socket outside Start, and waits
-// for nothing without a deadline. DESIGN.md says why things are as they are.
+// There are two ways to create a node. Start opens a real data directory and real ports. New takes its dependencies
+// as arguments, which lets the simulator supply its own disks, networks and clocks and run whole clusters on
+// virtual time. For that reason the package has no package-level state, starts no goroutine that outlives Shutdown,
+// opens no socket outside Start, and never waits without a deadline. DESIGN.md explains the design.
 package cluster

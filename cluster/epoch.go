@@ -14,26 +14,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// leadRetry is the pause after a Lead entry that came to nothing.
+// leadRetry is the delay before a failed Lead entry is proposed again.
 const leadRetry = 50 * time.Millisecond
 
-// epoch is one leadership of this node. Everything it runs lives under one context:
-// what establish starts, revoke stops and waits for.
+// epoch is one period during which this node is the leader. All of its tasks run under one context. establish
+// starts them, and revoke stops them and waits for them.
 type epoch struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
 	// Set once the Lead entry is committed.
 	fsm.Epoch
-	proposer *proposer
-	verifier *verifier
-	progress progress
-	quickest quickest
+	proposer   *proposer
+	verifier   *verifier
+	progress   progress
+	minLatency minLatency
 }
 
-// followLeadership turns raft's notifications into epochs until the node stops. Raft
-// keeps only the newest notification, so "true" after "true" means that leadership
-// was lost and won in between: that is a new epoch as well.
+// followLeadership starts and stops epochs as Raft reports leadership changes, until the node stops. Raft keeps
+// only the newest notification, so two consecutive "true" values mean that leadership was lost and regained. That
+// also starts a new epoch.
 func (n *Node) followLeadership(ctx context.Context) {
 	var e *epoch
 	for {
@@ -55,15 +55,15 @@ func (n *Node) followLeadership(ctx context.Context) {
 	}
 }
 
-// establish starts an epoch. It does not wait for the Lead entry, so that the loss of
-// leadership is noticed meanwhile.
+// establish starts an epoch. It does not wait for the Lead entry to commit, so that the caller can notice a loss of
+// leadership in the meantime.
 func (n *Node) establish(ctx context.Context) *epoch {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &epoch{cancel: cancel}
 	e.tasks.Go(func() { n.runWatchdog(ctx, &e.progress) })
 	e.tasks.Go(func() {
-		// The others are asked while the Lead entry is on its way, so that failover takes no longer.
-		// Their answers are compared once this node has applied all that came before it.
+		// Request the other members' digests while the Lead entry commits, so that the check does not slow down
+		// failover. The digests are compared once this node has applied all earlier entries.
 		asking, asked := context.WithCancel(ctx)
 		defer asked()
 		answers := n.pollDigests(asking)
@@ -71,13 +71,13 @@ func (n *Node) establish(ctx context.Context) *epoch {
 		if !ok || !n.awaitMajority(ctx, answers) {
 			return
 		}
-		// The clock is read now: what this took is lost, not counted.
+		// Read the clock only now, so that the time spent above does not count as cluster time.
 		n.serve(ctx, e, newClock(base, n.clocks.leaderClock()))
 	})
 	return e
 }
 
-// revoke ends an epoch and returns when all it started has stopped.
+// revoke ends an epoch and waits until all of its tasks have stopped.
 func (n *Node) revoke(e *epoch) {
 	if e == nil {
 		return
@@ -90,9 +90,9 @@ func (n *Node) revoke(e *epoch) {
 	n.metrics.revoked()
 }
 
-// proposeLead commits the entry that makes this leadership known to every state
-// machine: barrier, clock base and redirect address in one. It goes on trying while
-// raft says that this node leads.
+// proposeLead commits the Lead entry, which announces this leader to every state machine. The entry acts as a
+// barrier, sets the base of the cluster clock, and carries the address for redirects. proposeLead retries until ctx
+// is done.
 func (n *Node) proposeLead(ctx context.Context, e *epoch) (base lease.Time, ok bool) {
 	for {
 		out, err := n.tryLead(ctx, e)
@@ -115,7 +115,7 @@ func (n *Node) proposeLead(ctx context.Context, e *epoch) (base lease.Time, ok b
 func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 	id := n.fsm.Status().ClusterID
 	if id == "" {
-		// Only the first Lead of a cluster names it; a later one cannot rename it.
+		// Only the first Lead entry sets the cluster ID. Later entries cannot change it.
 		id = n.newClusterID
 	}
 	lead := fsm.Lead{Node: n.id, APIAddress: n.cfg.APIAddress, ClusterID: id, Version: n.cfg.Version}
@@ -143,18 +143,19 @@ func (n *Node) tryLead(ctx context.Context, e *epoch) (fsm.Outcome, error) {
 	select {
 	case a := <-answers:
 		return a.out, a.err
-	case <-ctx.Done(): // the watchdog ends a wait that takes too long
+	case <-ctx.Done(): // the watchdog stops the node if this takes too long
 		return fsm.Outcome{}, ctx.Err()
 	}
 }
 
-// serve makes the epoch usable and runs its duties until ctx ends.
+// serve starts the epoch's background tasks, which run until ctx is done, and makes the epoch available to
+// requests.
 func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.proposer = &proposer{
 		epoch: e.Epoch, raft: n.raft, clocks: Clocks{Mono: n.clocks.Mono, Wall: n.date}, clock: c,
 		queue:   newQueue(n.cfg.MaxQueue),
 		entries: n.cfg.EntriesInFlight,
-		waiters: &n.waiters, progress: &e.progress, metrics: n.metrics, quickest: &e.quickest, warn: n.log.Warn, handOver: n.handOver,
+		waiters: &n.waiters, progress: &e.progress, metrics: n.metrics, minLatency: &e.minLatency, warn: n.log.Warn, handOver: n.handOver,
 		full: &n.full, version: n.fsm.LogVersion, located: n.fsm.Located,
 		tracer: n.cfg.Tracer, applies: &n.applies,
 		over: func() { n.restartEpoch(e) },
@@ -169,12 +170,12 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	e.tasks.Go(func() { e.proposer.run(ctx) })
 	e.tasks.Go(func() { n.expire(ctx, e) })
 	e.tasks.Go(func() { n.manageMembers(ctx, e) })
-	if n.fsm.Status().ClusterID == n.newClusterID { // founded here: its first request meets today's rules
+	if n.fsm.Status().ClusterID == n.newClusterID { // a new cluster uses the latest log version from its first request
 		n.raiseVersionNow(ctx, e)
 		n.makeClusterKey(ctx, e)
 	}
 	n.current.Store(e)
-	if ctx.Err() != nil { // revoked meanwhile: revoke may have looked too early
+	if ctx.Err() != nil { // revoke may have run before the store above
 		n.current.CompareAndSwap(e, nil)
 		return
 	}
@@ -182,8 +183,8 @@ func (n *Node) serve(ctx context.Context, e *epoch, c clock) {
 	n.log.Info("leading", "epoch", e.Index, "term", e.Term)
 }
 
-// restartEpoch has this leader end e and begin a new epoch: after a restore the clock needs a new
-// base, and in a dispute a majority has to agree again.
+// restartEpoch makes this leader end epoch e and begin a new one. That is needed after a restore, to rebase the
+// clock, and after state divergence, to wait for a quorum to agree again.
 func (n *Node) restartEpoch(e *epoch) {
 	select {
 	case n.epochOver <- e:
@@ -191,13 +192,14 @@ func (n *Node) restartEpoch(e *epoch) {
 	}
 }
 
-// stillLeads reports whether raft still has this node as the leader whose epoch e was.
+// stillLeads reports whether ended is the current epoch e and this node is still the Raft leader.
 func (n *Node) stillLeads(ended, e *epoch) bool {
 	return ended == e && e != nil && n.raft.State() == raft.Leader
 }
 
-// TransferLeadership hands leadership to a voter, named by server id or name; "" lets
-// raft choose. Its errors are those of Propose, or say why that cannot be.
+// TransferLeadership transfers leadership to the voter with the given server ID or name. If to is empty, Raft
+// chooses the voter. It returns the same errors as Propose, or an error that explains why the transfer is not
+// possible.
 func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if n.raft.State() != raft.Leader {
 		return n.notLeader()

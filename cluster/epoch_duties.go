@@ -9,13 +9,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// expireBatch is how many due leases are proposed at a time: half an entry, so that
-// clients keep the other half when thousands come due at once.
+// expireBatch is how many expirations are proposed at a time. It is half an entry, which leaves room for client
+// commands when thousands of leases expire at once.
 const expireBatch = fsm.MaxBatch / 2
 
-// expire is an epoch's heartbeat: every tick it lets cluster time move if nothing
-// else did, and proposes what is due. The state machine judges each expiration
-// again, so a late or repeated one does no harm.
+// expire runs the epoch's periodic work. On every tick it advances cluster time if no other entry did, and proposes
+// the expirations that are due. The state machine validates each expiration again, so a late or duplicate one is
+// harmless.
 func (n *Node) expire(ctx context.Context, e *epoch) {
 	ticker := time.NewTicker(n.cfg.Tick)
 	defer ticker.Stop()
@@ -43,7 +43,8 @@ func (n *Node) expire(ctx context.Context, e *epoch) {
 	}
 }
 
-// submitDue proposes the node's own commands and waits for them for a few ticks.
+// submitDue proposes the node's own commands and waits up to three ticks for them. It reports whether they were
+// applied.
 func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bool {
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.Tick)
 	defer cancel()
@@ -54,15 +55,14 @@ func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bo
 	return true
 }
 
-// transferStuck is how long raft may refuse entries because of a leadership transfer
-// that nobody asked for. Its flag is set for one election timeout at most, unless it
-// is never cleared at all.
+// transferStuck is how long Raft may reject entries because of a leadership transfer that this node is not waiting
+// for. A transfer normally ends within one election timeout, so a longer one will never end.
 const transferStuck = 5 * time.Second
 
-// runWatchdog ends the process of a leader that cannot work: its entries are not answered (raft keeps
-// a leader with a hung disk), or raft is stuck in a leadership transfer. Applying older entries, as
-// after a restart, counts as progress. It counts its own ticks instead of reading the clock, so a
-// suspended process is not blamed for the pause.
+// runWatchdog exits the process if this leader cannot make progress. That happens when its entries do not commit
+// (Raft does not depose a leader whose disk is hung), or when Raft is stuck in a leadership transfer. Applying
+// older entries, as after a restart, counts as progress. The watchdog counts ticks instead of reading the clock, so
+// that a suspended process does not exit when it resumes.
 func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 	const every = 500 * time.Millisecond
 	ticker := time.NewTicker(every)
@@ -90,7 +90,7 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 		switch {
 		case progressed || n.transferring.Load() > 0:
 			stuck = 0
-		case refusals != refused || stuck > 0: // once refused, silence proves nothing
+		case refusals != refused || stuck > 0: // after one rejection, only a commit shows that the transfer is over
 			stuck += every
 		}
 		refused = refusals

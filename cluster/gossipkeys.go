@@ -10,19 +10,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// maxGossipKeys allows for several rotations that were interrupted. A packet that fits no key is
-// tried with all of them.
+// maxGossipKeys allows for several interrupted key rotations. There is a limit because a packet that matches no key
+// is tried with every key.
 const maxGossipKeys = 8
 
-// configuredKeys are the gossip keys of the config; mu orders all changes of keys.
+// configuredKeys holds the gossip keys from the config. mu serializes all key changes.
 type configuredKeys struct {
 	mu   sync.Mutex
 	keys [][]byte
 }
 
-// SetGossipKeys takes the keys of a config that was read again: the first one encrypts, all of them
-// decrypt. Keys from ChangeGossipKeys stay unless those of the config have changed. Gossip without keys
-// cannot be given any without a restart.
+// SetGossipKeys applies the gossip keys of a reloaded config. The first key encrypts, and all of them decrypt. Keys
+// set by ChangeGossipKeys stay in use unless the configured keys have changed. Enabling gossip encryption requires
+// a restart.
 func (n *Node) SetGossipKeys(configured [][]byte) error {
 	if n.gossip == nil {
 		return nil
@@ -40,8 +40,8 @@ func (n *Node) SetGossipKeys(configured [][]byte) error {
 	return storage.ForgetGossipKeys(n.cfg.DataDir)
 }
 
-// ChangeGossipKeys makes this node use the keys of these ids, also after a restart, and returns the
-// ids in use. fresh may be one that it does not have yet. Without ids nothing changes.
+// ChangeGossipKeys switches this node to the keys with the given IDs, saves them for the next start, and returns
+// the IDs in use. fresh is an optional new key that ids may refer to. If ids is empty, nothing changes.
 func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error) {
 	n.configured.mu.Lock()
 	defer n.configured.mu.Unlock()
@@ -77,7 +77,7 @@ func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err
 	return inUse, nil
 }
 
-// gossipKeysAtStart returns the keys that gossip begins with.
+// gossipKeysAtStart returns the gossip keys to use at startup.
 func gossipKeysAtStart(cfg Config) ([][]byte, error) {
 	keys, rotated, err := storage.GossipKeys(cfg.DataDir, cfg.GossipKeys)
 	if err != nil {

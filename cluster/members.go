@@ -14,17 +14,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// Limits of membership work.
+// Timing of membership management.
 const (
-	// memberInterval is how often members are looked at without an event; gossip is a
-	// hint, so a missed event must not matter for long.
+	// memberInterval is how often membership is checked when there is no gossip event. Events can be missed, so the
+	// interval is short.
 	memberInterval = time.Second
-	// memberTimeout bounds one configuration change: an entry and an election fit.
+	// memberTimeout limits one Raft configuration change. It allows for a commit and an election.
 	memberTimeout = 5 * time.Second
 )
 
-// Member is what a node says of itself by gossip. That is a hint: it makes a leader add members,
-// and never remove one.
+// Member is the description that a node publishes about itself through gossip. Gossip is only a hint: it can cause
+// the leader to add a member, but never to remove one.
 type Member = transport.Member
 
 func memberOf(cfg Config, id string, o storage.Origin) Member {
@@ -32,7 +32,7 @@ func memberOf(cfg Config, id string, o storage.Origin) Member {
 		Founded: o.Founded, ClusterID: o.ClusterID, Recoveries: o.Recoveries, Lineage: o.Lineage}
 }
 
-// self describes this node as it is now.
+// self returns the current description of this node.
 func (n *Node) self() Member {
 	m := memberOf(n.cfg, n.id, n.origin())
 	disk := fullness(n.disk.Load())
@@ -53,7 +53,7 @@ func (n *Node) isMember(id string) bool { return hasServer(n.configuration().Ser
 
 func majority(voters int) int { return voters/2 + 1 }
 
-// servers are the members by id.
+// servers returns the members of the Raft configuration by server ID.
 func (n *Node) servers() map[string]raft.Server {
 	byID := make(map[string]raft.Server)
 	for _, s := range n.configuration().Servers {
@@ -62,7 +62,7 @@ func (n *Node) servers() map[string]raft.Server {
 	return byID
 }
 
-// gossiped are the live members that gossip knows, in the order of their ids.
+// gossiped returns the live nodes known to gossip, sorted by ID.
 func (n *Node) gossiped() []Member {
 	if n.gossip == nil {
 		return nil
@@ -70,12 +70,12 @@ func (n *Node) gossiped() []Member {
 	return n.gossip.Members()
 }
 
-// configuration returns raft's latest configuration; it does not block.
+// configuration returns the latest Raft configuration. It does not block.
 func (n *Node) configuration() raft.Configuration {
 	return n.raft.GetConfiguration().Configuration()
 }
 
-// wakeLeader passes a membership event on to the epoch, if there is one.
+// wakeLeader notifies manageMembers, if it is running, that membership may have changed.
 func (n *Node) wakeLeader() {
 	select {
 	case n.membersChanged <- struct{}{}:
@@ -83,16 +83,15 @@ func (n *Node) wakeLeader() {
 	}
 }
 
-// manageMembers is a leader's duty: add members it learns of as non-voters, follow
-// changes of address, and promote a non-voter that has caught up while voters are
-// missing.
+// manageMembers runs on the leader. It adds newly discovered nodes as non-voters, applies address changes, and
+// promotes non-voters that have caught up while the cluster has too few voters.
 func (n *Node) manageMembers(ctx context.Context, e *epoch) {
 	if n.gossip == nil {
 		return
 	}
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
-	var goal uint64 // the commit index one round ago; a member that has reached it keeps up
+	var goal uint64 // commit index of the previous round; a member that has reached it has caught up
 	for {
 		members := n.gossiped()
 		for _, c := range n.withoutTooOld(ctx, n.membershipChanges(e.Term, members, goal)) {
@@ -105,21 +104,21 @@ func (n *Node) manageMembers(ctx context.Context, e *epoch) {
 		select {
 		case <-ticker.C:
 		case <-n.membersChanged:
-			goal = 0 // only a full interval shows who keeps up
+			goal = 0 // it takes a full interval to tell whether a member has caught up
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// memberChange is one step of membership: add as non-voter, new address, or promotion.
+// memberChange is one membership change: adding a non-voter, changing an address, or promoting a non-voter.
 type memberChange struct {
 	why   string
 	voter bool
 	m     Member
 }
 
-// membershipChanges decides what to change; it changes nothing.
+// membershipChanges returns the membership changes that are needed, without applying them.
 func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (changes []memberChange) {
 	servers := make(map[string]raft.Server)
 	voters := 0
@@ -139,18 +138,18 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 		case !known && n.whyCannotJoin(m, servers) != "":
 		case !known:
 			changes = append(changes, memberChange{"joins as non-voter", false, m})
-		case n.locator.MovedTo(s) != "": // its address first
+		case n.locator.MovedTo(s) != "": // update its address before promoting it
 		case s.Suffrage != raft.Voter && voters < want && goal > 0 && n.acks.Index(s.ID, term) >= goal:
 			voters++
-			m.RaftAddress = string(s.Address) // what gossip says is not confirmed
+			m.RaftAddress = string(s.Address) // the address from gossip is not confirmed
 			changes = append(changes, memberChange{"has caught up: becomes voter", true, m})
 		}
 	}
 	return append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
 }
 
-// wantedVoters is the highest bootstrap_expect among the members, so a cluster grows without a
-// restart of its old nodes.
+// wantedVoters returns the target number of voters, which is the highest bootstrap_expect among the members. That
+// lets a cluster grow without restarting its existing nodes.
 func (n *Node) wantedVoters(members []Member) int {
 	want := n.cfg.BootstrapExpect
 	for _, m := range members {
@@ -161,8 +160,8 @@ func (n *Node) wantedVoters(members []Member) int {
 	return want
 }
 
-// promotionsWithoutGossip gives a vote to non-voters that gossip does not know of (an operator
-// has added them, or gossip's port is blocked) and that keep up nevertheless.
+// promotionsWithoutGossip returns promotions for non-voters that have caught up but are unknown to gossip, because
+// an operator added them or the gossip port is blocked.
 func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing int, goal uint64) (changes []memberChange) {
 	for _, s := range n.configuration().Servers {
 		report := slices.ContainsFunc(members, func(m Member) bool { return m.ID == string(s.ID) })
@@ -175,7 +174,7 @@ func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing in
 	return changes
 }
 
-// whyCannotJoin says why a node that gossip knows of cannot become a member; "" if it can.
+// whyCannotJoin returns the reason why a discovered node cannot become a member, or "" if it can.
 func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	clusterID := n.fsm.Status().ClusterID
 	switch {
@@ -186,8 +185,9 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
 		return fmt.Sprintf("node %s has data from before this cluster was recovered or restored, or of another recovery: not added; stop it, move its data directory away and start it with an empty one", m.ID)
 	}
-	// Most likely the node has lost its data directory, and the other id is its old one. Raft takes no
-	// two servers of one address, and only the operator can know that the old one will not return.
+	// If another member has the same address, the node has probably lost its data directory and that member is its
+	// old identity. Raft does not allow two servers at one address, and only the operator knows whether the old one
+	// is gone permanently.
 	for id, s := range servers {
 		if id != m.ID && string(s.Address) == m.RaftAddress {
 			return fmt.Sprintf("node %s waits to join at the address of %s: if that has lost its data directory, replace it (seatkeeper operator raft replace-peer %s %s) or remove it (seatkeeper operator raft remove-peer %s)",
@@ -197,14 +197,13 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	return ""
 }
 
-// waitingNode is a node that would join and cannot.
+// waitingNode is a node that wants to join but cannot.
 type waitingNode struct {
 	Member
 	Why string
 }
 
-// waitingNodes lists the nodes that gossip knows of and that cannot become members, in the
-// order of members.
+// waitingNodes returns the discovered nodes that cannot become members, in the same order as members.
 func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (list []waitingNode) {
 	for _, m := range members {
 		if _, known := servers[m.ID]; known || m.ID == n.id || m.ID == "" || m.RaftAddress == "" {
@@ -217,8 +216,7 @@ func (n *Node) waitingNodes(members []Member, servers map[string]raft.Server) (l
 	return list
 }
 
-// updateJoinAlarms raises an alarm for each node that would join and cannot, and logs each
-// once.
+// updateJoinAlarms raises an alarm for each node that cannot join, and logs the alarms when they change.
 func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server) {
 	var waiting []string
 	for _, w := range n.waitingNodes(members, servers) {
@@ -231,7 +229,7 @@ func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server
 	}
 }
 
-// changeMember proposes one change; its errors are those of awaitChange.
+// changeMember proposes one membership change. It returns the same errors as awaitChange.
 func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	n.log.Info("member "+c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
 	id, addr := raft.ServerID(c.m.ID), raft.ServerAddress(c.m.RaftAddress)
@@ -250,19 +248,19 @@ func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	return err
 }
 
-// Peer is one member of the raft group.
+// Peer is one member of the Raft configuration.
 type Peer struct {
 	ID, Name, Address, APIAddress string
-	// LastAPIAddress is known also while the member is down, when APIAddress is empty.
+	// LastAPIAddress is the last known API address. Unlike APIAddress, it is set even while the member is down.
 	LastAPIAddress string
-	// IP is where gossip finds it; "": nowhere, or it is this node.
+	// IP is the member's gossip IP address. It is empty for this node and for members that gossip cannot see.
 	IP            string
 	Voter, Leader bool
-	// Health is gossip's opinion ("alive", "left", "failed", "unknown"): a hint only.
+	// Health is the member's status in gossip: "alive", "left", "failed" or "unknown". It is only a hint.
 	Health string
 }
 
-// Peers merges raft's configuration with what gossip knows, in raft's order.
+// Peers returns the members of the Raft configuration, in order, with additional information from gossip.
 func (n *Node) Peers() []Peer {
 	known := make(map[string]Member)
 	for _, m := range n.gossiped() {
@@ -291,7 +289,7 @@ func (n *Node) Peers() []Peer {
 	return peers
 }
 
-// rememberAPIAddresses keeps the addresses of members and of nodes that may become members.
+// rememberAPIAddresses saves the API addresses of members and of nodes that may become members.
 func (n *Node) rememberAPIAddresses() {
 	was, now := *n.apiAddresses.Load(), map[string]string{}
 	for id := range n.servers() {

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// publishSelf publishes what this node is and founds the cluster when the time has come.
-// It runs on every node, as long as it lives.
+// publishSelf keeps this node's gossip metadata up to date, and bootstraps the cluster once the expected nodes are
+// present. It runs on every node until shutdown.
 func (n *Node) publishSelf(ctx context.Context) {
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
@@ -22,16 +22,16 @@ func (n *Node) publishSelf(ctx context.Context) {
 	for {
 		self := n.self()
 		if why := outdated(self, askRecovered(ctx, n.asker, self, n.gossip.Members())...); why != "" {
-			n.retire(why)
+			n.invalidateAndExit(why)
 			return
 		}
 		if !self.Founded && n.cfg.BootstrapExpect > 0 {
 			self.Founders = n.founders
 			if self.Founders == "" {
 				founders, trouble := chooseFounders(n.gossip.Members(), n.cfg.BootstrapExpect)
-				n.warnOfFounding(trouble)
+				n.warnBootstrapBlocked(trouble)
 				self.Founders = foundersDigest(founders)
-				n.founders = self.Founders // never changed, or two clusters could be founded
+				n.founders = self.Founders // must never change once set, or two clusters could bootstrap
 			}
 		}
 		if self != published {
@@ -42,7 +42,7 @@ func (n *Node) publishSelf(ctx context.Context) {
 			}
 		}
 		if !self.Founded && self.Founders != "" {
-			n.foundCluster()
+			n.bootstrapCluster()
 		}
 		n.rememberAPIAddresses()
 		select {
@@ -55,9 +55,9 @@ func (n *Node) publishSelf(ctx context.Context) {
 	}
 }
 
-// chooseFounders returns the members that should found the cluster, or nil if some are missing or one
-// already belongs to a cluster. Every node chooses the lowest ids. Two nodes of one name are reported
-// as trouble: most likely a config file was copied, and the name would be ambiguous.
+// chooseFounders returns the nodes that should bootstrap the cluster. It returns nil if too few nodes are present
+// or if one already belongs to a cluster. Every node picks the lowest IDs, so all nodes choose the same set. If two
+// nodes share a name, which usually means that a config file was copied, trouble describes the problem.
 func chooseFounders(members []Member, expect int) (founders []Member, trouble string) {
 	var can []Member
 	for _, m := range members {
@@ -83,8 +83,8 @@ func chooseFounders(members []Member, expect int) (founders []Member, trouble st
 	return can[:expect], ""
 }
 
-// warnOfFounding says why the cluster is not founded, once until that changes.
-func (n *Node) warnOfFounding(trouble string) {
+// warnBootstrapBlocked logs why the cluster cannot bootstrap, unless the reason is the same as last time.
+func (n *Node) warnBootstrapBlocked(trouble string) {
 	if trouble != "" && trouble != n.foundersWarned {
 		n.log.Warn(trouble)
 	}
@@ -102,16 +102,15 @@ func foundersDigest(founders []Member) string {
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }
 
-// foundCluster bootstraps raft once all founders have said that they would found with the
-// same configuration. What a node has said it keeps to until it stops, so two sets of
-// founders that share a node never both agree.
-func (n *Node) foundCluster() {
+// bootstrapCluster bootstraps Raft once all founding nodes have published the same initial configuration. A node
+// never changes its published configuration while it runs, so two overlapping sets of nodes cannot both bootstrap.
+func (n *Node) bootstrapCluster() {
 	founders, trouble := chooseFounders(n.gossip.Members(), n.cfg.BootstrapExpect)
 	if foundersDigest(founders) != n.founders {
 		if len(founders) > 0 {
 			trouble = "other founders are here than were agreed on: restart the nodes that wait for the cluster"
 		}
-		n.warnOfFounding(trouble)
+		n.warnBootstrapBlocked(trouble)
 		return
 	}
 	var cfg raft.Configuration
@@ -129,7 +128,7 @@ func (n *Node) foundCluster() {
 	}
 	n.log.Info("founding the cluster", "servers", len(cfg.Servers))
 	err := n.raft.BootstrapCluster(cfg).Error()
-	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // another founder was quicker, with the same
+	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // ErrCantBootstrap: another founding node got there first
 		n.log.Warn("founding failed", "error", err)
 	}
 }

@@ -10,44 +10,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// When a member counts as healthy.
+// Thresholds for a healthy member.
 const (
-	// contactLimit: a leader sends to each member every 20 to 40 ms, so one that has not
-	// answered for a second has missed some thirty messages and several elections.
+	// contactLimit is how long a healthy member may go without responding. The leader contacts each member every 20
+	// to 40 ms, so one second is about 30 missed messages and several election timeouts.
 	contactLimit = time.Second
-	// maxTrail is how many entries a healthy member may be behind: under full load some
-	// hundred are on their way, and a thousand are replayed within a tenth of a second.
+	// maxTrail is how many entries a healthy member may lag behind. Under full load a few hundred entries are in
+	// transit, and a thousand can be replayed within 100 ms.
 	maxTrail = 1024
 )
 
-// Autopilot is the health of the cluster as its leader sees it. It only informs: a dead voter stays a
-// member until the operator removes it.
+// Autopilot is the leader's view of cluster health. It is informational only: a dead voter remains a member until
+// the operator removes it.
 type Autopilot struct {
-	// Healthy says that every member is.
+	// Healthy is true if every member is healthy.
 	Healthy bool
-	// FailureTolerance is how many more voters may be lost before nobody can lead.
+	// FailureTolerance is how many more voters can fail without losing quorum.
 	FailureTolerance int
 	Leader           string
 	Voters           []string
-	Servers          []ServerHealth // in raft's order
-	// Waiting are nodes that would join and cannot, and members without a vote.
+	Servers          []ServerHealth // in the order of the Raft configuration
+	// Waiting lists the nodes that cannot join, and the non-voters.
 	Waiting []WaitingServer
 }
 
 // ServerHealth is one member as the leader sees it.
 type ServerHealth struct {
 	Peer
-	// Contact says whether it has answered this leader, and LastContact how long ago.
+	// Contact is true if the member has responded to this leader. LastContact is the time since its last response.
 	Contact     bool
 	LastContact time.Duration
-	// LastTerm and LastIndex are how far its log is known to agree with the leader's.
+	// LastTerm and LastIndex show how far the member's log is known to match the leader's.
 	LastTerm, LastIndex uint64
 	Healthy             bool
-	// StableSince is when Healthy last changed, or when this leader began to lead.
+	// StableSince is when Healthy last changed, or when this leader took over.
 	StableSince time.Time
 }
 
-// WaitingServer is a node that cannot join or has no vote, and why, with what to do.
+// WaitingServer is a node that cannot join or is not yet a voter. Why gives the reason and the remedy.
 type WaitingServer struct{ ID, Name, Address, Why string }
 
 // stability remembers when each member's health last changed.
@@ -75,15 +75,14 @@ func (s *stability) update(id string, healthy bool, now time.Time) time.Time {
 	return was.since
 }
 
-// reset forgets what the leader of one epoch has seen.
+// reset clears the recorded health changes at the end of an epoch.
 func (s *stability) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.since = nil
 }
 
-// Autopilot returns the health of the cluster. Elsewhere than on the leader:
-// *NotLeaderError.
+// Autopilot returns the health of the cluster. On a node that is not the leader, it returns a *NotLeaderError.
 func (n *Node) Autopilot() (Autopilot, error) {
 	e := n.current.Load()
 	if e == nil {
@@ -116,7 +115,7 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	return a, nil
 }
 
-// refusedForVersion lists the nodes that withoutTooOld keeps out.
+// refusedForVersion returns the nodes that withoutTooOld prevents from joining.
 func (n *Node) refusedForVersion() (list []WaitingServer) {
 	refused := n.tooOld.Load()
 	if refused == nil {
@@ -130,7 +129,8 @@ func (n *Node) refusedForVersion() (list []WaitingServer) {
 	return list
 }
 
-// whyNoVote says what keeps a member from its vote, and what to do.
+// whyNoVote explains why a member is not a voter. The remedy, if any, follows the first "; ", where doctor splits
+// the text.
 func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
 	switch want := n.wantedVoters(n.gossiped()); {
@@ -145,8 +145,7 @@ func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	}
 }
 
-// healthOf judges one member by what it answered to this leader, and by gossip where
-// there is any.
+// healthOf evaluates a member's health from its responses to this leader and, if available, its gossip status.
 func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
 	last := n.raft.LastIndex()
 	if p.ID == n.id {
@@ -164,7 +163,7 @@ func (n *Node) healthOf(p Peer, term uint64, now time.Time) ServerHealth {
 	return h
 }
 
-// updateHealthMetrics keeps metrics and stability up to date.
+// updateHealthMetrics updates the health metrics and each member's StableSince time.
 func (n *Node) updateHealthMetrics() {
 	a, err := n.Autopilot()
 	if err != nil {
@@ -179,7 +178,7 @@ func (n *Node) updateHealthMetrics() {
 	n.metrics.voters.Set(float64(len(a.Voters)))
 }
 
-// inContact reports whether a server has answered this leader just now.
+// inContact reports whether a server has responded to this leader within contactLimit.
 func (n *Node) inContact(id string) bool {
 	ack := n.acks.Last(raft.ServerID(id))
 	return id == n.id || !ack.At.IsZero() && ack.Term == n.raft.CurrentTerm() && time.Since(ack.At) <= contactLimit

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// followMoves keeps both ports informed of where the members are. It runs on every node.
+// followMoves keeps gossip and the Raft transport up to date with the members' addresses. It runs on every node.
 func (n *Node) followMoves(ctx context.Context) {
 	ticker := time.NewTicker(memberInterval)
 	defer ticker.Stop()
@@ -31,7 +31,7 @@ func (n *Node) followMoves(ctx context.Context) {
 	}
 }
 
-// located returns the members with the addresses at which they are dialled.
+// located returns the members with the addresses that this node dials them at.
 func (n *Node) located() []raft.Server {
 	servers := slices.Clone(n.configuration().Servers)
 	if n.locator != nil {
@@ -42,8 +42,8 @@ func (n *Node) located() []raft.Server {
 	return servers
 }
 
-// advertised returns the members with the addresses that they claim, confirmed or not: a diagnosis has
-// to show one that does not work.
+// advertised returns the members with the addresses that they advertise, even if those are unconfirmed, so that
+// diagnostics can report an address that does not work.
 func (n *Node) advertised() []raft.Server {
 	servers, members := n.located(), n.gossiped()
 	for i, s := range servers {
@@ -54,13 +54,14 @@ func (n *Node) advertised() []raft.Server {
 	return servers
 }
 
-// addressChanges writes confirmed moves into the configuration, the leader's own too.
+// addressChanges returns the configuration changes for all confirmed new addresses, including the leader's own.
 func (n *Node) addressChanges() (changes []memberChange) {
 	servers := n.configuration().Servers
 	for _, s := range servers {
 		to := string(n.locator.MovedTo(s))
-		// Raft takes no two servers of one address, so two that have swapped theirs would wait for
-		// each other. Until it is free, the address is spelled with a zero before its port.
+		// Raft does not allow two servers at one address, so two servers that swapped addresses would block each
+		// other. Until the address is free, write it with a leading zero in the port, which Raft treats as a
+		// different address.
 		for slices.ContainsFunc(servers, func(o raft.Server) bool { return o.ID != s.ID && string(o.Address) == to }) {
 			host, port, _ := net.SplitHostPort(to)
 			to = net.JoinHostPort(host, "0"+port)

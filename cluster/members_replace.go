@@ -12,21 +12,20 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// maxBehind is how many entries a server may be behind when it gets a vote by
-// ReplacePeer: what is on its way under load, and replayed in milliseconds.
+// maxBehind is how many entries a server may lag when ReplacePeer promotes it. That many are normally in transit
+// under load, and they replay in milliseconds.
 const maxBehind = 64
 
-// Replacement is how far ReplacePeer has come.
+// Replacement reports the progress of ReplacePeer.
 type Replacement struct {
-	Old, New string // server ids
+	Old, New string // server IDs
 	Done     bool
-	Step     string // what was done now, or is waited for, for people
+	Step     string // human-readable description of the step just taken or being waited for
 }
 
-// AddPeer makes a server a member without a vote, and returns its id. It is named by its
-// server id or name as gossip knows it; one that gossip cannot see by its server id and
-// Raft address. It gets a vote when it has caught up and a voter is missing. One that is a
-// member already stays what it is.
+// AddPeer adds a server as a non-voter and returns its ID. ref is the server ID or name of a node known to gossip.
+// For a node that gossip cannot see, ref must be the server ID and address must be its Raft address. The server is
+// promoted once it has caught up, if the cluster has too few voters. Adding an existing member has no effect.
 func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err error) {
 	if n.current.Load() == nil {
 		return "", n.notLeader()
@@ -35,7 +34,7 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	if _, known := servers[ref]; known {
 		return ref, nil
 	}
-	m, err := n.newcomer(ref, "")
+	m, err := n.findLiveNode(ref, "")
 	switch {
 	case err == nil && address != "" && address != m.RaftAddress:
 		return "", fmt.Errorf("%s says that its Raft address is %s, not %s: leave the address out", m.ID, m.RaftAddress, address)
@@ -68,12 +67,12 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	return m.ID, nil
 }
 
-// newcomer finds a live node in gossip by its server id or by its name; not is the id of
-// another server that may have the same name.
-func (n *Node) newcomer(ref, not string) (found Member, err error) {
+// findLiveNode finds a live node in gossip by server ID or name. It ignores the server with the ID exclude, which
+// may have the same name.
+func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 	for _, m := range n.gossiped() {
 		switch {
-		case m.ID == not:
+		case m.ID == exclude:
 		case m.ID == ref:
 			return m, nil
 		case m.Name == ref && found.ID != "":
@@ -88,18 +87,19 @@ func (n *Node) newcomer(ref, not string) (found Member, err error) {
 	return found, err
 }
 
-// ReplacePeer puts the server that is called next in the place of a dead member. It does
-// the next step of that and returns; call it again, with the ids that it returned and begun
-// set, until it is done, also where the outcome of a step is unknown. After each step a majority of voters answers: the new server joins
-// without a vote, gets one when it has caught up, and then the old one is removed. Only
-// where both have one address, because the node was rebuilt with an empty data directory,
-// must the old one go first. Any leader can go on with it.
+// ReplacePeer replaces the dead member old with the server next. Each call performs one step. Call it again with
+// the returned IDs and with begun set until the result is Done, even if a step has an unknown outcome. Any leader
+// can continue a replacement.
+//
+// Every step preserves quorum: the new server joins as a non-voter, is promoted when it has caught up, and only
+// then is the old one removed. The old server is removed first only if both have the same address, as when a node
+// is rebuilt with an empty data directory.
 func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (Replacement, error) {
 	if n.current.Load() == nil {
 		return Replacement{}, n.notLeader()
 	}
 	gone, m, err := n.oldAndNew(old, next, begun)
-	if err != nil && !begun { // one may have been stopped, or the other started, a moment ago
+	if err != nil && !begun { // the old node may have just stopped, or the new one just started
 		select {
 		case <-time.After(contactLimit):
 			gone, m, err = n.oldAndNew(old, next, begun)
@@ -111,7 +111,7 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	}
 	servers := n.servers()
 	r := Replacement{Old: gone, New: m.ID}
-	if !begun { // nothing is done before both ids are known: what follows may be asked for twice
+	if !begun { // only resolve the IDs, so that the caller can safely repeat the later steps
 		r.Step = fmt.Sprintf("%s takes the place of %s", m.ID, gone)
 		return r, nil
 	}
@@ -133,16 +133,16 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	return r, nil
 }
 
-// oldAndNew finds both servers of a replacement.
+// oldAndNew resolves the old and the new server of a replacement.
 func (n *Node) oldAndNew(old, next string, begun bool) (gone string, m Member, err error) {
 	if gone, err = n.deadMember(old, begun); err == nil {
-		m, err = n.newcomer(next, gone)
+		m, err = n.findLiveNode(next, gone)
 	}
 	return gone, m, err
 }
 
-// deadMember finds the member to be replaced, by its id or by a name, and refuses one that
-// answers. One that is gone already is fine once the replacement has begun.
+// deadMember resolves the member to be replaced by ID or name, and returns an error if it is still responding. Once
+// the replacement has begun, it also accepts a member that was already removed.
 func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	var dead, alive []string
 	for _, p := range n.Peers() {
@@ -169,7 +169,8 @@ func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	return ref, nil
 }
 
-// addSuccessor makes the new server a member, after the old one where both have one address.
+// addSuccessor adds the new server as a non-voter. If the old server has the same address, it removes that one
+// instead, and a later call adds the new server.
 func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, servers map[string]raft.Server) error {
 	if old, there := servers[r.Old]; there && string(old.Address) == m.RaftAddress {
 		r.Step = fmt.Sprintf("%s is no member any more; %s joins at its address", r.Old, m.ID)
@@ -180,7 +181,7 @@ func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, serve
 	return err
 }
 
-// promoteSuccessor gives the new server a vote when it has caught up.
+// promoteSuccessor makes the new server a voter if it has caught up.
 func (n *Node) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Server) error {
 	have, all := n.acks.Index(s.ID, n.raft.CurrentTerm()), n.raft.LastIndex()
 	if !n.inContact(r.New) || have+maxBehind < all {
@@ -198,13 +199,13 @@ func (n *Node) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Serv
 	return nil
 }
 
-// aliveInGossip reports whether gossip knows a live member of this id.
+// aliveInGossip reports whether gossip sees a live node with this ID.
 func (n *Node) aliveInGossip(id string) bool {
 	return slices.ContainsFunc(n.gossiped(), func(m Member) bool { return m.ID == id })
 }
 
-// RemovePeer removes a dead member, named by its server id. It refuses to remove this node, and one
-// that is alive, which would only join again. Its other errors are those of Propose.
+// RemovePeer removes the dead member with the given server ID. It refuses to remove this node or a live node, which
+// would simply join again. Otherwise it returns the same errors as Propose.
 func (n *Node) RemovePeer(ctx context.Context, id string) error {
 	if n.raft.State() != raft.Leader {
 		return n.notLeader()
@@ -230,10 +231,10 @@ func (n *Node) RemovePeer(ctx context.Context, id string) error {
 	return nil
 }
 
-// electorate maps each voter's id to whether it is in contact with this leader.
+// electorate maps each voter's ID to whether it is in contact with this leader.
 type electorate map[string]bool
 
-// live counts those that answer.
+// live returns the number of voters that are in contact.
 func (e electorate) live() (live int) {
 	for _, answers := range e {
 		if answers {
@@ -243,7 +244,7 @@ func (e electorate) live() (live int) {
 	return live
 }
 
-// checkRemoval refuses to remove a voter if the remaining ones in contact would be no majority.
+// checkRemoval returns an error if the voters in contact would not form a quorum after id is removed.
 func (e electorate) checkRemoval(id string) error {
 	answers, votes := e[id]
 	if !votes {
@@ -259,7 +260,7 @@ func (e electorate) checkRemoval(id string) error {
 	return nil
 }
 
-// checkNewVoter refuses a new voter if, counting it, those in contact would be no majority.
+// checkNewVoter returns an error if the voters in contact would not form a quorum after id is promoted.
 func (e electorate) checkNewVoter(id string) error {
 	if all, live := len(e)+1, e.live()+1; live < majority(all) {
 		return fmt.Errorf("%s gets no vote: only %d of then %d voters would answer, and %d must: bring nodes back first", id, live, all, majority(all))

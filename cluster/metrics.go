@@ -8,13 +8,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// metrics are this package's own; raft, bolt and memberlist report through
-// go-metrics, whose sink the program installs.
+// metrics holds this package's Prometheus metrics. Raft, bolt and memberlist report theirs through go-metrics,
+// whose sink the main program installs.
 type metrics struct {
 	reg       prometheus.Registerer
 	all       []prometheus.Collector
 	proposals *prometheus.CounterVec
-	done      prometheus.Counter // of proposals
+	done      prometheus.Counter // proposals with the outcome "done"
 	batch     prometheus.Histogram
 	commit    prometheus.Histogram
 	queue     prometheus.Gauge
@@ -29,9 +29,9 @@ type metrics struct {
 	tolerance prometheus.Gauge
 	voters    prometheus.Gauge
 	differing prometheus.Gauge
-	// unsaved is what a restart would replay.
+	// unsaved is the size of the log that a restart would replay.
 	unsaved prometheus.Gauge
-	// logVersion and understands show how far an upgrade is.
+	// logVersion and understands show the progress of an upgrade.
 	logVersion  prometheus.Gauge
 	understands prometheus.Gauge
 	expired     prometheus.Counter
@@ -39,7 +39,7 @@ type metrics struct {
 	reads       prometheus.Counter
 }
 
-// newMetrics makes the collectors and registers them, unless reg is nil.
+// newMetrics creates the collectors and, unless reg is nil, registers them.
 func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	const ns, sub = "seatkeeper", "cluster"
 	gauge := func(name, help string) prometheus.Gauge {
@@ -92,8 +92,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 	return m, nil
 }
 
-// close takes the collectors back, so that a node may be started again in the same
-// process.
+// close unregisters the collectors, so that a node can be started again in the same process.
 func (m *metrics) close() {
 	if m.reg == nil {
 		return
@@ -119,7 +118,7 @@ func (m *metrics) revoked() {
 	m.voters.Set(0)
 }
 
-// countFailed counts n proposed commands that ended with err.
+// countFailed counts n proposed commands that failed with err.
 func (m *metrics) countFailed(err error, n int) {
 	label := "not_applied"
 	switch nl := (*NotLeaderError)(nil); {

@@ -21,9 +21,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Parts are what a node stands on: real ones from Start, simulated ones in tests.
+// Parts holds a node's dependencies. Start supplies real ones, and tests supply simulated ones.
 type Parts struct {
-	// ID is the server id NAME-INCARNATION. It must be new whenever the stores are.
+	// ID is the server ID, NAME-INCARNATION. New, empty stores must always get a new ID.
 	ID          string
 	LogStore    raft.LogStore
 	StableStore raft.StableStore
@@ -31,24 +31,23 @@ type Parts struct {
 	Transport   raft.Transport
 	Clocks      Clocks
 	FSM         *fsm.FSM
-	// gossip may be nil: the members are then those of the raft configuration.
+	// gossip may be nil, in which case the node knows only the members in the Raft configuration.
 	gossip *transport.Gossip
-	// history is what the FSM's Observe feeds; it may be nil.
+	// history stores the usage and denial records of applied entries. It may be nil.
 	history *records.History
-	// recorder writes the history and the logs; it may be nil.
+	// recorder writes the history, the audit log and the debug log. It may be nil.
 	recorder *records.Recorder
-	// storedVersion is the log version that the data directory is marked with.
+	// storedVersion is the log version recorded in the data directory.
 	storedVersion uint32
-	// storedOrigin is what the data directory says of its cluster.
+	// storedOrigin identifies the cluster that the data directory belongs to.
 	storedOrigin storage.Origin
-	// Digest, if not nil, asks another node for its ledger's digest, where the transport cannot.
+	// Digest, if not nil, requests another node's state digest. It is for transports that do not support queries.
 	Digest func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error)
-	// HandOver, if not nil, is called between encoding an entry and handing it to raft.
-	// The simulator delays there, as a badly scheduled process would, and may have a
-	// stray entry of an earlier epoch handed over first.
+	// HandOver, if not nil, is called after an entry is encoded and before it is passed to Raft. The simulator uses
+	// it to inject scheduling delays. If it returns a stray entry from an earlier epoch, that entry is passed to
+	// Raft first.
 	HandOver func(entry []byte) (stray []byte)
-	// Close, if not nil, closes the parts after raft has stopped. The transport is
-	// closed before, by raft.
+	// Close, if not nil, closes the parts after Raft has stopped. Raft has already closed the transport by then.
 	Close func() error
 }
 
@@ -63,54 +62,54 @@ type Node struct {
 	raftLog      *storage.ParallelLog
 	acks         *transport.Acks
 	gossip       *transport.Gossip
-	locator      *transport.Raft // there whenever gossip is
+	locator      *transport.Raft // set whenever gossip is set
 	configured   configuredKeys
-	recorder     *records.Recorder // nil: nothing is recorded
+	recorder     *records.Recorder // nil if nothing is recorded
 	metrics      *metrics
 	closeAll     func() error
-	raftPort     raft.WithClose // raft's transport; nil: it cannot be closed
+	raftPort     raft.WithClose // Raft's transport; nil if it cannot be closed
 	handOver     func([]byte) []byte
-	history      *records.History // nil: none is kept
-	applies      applies          // noted where there is a tracer
-	storedOrigin storage.Origin   // what the data directory said at the start
+	history      *records.History // nil if no history is kept
+	applies      applies          // recorded only when tracing is on
+	storedOrigin storage.Origin   // read from the data directory at startup
 
-	// current is the epoch that serves, nil while there is none.
+	// current is the epoch in which this node serves as leader, or nil.
 	current        atomic.Pointer[epoch]
 	stopping       atomic.Bool
-	joinAlarms     atomic.Pointer[[]string] // alarms of updateJoinAlarms
+	joinAlarms     atomic.Pointer[[]string] // set by updateJoinAlarms
 	stability      stability
 	lowSpace       atomic.Pointer[LowSpace]
-	disk           atomic.Int32              // how full this node's is: a fullness
-	full           atomic.Pointer[fullError] // why new checkouts are refused; nil: they are not
-	transferring   atomic.Int32              // leadership transfers that were asked for
-	restoring      atomic.Bool               // a restore is under way
+	disk           atomic.Int32              // fullness of this node's disk
+	full           atomic.Pointer[fullError] // why new checkouts are refused; nil if they are accepted
+	transferring   atomic.Int32              // number of requested leadership transfers in progress
+	restoring      atomic.Bool               // a restore is in progress
 	tryingDisk     singleflight.Group
 	faults         faults
-	epochOver      chan *epoch // see restartEpoch; holds one
+	epochOver      chan *epoch // capacity 1; see restartEpoch
 	membersChanged chan struct{}
 	raftAddress    string
-	asker          asker // nil: members cannot be asked what they understand
+	asker          asker // nil if the transport cannot query other members
 	dates          dates
-	buildReports   atomic.Pointer[[]report]          // what the members understand; nil: no upgrade is under way
-	tooOld         atomic.Pointer[[]string]          // alarms of those that may not join
-	dispute        atomic.Pointer[dispute]           // nil: the ledgers were not compared yet
-	apiAddresses   atomic.Pointer[map[string]string] // by id; see Peer.LastAPIAddress
-	savedTokens    atomic.Pointer[fsm.KnownTokens]   // tokens known before the start; nil: they are applied again
-	storedVersion  uint32                            // the log version that the data directory is marked with; owned by watchVersions
-	founders       string                            // owned by publishSelf, as is the next
-	foundersWarned string                            // the last warning about founding
+	buildReports   atomic.Pointer[[]report]          // members' supported log versions; nil unless an upgrade is in progress
+	tooOld         atomic.Pointer[[]string]          // alarms about nodes that are too old to join
+	dispute        atomic.Pointer[dispute]           // nil until the first digest comparison
+	apiAddresses   atomic.Pointer[map[string]string] // by ID; see Peer.LastAPIAddress
+	savedTokens    atomic.Pointer[fsm.KnownTokens]   // access tokens loaded at startup; nil once the log has caught up
+	storedVersion  uint32                            // log version recorded in the data directory; owned by watchVersions
+	founders       string                            // digest of the bootstrap configuration; owned by publishSelf
+	foundersWarned string                            // last bootstrap warning; owned by publishSelf
 	newClusterID   string
-	spent          atomic.Pointer[storage.SpentError] // why its data must never be served again
+	spent          atomic.Pointer[storage.SpentError] // set when the data directory has been invalidated
 
 	cancel   context.CancelFunc
-	tasks    sync.WaitGroup // end soon after cancel
-	waiters  waiters        // wait for raft's futures
+	tasks    sync.WaitGroup // goroutines that exit soon after cancel
+	waiters  waiters        // goroutines that wait for Raft futures
 	failOnce sync.Once
 	stopOnce sync.Once
 	stopErr  error
 }
 
-// New starts a node on the given parts. On error the parts are still the caller's.
+// New starts a node with the given parts. If it fails, the caller must close the parts.
 func New(cfg Config, parts Parts) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
@@ -180,7 +179,7 @@ func randomID() string {
 
 func (n *Node) startRaft(parts Parts) (err error) {
 	defer func() {
-		// Raft panics where it cannot write its term, which on a full disk is no surprise.
+		// Raft panics if it cannot write its term, for example on a full disk.
 		if p := recover(); p != nil {
 			err = fmt.Errorf("raft does not start: %v", p)
 		}
@@ -188,7 +187,7 @@ func (n *Node) startRaft(parts Parts) (err error) {
 	rc := n.raftConfig()
 	trans := transport.Wrap(parts.Transport, n.acks, n.raftLog.CapCommit)
 	if n.cfg.BootstrapExpect == 1 {
-		// Alone means nobody to agree with. An existing cluster is left as it is.
+		// A single node needs no agreement to bootstrap. An existing cluster is left unchanged.
 		alone := raft.Configuration{Servers: []raft.Server{{ID: rc.LocalID, Address: trans.LocalAddr()}}}
 		err := raft.BootstrapCluster(rc, n.raftLog, parts.StableStore, parts.Snapshots, trans, alone)
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -212,13 +211,14 @@ func (n *Node) raftConfig() *raft.Config {
 	rc.SnapshotInterval = n.cfg.SnapshotInterval
 	rc.SnapshotThreshold = n.cfg.SnapshotThreshold
 	rc.TrailingLogs = n.cfg.TrailingLogs
-	rc.BatchApplyCh = false // or ErrEnqueueTimeout would not mean "not applied"
+	rc.BatchApplyCh = false // otherwise ErrEnqueueTimeout would not imply "not applied"
 	rc.NoLegacyTelemetry = true
 	rc.Logger = raftLogger{n.cfg.Logger.Named("raft")}
 	return rc
 }
 
-// raftLogger spells out the node that raft names when its state changes; in JSON that would be {}.
+// raftLogger converts the *raft.Raft argument of Raft's state change messages to a string. JSON logs would
+// otherwise show it as {}.
 type raftLogger struct{ hclog.Logger }
 
 func (l raftLogger) Info(msg string, args ...any) {
@@ -230,14 +230,14 @@ func (l raftLogger) Info(msg string, args ...any) {
 	l.Logger.Info(msg, args...)
 }
 
-// ReopenAuditLog continues the audit log in a new file, if the old one was moved away.
+// ReopenAuditLog switches to a new audit log file if the old one was rotated away.
 func (n *Node) ReopenAuditLog() {
 	if n.recorder != nil {
 		n.recorder.ReopenAudit()
 	}
 }
 
-// ID returns the full server id, NAME-INCARNATION.
+// ID returns the full server ID, NAME-INCARNATION.
 func (n *Node) ID() string { return n.id }
 
 // Name returns the configured name.
@@ -246,30 +246,29 @@ func (n *Node) Name() string { return n.cfg.Name }
 // FSM returns the node's state machine, for reading.
 func (n *Node) FSM() *fsm.FSM { return n.fsm }
 
-// Mark gives the place behind the newest event that this node has applied.
+// Mark returns the position just after the newest event that this node has applied.
 func (n *Node) Mark() fsm.Mark { return n.fsm.Mark() }
 
-// DequeuedSince gives the places in the queue that ended since the mark; see fsm.DequeuedSince.
+// DequeuedSince returns the events of waiters that left the wait queue since m. See fsm.FSM.DequeuedSince.
 func (n *Node) DequeuedSince(m fsm.Mark) (events []lease.Event, to fsm.Mark, whole bool, more <-chan struct{}) {
 	return n.fsm.DequeuedSince(m)
 }
 
-// Leading reports whether this node leads and serves: its Lead entry is committed.
+// Leading reports whether this node is the leader and is ready to serve requests.
 func (n *Node) Leading() bool { return n.current.Load() != nil }
 
-// EntryTime is how long the quickest of the last entries took, from raft's taking it to the answer:
-// what the network and the disks take. It is 0 while that is not known, and elsewhere than on the
-// leader.
+// EntryTime returns the lowest commit latency among recent entries, which approximates the network and disk latency
+// without any queuing. It returns 0 if there is no measurement yet or this node is not the leader.
 func (n *Node) EntryTime() time.Duration {
 	if e := n.current.Load(); e != nil {
-		return e.quickest.get()
+		return e.minLatency.get()
 	}
 	return 0
 }
 
-// Leader returns the epoch of the live leader. If that leader's Lead entry has not arrived yet, the
-// epoch has no index, and the API address comes from gossip. Without a live leader it returns the last
-// epoch known, and false.
+// Leader returns the epoch of the current leader and true. If that leader's Lead entry has not arrived yet, the
+// epoch has no index and its API address comes from gossip. If there is no leader, Leader returns the last known
+// epoch and false.
 func (n *Node) Leader() (fsm.Epoch, bool) {
 	last := n.fsm.Status().Epoch
 	if e := n.current.Load(); e != nil {
@@ -277,7 +276,7 @@ func (n *Node) Leader() (fsm.Epoch, bool) {
 	}
 	_, id := n.raft.LeaderWithID()
 	switch {
-	case id == "" || string(id) == n.id: // nobody, or this node but not yet
+	case id == "" || string(id) == n.id: // there is no leader, or this node was elected but is not serving yet
 		return last, false
 	case string(id) == last.Node:
 		return last, true
@@ -291,8 +290,8 @@ func (n *Node) Leader() (fsm.Epoch, bool) {
 	return last, false
 }
 
-// notLeader is the answer of a node that does not serve. It names no address unless
-// somebody is believed to answer there.
+// notLeader returns the error for a request that this node cannot serve. The error includes the leader's address
+// only if another node is believed to be the leader.
 func (n *Node) notLeader() error {
 	if n.stopping.Load() {
 		return ErrStopped
@@ -304,8 +303,8 @@ func (n *Node) notLeader() error {
 	return &NotLeaderError{Leader: e}
 }
 
-// checkLog refuses a log that begins after the newest snapshot ends: entries between
-// the two are gone, and going on would make a replica that differs for ever.
+// checkLog returns an error if there is a gap between the newest snapshot and the start of the log. A node that
+// skipped those entries would diverge permanently.
 func checkLog(logs raft.LogStore, snaps raft.SnapshotStore) error {
 	first, err := logs.FirstIndex()
 	if err != nil {
@@ -325,7 +324,7 @@ func checkLog(logs raft.LogStore, snaps raft.SnapshotStore) error {
 	return nil
 }
 
-// Usage lists usage records that this node keeps.
+// Usage queries the usage records stored on this node.
 func (n *Node) Usage(q records.Query) records.UsagePage {
 	if n.history == nil {
 		return records.UsagePage{}
@@ -333,7 +332,7 @@ func (n *Node) Usage(q records.Query) records.UsagePage {
 	return n.history.Usage(q)
 }
 
-// Denials lists denials that this node keeps.
+// Denials queries the denial records stored on this node.
 func (n *Node) Denials(q records.Query) records.DenialPage {
 	if n.history == nil {
 		return records.DenialPage{}

@@ -130,9 +130,9 @@ func leaderOf(t testing.TB, nodes ...*Node) (leader *Node) {
 	return leader
 }
 
-func others(nodes []*Node, not *Node) (rest []*Node) {
+func others(nodes []*Node, exclude *Node) (rest []*Node) {
 	for _, n := range nodes {
-		if n != not {
+		if n != exclude {
 			rest = append(rest, n)
 		}
 	}

@@ -11,33 +11,33 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Outcomes of Propose stay apart (DESIGN: done, refused, not applied, unknown):
+// Propose distinguishes these outcomes:
 //
-//	nil                 done, or refused by the rules (Applied.Reply.Refusal)
-//	*NotLeaderError     not in the log, and never will be: ask the leader
-//	ErrNotApplied       not in the log, and never will be: safe to retry anywhere
-//	ErrUnknown          may or may not happen: retry with the same seq
-//	ErrOverloaded       not in the log: this node has all the work it takes
-//	ErrTooLarge         not in the log, and never will be: do not retry
-//	*VersionError       not in the log, and never will be: a member must be upgraded first
-//	ErrStopped          not in the log: this node is going away, ask another
+//	nil                 applied, or refused by the license rules (see Applied.Reply.Refusal)
+//	*NotLeaderError     not in the log and never will be; send it to the leader
+//	ErrNotApplied       not in the log and never will be; safe to retry on any node
+//	ErrUnknown          may or may not be applied; retry with the same sequence number
+//	ErrOverloaded       not in the log; this node is at capacity
+//	ErrTooLarge         not in the log and never will be; do not retry
+//	*VersionError       not in the log and never will be; upgrade the members first
+//	ErrStopped          not in the log; this node is shutting down, so try another
 var (
 	// ErrNotApplied is returned when the command is certainly not in the log.
 	ErrNotApplied = errors.New("not applied: safe to retry")
-	// ErrUnknown is returned when leadership, time or the node was lost after the
-	// command had been handed to raft.
+	// ErrUnknown is returned when the node lost leadership, timed out or stopped after it had passed the command to
+	// Raft.
 	ErrUnknown = errors.New("outcome unknown: retry with the same seq")
 	// ErrOverloaded is returned when the proposer's queue is full.
 	ErrOverloaded = errors.New("overloaded: too many commands in flight")
-	// ErrTooLarge is returned for a command that fits into no log entry. It is not in
-	// the log, and trying again does not help.
+	// ErrTooLarge is returned for a command that does not fit in a log entry. The command is not in the log, and
+	// retrying does not help.
 	ErrTooLarge = errors.New("command is too large for a log entry")
-	// ErrStopped is returned by a node that is shutting down; nothing was applied.
+	// ErrStopped is returned by a node that is shutting down. Nothing was applied.
 	ErrStopped = errors.New("node is stopping")
 )
 
-// NotLeaderError is returned by a node that does not lead, or not yet: nothing was
-// applied. Leader is the last epoch this node knows; its APIAddress may be empty.
+// NotLeaderError is returned by a node that is not the leader or is not ready to serve yet. Nothing was applied.
+// Leader is the last epoch that the node knows of, and its APIAddress may be empty.
 type NotLeaderError struct{ Leader fsm.Epoch }
 
 func (e *NotLeaderError) Error() string {
@@ -47,8 +47,8 @@ func (e *NotLeaderError) Error() string {
 	return fmt.Sprintf("not the leader: ask %s at %s", e.Leader.Node, e.Leader.APIAddress)
 }
 
-// outcomeError sorts raft's errors: only these few are raised before the entry can
-// reach a log (BatchApplyCh is off, or ErrEnqueueTimeout would not be among them).
+// outcomeError maps a Raft error to an outcome. Only the errors listed here occur before an entry can reach the
+// log, so any other error is an unknown outcome. For ErrEnqueueTimeout, this depends on BatchApplyCh being off.
 func outcomeError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader):
@@ -59,8 +59,8 @@ func outcomeError(err error) error {
 	return fmt.Errorf("%w (%w)", ErrUnknown, err)
 }
 
-// unknownChangeError is the ErrUnknown of a change that has no seq to retry with: the operator has to
-// check the result.
+// unknownChangeError is the ErrUnknown of a membership or leadership change. Such a change has no sequence number
+// to retry with, so the operator has to check the result.
 type unknownChangeError struct{ cause error }
 
 func (e *unknownChangeError) Error() string {
@@ -69,7 +69,7 @@ func (e *unknownChangeError) Error() string {
 
 func (e *unknownChangeError) Is(target error) bool { return target == ErrUnknown }
 
-// awaitChange waits for a change of the members or of the leader. Its errors are those above.
+// awaitChange waits for a membership or leadership change, and maps its error to one of the outcomes of Propose.
 func (n *Node) awaitChange(ctx context.Context, f raft.Future) error {
 	cause := n.waitFuture(ctx, f)
 	if cause == nil {
@@ -85,7 +85,7 @@ func (n *Node) awaitChange(ctx context.Context, f raft.Future) error {
 	return err
 }
 
-// Applied is what a proposed command came to.
+// Applied is the result of a proposed command.
 type Applied struct {
 	Index, Term uint64
 	Now         lease.Time

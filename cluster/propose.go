@@ -15,8 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Propose commits one command and returns what the rules made of it. Its errors are those listed
-// in outcome.go. The caller's ctx is its only deadline.
+// Propose commits one command and returns the state machine's result. Its errors are listed in outcome.go. The only
+// deadline is that of ctx.
 func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied, err error) {
 	switch e := n.current.Load(); {
 	case n.stopping.Load():
@@ -33,21 +33,22 @@ func (n *Node) Propose(ctx context.Context, cmd lease.Command) (applied Applied,
 	return applied, nil
 }
 
-// ProposeAsync queues commands next to each other, so that they usually share an entry, and returns
-// at once. answered gets each command's outcome once, neighbours together: answers belong to the
-// commands from first on, and each means what Propose would have returned. It is called from other
-// goroutines, or before ProposeAsync returns for what is refused at once, and must not block. An
-// error means that nothing was queued and answered is not called.
+// ProposeAsync queues commands consecutively, so that they usually share a log entry, and returns immediately. If
+// it returns an error, nothing was queued and answered is never called.
 //
-// There is no deadline. The caller calls giveUp when it will wait no longer: commands still in the
-// queue are then answered as not applied, and those in an entry as unknown, both with the cause.
-// After giveUp an earlier answer may still be on its way to answered.
+// answered receives each command's outcome exactly once, as Propose would have returned it. Outcomes of consecutive
+// commands arrive together, with answers[0] belonging to cmds[first]. answered must not block. It is called from
+// other goroutines, or before ProposeAsync returns for commands that are rejected immediately.
+//
+// There is no deadline. To stop waiting, call giveUp. Commands that are still queued then fail with ErrNotApplied,
+// and commands already in an entry fail with ErrUnknown. Both errors wrap cause. An earlier outcome may still be
+// delivered after giveUp returns.
 func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answers []Proposed)) (giveUp func(cause error), err error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
 		return nil, n.failedProposals(errEpochOver, len(cmds))
 	}
-	w := &party{answered: func(first int, answers []Proposed) {
+	w := &submission{answered: func(first int, answers []Proposed) {
 		done := 0
 		for i := range answers {
 			if a := &answers[i]; a.Err != nil {
@@ -65,8 +66,8 @@ func (n *Node) ProposeAsync(cmds []lease.Command, answered func(first int, answe
 	return func(cause error) { e.proposer.giveUp(w, cause) }, nil
 }
 
-// failedProposals counts commands that ended with err, and returns the error for their caller: it
-// names the new leader, or the members to upgrade.
+// failedProposals counts commands that failed with err and returns the error to give to their caller. It adds the
+// new leader, or the members that need an upgrade, to the error.
 func (n *Node) failedProposals(err error, count int) error {
 	if v, ok := errors.AsType[*VersionError](err); ok {
 		err = n.versionError(v.What, v.Needs)
@@ -77,46 +78,45 @@ func (n *Node) failedProposals(err error, count int) error {
 	return err
 }
 
-// errEpochOver is what the queue answers once leadership is gone; Node.Propose turns
-// it into a NotLeaderError.
+// errEpochOver is returned by the queue after leadership is lost. Node.Propose converts it to a NotLeaderError.
 var errEpochOver = errors.New("epoch is over")
 
-// party is the commands that one caller queues together.
-type party struct {
+// submission is a group of commands that one caller queues together.
+type submission struct {
 	answered func(first int, answers []Proposed) // see ProposeAsync
-	own      bool                                // they are the node's own commands
-	traced   *traced                             // nil: the call is not traced
+	own      bool                                // the node itself issued the commands
+	traced   *traced                             // nil if the request is not traced
 	calls    []call
-	one      [1]call // saves most parties an allocation for calls
+	one      [1]call // backs calls for a single command, to save an allocation
 	mu       sync.Mutex
 }
 
-// call is one command on its way.
+// call is one pending command.
 type call struct {
-	encoded fsm.Encoded
-	size    int // bytes that it counts as, in an entry and in the queue
-	party   *party
-	at      int       // its place among the party's commands
-	patient bool      // it may wait for others to share its entry
-	state   callState // under the queue's lock
-	done    bool      // it has its answer; under the party's lock
+	encoded    fsm.Encoded
+	size       int // bytes counted against the size limits of the entry and the queue
+	submission *submission
+	at         int       // index among the submission's commands
+	deferrable bool      // the command may be delayed to share an entry with others
+	state      callState // guarded by the queue's lock
+	done       bool      // the outcome has been delivered; guarded by the submission's lock
 }
 
 type callState uint8
 
 const (
-	callQueued    callState = iota // may still be taken out
-	callTaken                      // encoded, or about to be: the outcome is raft's
-	callWithdrawn                  // its caller gave up before it was taken
+	callQueued    callState = iota // can still be withdrawn
+	callTaken                      // is part of an entry, so Raft decides the outcome
+	callWithdrawn                  // the caller gave up while it was queued
 )
 
-// submit queues one command and waits for its outcome, or until ctx ends.
+// submit queues one command and waits until it has an outcome or ctx is done.
 func (p *proposer) submit(ctx context.Context, cmd lease.Command) (Applied, error) {
 	if ctx.Err() != nil {
 		return Applied{}, fmt.Errorf("%w (%w)", ErrNotApplied, ctx.Err())
 	}
 	outcome := make(chan *Proposed, 1)
-	w := &party{answered: func(_ int, answers []Proposed) { outcome <- &answers[0] }}
+	w := &submission{answered: func(_ int, answers []Proposed) { outcome <- &answers[0] }}
 	if p.tracer != nil && trace.SpanFromContext(ctx).IsRecording() {
 		w.traced = &traced{ctx: ctx, queued: time.Now()}
 	}
@@ -133,14 +133,14 @@ func (p *proposer) submit(ctx context.Context, cmd lease.Command) (Applied, erro
 	return a.Applied, a.Err
 }
 
-// submitOwn queues the node's own commands, waits for all of them or until ctx ends, and returns
-// the first error.
+// submitOwn queues commands that the node itself issues, waits until they all have an outcome or ctx is done, and
+// returns the first error.
 func (p *proposer) submitOwn(ctx context.Context, cmds []lease.Command) (err error) {
 	if ctx.Err() != nil {
 		return fmt.Errorf("%w (%w)", ErrNotApplied, ctx.Err())
 	}
 	outcomes := make(chan error, len(cmds))
-	w := &party{own: true, answered: func(_ int, answers []Proposed) {
+	w := &submission{own: true, answered: func(_ int, answers []Proposed) {
 		for _, a := range answers {
 			outcomes <- a.Err
 		}
@@ -155,9 +155,9 @@ func (p *proposer) submitOwn(ctx context.Context, cmds []lease.Command) (err err
 	return err
 }
 
-// enqueue queues the commands that may be proposed and answers the others at once. After an error
-// nothing is queued or answered.
-func (p *proposer) enqueue(w *party, cmds ...lease.Command) error {
+// enqueue queues the commands that can be proposed and rejects the others immediately. If it returns an error,
+// nothing was queued and no outcome was delivered.
+func (p *proposer) enqueue(w *submission, cmds ...lease.Command) error {
 	w.calls = slices.Grow(w.one[:0], len(cmds))
 	var refusals []func()
 	version := p.version()
@@ -167,7 +167,7 @@ func (p *proposer) enqueue(w *party, cmds ...lease.Command) error {
 			refusals = append(refusals, func() { w.answered(i, []Proposed{{Err: err}}) })
 			continue
 		}
-		c.party, c.at = w, i
+		c.submission, c.at = w, i
 		w.calls = append(w.calls, c)
 	}
 	if len(w.calls) > 0 {
@@ -181,7 +181,8 @@ func (p *proposer) enqueue(w *party, cmds ...lease.Command) error {
 	return nil
 }
 
-// newCall encodes a command, unless disk space, its size or the log version forbid it.
+// newCall encodes a command. It fails if disk space is too low, the command is too large, or the command needs a
+// higher log version.
 func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 	if full := p.full.Load(); full != nil && takesSeats(cmd) {
 		return call{}, full
@@ -199,16 +200,17 @@ func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 	if version < fsm.LatestVersion && encoded.Needs() > version {
 		return call{}, &VersionError{What: "this", Needs: encoded.Needs(), Cluster: version}
 	}
-	return call{encoded: encoded, size: max(len(encoded), fsm.Weight(cmd)), patient: patient(cmd)}, nil
+	return call{encoded: encoded, size: max(len(encoded), fsm.Weight(cmd)), deferrable: deferrable(cmd)}, nil
 }
 
-// deliver hands answers to the parties of their calls, neighbours together, unless giveUp was first.
+// deliver passes outcomes to the callers, grouping consecutive calls of the same submission. It skips calls that
+// giveUp has already failed.
 func deliver(calls []*call, answers []Proposed) {
 	for len(calls) > 0 {
-		first, w, n := calls[0], calls[0].party, 0
+		first, w, n := calls[0], calls[0].submission, 0
 		w.mu.Lock()
 		givenUp := first.done
-		for ; n < len(calls) && calls[n].party == w && calls[n].at == first.at+n; n++ {
+		for ; n < len(calls) && calls[n].submission == w && calls[n].at == first.at+n; n++ {
 			calls[n].done = true
 		}
 		w.mu.Unlock()
@@ -219,8 +221,8 @@ func deliver(calls []*call, answers []Proposed) {
 	}
 }
 
-// giveUp withdraws a party's calls that are still queued, and answers all that have no answer yet.
-func (p *proposer) giveUp(w *party, cause error) {
+// giveUp withdraws a submission's queued calls, and fails all of its calls that have no outcome yet.
+func (p *proposer) giveUp(w *submission, cause error) {
 	withdrawn := p.queue.withdraw(w)
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -25,7 +25,7 @@ func ticks(n int) []lease.Command {
 func (p *proposer) submitMany(ctx context.Context, cmds []lease.Command) ([]Proposed, error) {
 	answers, left := make([]Proposed, len(cmds)), len(cmds)
 	told := make(chan int, len(cmds))
-	w := &party{answered: func(first int, list []Proposed) {
+	w := &submission{answered: func(first int, list []Proposed) {
 		copy(answers[first:], list)
 		told <- len(list)
 	}}
@@ -149,7 +149,7 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 			}
 		}
 		cmds := []lease.Command{lease.Tick{}, lease.Checkout{}, lease.Tick{}}
-		w := &party{answered: told}
+		w := &submission{answered: told}
 		err := p.enqueue(w, cmds...)
 		if err != nil || len(got) != 1 || !errors.Is(got[1].Err, full) {
 			t.Fatalf("%v, %v", got, err)
@@ -161,7 +161,7 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 			t.Errorf("%v", got)
 		}
 		p.giveUp(w, context.Canceled) // has nothing more to say
-		if err := p.enqueue(&party{answered: told}, ticks(4001)...); !errors.Is(err, ErrOverloaded) || len(got) != 3 {
+		if err := p.enqueue(&submission{answered: told}, ticks(4001)...); !errors.Is(err, ErrOverloaded) || len(got) != 3 {
 			t.Errorf("a full queue: %v, %v", err, got)
 		}
 	})
@@ -170,7 +170,7 @@ func TestEachOfManyCommandsIsRefusedByItself(t *testing.T) {
 func TestAnOutcomeThatComesAfterGivingUpIsNotDelivered(t *testing.T) {
 	proposing(t, 10, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		var got []Proposed
-		w := &party{answered: func(_ int, answers []Proposed) { got = append(got, answers...) }}
+		w := &submission{answered: func(_ int, answers []Proposed) { got = append(got, answers...) }}
 		must(t, p.enqueue(w, ticks(2)...))
 		synctest.Wait()
 		p.giveUp(w, context.Canceled)

@@ -16,58 +16,57 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// applier is what the proposer needs of raft. Apply waits at most timeout for the
-// entry to be taken; the future's Error may then block until leadership is lost, and
-// longer if a disk hangs.
+// applier is the part of Raft that the proposer uses. Apply waits at most timeout for Raft to accept the entry. The
+// future's Error method may then block until leadership is lost, or longer if a disk hangs.
 type applier interface {
 	Apply(entry []byte, timeout time.Duration) raft.ApplyFuture
 }
 
-// entryOverhead is kept free in an entry for what stands around the commands.
+// entryOverhead is the space in an entry that is reserved for fields other than the commands.
 const entryOverhead = 256
 
-// maxCommandBytes is what remains for the commands.
+// maxCommandBytes is the space in an entry that is available for commands.
 const maxCommandBytes = fsm.MaxEntryBytes - entryOverhead
 
-// proposer makes log entries of commands during one epoch. Each entry that may be in flight has a
-// goroutine, which makes it, waits for its future and answers the callers, so a command changes
-// goroutines as seldom as possible.
+// proposer batches commands into log entries during one epoch. It runs one goroutine for each entry that may be in
+// flight. That goroutine builds the entry, waits for it to commit and responds to the callers, which keeps
+// goroutine switches to a minimum.
 type proposer struct {
-	epoch    fsm.Epoch
-	raft     applier
-	clocks   Clocks
-	queue    *queue
-	entries  int // most in flight
-	waiters  *waiters
-	progress *progress
-	metrics  *metrics
-	quickest *quickest
-	warn     func(msg string, args ...any)
-	handOver func([]byte) []byte               // may be nil
-	version  func() uint32                     // the log version now
-	located  func(lease.Command) lease.Command // fsm.FSM.Located; may be nil
-	full     *atomic.Pointer[fullError]        // why commands that take seats are refused
-	tracer   trace.Tracer                      // nil: nothing is traced
-	applies  *applies                          // when entries were applied, where there is a tracer
-	over     func()                            // called when an entry of the same term has begun another epoch; may be nil
+	epoch      fsm.Epoch
+	raft       applier
+	clocks     Clocks
+	queue      *queue
+	entries    int // maximum number of entries in flight
+	waiters    *waiters
+	progress   *progress
+	metrics    *metrics
+	minLatency *minLatency
+	warn       func(msg string, args ...any)
+	handOver   func([]byte) []byte               // may be nil
+	version    func() uint32                     // returns the current log version
+	located    func(lease.Command) lease.Command // fsm.FSM.Located; may be nil
+	full       *atomic.Pointer[fullError]        // set while low disk space blocks commands that take seats
+	tracer     trace.Tracer                      // nil if tracing is off
+	applies    *applies                          // apply times of recent entries, recorded only when tracing is on
+	over       func()                            // called when an entry starts a new epoch in the same term; may be nil
 
-	// making holds one token while an entry is made and handed over: what was queued first
-	// comes first. No Mutex, because raft may take its time.
+	// making is a semaphore that is held while an entry is built and passed to Raft, which keeps entries in queue
+	// order. It is a channel instead of a mutex because Raft may block for a long time.
 	making chan struct{}
 
-	mu    sync.Mutex // guards clock, and what is noted in quickest
+	mu    sync.Mutex // guards clock and updates to minLatency
 	clock clock
 }
 
-// progress is what the watchdog looks at.
+// progress holds the counters that the watchdog monitors.
 type progress struct {
-	inFlight     atomic.Int64  // entries handed over and unanswered
+	inFlight     atomic.Int64  // entries passed to Raft that have no outcome yet
 	committed    atomic.Uint64 // entries of this epoch that were applied
 	transferring atomic.Uint64 // entries refused because of a leadership transfer
 }
 
-// run makes entries until ctx ends, then refuses what is still queued. Entries in flight are still
-// answered.
+// run builds entries until ctx is done, then rejects the commands that are still queued. Entries in flight still
+// get their outcomes.
 func (p *proposer) run(ctx context.Context) {
 	p.making = make(chan struct{}, 1)
 	for range p.entries {
@@ -79,7 +78,7 @@ func (p *proposer) run(ctx context.Context) {
 	p.queue.close(errEpochOver)
 }
 
-// flight is an entry on its way.
+// flight is an entry that was passed to Raft and has no outcome yet.
 type flight struct {
 	batch  []*call
 	bytes  int
@@ -87,8 +86,8 @@ type flight struct {
 	future raft.ApplyFuture
 }
 
-// makeEntries has one entry at a time in flight until ctx ends. While every such goroutine has
-// one, commands gather for the next.
+// makeEntries proposes one entry at a time until ctx is done. While all makeEntries goroutines are waiting for
+// Raft, new commands accumulate for the next entry.
 func (p *proposer) makeEntries(ctx context.Context) {
 	timer := time.NewTimer(maxGather)
 	defer timer.Stop()
@@ -102,8 +101,8 @@ func (p *proposer) makeEntries(ctx context.Context) {
 	}
 }
 
-// send takes what may go and hands it to raft as one entry; wait is how long to wait for
-// company, if nothing else comes.
+// send passes the commands that are ready to Raft as one entry. If none are ready, it returns how long to wait for
+// more commands before trying again.
 func (p *proposer) send() (f *flight, wait time.Duration) {
 	p.making <- struct{}{}
 	defer func() { <-p.making }()
@@ -121,7 +120,7 @@ func (p *proposer) send() (f *flight, wait time.Duration) {
 	p.metrics.lost.Set(p.clock.lost.Seconds())
 	p.mu.Unlock()
 	entry, err := fsm.JoinBatch(p.epoch.Index, stamp, lease.CalendarOf(p.clocks.Wall()), cmds)
-	if err != nil { // cannot happen: each command and their sum were measured
+	if err != nil { // cannot happen, because the command sizes and their total were checked
 		p.answer(batch, fsm.Outcome{}, fmt.Errorf("%w: %v", ErrNotApplied, err))
 		return nil, 0
 	}
@@ -139,8 +138,8 @@ func (p *proposer) send() (f *flight, wait time.Duration) {
 	return f, 0
 }
 
-// finish waits for the outcome of an entry and passes it on to the watchdog, the clock and the
-// callers. It waits even if they have all given up, because the entry is still in flight.
+// finish waits for the outcome of an entry and reports it to the watchdog, the clock and the callers. It waits even
+// if all callers have given up, because the entry is still in flight.
 func (p *proposer) finish(f *flight) {
 	defer p.waiters.done()
 	out, err := outcomeOf(f.future)
@@ -156,7 +155,7 @@ func (p *proposer) finish(f *flight) {
 		now := time.Now()
 		p.metrics.commit.Observe(now.Sub(f.start).Seconds())
 		p.mu.Lock()
-		p.quickest.note(now, now.Sub(f.start))
+		p.minLatency.note(now, now.Sub(f.start))
 		p.clock.commit(out.Now, p.clocks.leaderClock())
 		p.mu.Unlock()
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
@@ -171,7 +170,7 @@ func (p *proposer) finish(f *flight) {
 	p.answer(f.batch, out, err)
 }
 
-// answer gives each call of an entry its reply, or the error.
+// answer delivers the reply, or the error, to each call of an entry.
 func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 	answers := make([]Proposed, len(batch))
 	for i := range answers {
@@ -185,9 +184,8 @@ func (p *proposer) answer(batch []*call, out fsm.Outcome, err error) {
 	p.queue.endEntry(len(batch))
 }
 
-// outcomeOf waits for the future and says what became of its entry. It may block for
-// as long as raft does, so it is called from goroutines that nobody waits for
-// without a deadline.
+// outcomeOf waits for the future and returns the outcome of its entry. It can block indefinitely, so any wait for a
+// goroutine that calls it must have a deadline.
 func outcomeOf(f raft.ApplyFuture) (fsm.Outcome, error) {
 	if err := f.Error(); err != nil {
 		return fsm.Outcome{}, outcomeError(err)
@@ -202,18 +200,18 @@ func outcomeOf(f raft.ApplyFuture) (fsm.Outcome, error) {
 	return out, nil
 }
 
-// durableFSM applies only what is on this node's disk; see storage.ParallelLog.
+// durableFSM delays applying an entry until the entry is on this node's disk. See storage.ParallelLog.
 type durableFSM struct {
 	raft.FSM
 	node *Node
 }
 
-// Apply implements raft.FSM. If the disk has failed, the goroutine ends, and so does the node.
+// Apply implements raft.FSM. If the disk has failed, the node is about to exit, and Apply terminates the goroutine.
 func (f durableFSM) Apply(l *raft.Log) any {
 	if !f.node.raftLog.WaitUntilDurable(l.Index) {
 		runtime.Goexit()
 	}
-	if f.node.cfg.Tracer != nil { // the state machine itself knows no clock
+	if f.node.cfg.Tracer != nil { // timed here because the state machine has no clock
 		defer f.node.applies.record(l.Index, time.Now())
 	}
 	return f.FSM.Apply(l)

@@ -7,27 +7,31 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// An entry costs every node as much as some thirty commands, so calls wait a moment for each other.
+// A log entry costs every node about as much as 30 commands, so commands are delayed briefly to form larger
+// batches.
 const (
-	// maxGather is how long a heartbeat waits for others. A client counts its lease from the moment
-	// of sending and the shortest term is a second, so the wait weakens no promise.
+	// maxGather is how long a heartbeat may wait for other commands. The delay is safe because a client measures
+	// its lease from when it sent the heartbeat, and the shortest TTL is one second.
 	maxGather = 20 * time.Millisecond
-	// maxGathered heartbeats, or maxGatheredBytes of commands, are worth an entry and wait no longer.
+	// A batch is proposed without further delay once it has maxGathered heartbeats or maxGatheredBytes of commands.
 	maxGathered      = 64
 	maxGatheredBytes = 64 << 10
-	// gatherWith heartbeats must have come within maxGather for them to wait. With fewer there is
-	// little to save.
-	gatherWith = 4
-	// maxRally is how long other commands wait after an entry while rallyFrom calls or more are in
-	// flight: the callers that it answered are about to come back, and one entry can take them all.
-	maxRally  = 2 * time.Millisecond
-	rallyFrom = 16
-	// crowdSpan is how long the number of concurrent calls is remembered, and up to twice that.
-	crowdSpan = 100 * time.Millisecond
+	// Heartbeats are delayed only if at least gatherThreshold of them arrived within the last maxGather. With
+	// fewer, batching saves little.
+	gatherThreshold = 4
+	// With at least regroupThreshold concurrent calls, commands other than heartbeats wait up to maxRegroupDelay
+	// after an entry completes. The callers of that entry are about to send their next commands, which can then
+	// share one entry.
+	maxRegroupDelay  = 2 * time.Millisecond
+	regroupThreshold = 16
+	// concurrencyWindow is the period over which peak concurrency is measured. A peak is remembered for up to two
+	// windows.
+	concurrencyWindow = 100 * time.Millisecond
 )
 
-// patient reports whether a command is a heartbeat, for whose answer no person waits.
-func patient(cmd lease.Command) bool {
+// deferrable reports whether a command is a heartbeat. Heartbeats can be delayed because no user is waiting for
+// them.
+func deferrable(cmd lease.Command) bool {
 	switch cmd.(type) {
 	case lease.Renew, lease.RenewMany, lease.RenewAt:
 		return true
@@ -35,92 +39,93 @@ func patient(cmd lease.Command) bool {
 	return false
 }
 
-// company decides how long calls wait for each other before they become an entry. The queue's
-// lock guards it.
-type company struct {
-	first  time.Time             // when the oldest renewal that waits came
-	newest [gatherWith]time.Time // when the last ones came, the oldest of them at next
+// batching decides how long queued calls wait for more calls before they become an entry. It is guarded by the
+// queue's lock.
+type batching struct {
+	first  time.Time                  // arrival time of the oldest queued heartbeat
+	newest [gatherThreshold]time.Time // ring buffer of recent heartbeat arrival times; the oldest is at next
 	next   int
-	eager  time.Time // when the oldest that waits and is no renewal came
-	over   time.Time // when the last entry was
-	// most calls were on their way at once since the time, and in the span before it.
+	urgent time.Time // arrival time of the oldest queued call that is not a heartbeat
+	over   time.Time // when the last entry completed
+	// most is the peak concurrency in the window that began at since. before is the peak in the previous window.
 	most, before int
 	since        time.Time
 }
 
-// recordHeartbeat notes a renewal; first says that no other is waiting.
-func (g *company) recordHeartbeat(now time.Time, first bool) {
+// recordHeartbeat records the arrival of a heartbeat. first is true if no other heartbeat is queued.
+func (g *batching) recordHeartbeat(now time.Time, first bool) {
 	if first {
 		g.first = now
 	}
 	g.newest[g.next] = now
-	g.next = (g.next + 1) % gatherWith
+	g.next = (g.next + 1) % gatherThreshold
 }
 
-// recordCrowd notes how many calls are on their way at once, in the queue and in entries.
-func (g *company) recordCrowd(now time.Time, calls int) {
-	if age := now.Sub(g.since); age > crowdSpan {
+// recordConcurrency records the number of pending calls, both queued and in flight.
+func (g *batching) recordConcurrency(now time.Time, calls int) {
+	if age := now.Sub(g.since); age > concurrencyWindow {
 		g.before, g.most, g.since = g.most, 0, now
-		if age > 2*crowdSpan {
+		if age > 2*concurrencyWindow {
 			g.before = 0
 		}
 	}
 	g.most = max(g.most, calls)
 }
 
-// size is how many calls were on their way at once lately.
-func (g *company) size() int { return max(g.most, g.before) }
+// size returns the recent peak number of concurrent calls.
+func (g *batching) size() int { return max(g.most, g.before) }
 
-// recordEntry records that an entry takes so many calls. If they waited for a crowd that did not come, it
-// is forgotten, or each lone call after a rush would wait in vain.
-func (g *company) recordEntry(taken, inFlight int) {
-	if crowd := g.size(); inFlight == 0 && crowd >= rallyFrom && 8*taken < 7*crowd {
+// recordEntry records that a new entry contains taken calls. If that is well below the recent peak concurrency, it
+// lowers the peak. Otherwise, after a burst, every single call would wait for others that never arrive.
+func (g *batching) recordEntry(taken, inFlight int) {
+	if concurrency := g.size(); inFlight == 0 && concurrency >= regroupThreshold && 8*taken < 7*concurrency {
 		g.most, g.before = taken, 0
 	}
 }
 
-// wait is how much longer the queued calls wait; eager of them are no heartbeats. If nearly all
-// recent callers are queued and no entry is in flight, no further call is to be expected.
-func (g *company) wait(now time.Time, waiting, eager, inFlight int) time.Duration {
-	crowd := g.size()
-	if inFlight == 0 && 8*waiting >= 7*crowd {
+// wait returns how much longer the queued calls should wait. urgent is the number of them that are not heartbeats.
+// If no entry is in flight and nearly all recent callers are already queued, no more calls are expected and wait
+// returns 0.
+func (g *batching) wait(now time.Time, waiting, urgent, inFlight int) time.Duration {
+	concurrency := g.size()
+	if inFlight == 0 && 8*waiting >= 7*concurrency {
 		return 0
 	}
 	var until time.Time
 	switch lonely := now.Sub(g.newest[g.next]) > maxGather; {
-	case eager == 0 && (lonely || waiting >= maxGathered), eager > 0 && crowd < rallyFrom:
+	case urgent == 0 && (lonely || waiting >= maxGathered), urgent > 0 && concurrency < regroupThreshold:
 		return 0
-	case eager == 0:
+	case urgent == 0:
 		until = g.first.Add(maxGather)
 	case inFlight > 0:
-		until = g.eager.Add(maxGather)
-	case g.over.After(g.eager):
-		until = g.over.Add(maxRally)
+		until = g.urgent.Add(maxGather)
+	case g.over.After(g.urgent):
+		until = g.over.Add(maxRegroupDelay)
 	default:
-		until = g.eager.Add(maxRally)
+		until = g.urgent.Add(maxRegroupDelay)
 	}
 	return max(0, until.Sub(now))
 }
 
-// quickestSpan is for how long an entry counts in what the quickest one took, and once more
-// after that.
-const quickestSpan = 5 * time.Second
+// minLatencyWindow is the period over which the minimum commit latency is measured. A sample counts for up to two
+// windows.
+const minLatencyWindow = 5 * time.Second
 
-// quickest knows how long the quickest of the last entries took. Network and disks take that
-// whatever the load: a busy processor delays many, but not each of thousands. (The same rule
-// tells BBR how long a path is: Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016.)
-// Only get may be called beside another method.
-type quickest struct {
+// minLatency tracks the lowest commit latency among recent entries. That approximates the network and disk latency
+// regardless of load, because a busy CPU delays many entries but not every one of thousands. BBR estimates
+// round-trip time in the same way (Cardwell et al., "BBR: Congestion-Based Congestion Control", 2016). Only get may
+// be called concurrently with other methods.
+type minLatency struct {
 	since         time.Time
-	least, before time.Duration // of this span and the one before; 0: there was none
+	least, before time.Duration // minimums of the current and the previous window; 0 if it had no entry
 	known         atomic.Int64
 }
 
-// note takes in an entry that took so long.
-func (q *quickest) note(now time.Time, took time.Duration) {
-	if age := now.Sub(q.since); age > quickestSpan {
+// note records the commit latency of one entry.
+func (q *minLatency) note(now time.Time, took time.Duration) {
+	if age := now.Sub(q.since); age > minLatencyWindow {
 		q.before, q.least, q.since = q.least, 0, now
-		if age > 2*quickestSpan {
+		if age > 2*minLatencyWindow {
 			q.before = 0
 		}
 	}
@@ -134,5 +139,5 @@ func (q *quickest) note(now time.Time, took time.Duration) {
 	q.known.Store(int64(least))
 }
 
-// get is 0 as long as there was no entry.
-func (q *quickest) get() time.Duration { return time.Duration(q.known.Load()) }
+// get returns the minimum latency, or 0 if no entry has been recorded.
+func (q *minLatency) get() time.Duration { return time.Duration(q.known.Load()) }

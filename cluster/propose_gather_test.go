@@ -34,14 +34,14 @@ func beats(t *testing.T, p *proposer, pauses ...time.Duration) []time.Duration {
 
 // expectMany has the proposer believe that many renewals have just come, and that so many
 // calls were on their way at once.
-func expectMany(p *proposer, crowd int) {
+func expectMany(p *proposer, concurrency int) {
 	p.queue.mu.Lock()
 	defer p.queue.mu.Unlock()
 	now := time.Now()
-	for range gatherWith {
-		p.queue.company.recordHeartbeat(now, false)
+	for range gatherThreshold {
+		p.queue.batching.recordHeartbeat(now, false)
 	}
-	p.queue.company.recordCrowd(now, crowd)
+	p.queue.batching.recordConcurrency(now, concurrency)
 }
 
 func every(pause time.Duration, n int) []time.Duration {
@@ -72,7 +72,7 @@ func TestAHeartbeatThatComesAloneGoesAtOnce(t *testing.T) {
 		r.takes = 2 * time.Millisecond
 		beats(t, p, every(400*time.Microsecond, 100)...) // a crowd, and then a calm
 		for i, took := range beats(t, p, every(maxGather/2, 20)...) {
-			if i > gatherWith && took != r.takes {
+			if i > gatherThreshold && took != r.takes {
 				t.Errorf("heartbeat %d was answered after %v", i, took)
 			}
 		}
@@ -83,7 +83,7 @@ func TestAHeartbeatThatComesAloneGoesAtOnce(t *testing.T) {
 func TestACheckoutWaitsForNoHeartbeats(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 2 * time.Millisecond
-		expectMany(p, rallyFrom-1)
+		expectMany(p, regroupThreshold-1)
 		before := len(r.sent())
 		var done sync.WaitGroup
 		done.Go(func() { beats(t, p, every(0, 3)...) })
@@ -118,7 +118,7 @@ func TestEnoughHeartbeatsWaitForNoMore(t *testing.T) {
 }
 
 // Clients that wait for each answer before they send again do not wait for each other when
-// all are there, whatever their number, and from rallyFrom on they share entries.
+// all are there, whatever their number, and from regroupThreshold on they share entries.
 func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 	t.Parallel()
 	for name, cmd := range map[string]lease.Command{"heartbeats": lease.Renew{}, "checkouts": lease.Checkout{}} {
@@ -144,7 +144,7 @@ func TestClientsThatWaitForTheirAnswersAreNotSlowedDown(t *testing.T) {
 				if rounds := float64(done.Load()) / float64(clients); rounds < float64(span/r.takes)/2 {
 					t.Errorf("%d clients: %.0f %s each in %v", clients, rounds, name, span)
 				}
-				if a := int(done.Load()) / len(r.sent()); clients >= rallyFrom && a < clients/2 {
+				if a := int(done.Load()) / len(r.sent()); clients >= regroupThreshold && a < clients/2 {
 					t.Errorf("%d clients: %d %s an entry", clients, a, name)
 				}
 			})
@@ -171,16 +171,16 @@ func TestACrowdWaitsForThoseWhoWereAnsweredAndNotForEver(t *testing.T) {
 		expectMany(p, 64) // some of them may have come late
 		before := len(r.sent())
 		asked(20)
-		time.Sleep(maxRally / 4)
+		time.Sleep(maxRegroupDelay / 4)
 		asked(20)
 		all.Wait()
 		again := time.Now()
 		asked(1)
 		all.Wait()
-		if took := time.Since(again); took != maxRally+r.takes {
+		if took := time.Since(again); took != maxRegroupDelay+r.takes {
 			t.Errorf("one that came back alone was answered after %v", took)
 		}
-		time.Sleep(2*crowdSpan + time.Millisecond)
+		time.Sleep(2*concurrencyWindow + time.Millisecond)
 		alone := time.Now()
 		asked(1)
 		all.Wait()
@@ -202,22 +202,22 @@ func TestThoseBehindAnEntryWaitForThoseInIt(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = 5 * time.Millisecond
 		var all sync.WaitGroup
-		for range rallyFrom { // each comes twice
+		for range regroupThreshold { // each comes twice
 			all.Go(func() {
 				for range 2 {
 					p.submit(t.Context(), lease.Checkout{})
-					time.Sleep(maxRally / 2)
+					time.Sleep(maxRegroupDelay / 2)
 				}
 			})
 		}
 		synctest.Wait()
 		before := len(r.sent())
 		time.Sleep(r.takes / 2)
-		for range rallyFrom / 2 {
+		for range regroupThreshold / 2 {
 			all.Go(func() { p.submit(t.Context(), lease.Checkout{}) })
 		}
 		all.Wait()
-		if first := r.sent()[before].commands; first < rallyFrom*3/2*7/8 {
+		if first := r.sent()[before].commands; first < regroupThreshold*3/2*7/8 {
 			t.Errorf("an entry of %d commands: want nearly all in it", first)
 		}
 	})
@@ -235,7 +235,7 @@ func TestACheckoutInACrowdWaitsNoLongerThanCheckoutsDo(t *testing.T) {
 		if _, err := p.submit(t.Context(), lease.Checkout{}); err != nil {
 			t.Error(err)
 		}
-		if took := time.Since(began); took != maxRally+r.takes {
+		if took := time.Since(began); took != maxRegroupDelay+r.takes {
 			t.Errorf("the checkout was answered after %v", took)
 		}
 		done.Wait()
@@ -248,10 +248,10 @@ func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		r.answerAfter(0) // not at all
-		go p.submitMany(ctx, ticks(rallyFrom))
+		go p.submitMany(ctx, ticks(regroupThreshold))
 		synctest.Wait()
 		before := len(r.sent())
-		ask(ctx, p, 10*rallyFrom)
+		ask(ctx, p, 10*regroupThreshold)
 		time.Sleep(maxGather - time.Microsecond)
 		synctest.Wait()
 		if n := len(r.sent()); n != before {
@@ -259,7 +259,7 @@ func TestACrowdWaitsForAnEntryOnItsWayAndNotForEver(t *testing.T) {
 		}
 		time.Sleep(time.Microsecond)
 		synctest.Wait()
-		if sent := r.sent(); len(sent) != before+1 || sent[before].commands != 10*rallyFrom {
+		if sent := r.sent(); len(sent) != before+1 || sent[before].commands != 10*regroupThreshold {
 			t.Errorf("%d entries behind one that hangs, want one of all", len(sent)-before)
 		}
 	})
@@ -332,7 +332,7 @@ func TestAHeartbeatGivenUpWhileItWaitsIsNotApplied(t *testing.T) {
 func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
 	proposing(t, 4000, func(t *testing.T, p *proposer, r *fakeRaft, _ func()) {
 		r.takes = time.Millisecond
-		expectMany(p, 4*rallyFrom)
+		expectMany(p, 4*regroupThreshold)
 		for i := range 10 {
 			began := time.Now()
 			if _, err := p.submit(t.Context(), lease.Tick{}); err != nil {
@@ -346,7 +346,7 @@ func TestAfterARushNobodyWaitsForItTwice(t *testing.T) {
 }
 
 func TestTheQuickestEntryOfTheLastSecondsCounts(t *testing.T) {
-	var q quickest
+	var q minLatency
 	if q.get() != 0 {
 		t.Errorf("%v before there was an entry", q.get())
 	}
@@ -357,11 +357,11 @@ func TestTheQuickestEntryOfTheLastSecondsCounts(t *testing.T) {
 	}{
 		{0, 50, 50},
 		{time.Second, 3, 3},
-		{2 * time.Second, 70, 3},                 // a busy moment
-		{quickestSpan + time.Second, 60, 3},      // the last span's still counts
-		{2*quickestSpan + 2*time.Second, 61, 60}, // no more: the network is longer now
-		{2*quickestSpan + 3*time.Second, 40, 40},
-		{9 * quickestSpan, 80, 80}, // nothing for long: all is forgotten
+		{2 * time.Second, 70, 3},                     // a busy moment
+		{minLatencyWindow + time.Second, 60, 3},      // the last span's still counts
+		{2*minLatencyWindow + 2*time.Second, 61, 60}, // no more: the network is longer now
+		{2*minLatencyWindow + 3*time.Second, 40, 40},
+		{9 * minLatencyWindow, 80, 80}, // nothing for long: all is forgotten
 	} {
 		q.note(begin.Add(x.at), x.took)
 		if q.get() != x.want {

@@ -9,29 +9,28 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// queue holds commands that wait for a batch. One lock guards it and the state of
-// every call in it.
+// queue holds the commands that are waiting to be batched. Its lock also guards the state of each call in it.
 type queue struct {
 	mu         sync.Mutex
 	calls      []*call
-	live       int // calls not withdrawn
-	patient    int // of these, calls that may wait for company
-	bytes      int // of the calls not withdrawn, by their size
-	company    company
-	inFlight   int // calls taken whose entry is not over
-	unanswered int // of these, calls that are not answered
+	live       int // queued calls that are not withdrawn
+	deferrable int // live calls that are heartbeats
+	bytes      int // total size of the live calls
+	batching   batching
+	inFlight   int // calls in entries that have not completed
+	unanswered int // in-flight calls whose outcome has not been delivered
 	limit      int
 	over       error         // set when closed
-	wake       chan struct{} // holds one token when there may be work
+	wake       chan struct{} // signaled when there may be work; capacity 1
 }
 
 func newQueue(limit int) *queue {
 	return &queue{limit: limit, wake: make(chan struct{}, 1)}
 }
 
-// push adds the calls of a party in order, all or none. The node's own commands
-// do not count against the limit: expirations are what frees seats when all are waiting.
-func (q *queue) push(w *party) error {
+// push queues all calls of a submission in order, or none of them. The node's own commands are exempt from the
+// limit, because expirations must still free seats when the queue is full.
+func (q *queue) push(w *submission) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.over != nil {
@@ -46,25 +45,25 @@ func (q *queue) push(w *party) error {
 		c := &w.calls[i]
 		q.calls = append(q.calls, c)
 		switch {
-		case c.patient:
-			q.company.recordHeartbeat(now, q.patient == 0)
-			q.patient++
-		case q.live == q.patient:
-			q.company.eager = now
+		case c.deferrable:
+			q.batching.recordHeartbeat(now, q.deferrable == 0)
+			q.deferrable++
+		case q.live == q.deferrable:
+			q.batching.urgent = now
 		}
 		q.live++
 		q.bytes += c.size
 	}
-	q.company.recordCrowd(now, q.live+q.unanswered)
-	// Wake makeEntries if an entry is due now, or sooner than its timer is set for.
+	q.batching.recordConcurrency(now, q.live+q.unanswered)
+	// Wake makeEntries if an entry is due now, or earlier than its timer would fire.
 	if wait := q.delay(now); wait == 0 || wait > 0 && (before < 0 || wait < before) {
 		q.signal()
 	}
 	return nil
 }
 
-// delay is how long the queued calls still wait before they become an entry. Less than 0 means until
-// more calls come or an entry ends.
+// delay returns how much longer the queued calls should wait before they become an entry. A negative result means
+// that they wait until more calls arrive or an entry completes.
 func (q *queue) delay(now time.Time) time.Duration {
 	switch {
 	case q.live == 0 || q.live < min(q.inFlight, fsm.MaxBatch):
@@ -72,15 +71,15 @@ func (q *queue) delay(now time.Time) time.Duration {
 	case q.live >= fsm.MaxBatch || q.bytes >= maxGatheredBytes:
 		return 0
 	}
-	return q.company.wait(now, q.live, q.live-q.patient, q.inFlight)
+	return q.batching.wait(now, q.live, q.live-q.deferrable, q.inFlight)
 }
 
-// uncount notes that a call is no longer in the queue.
+// uncount updates the counters for a call that has left the queue.
 func (q *queue) uncount(c *call) {
 	q.live--
 	q.bytes -= c.size
-	if c.patient {
-		q.patient--
+	if c.deferrable {
+		q.deferrable--
 	}
 }
 
@@ -91,8 +90,9 @@ func (q *queue) signal() {
 	}
 }
 
-// withdraw takes out what of the party has not been taken, and says which that is.
-func (q *queue) withdraw(w *party) []bool {
+// withdraw removes a submission's calls that are still queued. The result shows, for each call, whether it was
+// withdrawn.
+func (q *queue) withdraw(w *submission) []bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	out := make([]bool, len(w.calls))
@@ -107,24 +107,25 @@ func (q *queue) withdraw(w *party) []bool {
 	return out
 }
 
-// yieldTurns is how often the proposer lets other goroutines run before it makes an entry, so that
-// callers who were just answered can queue their next commands.
+// yieldTurns is how many times the proposer yields to other goroutines before it builds an entry, so that callers
+// that just got a response can queue their next commands.
 const yieldTurns = 3
 
-// yieldToCallers does nothing for a lone caller: each turn may wake a thread, which takes time.
+// yieldToCallers lets other callers run. It does nothing if there is only one caller, because each yield may wake a
+// thread, which adds latency.
 func (q *queue) yieldToCallers() {
 	q.mu.Lock()
-	crowd := q.company.size()
+	concurrency := q.batching.size()
 	q.mu.Unlock()
-	if crowd > 1 {
+	if concurrency > 1 {
 		for range yieldTurns {
 			runtime.Gosched()
 		}
 	}
 }
 
-// await returns when there may be something to take: at once if something comes, after wait
-// if that is more than 0, and when ctx ends.
+// await blocks until the queue is signaled, ctx is done, or wait has elapsed. If wait is not positive, there is no
+// timeout.
 func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration) {
 	var late <-chan time.Time
 	if wait > 0 {
@@ -138,17 +139,17 @@ func (q *queue) await(ctx context.Context, timer *time.Timer, wait time.Duration
 	}
 }
 
-// take removes the calls of the next entry and returns how many are left, or else the delay. A second
-// entry needs at least as many calls as are in flight: each entry costs every node a write and a sync,
-// so a small one next to a large one only slows both.
+// take removes and returns the calls for the next entry, and the number of calls left. If no entry is due, it
+// returns the delay instead. A second concurrent entry must have at least as many calls as are already in flight.
+// Each entry costs every node a write and an fsync, so a small entry next to a large one only slows both down.
 func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if wait = q.delay(time.Now()); wait != 0 {
 		return nil, q.live, wait
 	}
-	if q.live > q.patient {
-		q.company.recordEntry(q.live, q.inFlight)
+	if q.live > q.deferrable {
+		q.batching.recordEntry(q.live, q.inFlight)
 	}
 	bytes, n := 0, 0
 	for _, c := range q.calls {
@@ -163,7 +164,7 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 		}
 		n++
 	}
-	clear(q.calls[:n]) // let go of what was answered
+	clear(q.calls[:n]) // let the garbage collector free the removed calls
 	if q.calls = q.calls[n:]; len(q.calls) == 0 {
 		q.calls = nil
 	} else {
@@ -174,23 +175,23 @@ func (q *queue) take() (batch []*call, left int, wait time.Duration) {
 	return batch, q.live, 0
 }
 
-// beginAnswers is called before n calls are answered, so that a caller who comes back at once is not
-// counted twice.
+// beginAnswers must be called before the outcomes of n calls are delivered, so that a caller that immediately sends
+// another command is not counted twice.
 func (q *queue) beginAnswers(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.unanswered -= n
 }
 
-// endEntry notes that an entry of n calls is no longer in flight.
+// endEntry records that an entry of n calls is no longer in flight.
 func (q *queue) endEntry(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inFlight -= n
-	q.company.over = time.Now()
+	q.batching.over = time.Now()
 }
 
-// close refuses all that waits and all that comes with err.
+// close fails all queued and future calls with err.
 func (q *queue) close(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -201,5 +202,5 @@ func (q *queue) close(err error) {
 			deliver([]*call{c}, []Proposed{{Err: err}})
 		}
 	}
-	q.calls, q.live, q.patient, q.bytes = nil, 0, 0, 0
+	q.calls, q.live, q.deferrable, q.bytes = nil, 0, 0, 0
 }

@@ -85,7 +85,7 @@ func proposing(t *testing.T, maxQueue int, test func(t *testing.T, p *proposer, 
 			epoch: fsm.Epoch{Index: 7, Term: 3}, raft: r, queue: newQueue(maxQueue),
 			clocks:  Clocks{Mono: func() time.Duration { return time.Since(began) }, Wall: time.Now},
 			entries: DefaultEntriesInFlight, waiters: &waiting, version: func() uint32 { return fsm.LatestVersion },
-			progress: &progress{}, full: new(atomic.Pointer[fullError]), metrics: m, quickest: &quickest{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
+			progress: &progress{}, full: new(atomic.Pointer[fullError]), metrics: m, minLatency: &minLatency{}, warn: func(msg string, args ...any) { t.Log(append([]any{msg}, args...)...) },
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		tasks.Go(func() { p.run(ctx) })
@@ -134,7 +134,7 @@ func TestProposerGathersWhileEntriesAreInFlight(t *testing.T) {
 		r.sent()[1].succeed(11)
 		synctest.Wait()
 		r.sent()[2].succeed(12)
-		time.Sleep(maxRally)
+		time.Sleep(maxRegroupDelay)
 		synctest.Wait()
 		entries := r.sent()
 		if len(entries) != 4 || entries[2].commands != fsm.MaxBatch || entries[3].commands != 10 {

@@ -13,21 +13,20 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// A traced call gets spans for what its command goes through on the leader: waiting for a batch, being
-// committed, being applied. They are made once the outcome is known. Followers make none, because the
-// log carries no trace.
+// A traced request gets one span for each stage of its command on the leader: batching, commit and apply. The spans
+// are created once the outcome is known. Followers create no spans, because log entries carry no trace context.
 
-// traced is a command that belongs to a trace.
+// traced holds the trace context of a command.
 type traced struct {
-	ctx    context.Context // of the call's span
+	ctx    context.Context // contains the request's span
 	queued time.Time
 }
 
-// emitSpans makes the spans of the traced commands of an entry that was handed over at start.
+// emitSpans creates the spans for the traced commands of an entry that was passed to Raft at start.
 func (p *proposer) emitSpans(batch []*call, start time.Time, bytes int, out fsm.Outcome, err error) {
 	end := time.Now()
 	for _, c := range batch {
-		t := c.party.traced
+		t := c.submission.traced
 		if t == nil {
 			continue
 		}
@@ -52,8 +51,8 @@ func (p *proposer) span(t *traced, name string, from, to time.Time, err error, o
 	s.End(trace.WithTimestamp(to))
 }
 
-// outcomeName says what kind of outcome an error is; its text may name more than a trace
-// should hold.
+// outcomeName returns a generic name for an error. The error's own text may contain details that do not belong in a
+// trace.
 func outcomeName(err error) string {
 	switch {
 	case errors.Is(err, ErrNotApplied), errors.Is(err, errEpochOver):
@@ -64,8 +63,7 @@ func outcomeName(err error) string {
 	return "error"
 }
 
-// appliesKept is how many entries' times are kept: more than can be on their way to an
-// answer, of which there are two by default.
+// appliesKept is how many apply times are kept. It is well above the default of two entries in flight.
 const appliesKept = 64
 
 // applies remembers when the newest entries were applied.
@@ -86,7 +84,7 @@ func (a *applies) of(index uint64) (applySpan, bool) {
 	return s, index != 0 && s.index == index
 }
 
-// record notes that applying an entry ends now.
+// record records that the entry at index has just finished applying.
 func (a *applies) record(index uint64, began time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,12 +13,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// verifyRetry is the pause between two leader checks of one round.
+// verifyRetry is the delay between leadership checks within one round.
 const verifyRetry = 2 * time.Millisecond
 
-// Read calls fn once with the ledger and returns nil if what fn saw includes every
-// write acknowledged, by any node, before Read was called. On error fn may have run,
-// and what it saw must not be used. fn must not keep the Book.
+// Read performs a linearizable read. It calls fn once with the replicated state, and returns a nil error if that
+// state included every write that any node acknowledged before the call. After an error, fn may have run, but its
+// results must be discarded. fn must not retain the Book.
 func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error) {
 	e := n.current.Load()
 	if e == nil || n.stopping.Load() {
@@ -37,23 +37,23 @@ func (n *Node) Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, erro
 	return status, nil
 }
 
-// ReadStale calls fn with this node's own state, which may be old.
+// ReadStale calls fn with this node's local state, which may be out of date.
 func (n *Node) ReadStale(fn func(*lease.Book)) fsm.Status {
 	return n.fsm.Read(fn)
 }
 
-// leaderChecker is what the verifier needs of raft. The future of VerifyLeader may
-// block for as long as raft's main loop hangs.
+// leaderChecker is the part of Raft that the verifier uses. The future that VerifyLeader returns blocks for as long
+// as Raft's main loop is stuck.
 type leaderChecker interface {
 	VerifyLeader() raft.Future
 	CurrentTerm() uint64
 }
 
-// verifier shares leader checks among the readers of one epoch. A check must start after the read that
-// it confirms, so a reader that arrives during one waits for the next.
+// verifier lets the concurrent readers of one epoch share leadership checks. A check must start after the read that
+// it confirms, so a reader that arrives during a check waits for the next one.
 type verifier struct {
 	term      uint64
-	ctx       context.Context // of the epoch
+	ctx       context.Context // the epoch's context
 	raft      leaderChecker
 	mark      func() uint64
 	confirmed func(mark uint64) bool
@@ -65,14 +65,14 @@ type verifier struct {
 	running bool
 }
 
-// round is one leader check; err is set before done is closed.
+// round is one leadership check. err is set before done is closed.
 type round struct {
 	done chan struct{}
 	err  error
 }
 
-// verify returns nil if this node was still the leader of the epoch at some instant
-// after the call, errEpochOver if not, or an error that wraps ErrUnknown.
+// verify returns nil if this node was still the epoch's leader at some point after the call began. It returns
+// errEpochOver if leadership was lost, and an error that wraps ErrUnknown if the check did not complete.
 func (v *verifier) verify(ctx context.Context) error {
 	v.mu.Lock()
 	if v.next == nil {
@@ -94,7 +94,7 @@ func (v *verifier) verify(ctx context.Context) error {
 	}
 }
 
-// run makes rounds while readers wait.
+// run performs rounds as long as readers are waiting.
 func (v *verifier) run() {
 	for {
 		v.mu.Lock()
@@ -112,14 +112,14 @@ func (v *verifier) run() {
 	}
 }
 
-// check is one round. Raft's word alone is not enough (see votersSince), so it is
-// repeated until a majority of voters has answered what was sent after the round
-// began, or raft has found out that it does not lead.
+// check performs one round. Raft's VerifyLeader alone is not sufficient (see votersSince), so check repeats it
+// until a quorum has responded to requests sent after the round began, or until Raft reports that this node is not
+// the leader.
 func (v *verifier) check() error {
 	mark := v.mark()
 	for {
 		if v.ctx.Err() != nil {
-			return errEpochOver // raft may be gone, and would then perhaps never answer
+			return errEpochOver // Raft may have stopped, in which case it might never respond
 		}
 		v.count()
 		err := v.raft.VerifyLeader().Error()
@@ -128,7 +128,7 @@ func (v *verifier) check() error {
 			return errEpochOver
 		case err != nil:
 			return fmt.Errorf("%w (leader check: %w)", ErrUnknown, err)
-		case v.raft.CurrentTerm() != v.term: // lost and won again since
+		case v.raft.CurrentTerm() != v.term: // leadership was lost and regained
 			return errEpochOver
 		case v.confirmed(mark):
 			return nil
@@ -141,10 +141,9 @@ func (v *verifier) check() error {
 	}
 }
 
-// votersSince reports whether a majority of voters, this node among them, has answered
-// a request of term that was sent after mark. Raft's own VerifyLeader also counts
-// non-voters, and answers to requests sent before it was asked: after a pause those
-// may be older than a new leader's writes.
+// votersSince reports whether a quorum of voters, including this node, has responded to a request that was sent in
+// term after mark. Raft's VerifyLeader is weaker: it also counts non-voters, and responses to requests sent before
+// the check began. After a process pause, such responses may predate a new leader's writes.
 func (n *Node) votersSince(term, mark uint64) bool {
 	voters, yes := 0, 0
 	for _, s := range n.configuration().Servers {

@@ -13,41 +13,42 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// recoveryLift is how far the log's index is lifted: above all entries that the lost nodes can
-// have written since, so that no log of theirs ever seems to agree.
-const recoveryLift = 1 << 32
+// recoveryIndexJump is added to the log index during a recovery. It puts the index above any entry that the lost
+// nodes could have written, so their logs can never appear to match.
+const recoveryIndexJump = 1 << 32
 
-// RecoverOptions say what is recovered.
+// RecoverOptions are the options of OpenRecovery.
 type RecoverOptions struct {
 	DataDir     string
-	Name        string // of the node
-	RaftAddress string // at which others will reach it
-	// RaftTLS is that of the node's Config.
+	Name        string // the node's name
+	RaftAddress string // the address at which other nodes will reach it
+	// RaftTLS is the same as Config.RaftTLS.
 	RaftTLS func() (dial, accept *tls.Config)
-	// Fence is for how long checkouts wait afterwards; see lease.Book.Recover.
+	// Fence is how long checkouts are refused after the recovery. See lease.Book.Recover.
 	Fence time.Duration
 }
 
-// RecoveryPlan is what a recovery would do.
+// RecoveryPlan describes what a recovery would do.
 type RecoveryPlan struct {
 	DataDir   string `json:"data_dir"`
 	ClusterID string `json:"cluster_id"`
 	OldID     string `json:"old_id"`
 	NewID     string `json:"new_id"`
 	Address   string `json:"address"`
-	// LastIndex, LastTerm and LastAt are of the last entry in this node's log. What the
-	// others acknowledged behind it is lost.
+	// LastIndex, LastTerm and LastAt describe the last entry in this node's log. Any later entries that other nodes
+	// acknowledged are lost.
 	LastIndex uint64    `json:"last_index,string"`
 	LastTerm  uint64    `json:"last_term,string"`
 	LastAt    time.Time `json:"last_at"`
-	// Uncertain entries at the end were not known to be acknowledged; they count from now.
+	// Uncertain is the number of entries at the end of the log that are not known to be committed. The recovery
+	// applies them.
 	Uncertain uint64            `json:"uncertain,string"`
-	Members   []RecoveredMember `json:"members"` // until now
+	Members   []RecoveredMember `json:"members"` // members before the recovery
 	Sessions  int               `json:"sessions"`
 	Leases    int               `json:"leases"`
 	Seats     int               `json:"seats_in_use"`
 	Licences  int               `json:"licenses"`
-	// Recoveries counts this one.
+	// Recoveries is the number of recoveries of this cluster, including this one.
 	Recoveries uint64 `json:"recoveries,string"`
 	FenceMs    int64  `json:"checkouts_wait_ms"`
 }
@@ -57,26 +58,26 @@ type RecoveredMember struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	Voter   bool   `json:"voter"`
-	// Answers: something takes connections at its Raft address.
+	// Answers is true if the member's Raft address accepts connections.
 	Answers bool `json:"answers"`
 }
 
-// Recovery is a recovery from the loss of the majority, about to be done on the data
-// directory of a stopped node: it becomes the only voter of the cluster, which goes on with
-// what this node knows. Raft's own RecoverCluster keeps the server id and the place in the
-// log; then the old nodes, should they come back, could overwrite it as its leaders, or
-// join with logs that seem to agree. Here it becomes another server, far ahead.
+// Recovery is a prepared recovery from quorum loss, performed on the data directory of a stopped node. The node
+// becomes the only voter, and the cluster continues from that node's state.
+//
+// Raft's own RecoverCluster keeps the server ID and the log index. If the old nodes came back, they could become
+// leader and overwrite the recovered node, or join with logs that only appear to match. Recovery prevents that by
+// giving the node a new server ID and a much higher log index.
 type Recovery struct {
 	Plan RecoveryPlan
 	opts RecoverOptions
 	dir  *storage.Dir
 	next storage.Recovered
-	self Member // as it was until now
+	self Member // this node before the recovery
 }
 
-// OpenRecovery locks the data directory, reads all of it, and says in Plan what would be
-// done. Nothing is changed before Commit. It refuses while the server runs, and while a
-// majority of voters answers.
+// OpenRecovery locks and reads the data directory, and describes the recovery in Plan. Nothing changes until Commit
+// is called. It fails if the server is running or a quorum of voters is reachable.
 func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	if _, err := checkAddr("Raft address", o.RaftAddress); err != nil {
 		return nil, err
@@ -95,10 +96,10 @@ func OpenRecovery(o RecoverOptions) (_ *Recovery, err error) {
 	return r, nil
 }
 
-// Close lets go of the directory.
+// Close unlocks the data directory.
 func (r *Recovery) Close() error { return r.dir.Close() }
 
-// read applies all that the directory holds to a state machine of its own.
+// read replays the directory's snapshot and log into a new state machine and fills in the plan.
 func (r *Recovery) read() (err error) {
 	defer func() {
 		if x := recover(); x != nil {
@@ -119,7 +120,7 @@ func (r *Recovery) read() (err error) {
 	if err != nil {
 		return err
 	}
-	r.next.Index, r.next.Term = r.Plan.LastIndex+recoveryLift, max(current, r.Plan.LastTerm)+1
+	r.next.Index, r.next.Term = r.Plan.LastIndex+recoveryIndexJump, max(current, r.Plan.LastTerm)+1
 	if known := max(r.dir.Log.Applied.Load(), from); r.Plan.LastIndex > known {
 		r.Plan.Uncertain = r.Plan.LastIndex - known
 	}
@@ -136,7 +137,7 @@ func (r *Recovery) read() (err error) {
 	return nil
 }
 
-// replay restores the newest snapshot, which ends at from, and applies the log behind it.
+// replay restores the newest snapshot and applies the log entries after it. It returns the snapshot's index.
 func (r *Recovery) replay(log raft.LogStore, snaps raft.SnapshotStore) (from uint64, err error) {
 	list, err := snaps.List()
 	if err != nil {
@@ -175,6 +176,6 @@ func (r *Recovery) replay(log raft.LogStore, snaps raft.SnapshotStore) (from uin
 	return from, nil
 }
 
-// Commit makes the directory that of the recovered cluster, and returns where the old files are kept;
-// see storage.Dir.Replace.
+// Commit writes the recovered state to the data directory and returns the path where the old files are kept. See
+// storage.Dir.Replace.
 func (r *Recovery) Commit() (kept string, err error) { return r.dir.Replace(r.next) }

@@ -15,14 +15,15 @@ import (
 )
 
 const (
-	// searchTimeout bounds the search for a recovered cluster before a node with data starts, and for
-	// a living one before a recovery. Gossip gives up on a silent address after as long.
+	// searchTimeout limits two searches: for a recovered cluster before a node with data starts, and for a
+	// surviving quorum before a recovery. It equals gossip's timeout for an unresponsive address.
 	searchTimeout = 2 * time.Second
-	// formerInterval is how often the members of before a recovery are told of it.
+	// formerInterval is how often a recovered node announces the recovery to the former members.
 	formerInterval = time.Second
 )
 
-// origin comes from the state machine or, while that has applied nothing, from the data directory.
+// origin identifies the cluster that this node belongs to. It comes from the state machine, or from the data
+// directory if nothing has been applied yet.
 func (n *Node) origin() storage.Origin {
 	if s := n.fsm.Status(); s.ClusterID != "" {
 		return storage.Origin{ClusterID: s.ClusterID, Recoveries: s.Recoveries, Lineage: s.Lineage}
@@ -30,9 +31,9 @@ func (n *Node) origin() storage.Origin {
 	return n.storedOrigin
 }
 
-// outdated returns why self must never serve again, if one of the others shows that the cluster was
-// recovered without it or goes on from a backup. Together with other nodes of its time it could
-// form a second cluster.
+// outdated returns the reason why self must never serve again, or "". A node is outdated if another node shows that
+// the cluster was recovered without it, or was replaced by a restore from a backup. Outdated nodes could otherwise
+// form a second cluster together.
 func outdated(self Member, others ...transport.Answer) string {
 	for _, a := range others {
 		if self.ClusterID != "" && a.ClusterID == self.ClusterID && a.Recoveries > self.Recoveries && !a.KnowsAsker {
@@ -42,9 +43,9 @@ func outdated(self Member, others ...transport.Answer) string {
 	return ""
 }
 
-// askRecovered asks the members that gossip shows to have seen more recoveries whether self is one of
-// theirs. If so it only has to catch up: their cluster restored another one's backup, and then its
-// own again. No answer counts as no.
+// askRecovered asks each node that gossips a higher recovery count whether it counts self as a member. If it does,
+// self is not outdated and only needs to catch up. That happens when a cluster restores another cluster's backup
+// and then its own again. A node that does not respond is treated as not knowing self.
 func askRecovered(ctx context.Context, ask asker, self Member, members []Member) (answers []transport.Answer) {
 	for _, m := range members {
 		if outdated(self, shortAnswer(m, false)) == "" {
@@ -58,9 +59,9 @@ func askRecovered(ctx context.Context, ask asker, self Member, members []Member)
 	return answers
 }
 
-// checkNotOutdated asks, before this node votes or serves, whether its cluster went on without it: at
-// the Raft addresses of all members in its data, and at its join addresses. A node that does not
-// answer in time does not prevent the start.
+// checkNotOutdated checks, before this node votes or serves, whether the cluster was recovered without it. It
+// queries the join addresses and the Raft addresses of all members in the node's data. Nodes that do not respond in
+// time do not prevent startup.
 func checkNotOutdated(cfg Config, self Member, ask asker, members []raft.Server, g *transport.Gossip, asking *sync.WaitGroup) error {
 	if self.ClusterID == "" {
 		return nil
@@ -75,7 +76,7 @@ func checkNotOutdated(cfg Config, self Member, ask asker, members []raft.Server,
 	answers := make(chan []transport.Answer, len(asked)+len(cfg.Join))
 	for _, s := range asked {
 		asking.Go(func() {
-			there, _ := ask.Ask(ctx, s, questionFrom(self)) // an error leaves it empty
+			there, _ := ask.Ask(ctx, s, questionFrom(self)) // the response is empty after an error
 			answers <- []transport.Answer{there}
 		})
 	}
@@ -100,13 +101,13 @@ func checkNotOutdated(cfg Config, self Member, ask asker, members []raft.Server,
 	return storage.ForgetLostVoters(cfg.DataDir)
 }
 
-func (n *Node) retireIfOutdated(other transport.Answer) {
+func (n *Node) exitIfOutdated(other transport.Answer) {
 	if why := outdated(n.self(), other); why != "" {
-		n.retire(why)
+		n.invalidateAndExit(why)
 	}
 }
 
-// formerServers are whatever servers are now at the addresses of the members before a recovery.
+// formerServers returns the addresses of the members from before a recovery, as servers that match any ID.
 func formerServers(dir string) (list []raft.Server, err error) {
 	addresses, err := storage.FormerMembers(dir)
 	for _, a := range addresses {
@@ -115,8 +116,8 @@ func formerServers(dir string) (list []raft.Server, err error) {
 	return list, err
 }
 
-// informFormerMembers keeps announcing a recovery to the members from before it. They may come back at
-// any time, and this node may have moved to an address that they do not know.
+// informFormerMembers repeatedly announces a recovery to the former members. They may come back at any time, and
+// may not know this node's current address.
 func (n *Node) informFormerMembers(ctx context.Context) {
 	former, err := formerServers(n.cfg.DataDir)
 	if err != nil {

@@ -149,7 +149,7 @@ func TestASpentDirectoryIsNeverServedAgain(t *testing.T) {
 	if n.Spent() != nil {
 		t.Errorf("it serves, and says %v", n.Spent())
 	}
-	n.retire("the first\nreason")
+	n.invalidateAndExit("the first\nreason")
 	checkLine(t, errors.New(<-ended), "the first reason; move "+dir+" away")
 	if s := n.Spent(); s == nil || s.Why != "the first reason" {
 		t.Errorf("it ended for good and says %v", s)

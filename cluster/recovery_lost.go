@@ -13,24 +13,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/transport"
 )
 
-// A recovery ends the old cluster permanently, so that must really have lost its majority. The command
-// checks it, and the recovered node checks again at its first start, because the others may have come
+// A recovery permanently shuts down the old cluster, so that cluster must really have lost its quorum. The recover
+// command checks this. The recovered node checks again at its first start, because the other nodes may have come
 // back in between.
 
-// presence is what is at the Raft address of a server.
+// presence describes what was found at a server's Raft address.
 type presence struct {
-	transport.Answer // empty if it does not answer
+	transport.Answer // empty if there was no response
 	connects         bool
 }
 
-// isOf reports whether it is that server, or another one of its cluster. The first release says its
-// id only.
+// isOf reports whether the responder is the server ID or another server of the same cluster. Nodes of the first
+// release report only their server ID.
 func (p presence) isOf(id, clusterID string) bool {
 	return p.ID != "" && (p.ID == id || p.ClusterID == clusterID)
 }
 
-// identifyAll asks which servers are at these Raft addresses. It does not mention the recovery,
-// because a node that learns of one ends.
+// identifyAll finds out which servers are at the given Raft addresses. Its queries do not mention the recovery,
+// because a node that learns of one exits.
 func identifyAll(servers []raft.Server, asking string, settings func() (dial, accept *tls.Config)) []presence {
 	ctx, cancel := context.WithTimeout(context.Background(), searchTimeout)
 	defer cancel()
@@ -43,7 +43,8 @@ func identifyAll(servers []raft.Server, asking string, settings func() (dial, ac
 	return found
 }
 
-// recoveredSince is outdated for a node as it was before its recovery.
+// recoveredSince checks whether another node has already recovered the cluster. It calls outdated with this node's
+// identity from before its own recovery.
 func recoveredSince(before Member, found []presence) string {
 	var answers []transport.Answer
 	for _, p := range found {
@@ -52,9 +53,9 @@ func recoveredSince(before Member, found []presence) string {
 	return outdated(before, answers...)
 }
 
-// checkFirstStart marks a recovered node that has never served as spent, if the old cluster has its
-// majority or goes on in another recovered node. Nobody has a seat from this one yet. It must not just
-// wait, or it would take the others' place the next time they are away.
+// checkFirstStart invalidates a recovered node that has never served if the old cluster has regained its quorum, or
+// if another node has recovered it. That is safe because this node has not granted any seats. Merely waiting would
+// be unsafe, because this node would take over the next time the others are down.
 func checkFirstStart(cfg Config, id string, found storage.Origin) error {
 	voters, err := storage.LostVoters(cfg.DataDir)
 	if err != nil || len(voters) == 0 {
@@ -78,13 +79,13 @@ func checkFirstStart(cfg Config, id string, found storage.Origin) error {
 	return errors.Join(&storage.SpentError{Dir: cfg.DataDir, Why: why}, storage.MarkSpent(cfg.DataDir, why))
 }
 
-// checkMajorityLost asks whether the majority is really lost, and nobody else was recovered before.
+// checkMajorityLost verifies that quorum is really lost and that no other node has already recovered the cluster.
 func (r *Recovery) checkMajorityLost() error {
 	lost, err := storage.LostVoters(r.opts.DataDir)
 	if err != nil {
 		return err
 	}
-	if len(lost) > 0 { // recovered, and never started since: the cluster of before is still the one
+	if len(lost) > 0 { // an earlier recovery never started, so check the cluster from before it
 		r.self.Recoveries--
 		r.next.Former = lost
 	}
@@ -105,7 +106,8 @@ func (r *Recovery) checkMajorityLost() error {
 			continue
 		}
 		voters++
-		// A server that accepts connections and does not answer may hang, or reject our certificate.
+		// Count a server that accepts connections but does not respond as alive. It may be hung, or may be
+		// rejecting our certificate.
 		silent := p.connects && p.ID == "" && m.ID != r.Plan.OldID
 		if silent || p.isOf(m.ID, r.self.ClusterID) {
 			alive++

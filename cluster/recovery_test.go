@@ -90,7 +90,7 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 	n = start(t, again(n))
 	leaderOf(t, n)
 	after := propose(t, n)
-	if after.Index <= last.Index+recoveryLift || after.Now < last.Now {
+	if after.Index <= last.Index+recoveryIndexJump || after.Now < last.Now {
 		t.Errorf("place %d after %d, time %v after %v", after.Index, last.Index, after.Now, last.Now)
 	}
 	got, err := n.Propose(t.Context(), wantsCAD(2))
@@ -106,7 +106,7 @@ func TestARecoveredLedgerGivesNothingAwayUntilTheFenceIsOver(t *testing.T) {
 	}
 	var floor lease.Token
 	n.ReadStale(func(b *lease.Book) { floor = b.Floor })
-	if floor <= before.Reply.Leases[0].Token+recoveryLift/2 {
+	if floor <= before.Reply.Leases[0].Token+recoveryIndexJump/2 {
 		t.Errorf("tokens go on from %d, after %d", floor, before.Reply.Leases[0].Token)
 	}
 }

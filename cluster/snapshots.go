@@ -9,21 +9,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotCheckInterval is how often the growth of the log is looked at: at full load it grows by a
-// few MiB meanwhile.
+// snapshotCheckInterval is how often the log size is checked. At full load, the log grows by a few MiB in that
+// time.
 const snapshotCheckInterval = time.Second
 
-// maxTrailing bounds, roughly, the bytes of log kept behind a snapshot for followers that were away. A
-// bound on entries alone would allow hundreds of megabytes, which every start reads through.
+// maxTrailing is the approximate limit, in bytes, on the log that is kept after a snapshot for lagging followers. A
+// limit on entries alone would allow hundreds of megabytes, all of which are read at every start.
 const maxTrailing = 64 << 20
 
-// snapshotBySize has raft write a snapshot when the log since the last one has reached both
-// SnapshotBytes and the size of that snapshot. Raft itself only counts entries, which hold up to 512
-// commands each, so a replay could take very long. The second condition keeps snapshots from more than
-// doubling what is written. Each node waits for a random extra of up to half, so that they do not all
-// write at once.
+// snapshotBySize triggers a snapshot when the log written since the last one exceeds both SnapshotBytes and the
+// size of that snapshot. Raft itself only counts entries, which hold up to 512 commands each, so a replay could
+// otherwise take very long. The second condition keeps snapshots from more than doubling the bytes written. Each
+// node raises its threshold by a random 0 to 50%, so that the nodes do not all take snapshots at once.
 //
-// A new lineage is saved at once: at its next start the node must know, before it votes or serves,
+// A change of lineage triggers a snapshot immediately. At its next start, the node needs its lineage to check
 // whether the cluster was recovered without it.
 func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore) {
 	ticker := time.NewTicker(snapshotCheckInterval)
@@ -41,7 +40,7 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 		grown := n.fsm.Unsaved()
 		n.metrics.unsaved.Set(float64(grown))
 		log.update(n.fsm.Status().AppliedIndex, grown)
-		if !log.trailingSet && log.entries() > n.cfg.SnapshotThreshold/2 { // raft will have one made soon
+		if !log.trailingSet && log.entries() > n.cfg.SnapshotThreshold/2 { // Raft will take a snapshot soon
 			log.trailingSet = true
 			n.keepTrailing(log, newestSnapshot(snapshots).Size)
 		}
@@ -49,7 +48,7 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 		now := n.origin()
 		newLineage := now.Recoveries != saved.Recoveries || now.Lineage != saved.Lineage
 		if !newLineage && (enough < n.cfg.SnapshotBytes || n.replaying() || enough < newestSnapshot(snapshots).Size) {
-			continue // the disk is asked last, and seldom
+			continue // newestSnapshot reads the disk, so it is checked last
 		}
 		late = lateness()
 		n.keepTrailing(log, newestSnapshot(snapshots).Size)
@@ -61,7 +60,7 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 	}
 }
 
-// newestSnapshot describes the newest snapshot, by zeros if there is none.
+// newestSnapshot returns the metadata of the newest snapshot, or the zero value if there is none.
 func newestSnapshot(snapshots raft.SnapshotStore) raft.SnapshotMeta {
 	list, err := snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -70,14 +69,14 @@ func newestSnapshot(snapshots raft.SnapshotStore) raft.SnapshotMeta {
 	return *list[0]
 }
 
-// growth measures the entries that were applied since there was a snapshot.
+// growth measures the entries applied since the last snapshot.
 type growth struct {
 	from, to    uint64 // indexes
-	had, bytes  int64  // in no snapshot, at from and at to
-	trailingSet bool   // keepTrailing was called, halfway to raft's own threshold
+	had, bytes  int64  // log bytes not yet in a snapshot, at the indexes from and to
+	trailingSet bool   // keepTrailing was called halfway to Raft's snapshot threshold
 }
 
-// update takes in how far the log is.
+// update records the applied index and the size of the log since the last snapshot.
 func (g *growth) update(applied uint64, unsaved int64) {
 	if unsaved < g.bytes || g.to == 0 {
 		*g = growth{from: applied, had: unsaved}
@@ -87,14 +86,15 @@ func (g *growth) update(applied uint64, unsaved int64) {
 
 func (g *growth) entries() uint64 { return g.to - g.from }
 
-// entriesIn is how many entries of this size have so many bytes.
+// entriesIn estimates how many entries fit in the given number of bytes, from the average entry size.
 func (g *growth) entriesIn(bytes int64) uint64 {
 	return uint64(float64(bytes) * float64(g.entries()) / float64(max(1, g.bytes-g.had)))
 }
 
-// keepTrailing sets how many entries raft keeps behind the next snapshot: TrailingLogs, or as many
-// bytes as the state has. While a snapshot travels over a slow link newer ones are written. The log
-// since the first must still be there when it arrives, or the member would get snapshots forever.
+// keepTrailing sets how many entries Raft keeps after the next snapshot: TrailingLogs, or as many bytes as the
+// state has if that is more. While a snapshot is sent over a slow link, the leader takes newer ones. The entries
+// that follow the sent snapshot must still exist when it arrives, or the follower would need one snapshot after
+// another.
 func (n *Node) keepTrailing(log growth, state int64) {
 	if log.entries() == 0 {
 		return
@@ -111,8 +111,8 @@ func (n *Node) keepTrailing(log growth, state int64) {
 	}
 }
 
-// replaying reports whether this node is far behind what is committed, as after its start. A snapshot
-// would only delay it then.
+// replaying reports whether this node is far behind the commit index, as it is after a restart. A snapshot would
+// only slow down its catch-up.
 func (n *Node) replaying() bool {
 	return n.raft.AppliedIndex()+MaxEntriesInFlight < n.raft.CommitIndex()
 }

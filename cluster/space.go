@@ -10,56 +10,56 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Limits of disk space.
+// Disk space thresholds.
 const (
-	// DefaultLowPercent and DefaultLowMiB: a disk is nearly full while less than both is free. On a
-	// small disk the share says that early enough; 4 GiB are several times what the largest state
-	// takes with its snapshots and log, and last for weeks of heartbeats and check-ins.
+	// A disk is nearly full when its free space is below both DefaultLowPercent and DefaultLowMiB. On a small disk,
+	// the percentage warns early enough. On a large disk, 4 GiB is several times the size of the largest state with
+	// its snapshots and log, and lasts for weeks of heartbeats and check-ins.
 	DefaultLowPercent = 10
 	DefaultLowMiB     = 4096
-	// MinLowMiB is well above spaceToStart: a node is to hand over while it can still write.
+	// MinLowMiB is well above spaceToStart, so that a leader transfers leadership while it can still write.
 	MinLowMiB = 16
-	// MaxLowMiB is more than any disk has: the share alone counts then.
+	// MaxLowMiB is larger than any disk. With this value, only the percentage matters.
 	MaxLowMiB = 1 << 30
-	// spaceLast is the part of the above that is kept for heartbeats and check-ins.
-	spaceLast = 0.25
-	// spaceClear times as much must be free for a disk to have space again, so that alarms do not
-	// come and go.
-	spaceClear = 1.2
-	// spaceInterval is how often the disk is looked at.
+	// reserveFraction is the fraction of the low-space thresholds that is reserved for heartbeats and check-ins.
+	reserveFraction = 0.25
+	// spaceHysteresis is the factor by which free space must exceed a threshold to clear the alarm. It prevents
+	// flapping.
+	spaceHysteresis = 1.2
+	// spaceInterval is how often free space is checked.
 	spaceInterval = time.Second
-	// spaceRest is the least between two times that a node hands leadership over for want of space:
-	// by then all have heard how full the other disks are, and it does not come back at once.
-	spaceRest = 30 * time.Second
-	// spaceToStart is the least a node starts with: an entry of 512 KiB is copied a few
-	// times on its way to the disk. Starting with less would only end at the first write.
+	// spaceTransferInterval is the minimum time between leadership transfers caused by low disk space. It lets all
+	// nodes learn how full the other disks are, so that leadership does not bounce back.
+	spaceTransferInterval = 30 * time.Second
+	// spaceToStart is the free space that a node needs to start. A 512 KiB entry is written to disk several times,
+	// so a node with less space would fail at its first write.
 	spaceToStart = 8 << 20
 )
 
-// LowSpace is when the disk of the data directory counts as nearly full: while a smaller share of
-// it and fewer bytes are free.
+// LowSpace holds the low-space thresholds of the data directory's disk. The disk is nearly full when its free space
+// is below both.
 type LowSpace struct{ Percent, MiB int }
 
-// fullness is how near a disk is to its end.
+// fullness is how full a disk is.
 type fullness int32
 
 const (
 	hasSpace   fullness = iota
 	nearlyFull          // below LowSpace
-	full                // below spaceLast of it
+	full                // below reserveFraction of LowSpace
 )
 
-// classify returns how full a disk is. It leaves the level that it was at only with spaceClear to
-// spare.
+// classify returns how full a disk is. The level drops below the previous level, was, only when free space exceeds
+// the threshold by the factor spaceHysteresis.
 func (l LowSpace) classify(was fullness, free, total uint64) fullness {
 	below := func(level fullness, part float64) bool {
 		if was >= level {
-			part *= spaceClear
+			part *= spaceHysteresis
 		}
 		return float64(free) < part*float64(l.MiB)*(1<<20) && float64(free) < part*float64(l.Percent)/100*float64(total)
 	}
 	switch {
-	case below(full, spaceLast):
+	case below(full, reserveFraction):
 		return full
 	case below(nearlyFull, 1):
 		return nearlyFull
@@ -72,8 +72,7 @@ func (l LowSpace) Lacks(free, total uint64) bool {
 	return l.classify(hasSpace, free, total) != hasSpace
 }
 
-// fullError is returned for what takes seats while disks are nearly full. It is an
-// ErrOverloaded to callers.
+// fullError is returned for commands that take seats while the disks are nearly full. It matches ErrOverloaded.
 type fullError struct{ why string }
 
 func (e *fullError) Error() string {
@@ -82,7 +81,7 @@ func (e *fullError) Error() string {
 
 func (e *fullError) Is(target error) bool { return target == ErrOverloaded }
 
-// checkSpaceToStart refuses a disk that could not take the first entries.
+// checkSpaceToStart returns an error if the disk has too little space for the first entries.
 func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64, err error)) error {
 	free, _, err := measure(dir)
 	if err != nil {
@@ -94,8 +93,7 @@ func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64,
 	return nil
 }
 
-// watchSpace looks at the disk until ctx ends. A hung disk leaves one waiter behind and
-// costs nothing else.
+// watchSpace monitors free disk space until ctx is done. A hung disk blocks one helper goroutine and nothing else.
 func (n *Node) watchSpace(ctx context.Context) {
 	type result struct {
 		free, total uint64
@@ -105,7 +103,7 @@ func (n *Node) watchSpace(ctx context.Context) {
 	defer ticker.Stop()
 	answers := make(chan result, 1)
 	asked := false
-	var handed time.Time // when leadership was last handed over
+	var handed time.Time // time of the last leadership transfer
 	for {
 		if !asked {
 			asked = true
@@ -122,9 +120,9 @@ func (n *Node) watchSpace(ctx context.Context) {
 			}
 			disks := n.disks()
 			n.full.Store(spaceRefusal(n.configuration().Servers, disks))
-			if to := n.voterWithSpace(disks); to != "" && time.Since(handed) >= spaceRest {
+			if to := n.voterWithSpace(disks); to != "" && time.Since(handed) >= spaceTransferInterval {
 				handed = time.Now()
-				n.leaveForSpace(ctx, to)
+				n.transferForSpace(ctx, to)
 			}
 			select {
 			case <-ticker.C:
@@ -137,7 +135,7 @@ func (n *Node) watchSpace(ctx context.Context) {
 	}
 }
 
-// updateDiskAlarm raises or ends this node's alarm.
+// updateDiskAlarm raises or clears this node's disk alarm.
 func (n *Node) updateDiskAlarm(free, total uint64) {
 	share := float64(free) / float64(total)
 	n.metrics.diskFree.Set(share)
@@ -156,17 +154,17 @@ func (n *Node) updateDiskAlarm(free, total uint64) {
 	}
 }
 
-// SetLowSpace changes when the disk counts as nearly full, from the next look at it on.
+// SetLowSpace changes the low-space thresholds. They take effect at the next check.
 func (n *Node) SetLowSpace(l LowSpace) { n.lowSpace.Store(&l) }
 
-// spaceRefusal says why a leader must refuse what takes seats, nil if it need not. A nearly full disk
-// still takes entries, so a leader that has one goes on until a voter with space leads in its place.
-// Refused is only
-//   - where no voter that lives has space, for then nobody could take over, and
-//   - where so many voters are at their last reserve that the others are no majority: when those
-//     disks are full nothing can be committed, and that must not come before its time.
+// spaceRefusal returns the reason why the leader must refuse commands that take seats, or nil. A nearly full disk
+// still accepts entries, so a leader with one keeps serving until a voter with free space takes over. Commands are
+// refused in only two cases:
+//   - No live voter has free space, so no node could take over.
+//   - So many voters are down to their reserve that the others do not form a quorum. Once those disks fill up,
+//     nothing can be committed.
 //
-// What is left is for heartbeats, check-ins and expirations, which go on.
+// The remaining space is used for heartbeats, check-ins and expirations, which are never refused.
 func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
 	voters, space, spent := 0, 0, 0
 	for _, s := range servers {
@@ -192,10 +190,10 @@ func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
 	return nil
 }
 
-// disks returns how full each living member reports its disk to be.
+// disks returns the disk fullness that each live member reports.
 func (n *Node) disks() map[string]fullness {
 	disks := map[string]fullness{}
-	if n.gossip == nil { // without gossip all count as alive
+	if n.gossip == nil { // without gossip, assume that all members are alive
 		for id := range n.servers() {
 			disks[id] = hasSpace
 		}
@@ -214,8 +212,8 @@ func (n *Node) disks() map[string]fullness {
 	return disks
 }
 
-// voterWithSpace returns the voter with space that has most of the log, if this node leads on a nearly
-// full disk.
+// voterWithSpace returns the most up-to-date voter that has free disk space. It returns "" unless this node is the
+// leader and its own disk is nearly full.
 func (n *Node) voterWithSpace(disks map[string]fullness) (id string) {
 	if !n.Leading() || disks[n.id] == hasSpace || n.restoring.Load() {
 		return ""
@@ -233,21 +231,21 @@ func (n *Node) voterWithSpace(disks map[string]fullness) (id string) {
 	return id
 }
 
-// leaveForSpace hands leadership to a voter with space.
-func (n *Node) leaveForSpace(ctx context.Context, to string) {
+// transferForSpace transfers leadership to a voter that has free disk space.
+func (n *Node) transferForSpace(ctx context.Context, to string) {
 	n.log.Warn("the disk of this leader is nearly full: handing leadership to a node with space", "to", to)
 	if err := n.TransferLeadership(ctx, to); err != nil && ctx.Err() == nil {
-		n.log.Warn("this node may still lead, on a nearly full disk", "error", err, "again_in", spaceRest)
+		n.log.Warn("this node may still lead, on a nearly full disk", "error", err, "again_in", spaceTransferInterval)
 	}
 }
 
-// takesSeats reports whether a command must wait for disk space.
+// takesSeats reports whether a command takes seats, and so is refused when disk space is low.
 func takesSeats(cmd lease.Command) bool {
 	switch c := cmd.(type) {
 	case lease.Checkout, lease.Borrow, lease.MakeBooking:
 		return true
 	case lease.HoldBooking:
-		return len(c.Items) > 0 // without them it is the heartbeat of a job
+		return len(c.Items) > 0 // without items, the command is a job's heartbeat
 	}
 	return false
 }

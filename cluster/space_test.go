@@ -268,7 +268,7 @@ func TestLeadershipDoesNotBounceWhereNobodyKnowsOfTheOthersDisks(t *testing.T) {
 		const long = 5 * time.Minute
 		time.Sleep(long)
 		changes := leaderOf(t, b.nodes...).raft.CurrentTerm() - term
-		if most := uint64(len(b.nodes)) * uint64(long/spaceRest+1); changes == 0 || changes > most {
+		if most := uint64(len(b.nodes)) * uint64(long/spaceTransferInterval+1); changes == 0 || changes > most {
 			t.Errorf("%d elections in %v, want 1 to %d", changes, long, most)
 		}
 		b.stop(t)

@@ -16,8 +16,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Start opens the data directory, the raft and gossip ports and starts a node. Its
-// errors are one line each and say what to do.
+// Start opens the data directory and the Raft and gossip ports, and starts a node. Each of its errors is one line
+// that tells the operator what to do.
 func Start(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.ValidateStart(); err != nil {
@@ -31,8 +31,8 @@ func Start(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// assemble opens what a node stands on, in order. What it has opened is in opened, also
-// when it fails.
+// assemble opens a node's dependencies in order and starts the node. It adds everything that it opens to opened,
+// even if it fails.
 func assemble(cfg Config, opened *closers) (*Node, error) {
 	dir, err := storage.Open(cfg.DataDir, cfg.Name, cfg.Logger)
 	if err != nil {
@@ -77,9 +77,9 @@ func assemble(cfg Config, opened *closers) (*Node, error) {
 	return n, nil
 }
 
-// openPorts opens the ports for nodes, and asks the others whether this node may still serve.
+// openPorts opens the Raft and gossip ports, and checks with the other nodes that this node is not outdated.
 func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) (*transport.Raft, *transport.Gossip, error) {
-	var asking sync.WaitGroup // ends soon after the ports are closed
+	var asking sync.WaitGroup // the queries finish soon after the ports are closed
 	opened.add(func() error { asking.Wait(); return nil })
 	m, unregister, err := transport.NewMetrics(cfg.Metrics)
 	if err != nil {
@@ -107,7 +107,7 @@ func openPorts(cfg Config, self Member, members []raft.Server, opened *closers) 
 	return port, g, checkNotOutdated(cfg, self, port, members, g, &asking)
 }
 
-// closers are what was opened, to be closed in reverse.
+// closers is a list of cleanup functions, which Close runs in reverse order.
 type closers []func() error
 
 func (c *closers) add(f func() error) { *c = append(*c, f) }
@@ -121,9 +121,8 @@ func (c *closers) Close() error {
 	return errors.Join(errs...)
 }
 
-// startMachine makes the state machine of a real node: it tells the log how far it has
-// applied, feeds the history and the logs that the config asks for, and ends the process
-// rather than go on after an entry that it cannot trust.
+// startMachine creates the state machine of a real node. The state machine reports its applied index to the log
+// store, feeds the history and the configured log files, and exits the process if it cannot apply an entry safely.
 func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *records.Recorder, error) {
 	recorder, err := records.Open(records.Config{DataDir: cfg.DataDir, History: cfg.History, AuditLog: cfg.AuditLog, DebugLog: cfg.DebugLog,
 		NodeID: dir.ID, Version: cfg.Version, Logger: cfg.Logger})
@@ -137,7 +136,7 @@ func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *rec
 		Fatal: func(err error) {
 			cfg.Logger.Error("giving up", "reason", err)
 			go cfg.Fatal(err.Error())
-			select {} // the process ends; with the next entry it would be another replica
+			select {} // block until the process exits; applying the next entry would make this replica diverge
 		},
 		Observe: func(l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *lease.Book, events []lease.Event) {
 			dir.Log.Applied.Store(l.Index)

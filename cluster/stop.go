@@ -12,26 +12,25 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/storage"
 )
 
-// Limits of stopping.
+// Shutdown timeouts.
 const (
-	// tasksTimeout bounds the wait for the node's tasks before raft is stopped under them. They end in
-	// milliseconds, unless one is stuck in a call of raft.
+	// tasksTimeout limits the wait for the node's background tasks before Raft is stopped anyway. They exit within
+	// milliseconds unless one is blocked in a Raft call.
 	tasksTimeout = 2 * time.Second
-	// drainTimeout bounds the wait for entries in flight; without a majority raft
-	// answers them within its leader lease.
+	// drainTimeout limits the wait for entries in flight. Without a quorum, Raft fails them within its leader lease
+	// timeout.
 	drainTimeout = time.Second
-	// leaveTimeout bounds the farewell in gossip: others notice anyway.
+	// leaveTimeout limits the gossip leave announcement. The other nodes detect the departure even without it.
 	leaveTimeout = time.Second
-	// stopTimeout bounds the wait for raft; it is longer only when a disk hangs.
+	// stopTimeout limits the wait for Raft to stop, which takes longer only if a disk is hung.
 	stopTimeout = 5 * time.Second
-	// transferTimeout bounds a leadership transfer; raft itself gives up after two
-	// election timeouts.
+	// transferTimeout limits a leadership transfer. Raft itself gives up after two election timeouts.
 	transferTimeout = 2 * time.Second
 )
 
-// Shutdown stops the node: no more proposals, leadership to another, farewell in
-// gossip, raft, stores. When ctx has ended it skips the courtesies, as a crash would,
-// but still stops everything in order. It is safe to call it again.
+// Shutdown stops the node. It rejects new proposals, transfers leadership, leaves gossip, stops Raft and closes the
+// stores. If ctx is done, it skips the leadership transfer and the gossip announcement, but still stops everything
+// in order. It is safe to call more than once.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.stopOnce.Do(func() { n.stopErr = n.shutdown(ctx) })
 	return n.stopErr
@@ -64,7 +63,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 	select {
 	case <-stopped:
 	case <-time.After(stopTimeout):
-		// Closing the stores under a running raft could only make things worse.
+		// Leave the stores open, because closing them while Raft is running is unsafe.
 		return fmt.Errorf("raft has not stopped after %v: is the disk hung?", stopTimeout)
 	}
 	n.metrics.close()
@@ -74,9 +73,9 @@ func (n *Node) shutdown(ctx context.Context) error {
 	return n.closeAll()
 }
 
-// endTasks waits for the node's tasks. After a failed write raft's main loop has ended, and a task
-// that has just called it would wait forever. Stopping raft releases such a task; endTasks then
-// returns the future of that stop.
+// endTasks waits for the node's background tasks. After a failed write, Raft's main loop has exited, and a task
+// that has just called Raft would block forever. In that case endTasks stops Raft to release the task, and returns
+// the shutdown future. Otherwise it returns nil.
 func (n *Node) endTasks() (stop raft.Future) {
 	ended := make(chan struct{})
 	go func() {
@@ -94,18 +93,18 @@ func (n *Node) endTasks() (stop raft.Future) {
 	return stop
 }
 
-// stopRaft ends its connections too: it would wait for a state that is sent over them, which may
-// take minutes.
+// stopRaft stops Raft and closes its connections. Raft would otherwise wait for snapshot transfers, which can take
+// minutes.
 func (n *Node) stopRaft() raft.Future {
 	n.raftLog.RefuseWrites()
 	stop := n.raft.Shutdown()
 	if n.raftPort != nil {
-		_ = n.raftPort.Close() // again when raft has stopped
+		_ = n.raftPort.Close() // Raft closes it again when it has stopped
 	}
 	return stop
 }
 
-// drain waits until raft has answered what is in flight, for a while.
+// drain waits up to drainTimeout for the entries in flight to complete.
 func (n *Node) drain() {
 	select {
 	case <-n.waiters.Idle():
@@ -114,7 +113,7 @@ func (n *Node) drain() {
 	}
 }
 
-// fail reports why this node must stop, once.
+// fail logs why this node must stop and calls Config.Fatal. Only the first call has an effect.
 func (n *Node) fail(reason string) {
 	n.failOnce.Do(func() {
 		n.log.Error("giving up", "reason", reason)
@@ -122,8 +121,8 @@ func (n *Node) fail(reason string) {
 	})
 }
 
-// retire notes that this node's data must never be served again, and ends the node.
-func (n *Node) retire(why string) {
+// invalidateAndExit marks the data directory as permanently unusable and stops the node.
+func (n *Node) invalidateAndExit(why string) {
 	if n.cfg.DataDir != "" {
 		if err := storage.MarkSpent(n.cfg.DataDir, why); err != nil {
 			n.log.Error("the end of this node's data is not noted in them: do not start it again", "error", err)
@@ -134,18 +133,18 @@ func (n *Node) retire(why string) {
 	n.fail(e.Error())
 }
 
-// Spent returns why this node's data must never be served again, or nil.
+// Spent returns the reason why this node's data directory was invalidated, or nil.
 func (n *Node) Spent() *storage.SpentError { return n.spent.Load() }
 
-// waiters counts goroutines that wait for raft's futures. Unlike a sync.WaitGroup it
-// may grow while somebody waits for it, and the wait can be given up.
+// waiters counts the goroutines that wait for Raft futures. Unlike with a sync.WaitGroup, the count may grow during
+// a wait, and a wait can be abandoned.
 type waiters struct {
 	mu   sync.Mutex
 	n    int
-	idle chan struct{} // closed at zero; nil while nobody waits
+	idle chan struct{} // closed when n reaches zero; nil if there is no wait in progress
 }
 
-// add counts a goroutine, until it calls done.
+// add counts a goroutine until it calls done.
 func (w *waiters) add() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -186,7 +185,7 @@ func (w *waiters) Idle() <-chan struct{} {
 	return w.idle
 }
 
-// waitFuture waits for a future of raft until ctx ends.
+// waitFuture waits until a Raft future completes or ctx is done.
 func (n *Node) waitFuture(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
 	n.waiters.Go(func() { done <- f.Error() })

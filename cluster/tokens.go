@@ -14,9 +14,9 @@ import (
 // tokensInterval is how often a node checks whether the access tokens have changed.
 const tokensInterval = time.Second
 
-// Access returns the access tokens as this node knows them; see fsm.FSM.Access. Raft applies the log
-// only once there is a leader, so until the node has caught up they are the saved ones. Otherwise a
-// node that starts without a majority would be open to everybody, or refuse the operator.
+// Access returns the access tokens known to this node (see fsm.FSM.Access). Raft applies the log only once there is
+// a leader, so until the node has caught up, Access returns the tokens saved in the data directory. Without them, a
+// node that starts without a quorum would either skip authentication or lock the operator out.
 func (n *Node) Access() (*access.Table, lease.Calendar) {
 	if g := n.savedTokens.Load(); g != nil {
 		if n.fsm.Status().AppliedIndex < g.Index {
@@ -27,8 +27,8 @@ func (n *Node) Access() (*access.Table, lease.Calendar) {
 	return n.fsm.Access()
 }
 
-// loadTokens reads what keepTokensSaved has kept. Without it the node starts all the same: it
-// learns the tokens from the leader.
+// loadTokens reads the access tokens that keepTokensSaved saved. If that fails, the node still starts and gets the
+// tokens from the leader.
 func (n *Node) loadTokens() {
 	g, err := storage.ReadTokens(n.cfg.DataDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,11 +38,11 @@ func (n *Node) loadTokens() {
 		n.log.Warn("the access tokens known before the start cannot be read; the leader tells them", "error", err)
 		return
 	}
-	g.Today = max(g.Today, lease.CalendarOf(n.clocks.Wall())) // what has expired since is over
+	g.Today = max(g.Today, lease.CalendarOf(n.clocks.Wall())) // reject tokens that expired while the node was down
 	n.savedTokens.Store(&g)
 }
 
-// keepTokensSaved keeps the access tokens in the data directory, whenever they have changed.
+// keepTokensSaved writes the access tokens to the data directory whenever they change.
 func (n *Node) keepTokensSaved(ctx context.Context) {
 	ticker := time.NewTicker(tokensInterval)
 	defer ticker.Stop()
@@ -61,7 +61,7 @@ func (n *Node) keepTokensSaved(ctx context.Context) {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			over = true // a last time
+			over = true // save once more before returning
 		}
 	}
 }

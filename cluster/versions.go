@@ -14,22 +14,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Limits of an upgrade.
+// Timing of log version upgrades.
 const (
-	// versionInterval is how often members are asked what they understand while the log
-	// version is below what this build could use.
+	// versionInterval is how often members are asked for their supported log version while the cluster's log
+	// version is below this build's.
 	versionInterval = time.Second
-	// raiseTimeout bounds the entry that raises the version; it is tried again.
+	// raiseTimeout limits one attempt to commit the entry that raises the log version.
 	raiseTimeout = 3 * time.Second
 )
 
-// VersionError is returned for a command that not every member is known to understand; it
-// is not in the log, and will not be.
+// VersionError is returned for a command that needs a log version that not every member is known to support. The
+// command is not in the log and never will be.
 type VersionError struct {
-	What           string // "this" or "the backup"
+	What           string // names the operation or backup that needs the version
 	Needs, Cluster uint32
-	// Behind says for each member that has to be upgraded which it is and why. None: all
-	// understand it by now, and the version is about to be raised.
+	// Behind describes each member that must be upgraded. If it is empty, all members support the version and the
+	// cluster is about to raise it.
 	Behind []string
 }
 
@@ -41,8 +41,8 @@ func (e *VersionError) Error() string {
 	return text + "upgrade " + strings.Join(e.Behind, ", and ")
 }
 
-// watchVersions raises the log version once every member understands a higher one, and saves it in the
-// data directory. It runs on every node, so that each can name the members that are behind.
+// watchVersions raises the log version once every member supports a higher one, and records the version in the data
+// directory. It runs on every node, so that any node can report which members need an upgrade.
 func (n *Node) watchVersions(ctx context.Context) {
 	ticker := time.NewTicker(versionInterval)
 	defer ticker.Stop()
@@ -70,8 +70,8 @@ func (n *Node) watchVersions(ctx context.Context) {
 	}
 }
 
-// raiseVersion commits what every member has just said that it understands. A member that
-// goes back to an older build in this very moment, or one that is added, stops at the entry.
+// raiseVersion commits the highest log version that all members have just reported. A member with an older build
+// that is downgraded or added at the same moment exits when it reaches the entry.
 func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []report) {
 	raise := fsm.RaiseVersion{Version: n.fsm.Understands()}
 	for _, r := range reports {
@@ -93,7 +93,7 @@ func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []
 	n.log.Info("every member understands it: log version raised", "from", at, "to", raise.Version)
 }
 
-// membersBehind describes each member that keeps the version below need.
+// membersBehind describes each member that prevents the log version from reaching need.
 func (n *Node) membersBehind(need uint32) (out []string) {
 	reports := n.buildReports.Load()
 	if reports == nil {
@@ -114,15 +114,15 @@ func (n *Node) versionError(what string, needs uint32) *VersionError {
 	return &VersionError{What: what, Needs: needs, Cluster: n.fsm.LogVersion(), Behind: n.membersBehind(needs)}
 }
 
-// Understands is the highest log version that this node's build knows.
+// Understands returns the highest log version that this node supports.
 func (n *Node) Understands() uint32 { return n.fsm.Understands() }
 
-// checkLeaderUnderstands refuses a command that this node knows and the leader does not: its answer
-// would be that it has never heard of it.
+// checkLeaderUnderstands returns a *VersionError for a command that this node supports but the leader does not. If
+// the client were redirected, the leader could only report an unknown request.
 func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 	reports := n.buildReports.Load()
 	if reports == nil {
-		return nil // no upgrade is under way
+		return nil // no upgrade is in progress
 	}
 	e, err := fsm.EncodeCommand(cmd)
 	if err != nil || e.Needs() <= n.fsm.LogVersion() {
@@ -135,7 +135,7 @@ func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 	return nil
 }
 
-// versionAlarms name the members that hold up an upgrade.
+// versionAlarms returns an alarm for each node that blocks an upgrade or is too old to join.
 func (n *Node) versionAlarms() (out []string) {
 	at := n.fsm.LogVersion()
 	for _, b := range n.membersBehind(n.fsm.Understands()) {
@@ -147,8 +147,8 @@ func (n *Node) versionAlarms() (out []string) {
 	return out
 }
 
-// withoutTooOld drops the changes that would add a server which does not understand the log version,
-// and raises an alarm for each.
+// withoutTooOld filters out the changes that would add a server that does not support the cluster's log version,
+// and raises an alarm for each such server.
 func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out []memberChange) {
 	at := n.fsm.LogVersion()
 	var refused []string
@@ -174,9 +174,9 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 	return out
 }
 
-// failIfTooOld stops this node if a question shows that its cluster, or the one it is about to join,
-// is at a log version that this build does not understand. Otherwise it would stop later, at the first
-// entry that it cannot read.
+// failIfTooOld stops this node if a query shows that its cluster, or the cluster that it is joining, uses a log
+// version that this build does not support. Otherwise the node would fail later, at the first entry that it cannot
+// read.
 func (n *Node) failIfTooOld(q transport.Question) {
 	own := n.fsm.Status().ClusterID
 	if q.LogVersion > n.fsm.Understands() && (own == "" || own == q.ClusterID) {
@@ -184,8 +184,8 @@ func (n *Node) failIfTooOld(q transport.Question) {
 	}
 }
 
-// saveVersion shows the log version, and marks the data directory when it has grown: a
-// build that is too old for it says so at its start.
+// saveVersion updates the log version metric. If the version has increased, it also records it in the data
+// directory, so that an older build refuses to start with this data.
 func (n *Node) saveVersion(at uint32) {
 	n.metrics.logVersion.Set(float64(at))
 	if n.cfg.DataDir == "" || at <= n.storedVersion {
@@ -198,17 +198,17 @@ func (n *Node) saveVersion(at uint32) {
 	n.storedVersion = at
 }
 
-// raiseVersionNow raises the log version, if the members allow it, without waiting for the next round.
+// raiseVersionNow raises the log version immediately if all members support a higher one.
 func (n *Node) raiseVersionNow(ctx context.Context, e *epoch) {
 	if at := n.fsm.LogVersion(); at < n.fsm.Understands() && n.asker != nil {
 		n.raiseVersion(ctx, e, at, n.askMembers(ctx, 0))
 	}
 }
 
-// makeClusterKey gives the cluster its key, as soon as the log version allows it. That does
-// not wait until somebody asks for the key: backups made before would lack it.
+// makeClusterKey generates the cluster key as soon as the log version supports it. The key is not generated on
+// first use, because backups taken before then would not contain it.
 func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
-	if n.asker == nil || !n.fsm.NeedsClusterKey() { // a simulation has no asker, and must not depend on chance
+	if n.asker == nil || !n.fsm.NeedsClusterKey() { // skipped without an asker, so that simulations stay deterministic
 		return
 	}
 	var cmd lease.SetClusterKey

@@ -13,31 +13,30 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// auditBuffer bounds what waits for a slow disk: some seconds of a busy cluster. What
-// comes beyond it is left out and counted, because nobody waits for this file.
+// auditBuffer limits the bytes queued for a slow disk, and holds a few seconds of output from a busy cluster.
+// Further lines are dropped and counted, because the node never waits for the audit log.
 const auditBuffer = 64 << 20
 
-// droppedLine stands for lines that are missing.
+// droppedLine is written in place of dropped lines.
 const droppedLine = `{"dropped":%d}` + "\n"
 
-// auditLog writes what this node applied to a file, one JSON object a line: the
-// entries in order, after a restart again from the newest snapshot on. A line
-// {"run": …} begins each run of the process, {"dropped": n} stands for n lines that are
-// missing. Its lines are chained (see audit_chain.go). It is for judging a node afterwards
-// and never a reason to stop.
+// auditLog writes each entry that this node applies to a file, as one line of JSON. After a restart, the entries
+// since the newest snapshot are written again. A {"run": …} line marks each process start, and {"dropped": n}
+// replaces n missing lines. The lines form a hash chain (see audit_chain.go). An audit log failure never stops the
+// node.
 type auditLog struct {
 	file *os.File
-	disk io.Writer // the file, but in tests
+	disk io.Writer // same as file, except in tests
 	log  hclog.Logger
 	out  *spool[[]byte]
 
 	reopening atomic.Bool
 
 	// Owned by write.
-	run    map[string]string // what the run line says
-	last   chain             // of the last line
-	failed bool              // the last write
-	lost   int               // lines that are not in the file and not yet counted there
+	run    map[string]string // fields of the run line
+	last   chain             // chain hash of the last line
+	failed bool              // the last write failed
+	lost   int               // dropped lines that are not yet reported in the file
 }
 
 func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error) {
@@ -52,7 +51,7 @@ func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error)
 	return a, nil
 }
 
-// openChained opens a file for more lines, and returns the chain of its last one.
+// openChained opens an audit log for appending and returns the chain hash of its last line.
 func openChained(path string) (f *os.File, last chain, err error) {
 	if f, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
 		return nil, last, err
@@ -67,18 +66,18 @@ func openChained(path string) (f *os.File, last chain, err error) {
 }
 
 func (a *auditLog) runLine() []byte {
-	line, _ := json.Marshal(map[string]any{"run": a.run}) // strings never fail
+	line, _ := json.Marshal(map[string]any{"run": a.run}) // marshaling strings cannot fail
 	return line
 }
 
-// reopen makes the writer look, before its next line, whether the file was moved away.
+// reopen makes the writer check, before it writes the next line, whether the file was rotated.
 func (a *auditLog) reopen() {
 	a.reopening.Store(true)
-	a.out.add(nil, 0) // wakes it
+	a.out.add(nil, 0) // wake the writer
 }
 
-// followRotation continues in the file that is now at the path. That has a chain of its own, so it
-// can be verified alone; its run line names the chain at which the old file ended.
+// followRotation switches to the file that is now at the log's path. The new file starts its own hash chain, so it
+// can be verified alone. Its run line contains the final hash of the old file.
 func (a *auditLog) followRotation() {
 	path := a.file.Name()
 	held, _ := a.file.Stat()
@@ -90,14 +89,14 @@ func (a *auditLog) followRotation() {
 		a.log.Error("audit log not reopened: it continues in the old file", "error", err)
 		return
 	}
-	_ = a.file.Close() // each write has reported its own error
+	_ = a.file.Close() // write errors were already logged
 	a.run["after"] = hex.EncodeToString(a.last[:])
 	a.file, a.disk, a.last = f, f, last
 	a.store(append(a.runLine(), '\n'))
 	a.log.Info("audit log reopened", "file", path)
 }
 
-// cutTornLine takes off what a killed process left of its last line.
+// cutTornLine removes an incomplete last line, which a killed process may have left.
 func cutTornLine(f *os.File) error {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
@@ -129,7 +128,7 @@ func (a *auditLog) addObject(v any) {
 
 func (a *auditLog) addLine(line []byte) { a.out.add(line, len(line)+1) }
 
-// write is the spool's writer.
+// write writes one batch from the spool.
 func (a *auditLog) write(b batch[[]byte]) {
 	if a.reopening.Swap(false) {
 		a.followRotation()
@@ -146,7 +145,8 @@ func (a *auditLog) write(b batch[[]byte]) {
 	a.store(lines)
 }
 
-// store writes lines. Those that a full disk does not take are lost, and counted as soon as it takes any.
+// store writes lines to the file. Lines that cannot be written are dropped, and the next successful write reports
+// how many.
 func (a *auditLog) store(lines []byte) {
 	if a.lost > 0 {
 		lines = append(fmt.Appendf(nil, droppedLine, a.lost), lines...)
@@ -162,7 +162,8 @@ func (a *auditLog) store(lines []byte) {
 	a.failed = err != nil
 }
 
-// writeChained returns the lines that are not in the file whole. The next try cuts off what is left of one.
+// writeChained writes lines with their chain hashes, and returns the lines that were not written completely. The
+// next call removes any partial line.
 func (a *auditLog) writeChained(lines []byte) (left []byte, err error) {
 	if a.failed {
 		if err := cutTornLine(a.file); err != nil {
@@ -180,11 +181,11 @@ func (a *auditLog) writeChained(lines []byte) (left []byte, err error) {
 		left = left[bytes.IndexByte(left, '\n')+1:]
 	}
 	a.last = before
-	a.chained(lines[:len(lines)-len(left)]) // the chain goes on from the last whole line
+	a.chained(lines[:len(lines)-len(left)]) // continue the chain from the last complete line
 	return left, err
 }
 
-// countLines counts lines, and those that were missing already.
+// countLines counts the lines in text. A {"dropped": n} line counts as n lines.
 func countLines(text []byte) (n int) {
 	for line := range bytes.Lines(text) {
 		stands := 1
@@ -194,7 +195,7 @@ func countLines(text []byte) (n int) {
 	return n
 }
 
-// chained adds its chain to each line.
+// chained appends the chain hash to each line.
 func (a *auditLog) chained(chunk []byte) []byte {
 	out := make([]byte, 0, len(chunk)+len(chunk)/2)
 	for line := range bytes.Lines(chunk) {

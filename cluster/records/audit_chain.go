@@ -12,18 +12,18 @@ import (
 	"os"
 )
 
-// The lines of an audit log are chained: each ends with "chain", the SHA-256 of the previous chain and
-// of the line without it. Changing, dropping or inserting a line means rewriting all later ones, which
-// a copy of the newest chain kept elsewhere reveals. Apart from the chain, an entry's line is equal on
-// all nodes.
+// The lines of an audit log form a hash chain. Each line ends with a "chain" field, which is the SHA-256 of the
+// previous line's hash and the rest of this line. Changing, removing or inserting a line changes all later hashes,
+// so a copy of the newest hash kept elsewhere reveals tampering. Apart from this field, an entry's line is
+// identical on all nodes.
 
-// chainKey begins what a line ends with.
+// chainKey starts the last field of each line.
 const chainKey = `,"chain":"`
 
-// chain is a SHA-256.
+// chain is one SHA-256 hash in the hash chain.
 type chain [sha256.Size]byte
 
-// next is the chain after a line (without its end).
+// next returns the hash that follows c for a line. The line must not include its newline.
 func (c chain) next(line []byte) chain {
 	h := sha256.New()
 	h.Write(c[:])
@@ -31,7 +31,7 @@ func (c chain) next(line []byte) chain {
 	return chain(h.Sum(nil))
 }
 
-// appendChained appends a JSON object with its chain, and its end of line.
+// appendChained advances the chain, and appends the JSON object in line with its chain field and a newline.
 func (c *chain) appendChained(buf, line []byte) []byte {
 	*c = c.next(line)
 	buf = append(append(buf, line[:len(line)-1]...), chainKey...)
@@ -39,7 +39,7 @@ func (c *chain) appendChained(buf, line []byte) []byte {
 	return append(buf, "\"}\n"...)
 }
 
-// cutChain takes a line apart: the object without its chain, and the chain.
+// cutChain splits a line into its chain hash and the JSON object without the chain field.
 func cutChain(line []byte) (object []byte, c chain, ok bool) {
 	line = bytes.TrimRight(line, "\r\n")
 	at := len(line) - len(chainKey) - 2*sha256.Size - len(`"}`)
@@ -52,13 +52,13 @@ func cutChain(line []byte) (object []byte, c chain, ok bool) {
 	return append(line[:at:at], '}'), c, true
 }
 
-// lastChain is that of the last line of a file; the zero chain if it has none.
+// lastChain returns the chain hash of a file's last line, or the zero hash if there is none.
 func lastChain(f *os.File) (chain, error) {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return chain{}, err
 	}
-	// The chain stands at the end of the line, however long that is.
+	// The hash is at the end of the line, so it is enough to read the end of the file.
 	end := make([]byte, min(info.Size(), int64(len(chainKey)+2*sha256.Size+len("x\"}\n"))))
 	if _, err := f.ReadAt(end, info.Size()-int64(len(end))); err != nil {
 		return chain{}, err
@@ -67,19 +67,19 @@ func lastChain(f *os.File) (chain, error) {
 	return c, nil
 }
 
-// AuditReport is what VerifyAudit found.
+// AuditReport is the result of VerifyAudit.
 type AuditReport struct {
 	Lines, Entries int
 	// First and Last are the log indexes of the first and the last entry.
 	First, Last uint64
-	// Chain is that of the last line, and Hash the state hash of the last entry: equal on
-	// all nodes at one index.
+	// Chain is the chain hash of the last line. Hash is the state hash of the last entry, which is the same on all
+	// nodes at a given index.
 	Chain, Hash string
 	// Dropped counts lines that the node could not write.
 	Dropped int
 }
 
-// AuditError says which line of an audit log is not as the node wrote it.
+// AuditError identifies a line of an audit log that failed verification.
 type AuditError struct {
 	Line int
 	What string
@@ -87,10 +87,9 @@ type AuditError struct {
 
 func (e *AuditError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.What) }
 
-// VerifyAudit checks that an audit log is as the node wrote it: no line changed, dropped
-// or inserted, and no entry with two different hashes. entry, if not nil, is called with the index
-// of each entry and its line without the chain. A last line without an end is still being
-// written, and left out.
+// VerifyAudit verifies that no line of an audit log was changed, removed or inserted, and that no entry appears
+// with two different state hashes. If entry is not nil, it is called with each entry's index and its line without
+// the chain field. A last line without a newline is ignored, because it is still being written.
 func VerifyAudit(in io.Reader, entry func(index uint64, object []byte) error) (r AuditReport, err error) {
 	lines := bufio.NewReaderSize(in, 1<<20)
 	var before chain

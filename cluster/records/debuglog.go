@@ -17,53 +17,52 @@ import (
 
 const (
 	debugPlaceFile = "debuglog.place"
-	// debugPlaceEvery is how often the place is noted while the log grows. What came after
-	// it is made again after a crash, and compared with what is there.
+	// debugPlaceEvery is how often the write position is saved while the log grows. After a crash, the lines after
+	// the saved position are regenerated and compared with the file.
 	debugPlaceEvery = time.Second
 )
 
-// debugLog writes what this node applies in the words of FlexNet's debug log. Each line is
-// written once, also across restarts: the file debuglog.place says up to which entry the
-// log is written and how long it was then; entries that come again are compared with what
-// stands behind. After a snapshot instead of entries the OUT lines without an IN are
-// balanced against the live leases.
+// debugLog writes license events in the format of FlexNet's debug log. Each line is written exactly once, even
+// across restarts. The file debuglog.place records the last entry written and the log's size at that point, and
+// replayed entries are compared with the lines after that position. If the node receives a snapshot instead of
+// entries, the log's unmatched OUT lines are reconciled with the active leases.
 type debugLog struct {
 	log       hclog.Logger
 	placePath string
 	out       *spool[debugItem]
 
 	mu     sync.Mutex
-	seen   uint64         // entries up to here are not logged again
-	minute lease.Calendar // of the last entry queued
-	behind bool           // entries were left out: the next item must balance the log
+	seen   uint64         // entries up to this index are not logged again
+	minute lease.Calendar // minute of the last queued entry
+	behind bool           // entries were dropped, so the next item must reconcile the log
 
 	// Owned by the writer.
 	file    *os.File
 	text    *debugText
 	place   debugPlace
 	savedAt time.Time
-	tail    []byte // what a crash left in the file after the saved place
+	tail    []byte // file content after the saved position, left by a crash
 	failed  bool
 }
 
-// debugPlace is what debuglog.place holds.
+// debugPlace is the write position that is saved in debuglog.place.
 type debugPlace struct {
 	Index uint64 `json:"index"`
 	Size  int64  `json:"size"`
-	// Clock and Stamp are the local time of the last line and of the last TIMESTAMP, in
-	// seconds as if it were UTC.
+	// Clock and Stamp are the local times of the last line and of the last TIMESTAMP line, as Unix seconds plus the
+	// time zone offset.
 	Clock int64 `json:"clock"`
 	Stamp int64 `json:"stamp"`
 }
 
-// debugItem is one thing for the writer to do.
+// debugItem is one unit of work for the writer.
 type debugItem struct {
 	index     uint64
 	date      lease.Calendar
 	events    []lease.Event
-	live      []lease.UsageRecord // with balance: what is held now
+	live      []lease.UsageRecord // the active leases; set together with balance
 	balance   bool
-	placeOnly bool // nothing is written, but the place moves to index
+	placeOnly bool // only advance the saved position to index
 }
 
 func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (*debugLog, error) {
@@ -76,7 +75,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	}
 	d := &debugLog{log: log, placePath: filepath.Join(dataDir, debugPlaceFile), file: f}
 	if data, err := os.ReadFile(d.placePath); err == nil && json.Unmarshal(data, &d.place) != nil {
-		d.place = debugPlace{} // as if it were a new log: balanced by the first snapshot
+		d.place = debugPlace{} // treat the log as new; the first snapshot reconciles it
 	}
 	info, err := f.Stat()
 	if err != nil {
@@ -98,7 +97,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 	return d, nil
 }
 
-// observe queues the events of an applied entry. b is the ledger after it.
+// observe queues the events of an applied entry. b is the state after the entry.
 func (d *debugLog) observe(index uint64, date lease.Calendar, events []lease.Event, b *lease.Book) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -109,7 +108,7 @@ func (d *debugLog) observe(index uint64, date lease.Calendar, events []lease.Eve
 	switch minute := date / 60_000; {
 	case d.behind:
 		d.catchUp(date, b)
-	case len(events) > 0 || minute != d.minute: // an idle cluster ticks; a minute is fine enough for time stamps
+	case len(events) > 0 || minute != d.minute: // an idle cluster applies a tick every second, but timestamps need only one per minute
 		d.minute = minute
 		d.behind = !d.out.add(debugItem{index: index, date: date, events: events}, 1)
 	}
@@ -124,22 +123,22 @@ func (d *debugLog) restored(s fsm.Status, b *lease.Book) {
 	}
 }
 
-// catchUp queues the live leases in place of entries that were left out; mu is held. Listing them
-// is expensive, so it is put off while the spool would drop the list.
+// catchUp queues the list of active leases in place of dropped entries. The caller must hold mu. Listing the leases
+// is expensive, so catchUp skips it while the spool is overflowing.
 func (d *debugLog) catchUp(date lease.Calendar, b *lease.Book) {
 	d.behind = d.out.overflowing() || !d.out.add(debugItem{index: d.seen, date: date, live: b.LiveUsage(""), balance: true}, 1)
 }
 
 func (d *debugLog) persist() {
 	d.mu.Lock()
-	if !d.behind { // otherwise the old place makes the next start catch up
+	if !d.behind { // if entries were dropped, keep the old position so that the next start catches up
 		d.out.add(debugItem{index: d.seen, placeOnly: true}, 0)
 	}
 	d.mu.Unlock()
 	d.out.flush(true)
 }
 
-// write is the spool's writer.
+// write writes one batch from the spool.
 func (d *debugLog) write(b batch[debugItem]) {
 	for i := range b.items {
 		d.writeItem(&b.items[i])
@@ -154,15 +153,15 @@ func (d *debugLog) write(b batch[debugItem]) {
 	}
 }
 
-// noticeRotation begins the file anew if logrotate's copytruncate has emptied it.
+// noticeRotation resets the write position if logrotate's copytruncate has emptied the file.
 func (d *debugLog) noticeRotation() {
 	if info, err := d.file.Stat(); err == nil && info.Size() < d.place.Size {
 		d.place.Size, d.tail = info.Size(), nil
-		d.text.started = false // a reader of this file alone needs the date
+		d.text.started = false // the new file needs its own TIMESTAMP line
 	}
 }
 
-// writeItem carries out one item.
+// writeItem processes one item.
 func (d *debugLog) writeItem(it *debugItem) {
 	d.noticeRotation()
 	switch {
@@ -170,13 +169,13 @@ func (d *debugLog) writeItem(it *debugItem) {
 	case it.balance:
 		d.writeLines(d.text.balance(d.file.Name(), it.date, it.live))
 	default:
-		// While old lines are compared, the time stamp of this start waits.
+		// Hold back the startup TIMESTAMP line until the existing lines have been compared.
 		d.writeLines(d.text.lines(it.date, it.events, len(d.tail) == 0))
 	}
 	d.place.Index = it.index
 }
 
-// writeLines appends lines, unless they are already there from before a crash.
+// writeLines appends lines, skipping any that were already written before a crash.
 func (d *debugLog) writeLines(lines []byte) {
 	if len(d.tail) > 0 {
 		n := 0
@@ -185,7 +184,7 @@ func (d *debugLog) writeLines(lines []byte) {
 		}
 		d.place.Size += int64(n)
 		lines, d.tail = lines[n:], d.tail[n:]
-		if len(lines) > 0 && len(d.tail) > 0 { // they differ: what stands there was never finished
+		if len(lines) > 0 && len(d.tail) > 0 { // the file differs from the regenerated lines, so discard the rest of it
 			d.tail = nil
 			if err := d.file.Truncate(d.place.Size); err != nil {
 				d.logFailure(err)
@@ -209,8 +208,8 @@ func (d *debugLog) logFailure(err error) {
 	}
 }
 
-// savePlace saves how far the log is written. After a crash the place may be older than the log; see
-// tail.
+// savePlace saves the write position. After a crash, the saved position may be behind the end of the file (see
+// debugLog.tail).
 func (d *debugLog) savePlace() {
 	d.savedAt = time.Now()
 	d.place.Clock, d.place.Stamp = d.text.clock, d.text.stamp

@@ -13,15 +13,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
-// debugStampEvery is how long a reader may go without knowing the date: lines have the
-// time of day only.
+// debugStampEvery is the maximum number of seconds between TIMESTAMP lines. Other lines contain only the time of
+// day, not the date.
 const debugStampEvery = 6 * 3600
 
 const debugDay = 24 * 3600
 
-// debugText makes the lines of FlexNet's debug log. Its clock is local time and never goes
-// back: when clocks are set back in autumn it stands still for an hour, because a reader
-// would take an earlier time for the next day.
+// debugText formats the lines of FlexNet's debug log. Its clock shows local time and never goes backward. When
+// daylight saving time ends, the clock stands still for an hour, because a log parser would read an earlier time as
+// the next day.
 type debugText struct {
 	zone         *time.Location
 	clock, stamp int64 // as in debugPlace
@@ -33,7 +33,7 @@ func newDebugText(zone *time.Location, p debugPlace) *debugText {
 	return &debugText{zone: zone, clock: p.Clock, stamp: p.Stamp}
 }
 
-// advance moves the clock to a date and writes the time stamps that are due.
+// advance moves the clock to date and writes any TIMESTAMP lines that are due.
 func (t *debugText) advance(date lease.Calendar, mayStart bool) {
 	at := date.Time().In(t.zone)
 	_, offset := at.Zone()
@@ -59,8 +59,8 @@ func (t *debugText) line(daemon, text string) {
 	t.buf = fmt.Appendf(t.buf, "%d:%02d:%02d (%s) %s\n", s/3600, s/60%60, s%60, daemon, text)
 }
 
-// lines writes what happened at a date. mayStart: a time stamp for the start of this
-// process may stand here.
+// lines formats the events that occurred at date. If mayStart is true, the output may include the TIMESTAMP line
+// for this process's start.
 func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bool) []byte {
 	t.buf = t.buf[:0]
 	t.advance(date, mayStart)
@@ -87,7 +87,7 @@ func (t *debugText) lines(date lease.Calendar, events []lease.Event, mayStart bo
 	return t.buf
 }
 
-// nameOf is "feature" user@host, whoOf that with how many seats, if more than one.
+// nameOf formats an event as "feature" user@host. whoOf adds the seat count if it is more than one.
 func nameOf(e *lease.Event) string {
 	return fmt.Sprintf("%q %s@%s", flexnet.Word(e.Feature), flexnet.Word(e.Principal.User), flexnet.Host(e.Principal.Host))
 }
@@ -99,17 +99,17 @@ func whoOf(e *lease.Event) string {
 	return nameOf(e)
 }
 
-// debugMove is a line that takes or gives back.
-var debugMove = regexp.MustCompile(`^\d+:\d\d:\d\d \((\w+)\) (OUT|IN): (.*)$`)
+// debugOutInLine matches an OUT (checkout) or IN (check-in) line.
+var debugOutInLine = regexp.MustCompile(`^\d+:\d\d:\d\d \((\w+)\) (OUT|IN): (.*)$`)
 
-// balance makes the log agree with what is held: after a stretch that this node has not
-// seen, seats held but not logged get their OUT, and logged ones not held get their IN.
+// balance reconciles the log with the active leases after this node has missed entries. It writes an OUT line for
+// each active lease that is not in the log, and an IN line for each logged lease that is no longer active.
 func (t *debugText) balance(path string, date lease.Calendar, live []lease.UsageRecord) []byte {
 	type seat struct{ vendor, who string }
 	open := map[seat]int{}
 	if f, err := os.Open(path); err == nil {
 		for in := bufio.NewScanner(f); in.Scan(); {
-			if m := debugMove.FindStringSubmatch(in.Text()); m != nil {
+			if m := debugOutInLine.FindStringSubmatch(in.Text()); m != nil {
 				if k := (seat{m[1], m[3]}); m[2] == "OUT" {
 					open[k]++
 				} else if open[k] > 0 {

@@ -17,17 +17,17 @@ import (
 const (
 	historyDir = "history"
 	denialsDir = "denials" // in historyDir
-	// DefaultHistoryMiB holds some 300,000 records: a year of an office, a day of a build farm.
+	// DefaultHistoryMiB holds about 300,000 records, which is a year for an office or a day for a build farm.
 	DefaultHistoryMiB = 64
-	// MaxHistoryMiB keeps the start of a node short, which reads all of the history.
+	// MaxHistoryMiB keeps startup fast, because a node reads its whole history when it starts.
 	MaxHistoryMiB = 4096
 )
 
-// HistorySize is how much a history keeps; 0 means DefaultHistoryMiB.
+// HistorySize limits the disk space of the usage and denial histories. 0 means DefaultHistoryMiB.
 type HistorySize struct{ UsageMiB, DenialsMiB int }
 
-// History keeps what ended and what was denied. Each has its own files and its own size, so that a
-// flood of denials pushes no usage out.
+// History stores records of finished leases and of denials. The two kinds have separate files and size limits, so
+// that a flood of denials cannot displace usage records.
 type History struct{ usage, denials *series }
 
 func openHistory(dataDir string, size HistorySize, log hclog.Logger) (h *History, err error) {
@@ -46,8 +46,8 @@ func openHistory(dataDir string, size HistorySize, log hclog.Logger) (h *History
 	return h, nil
 }
 
-// adoptDenials copies the denials that earlier releases wrote among the usage, with the marks and
-// gaps between them. The originals stay, so a start that is cut short loses nothing.
+// adoptDenials migrates the denials that earlier releases stored in the usage files, together with their mark and
+// gap records. The originals are kept, so an interrupted migration loses nothing.
 func (h *History) adoptDenials() {
 	to := h.denials
 	fresh := to.applied == 0

@@ -16,11 +16,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// maxHistoryRecord bounds one record on reading: a name has at most 128 bytes, and there
-// are a dozen.
+// maxHistoryRecord limits the size of a record when reading. A record has about a dozen names of at most 128 bytes
+// each.
 const maxHistoryRecord = 16 << 10
 
-// appendHistory frames a record: length, checksum, body.
+// appendHistory appends an encoded record to buf: its length, checksum and body.
 func appendHistory(buf []byte, r *logv1.HistoryRecord) ([]byte, error) {
 	before, n := len(buf), r.SizeVT()
 	const sum = 4
@@ -35,11 +35,11 @@ func appendHistory(buf []byte, r *logv1.HistoryRecord) ([]byte, error) {
 	return buf, nil
 }
 
-// errHistoryDamaged is returned where a file holds something else than records.
+// errHistoryDamaged is returned when a history file contains an invalid record.
 var errHistoryDamaged = errors.New("record damaged")
 
-// readHistory calls fn for each whole record and returns how many bytes they take; the
-// error is io.EOF at a clean end.
+// readHistory calls fn for each valid record and returns their total size in bytes. The error is io.EOF if the file
+// ends cleanly.
 func readHistory(in io.Reader, fn func(*logv1.HistoryRecord)) (good int64, err error) {
 	r := bufio.NewReaderSize(in, 256<<10)
 	var body []byte
@@ -71,7 +71,7 @@ func readHistory(in io.Reader, fn func(*logv1.HistoryRecord)) (good int64, err e
 	}
 }
 
-// recordMaker reuses its memory for each record, because there is one for every lease that ends.
+// recordMaker builds history records. It reuses its memory, because every finished lease produces a record.
 type recordMaker struct {
 	made      logv1.HistoryRecord
 	usage     logv1.HistoryRecord_Usage
@@ -81,8 +81,8 @@ type recordMaker struct {
 	principal logv1.Principal
 }
 
-// record makes the record of an event, which holds until the next call and while the event
-// does; nil for one that is not kept.
+// record returns the history record for an event, or nil if the event is not recorded. The result refers to e and
+// is valid only until the next call.
 func (m *recordMaker) record(e *lease.Event, index uint64, place uint32) *logv1.HistoryRecord {
 	m.made = logv1.HistoryRecord{Index: index, Place: place, Date: int64(e.Date)}
 	fsm.FillPrincipal(&m.principal, e.Principal)

@@ -12,24 +12,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/usage"
 )
 
-// Query narrows usage and denials; empty fields match everything.
+// Query filters usage and denial records. Empty fields match everything.
 type Query struct {
 	Tenant, Feature, User, Host, Project string
-	// From and To are dates: what ended (or was denied) at From or later, and began before
-	// To; 0 is open.
+	// From and To select a time range. A record matches if it ended (or was denied) at or after From, and began
+	// before To. 0 means no limit.
 	From, To lease.Calendar
-	// ByEnd has usage belong to the span in which it ended, so that each record is in one of
-	// several; else To is about when it began.
+	// ByEnd compares To with a lease's end instead of its start, so that each usage record belongs to exactly one
+	// of several consecutive ranges.
 	ByEnd bool
-	// Before continues a listing: what came before it only; zero begins at the newest.
+	// Before is the pagination cursor: only older records are returned. The zero value starts at the newest record.
 	Before usage.DenialID
-	// Limit is the most records wanted, the newest first to be counted; 0 means all.
+	// Limit is the maximum number of records to return, counted from the newest. 0 means no limit.
 	Limit int
-	// Version narrows usage.
+	// Version filters usage records by feature version.
 	Version string
-	// Waits lists waits in the queue among the denials.
+	// Waits includes records of time spent in the wait queue among the denials.
 	Waits bool
-	// Accept, if set, sees each denial that matches, newest first, and says whether it is listed.
+	// Accept, if set, is called for each matching denial, newest first, and reports whether to include it.
 	Accept func(*usage.Denial) bool
 }
 
@@ -40,17 +40,17 @@ func (q *Query) matches(r *logv1.HistoryRecord, tenant, feature string, start in
 		(q.Before == usage.DenialID{} || idOf(r).Compare(q.Before) < 0)
 }
 
-// UsagePage is an answer of usage records, oldest first.
+// UsagePage is one page of usage records, oldest first.
 type UsagePage struct {
 	Records []lease.UsageRecord
-	// Next continues with older records; zero: there are none.
+	// Next is the Query.Before value for the next, older page. It is zero on the last page.
 	Next usage.DenialID
-	// Complete is false when records that match may be missing: older ones were dropped, or
-	// this node was behind and got a snapshot instead of entries.
+	// Complete is false if matching records may be missing, because old files were deleted or this node received a
+	// snapshot instead of log entries.
 	Complete bool
 }
 
-// DenialPage is an answer of denials, oldest first.
+// DenialPage is one page of denial records, oldest first.
 type DenialPage struct {
 	Records  []usage.Denial
 	Next     usage.DenialID
@@ -59,7 +59,7 @@ type DenialPage struct {
 
 // Usage lists the leases that have ended.
 func (h *History) Usage(q Query) (page UsagePage) {
-	var found []*logv1.HistoryRecord // converted at the end: a growing list of whole records is dear to copy
+	var found []*logv1.HistoryRecord // converted at the end, because growing a slice of full records is expensive
 	page.Complete = h.usage.scanBackwards(q.From, q.Before, func(records []*logv1.HistoryRecord) bool {
 		for _, r := range slices.Backward(records) {
 			u := r.GetUsage()
@@ -121,15 +121,15 @@ func (h *History) Denials(q Query) (page DenialPage) {
 	return page
 }
 
-// scanBackwards calls fn with the records of each file, newest file first, until fn returns
-// false or the files are older than from. Files that begin at before or later are passed over. It
-// says whether nothing is missing since then.
+// scanBackwards calls fn with the records of each file, newest file first, until fn returns false or the files are
+// older than from. It skips files whose first record is not older than before. It reports whether the scanned range
+// has no missing records.
 func (h *series) scanBackwards(from lease.Calendar, before usage.DenialID, fn func([]*logv1.HistoryRecord) bool) (complete bool) {
 	h.out.flush(false)
 	segments := h.files()
 	complete = true
 	for _, s := range slices.Backward(segments) {
-		if s.newest != 0 && s.newest < from { // a file that was just begun has no date
+		if s.newest != 0 && s.newest < from { // a new, empty file has no date
 			return complete
 		}
 		if s.gapped != 0 && s.gapped >= from || s.damaged {
@@ -140,7 +140,7 @@ func (h *series) scanBackwards(from lease.Calendar, before usage.DenialID, fn fu
 		}
 		records, err := h.decode(s.number, s.number != segments[len(segments)-1].number)
 		if err != nil {
-			return false // dropped meanwhile
+			return false // the file was deleted in the meantime
 		}
 		if !fn(records) {
 			return complete
@@ -155,8 +155,8 @@ func (h *series) files() []segment {
 	return slices.Clone(h.segments)
 }
 
-// decodedSegment keeps the records of the file that was read last for a moment: a listing comes
-// back for its next page.
+// decodedSegment briefly caches the records of the most recently read file, because the query for the next page
+// will need them again.
 type decodedSegment struct {
 	mu      sync.Mutex
 	number  int
@@ -164,10 +164,12 @@ type decodedSegment struct {
 	timer   *time.Timer
 }
 
-// decodedFor is how long they are kept: their memory is some times that of the file.
+// decodedFor is how long decoded records stay cached. It is short because they take several times the file's size
+// in memory.
 const decodedFor = 5 * time.Second
 
-// decode reads a file; whole says that nothing is added to it any more.
+// decode reads the records of a file. whole means that the file is no longer written to, so the result may be
+// cached.
 func (h *series) decode(number int, whole bool) (records []*logv1.HistoryRecord, err error) {
 	d := &h.decoded
 	d.mu.Lock()
@@ -197,7 +199,8 @@ func (h *series) decode(number int, whole bool) (records []*logv1.HistoryRecord,
 	return records, nil
 }
 
-// Trouble says what is missing in the history; "" means nothing.
+// Trouble describes why the history is incomplete, or returns "" if it is complete. The doctor command looks for
+// the word "damaged" in the result.
 func (h *History) Trouble() string {
 	damaged := 0
 	for _, s := range slices.Concat(h.usage.files(), h.denials.files()) {

@@ -22,64 +22,63 @@ import (
 
 // Limits of a node's history of usage and denials.
 const (
-	// A series is kept in at least historySegments files of at most about historySegment bytes: it
-	// shrinks by whole files, and a query holds one in memory.
+	// A series is split into at least historySegments files of at most about historySegment bytes. Files are kept
+	// small because old records are deleted one file at a time, and a query loads a whole file into memory.
 	historySegment  = 4 << 20
 	historySegments = 16
-	// historyPending bounds the events that wait for a slow disk; what comes beyond is
-	// left out, and the history says so.
+	// historyPending limits the events queued for a slow disk. Further events are dropped, and the history records
+	// a gap.
 	historyPending = 1 << 17
-	// historyDelay gathers the events of many entries into one write. Nothing is lost by it: a query
-	// flushes first, and after a crash the entries are applied again.
+	// historyDelay batches the events of many entries into one write. The delay loses nothing, because a query
+	// flushes first and entries are replayed after a crash.
 	historyDelay = 100 * time.Millisecond
-	// historyBuffer is how large a buffer is kept from one write to the next: more than twice
-	// what 20,000 leases that end in a second bring in historyDelay.
+	// historyBuffer is the largest write buffer that is kept for reuse. It is more than twice what one write needs
+	// when 20,000 leases finish per second.
 	historyBuffer = 1 << 20
 )
 
-// series keeps one part of the history in files of this node, fed by the entries
-// it applies: equal on all nodes that applied the same entries. After a restart entries
-// are applied again from the newest snapshot on; what is here already is skipped, and
-// before a snapshot counts the files are synced, so that nothing falls between the two.
+// series stores one kind of history (usage or denials) in local files. Its content is identical on all nodes that
+// applied the same entries. After a restart, Raft replays the entries since the newest snapshot, and the series
+// skips those that it already has. The files are synced before a snapshot completes, so no record is lost.
 type series struct {
-	denials bool  // it keeps denials and waits; else usage
-	limit   int64 // of all files, in bytes
+	denials bool  // true for denials and waits, false for usage
+	limit   int64 // total size limit in bytes
 	dir     string
 	log     hclog.Logger
-	max     int64 // of a file, in bytes
+	max     int64 // size limit of one file in bytes
 	out     *spool[historyItem]
 
 	mu       sync.Mutex
-	applied  uint64 // entries up to here are not recorded again
+	applied  uint64 // entries up to this index are not recorded again
 	segments []segment
 	decoded  decodedSegment
 
 	// Owned by the writer.
-	last     usage.DenialID // of the newest record
+	last     usage.DenialID // ID of the newest record
 	file     *os.File
 	unserved usage.Unserved
 	failed   bool
-	buf      []byte // of the last write, for the next
+	buf      []byte // reused between writes
 	maker    recordMaker
 }
 
-// historyItem is one thing for the writer to do.
+// historyItem is one unit of work for the writer.
 type historyItem struct {
 	index  uint64
 	date   lease.Calendar
 	events []lease.Event
 	gap    bool // events up to index are missing
-	mark   bool // all up to index is recorded
+	mark   bool // all entries up to index are recorded
 }
 
-// segment is one file.
+// segment describes one history file.
 type segment struct {
 	number int
 	size   int64
-	// The dates of its first and last record, and of its last gap.
+	// The dates of the file's first record, last record and last gap.
 	oldest, newest, gapped lease.Calendar
 	lastDenial             usage.DenialID
-	first                  usage.DenialID // of its records
+	first                  usage.DenialID // ID of the file's first record
 	damaged                bool
 }
 
@@ -87,8 +86,8 @@ func (h *series) path(number int) string {
 	return filepath.Join(h.dir, fmt.Sprintf("%08d.rec", number))
 }
 
-// openSeries reads what there is and goes on with it. What cannot be read is left out:
-// history is never a reason not to start.
+// openSeries loads the existing files and opens the newest for appending. It skips unreadable or corrupt files, so
+// that they do not prevent the node from starting.
 func openSeries(dir string, denials bool, limit int64, log hclog.Logger) (*series, error) {
 	h := &series{dir: dir, denials: denials, limit: limit, max: min(historySegment, limit/historySegments), log: log}
 	if err := os.MkdirAll(h.dir, 0o700); err != nil {
@@ -98,7 +97,7 @@ func openSeries(dir string, denials bool, limit int64, log hclog.Logger) (*serie
 	if err != nil {
 		return nil, fmt.Errorf("history cannot be read: %w", err)
 	}
-	for _, e := range entries { // in order of names
+	for _, e := range entries { // sorted by name
 		var number int
 		if _, err := fmt.Sscanf(e.Name(), "%d.rec", &number); err == nil && strings.HasSuffix(e.Name(), ".rec") {
 			h.load(number)
@@ -113,7 +112,7 @@ func openSeries(dir string, denials bool, limit int64, log hclog.Logger) (*serie
 	return h, nil
 }
 
-// load reads a file of an earlier run; a torn end of it is cut off.
+// load reads an existing file and truncates it after its last valid record.
 func (h *series) load(number int) {
 	s := segment{number: number}
 	f, err := os.OpenFile(h.path(number), os.O_RDWR, 0)
@@ -165,7 +164,7 @@ func (h *series) resumeFrom(r *logv1.HistoryRecord) {
 	h.applied = max(h.applied, r.GetIndex()-1)
 }
 
-// openFile opens the file that is written to.
+// openFile opens the numbered file for appending.
 func (h *series) openFile(number int) error {
 	f, err := os.OpenFile(h.path(number), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -175,7 +174,7 @@ func (h *series) openFile(number int) error {
 	return nil
 }
 
-// observe notes the events of one applied entry.
+// observe queues the events of one applied entry.
 func (h *series) observe(l *raft.Log, date lease.Calendar, events []lease.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -188,7 +187,8 @@ func (h *series) observe(l *raft.Log, date lease.Calendar, events []lease.Event)
 	}
 }
 
-// restored notes that the state was replaced: what happened up to there is not known here.
+// restored records a gap after a snapshot has replaced the state, because this node did not see the events up to
+// that index.
 func (h *series) restored(s fsm.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -198,7 +198,7 @@ func (h *series) restored(s fsm.Status) {
 	}
 }
 
-// persist returns once all that was noted so far is safe on the disk, or cannot be.
+// persist waits until all queued events are durable or the write has failed.
 func (h *series) persist(date lease.Calendar) {
 	h.mu.Lock()
 	h.out.add(historyItem{index: h.applied, date: date, mark: true}, 0)
@@ -206,7 +206,7 @@ func (h *series) persist(date lease.Calendar) {
 	h.out.flush(true)
 }
 
-// write is the spool's writer.
+// write writes one batch from the spool.
 func (h *series) write(b batch[historyItem]) {
 	if b.dropped > 0 {
 		b.items = append(b.items, historyItem{index: b.lastDropped.index, date: b.lastDropped.date, gap: true})
@@ -229,8 +229,8 @@ func gapRecord(index uint64, date lease.Calendar) *logv1.HistoryRecord {
 	return &logv1.HistoryRecord{Index: index, Date: int64(date), Kind: &logv1.HistoryRecord_Gap{Gap: true}}
 }
 
-// store appends the records that produce adds to the current file, in one write. Only the writer
-// changes segments, so it reads them without the lock.
+// store calls produce, and appends the records that it adds to the current file in one write. Only the writer
+// modifies h.segments, so store reads it without the lock.
 func (h *series) store(sync bool, produce func(add func(*logv1.HistoryRecord))) {
 	buf, current := h.buf[:0], h.segments[len(h.segments)-1]
 	produce(func(r *logv1.HistoryRecord) {
@@ -263,16 +263,16 @@ func (h *series) store(sync bool, produce func(add func(*logv1.HistoryRecord))) 
 	}
 }
 
-// placesPerEvent spaces the events of an entry, so that each denial that a grant makes up for gets a
-// place of its own.
+// placesPerEvent is the spacing between the positions of an entry's events. One grant can resolve several earlier
+// denials, and each resulting record needs its own position.
 const placesPerEvent = 1024
 
-// makeRecords makes the records of an entry's events; add does not keep them.
+// makeRecords calls add with the records for an entry's events. add must not retain them.
 func (h *series) makeRecords(it historyItem, add func(*logv1.HistoryRecord)) {
 	for i := range it.events {
 		e, place := &it.events[i], uint32(i)*placesPerEvent
 		if isUsage := e.Kind == lease.Ended; isUsage == h.denials {
-			continue // of the other series
+			continue // the event belongs to the other series
 		}
 		switch e.Kind {
 		case lease.Granted:
@@ -293,7 +293,7 @@ func (h *series) makeRecords(it historyItem, add func(*logv1.HistoryRecord)) {
 	}
 }
 
-// rotate begins a new file and drops the oldest ones beyond the limit.
+// rotate starts a new file and deletes the oldest files that exceed the size limit.
 func (h *series) rotate() {
 	kept := h.segments
 	number := kept[len(kept)-1].number + 1

@@ -12,23 +12,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Config says what a node records, and where.
+// Config specifies what a node records and where.
 type Config struct {
 	DataDir            string
-	AuditLog, DebugLog string // paths; empty: none is written
-	NodeID, Version    string // for the audit log's line about this run
+	AuditLog, DebugLog string // file paths; empty disables the log
+	NodeID, Version    string // written to the audit log's run line
 	Logger             hclog.Logger
 	History            HistorySize
 }
 
-// Recorder feeds a node's records from its state machine.
+// Recorder passes the state machine's results to the history, the audit log and the debug log.
 type Recorder struct {
 	History *History
-	audit   *auditLog // nil: none is written
-	debug   *debugLog // likewise
+	audit   *auditLog // nil if disabled
+	debug   *debugLog // nil if disabled
 }
 
-// Open continues the records of earlier runs, or begins them.
+// Open opens or creates the history and the configured logs.
 func Open(cfg Config) (r *Recorder, err error) {
 	r = &Recorder{}
 	if r.History, err = openHistory(cfg.DataDir, cfg.History, cfg.Logger.Named("history")); err != nil {
@@ -68,7 +68,7 @@ func (r *Recorder) Restored(s fsm.Status, b *lease.Book) {
 	}
 }
 
-// Persist returns when history and debug log are synced, or cannot be.
+// Persist waits until the history and the debug log are synced or the write has failed.
 func (r *Recorder) Persist(s fsm.Status) {
 	r.History.persist(s.Calendar)
 	if r.debug != nil {
@@ -76,14 +76,14 @@ func (r *Recorder) Persist(s fsm.Status) {
 	}
 }
 
-// ReopenAudit continues the audit log in a new file, if the old one was moved away. It does not wait.
+// ReopenAudit switches to a new audit log file if the old one was rotated away. It does not block.
 func (r *Recorder) ReopenAudit() {
 	if r.audit != nil {
 		r.audit.reopen()
 	}
 }
 
-// Close writes what is queued and closes the files. It gives up on a disk that hangs.
+// Close writes the queued records and closes the files. It gives up if the disk is hung.
 func (r *Recorder) Close() error {
 	err := r.History.close()
 	if r.audit != nil {

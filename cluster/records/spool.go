@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// closeTimeout bounds the wait for a spool's last write: a hung disk must not keep a node from stopping.
+// closeTimeout limits the wait for a spool's last write, so that a hung disk cannot block shutdown.
 const closeTimeout = time.Second
 
-// batch is what a spool has gathered for one write.
+// batch holds the items that a spool has collected for one write.
 type batch[T any] struct {
 	items       []T
 	size        int
-	dropped     int // how many items came after these and did not fit
+	dropped     int // number of later items that were dropped because the spool was full
 	lastDropped T
-	sync        bool          // the file is to be synced after the write
-	written     chan struct{} // closed after the write; nil while nobody waits for it
+	sync        bool          // sync the file after the write
+	written     chan struct{} // closed after the write; nil unless flush is waiting
 }
 
-// spool writes items in the background, in order. Adding never waits.
+// spool writes items in order in the background. Adding an item never blocks.
 type spool[T any] struct {
-	limit int           // of the sum of the sizes that are queued
-	delay time.Duration // for which items gather before a write
-	due   chan struct{} // holds a token when the next batch is to be written
+	limit int           // maximum total size of the queued items
+	delay time.Duration // how long items are collected before a write
+	due   chan struct{} // signaled when the next batch should be written
 	stop  chan struct{}
 	done  chan struct{}
 
@@ -58,8 +58,8 @@ func (s *spool[T]) run(write func(batch[T])) {
 	}
 }
 
-// add queues an item and reports whether it fitted. After one that did not, none does until the
-// next write begins, so a batch has at most one gap, at its end.
+// add queues an item and reports whether it fit. Once an item is dropped, all further items are dropped until the
+// next write begins. A batch therefore has at most one gap, at its end.
 func (s *spool[T]) add(item T, size int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,7 +79,7 @@ func (s *spool[T]) add(item T, size int) bool {
 	return true
 }
 
-// overflowing reports whether add drops every item at present.
+// overflowing reports whether add is currently dropping all items.
 func (s *spool[T]) overflowing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,8 +93,8 @@ func (s *spool[T]) wake() {
 	}
 }
 
-// flush returns when all that was added is written, and synced if that is asked for, or when the
-// spool is closed.
+// flush waits until all added items are written, and synced if sync is true. It returns early if the spool is
+// closed.
 func (s *spool[T]) flush(sync bool) {
 	s.mu.Lock()
 	if s.next.written == nil {
@@ -110,8 +110,8 @@ func (s *spool[T]) flush(sync bool) {
 	}
 }
 
-// close writes and syncs what is queued, and reports whether that ended in time. If not, the file
-// is still in use.
+// close writes and syncs the queued items, and reports whether that finished within closeTimeout. If it did not,
+// the file is still in use.
 func (s *spool[T]) close() bool {
 	close(s.stop)
 	select {

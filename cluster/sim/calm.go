@@ -11,40 +11,39 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Bounds of the liveness mode, counted from the moment the faults are undone.
+// Time limits of the liveness mode, measured from when the faults are undone.
 const (
-	// electionTimeouts is how many of raft's timeouts it may take until a leader serves:
-	// the old leader must be missed, and candidates may split the votes a few times.
+	// electionTimeouts is how many Raft timeouts may pass until a leader serves. Followers must first detect that
+	// the old leader is gone, and votes may be split a few times.
 	electionTimeouts = 20
-	// retryEvery is how often somebody who waits for a seat asks again.
+	// retryEvery is how often a client that is waiting for a seat retries.
 	retryEvery = 500 * time.Millisecond
-	// answerWithin is how long a healthy cluster takes to answer one request, a redirect
-	// and a lost first try included.
-	answerWithin = 2*patience + time.Second
-	// closeWithin is how long all clients together may take to say goodbye.
+	// answerWithin is how long a healthy cluster may take to serve one request, including a redirect and a lost
+	// first attempt.
+	answerWithin = 2*requestTimeout + time.Second
+	// closeWithin is how long a client may take to close its session.
 	closeWithin = time.Minute
 )
 
-// electionBound is how long it may take until a leader serves.
+// electionBound returns the time limit for a leader to start serving.
 func (w *world) electionBound() time.Duration { return electionTimeouts * w.cfg.RaftTimeout }
 
-// seatBound is how long it may take until a seat whose holder vanished is given to
-// somebody who asks: one election, the holder's lifespan and grace on a clock that runs
-// slow, what the election costs in cluster time, the expirer's ticks, one retry.
+// seatBound returns the time limit for granting a vanished holder's seat to another client. It allows for one
+// election, the holder's TTL and grace period on a slow clock, the cluster time lost in the election, the
+// expiration loop's ticks, and one retry.
 func (w *world) seatBound(p lease.Profile) time.Duration {
 	held := p.Lifespan + p.Grace
 	if w.cfg.Ruled {
-		// What was borrowed ends by its date; who vanished from the queue, or comes to it by
-		// a late duplicate, may be served once more and keep the seat for a lifespan.
-		held = max(held, longestBorrow, lateness+longestWait) + slow.Lifespan
+		// A borrowed seat is held until its borrow period expires. A waiter that has vanished, or that a late
+		// duplicate request queued, may be granted the seat once more and hold it for one TTL.
+		held = max(held, longestBorrow, maxDuplicateDelay+longestWait) + slow.Lifespan
 	}
 	return w.electionBound() + held + 2*held/lease.MarginParts + cluster.MaxStep + 3*cluster.DefaultTick + retryEvery + answerWithin
 }
 
-// calmDown undoes all faults and then asks for what must hold: a leader serves soon,
-// what vanished holders held comes back in time, everybody is served, nothing is leaked
-// and nothing acknowledged is missing.
-func (w *world) calmDown() {
+// checkAfterHealing undoes all faults and then runs the final checks: a leader is elected in time, the seats of
+// vanished holders are reclaimed in time, every client is served, no seat leaks, and no acknowledged write is lost.
+func (w *world) checkAfterHealing() {
 	if !w.heal() {
 		return
 	}
@@ -55,17 +54,17 @@ func (w *world) calmDown() {
 		w.serveWaiters()
 	}
 	for _, c := range w.clients {
-		if !c.farewell() {
+		if !c.closeSession() {
 			w.violated("LIVE", "client %d was not served within %v after all faults were undone", c.n, closeWithin)
 		}
 	}
-	// A session without leases is remembered for the default profile, and a last
-	// duplicate may be under way.
+	// Wait for sessions without leases to expire, which takes the default TTL and grace period, and for any last
+	// duplicate request to arrive.
 	time.Sleep(lease.DefaultProfile.Lifespan + lease.DefaultProfile.Grace + 40*time.Second)
 	stop()
 	watching.Wait()
 	if w.compareReplicas() {
-		w.nothingLeft()
+		w.checkNoLeaks()
 	}
 	w.durable()
 }
@@ -95,23 +94,23 @@ func (w *world) heal() bool {
 	return true
 }
 
-// violated is fail for those who do not hold the lock.
+// violated is like fail, for callers that do not hold w.mu.
 func (w *world) violated(letter, format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fail(letter, format, args...)
 }
 
-// serveWaiters lets one newcomer per pool wait for all its seats, and in a ruled world
-// others beside it, in the queue. All earlier clients have vanished without a word, so
-// every seat must come back by expiry and nothing else, and nobody may starve.
+// serveWaiters starts one new client per pool that waits for all of the pool's seats. In a ruled world, further
+// clients compete with it in the wait queue. The earlier clients have vanished without checking in, so every seat
+// must be freed by expiration alone, and no waiter may starve.
 func (w *world) serveWaiters() {
 	var pools []lease.PoolStatus
 	if c := w.target(true).current(); c != nil {
 		c.ReadStale(func(b *lease.Book) { pools = b.Pools("") })
 	}
 	healed := w.real()
-	if w.cfg.Ruled { // everybody may have everything, and nothing is kept for anybody
+	if w.cfg.Ruled { // remove all restrictions and reservations
 		for !w.eventually(lease.ApplyPolicy{Policy: plainPolicy(), Expected: lease.AnyVersion}) && w.real()-healed < w.electionBound() {
 		}
 	}
@@ -132,10 +131,10 @@ func (w *world) serveWaiters() {
 	}
 	for i, p := range pools {
 		if p.Total == 0 || p.Uncounted || p.Suite || p.Draw.Of != "" {
-			continue // what others pay for comes back with their seats
+			continue // skip pools without seats of their own, and suites
 		}
 		wait(2*i, fmt.Sprint("waiter", i), p.Feature, p.Total)
-		if w.cfg.Ruled { // somebody who goes first, and somebody who wants little
+		if w.cfg.Ruled { // add a high-priority waiter and an ordinary one, each for one seat
 			wait(2*i+1, urgent.Members[0], p.Feature, 1)
 			wait(2*(i+len(pools)), fmt.Sprint("modest", i), p.Feature, 1)
 		}
@@ -143,8 +142,8 @@ func (w *world) serveWaiters() {
 	waiting.Wait()
 }
 
-// waitForSeats asks for seats of a pool with one request until it is granted, uses them
-// for a moment and gives them back.
+// waitForSeats repeats one checkout request until it is granted or seatBound has passed, and then releases the
+// seats.
 func (w *world) waitForSeats(i int, user string, it lease.Item, healed time.Duration) (took time.Duration, ok bool) {
 	ref := lease.SessionRef{ID: lease.SessionID{0xaa, byte(i + 1)}, Incarnation: 1, Seq: 1}
 	ask := lease.Checkout{
@@ -167,10 +166,10 @@ func (w *world) waitForSeats(i int, user string, it lease.Item, healed time.Dura
 	return w.real() - healed, false
 }
 
-// ask proposes at the nodes in turn until one answers.
+// ask proposes a command on each node in turn until one succeeds.
 func (w *world) ask(cmd lease.Command) (cluster.Applied, bool) {
 	for _, n := range w.nodes {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		a, err := n.propose(ctx, cmd)
 		cancel()
 		if err == nil {
@@ -182,7 +181,7 @@ func (w *world) ask(cmd lease.Command) (cluster.Applied, bool) {
 }
 
 func profileOf(feature string) lease.Profile {
-	for _, e := range append(simLicence(1).Entitlements, ruledEntitlements()...) {
+	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements()...) {
 		if e.Feature == feature {
 			return e.Profile
 		}
@@ -193,9 +192,9 @@ func profileOf(feature string) lease.Profile {
 	panic("no such feature: " + feature)
 }
 
-// watchTime checks C11: while one leader goes on committing, cluster time moves.
+// watchTime checks invariant C11: cluster time advances as long as one leader keeps committing entries.
 func (w *world) watchTime(ctx context.Context) {
-	// What was in flight through an outage may carry one and the same stamp.
+	// Entries that were in flight during an outage may all have the same timestamp.
 	const every = 5 * time.Second
 	type look struct {
 		epoch   uint64
@@ -219,13 +218,12 @@ func (w *world) watchTime(ctx context.Context) {
 	}
 }
 
-// compareReplicas waits until all nodes stand at one index, and compares them byte for
-// byte.
+// compareReplicas waits until all nodes have applied the same index, then compares their states byte for byte.
 func (w *world) compareReplicas() bool {
 	for try := 0; ; try++ {
 		same := true
 		for _, n := range w.nodes {
-			n.supervise() // one may have given up, and its supervisor starts it again
+			n.supervise() // restart any node that has exited
 		}
 		first := w.nodes[0].state()
 		for _, n := range w.nodes[1:] {
@@ -240,15 +238,15 @@ func (w *world) compareReplicas() bool {
 			return true
 		}
 		if try > 600 {
-			w.violated("LIVE", "the nodes have not come together a minute after all faults were undone: %s", w.standings())
+			w.violated("LIVE", "the nodes have not come together a minute after all faults were undone: %s", w.describeNodes())
 			return false
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// nothingLeft checks that no seat is in use, as every client has gone.
-func (w *world) nothingLeft() {
+// checkNoLeaks checks that no seats, leases or sessions remain after all clients are gone.
+func (w *world) checkNoLeaks() {
 	w.nodes[0].current().ReadStale(func(b *lease.Book) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -264,8 +262,8 @@ func (w *world) nothingLeft() {
 	})
 }
 
-// durable checks C8: everything acknowledged to a client is in the log of a majority,
-// or in the snapshot that stands for the log's beginning.
+// durable checks invariant C8: every entry acknowledged to a client is stored on a quorum of nodes, in the log or
+// in a snapshot.
 func (w *world) durable() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -287,8 +285,8 @@ func (w *world) durable() {
 	}
 }
 
-// standings says where each node stands.
-func (w *world) standings() string {
+// describeNodes describes each node's applied index and log range.
+func (w *world) describeNodes() string {
 	var b strings.Builder
 	for _, n := range w.nodes {
 		lo, _ := n.store().FirstIndex()

@@ -15,10 +15,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// client is one workstation: it runs sessions one after another, over a network that
-// delays, loses and duplicates, on a clock that drifts and a machine that sleeps. It
-// keeps to the protocol of the SDK: deadlines from send, one heartbeat for all leases,
-// retries with the same seq, a resume with a higher incarnation.
+// client simulates one workstation that runs one session after another. Its network delays, loses and duplicates
+// messages, its clock drifts, and it sometimes sleeps. It follows the SDK's protocol: it measures deadlines from
+// when a request was sent, sends one heartbeat for all leases, retries with the same sequence number, and resumes a
+// session with a higher incarnation.
 type client struct {
 	w          *world
 	n          int
@@ -26,7 +26,7 @@ type client struct {
 	user, host string
 	rate       float64
 
-	mu  sync.Mutex // guards rnd, which several goroutines of the client draw from
+	mu  sync.Mutex // guards rnd, which several of the client's goroutines use
 	rnd *rand.Rand
 
 	// Guarded by the world's lock.
@@ -36,29 +36,29 @@ type client struct {
 	session     *session
 }
 
-// session is one session of a client over its incarnations.
+// session is the state of one client session across its incarnations.
 type session struct {
 	id          lease.SessionID
 	digest      lease.SecretDigest
 	incarnation uint64
 	seq         uint64
 	held        map[lease.ID]*holding
-	// returning are leases the application gave up; an answer that was under way then
-	// must not bring them back. They are named again until the cluster has answered.
+	// returning holds the leases that the application has released. A response that was already in flight must not
+	// revive them. Each check-in repeats them until the cluster has responded.
 	returning map[lease.ID]lease.Ref
 	returned  map[lease.ID]bool
-	// briefly: what is held is what the cluster listed; a short heartbeat serves.
-	briefly bool
-	// closing: the application ends the session; no answer under way begins a belief.
+	// inSync is true if held matches the cluster's last listing, so a batched heartbeat is sufficient.
+	inSync bool
+	// closing is true once the application is closing the session. Leases in later responses are then ignored.
 	closing bool
-	over    bool // the cluster does not know it any more
+	over    bool // the cluster no longer knows the session
 }
 
 func newSession(id lease.SessionID, digest lease.SecretDigest) *session {
 	return &session{id: id, digest: digest, incarnation: 1, held: map[lease.ID]*holding{}, returning: map[lease.ID]lease.Ref{}, returned: map[lease.ID]bool{}}
 }
 
-// refs lists what is held, in order.
+// refs returns the held leases, sorted by ID.
 func (s *session) refs() (refs []lease.Ref) {
 	for _, id := range slices.Sorted(maps.Keys(s.held)) {
 		refs = append(refs, s.held[id].Ref)
@@ -69,14 +69,14 @@ func (s *session) refs() (refs []lease.Ref) {
 type holding struct {
 	lease.Lease
 	belief lease.Belief
-	since  lease.Instant // when the first request that showed it was sent
+	since  lease.Instant // send time of the first request whose response included the lease
 }
 
 func newClient(w *world, i int) *client {
 	rnd := stream(w.cfg.Seed, 1000+uint64(i))
 	return &client{
 		w: w, n: i, name: fmt.Sprintf("c%d", i), rnd: rnd,
-		// Some are the same user at the same host, so that they share.
+		// Some clients have the same user and host, so that they can share seats.
 		user: fmt.Sprintf("user%d", i%3), host: fmt.Sprintf("host%d", i%2),
 		rate: 1 + (rnd.Float64()*2-1)*0.0008,
 	}
@@ -88,13 +88,13 @@ func (c *client) chance(percent int) bool { return c.intn(100) < percent }
 
 func (c *client) upTo(d time.Duration) time.Duration { return time.Duration(c.intn(int(d))) }
 
-// now reads the client's clock; the world's lock is held. It counts sleep.
+// now reads the client's clock, which keeps running during sleep. The caller must hold the world's lock.
 func (c *client) now() lease.Instant {
 	r := c.w.real()
 	return lease.Instant(float64(r) * c.rate)
 }
 
-// awake waits while the machine sleeps, and says whether ctx goes on.
+// awake blocks while the machine is asleep, then reports whether ctx is still active.
 func (c *client) awake(ctx context.Context) bool {
 	for {
 		c.w.mu.Lock()
@@ -116,7 +116,7 @@ func (c *client) pause(ctx context.Context, d time.Duration) bool {
 	return c.awake(ctx)
 }
 
-// run lives one session after another until ctx ends.
+// run runs one session after another until ctx is done.
 func (c *client) run(ctx context.Context) {
 	for c.pause(ctx, c.upTo(3*time.Second)) {
 		var id lease.SessionID
@@ -134,8 +134,8 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// incarnation is one process run of a session. It returns true when the application
-// crashed and starts again with the session it finds in its state file.
+// incarnation simulates one run of the application's process. It returns true if the application crashed and will
+// restart with the session from its state file.
 func (c *client) incarnation(ctx context.Context, s *session) (again bool) {
 	run, stop := context.WithCancel(ctx)
 	var beat sync.WaitGroup
@@ -147,7 +147,7 @@ func (c *client) incarnation(ctx context.Context, s *session) (again bool) {
 			return false
 		}
 		if c.w.cfg.Ruled && c.chance(50) {
-			c.wish(run, s)
+			c.ruledAction(run, s)
 			continue
 		}
 		switch p := c.intn(100); {
@@ -193,16 +193,16 @@ func (c *client) sleep(s *session) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	c.slept += d
-	for _, h := range s.held { // the application looks at what it has
-		c.w.believes(c, h)
+	for _, h := range s.held { // the application checks its leases after waking up
+		c.w.checkExclusive(c, h)
 	}
 }
 
-// heartbeats renews until ctx ends, first of all to adopt what an earlier incarnation held.
+// heartbeats renews the session until ctx is done. The first renewal adopts the leases of an earlier incarnation.
 func (c *client) heartbeats(ctx context.Context, s *session) {
 	for {
 		every := usual.Lifespan / lease.HeartbeatFraction
-		if d, ok := c.renewBriefly(ctx, s); ok {
+		if d, ok := c.renewBatched(ctx, s); ok {
 			every = d
 		} else if r, ok := c.renew(ctx, s); ok && r.Session.Heartbeat > 0 {
 			every = r.Session.Heartbeat
@@ -218,12 +218,12 @@ func (c *client) heartbeats(ctx context.Context, s *session) {
 func (c *client) renew(ctx context.Context, s *session) (lease.Reply, bool) {
 	c.w.mu.Lock()
 	cmd := lease.Renew{Session: s.ref(0), Held: s.refs()}
-	s.briefly = false
+	s.inSync = false
 	fresh := s.seq == 0 && s.incarnation == 1
 	sent := c.now()
 	c.w.mu.Unlock()
 	if fresh {
-		return lease.Reply{}, false // nothing was opened yet
+		return lease.Reply{}, false // the session has not been opened yet
 	}
 	a, err := c.call(ctx, func() lease.Command { return cmd })
 	if err != nil {
@@ -232,7 +232,7 @@ func (c *client) renew(ctx context.Context, s *session) (lease.Reply, bool) {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	if cmd.Session.Incarnation != s.incarnation {
-		return lease.Reply{}, false // the answer is for a process that is no more
+		return lease.Reply{}, false // the response is for an earlier incarnation
 	}
 	if r := a.Reply.Refusal; r != nil {
 		c.refused(s, r)
@@ -241,7 +241,7 @@ func (c *client) renew(ctx context.Context, s *session) (lease.Reply, bool) {
 	for _, l := range a.Reply.Leases {
 		c.confirm(s, l, sent)
 	}
-	s.briefly = true
+	s.inSync = true
 	for _, x := range a.Reply.Lost {
 		if h := s.held[x.ID]; h != nil {
 			h.belief.End()
@@ -251,11 +251,10 @@ func (c *client) renew(ctx context.Context, s *session) (lease.Reply, bool) {
 	return *a.Reply, true
 }
 
-// refused takes in a refusal; the world's lock is held.
+// refused handles a refusal. The caller must hold the world's lock.
 func (c *client) refused(s *session, r *lease.Refusal) {
 	switch r.Reason {
 	case lease.SessionUnknown:
-		// Only a session that was really opened can be lost.
 		s.over = true
 		clear(s.held)
 	case lease.Fenced, lease.StaleRequest, lease.Forbidden:
@@ -263,12 +262,12 @@ func (c *client) refused(s *session, r *lease.Refusal) {
 	}
 }
 
-// confirm takes in a lease from an answer; the world's lock is held.
+// confirm records a lease from a response. The caller must hold the world's lock.
 func (c *client) confirm(s *session, l lease.Lease, sent lease.Instant) {
 	if _, under := s.returning[l.ID]; under || s.returned[l.ID] || s.closing {
 		return
 	}
-	if l.State == lease.Borrowed { // its token says more
+	if l.State == lease.Borrowed { // a borrowed lease is tracked by its borrow token
 		if h := s.held[l.ID]; h != nil && !c.w.hasToken(l.Ref) {
 			c.w.take(c, &h.belief, l, sent)
 		}
@@ -276,7 +275,7 @@ func (c *client) confirm(s *session, l lease.Lease, sent lease.Instant) {
 		return
 	}
 	if c.w.hasToken(l.Ref) {
-		return // the answer is older than the token, and the session holds it no more
+		return // the response predates the borrow, so the session no longer holds the lease
 	}
 	h := s.held[l.ID]
 	if h == nil {
@@ -285,7 +284,7 @@ func (c *client) confirm(s *session, l lease.Lease, sent lease.Instant) {
 	}
 	h.Lease = l
 	h.belief.Confirm(sent, l.Remaining, l.Grace)
-	c.w.believes(c, h)
+	c.w.checkExclusive(c, h)
 }
 
 func (s *session) ref(seq uint64) lease.SessionRef {
@@ -299,7 +298,7 @@ func (c *client) checkout(ctx context.Context, s *session) {
 		Items: []lease.Item{{Feature: features[c.intn(4)], Count: 1}},
 	}
 	if cmd.Items[0].Feature == "solver" {
-		cmd.Items[0].Count = 2 // always the same count, so that asking again is asking for what is held
+		cmd.Items[0].Count = 2 // always use the same count, so that a repeated checkout matches the held lease
 	}
 	if c.chance(15) {
 		other := features[(c.intn(3)+1+slices.Index(features, cmd.Items[0].Feature))%4]
@@ -324,8 +323,8 @@ func (c *client) checkout(ctx context.Context, s *session) {
 	defer c.w.mu.Unlock()
 	switch {
 	case err != nil || cmd.Session.Incarnation != s.incarnation:
-		s.briefly = false
-		return // abandoned: it may have happened; the next heartbeat tells
+		s.inSync = false
+		return // the outcome is unknown until the next heartbeat
 	case a.Reply.Refusal != nil:
 		c.refused(s, a.Reply.Refusal)
 		return
@@ -335,8 +334,8 @@ func (c *client) checkout(ctx context.Context, s *session) {
 	}
 }
 
-// checkin gives one lease back, or with end all, and the session. The application stops
-// using a seat before it says so.
+// checkin releases one lease or, if end is true, releases all leases and closes the session. The application stops
+// using a seat before it sends the check-in.
 func (c *client) checkin(ctx context.Context, s *session, end bool) {
 	c.w.mu.Lock()
 	s.closing = s.closing || end
@@ -376,9 +375,9 @@ func (c *client) checkin(ctx context.Context, s *session, end bool) {
 	}
 }
 
-// farewell ends the client's last session after all faults were undone: it must be
-// served now.
-func (c *client) farewell() bool {
+// closeSession closes the client's last session after all faults are undone, and reports whether that succeeded in
+// time.
+func (c *client) closeSession() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), closeWithin)
 	defer cancel()
 	c.w.mu.Lock()
@@ -392,7 +391,7 @@ func (c *client) farewell() bool {
 	s.seq++
 	cmd := lease.CheckIn{Session: s.ref(s.seq), Close: true}
 	c.w.mu.Unlock()
-	for ctx.Err() == nil { // a client may give up; the cluster must not
+	for ctx.Err() == nil { // call may give up at random, so retry until the deadline
 		if _, err := c.call(ctx, func() lease.Command { return cmd }); err == nil {
 			return true
 		}
@@ -402,11 +401,11 @@ func (c *client) farewell() bool {
 
 var errAbandoned = errors.New("gave up: the outcome is unknown")
 
-// maxTries is how often a client tries one request before it gives up.
+// maxTries is how many times a client attempts a request before it gives up.
 const maxTries = 12
 
-// call sends a request until there is a definite answer, the client gives up or ctx
-// ends. Every try is the same request: same session, same seq.
+// call sends a request until it gets a definite response, the client gives up, or ctx is done. Every attempt uses
+// the same session and sequence number.
 func (c *client) call(ctx context.Context, request func() lease.Command) (cluster.Applied, error) {
 	backoff := 50 * time.Millisecond
 	for range maxTries {
@@ -433,18 +432,18 @@ func (c *client) call(ctx context.Context, request func() lease.Command) (cluste
 	return cluster.Applied{}, errAbandoned
 }
 
-// patience is how long a client waits for one answer.
-const patience = 3 * time.Second
+// requestTimeout is how long a client waits for one response.
+const requestTimeout = 3 * time.Second
 
-// lateness is how much later a duplicate may arrive.
-const lateness = 20 * time.Second
+// maxDuplicateDelay is how much later than the original a duplicate request may arrive.
+const maxDuplicateDelay = 20 * time.Second
 
 type answer struct {
 	applied cluster.Applied
 	err     error
 }
 
-// send makes one try, sometimes with a duplicate that arrives later.
+// send makes one attempt, and sometimes also sends a delayed duplicate.
 func (c *client) send(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
 	c.w.mu.Lock()
 	to := c.leader
@@ -458,7 +457,7 @@ func (c *client) send(ctx context.Context, cmd lease.Command) (cluster.Applied, 
 	answers := make(chan answer, 1)
 	go c.deliver(target, cmd, answers)
 	if c.chance(4) {
-		late, again := c.upTo(lateness), c.w.nodes[c.intn(len(c.w.nodes))]
+		late, again := c.upTo(maxDuplicateDelay), c.w.nodes[c.intn(len(c.w.nodes))]
 		go func() {
 			time.Sleep(late)
 			c.deliver(again, cmd, make(chan answer, 1))
@@ -467,24 +466,24 @@ func (c *client) send(ctx context.Context, cmd lease.Command) (cluster.Applied, 
 	select {
 	case a := <-answers:
 		return a.applied, a.err
-	case <-time.After(patience):
+	case <-time.After(requestTimeout):
 		return cluster.Applied{}, errAbandoned
 	case <-ctx.Done():
 		return cluster.Applied{}, ctx.Err()
 	}
 }
 
-// deliver carries one copy of a request to a node and its answer back.
+// deliver carries one copy of a request to a node, and carries the response back.
 func (c *client) deliver(n *node, cmd lease.Command, answers chan<- answer) {
 	if !c.w.net.pass(c.name, n.name) {
 		return
 	}
 	if x, ok := cmd.(lease.Checkout); ok {
-		// Each copy is marked, in a field no rule looks at, to be found in the log again.
+		// Tag each copy so that it can be found in the log. No license rule reads this field.
 		x.InstanceID = c.w.mark()
 		cmd = x
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*requestTimeout)
 	defer cancel()
 	a, err := n.propose(ctx, cmd)
 	c.w.answered(cmd, a, err)

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// disk is the log, stable and snapshot store of one node in memory. What a call
-// returned from is durable, unless the disk lies. A crash takes the content away by fork:
-// the dying node goes on writing to a copy that nobody will ever read. Power can also
-// fail within a write; then nothing, half or all of it is found afterwards.
+// disk is a node's in-memory log, stable and snapshot store. A write is durable once it returns, unless the disk is
+// set to lie about syncs. A crash forks the disk: the next run gets the durable content, while the dying process
+// keeps writing to a copy that is never read. Power can also fail during a write, in which case none, half or all
+// of the write survives.
 type disk struct {
 	mu        sync.Mutex
 	low, high uint64
@@ -26,16 +26,16 @@ type disk struct {
 	hungUntil time.Time
 
 	writes int        // log, stable and snapshot writes so far
-	armed  *powerFail // nil: power stays on
-	final  *disk      // what is found after power failed in a write
+	armed  *powerFail // nil if no power failure is scheduled
+	final  *disk      // content that survives a power failure during a write
 	lying  bool       // acknowledges writes that are not durable yet
-	synced *disk      // of a lying disk: what is durable
+	synced *disk      // durable content of a lying disk
 }
 
-// outcome is what is found of a write in which power failed.
+// outcome is how much of a write survives a power failure during that write.
 type outcome int
 
-// Outcomes of a write. Half of a write that has one part only is nothing.
+// Outcomes of an interrupted write. For a write with only one part, half is the same as nothing.
 const (
 	nothing outcome = iota
 	half
@@ -48,17 +48,17 @@ func (o outcome) String() string {
 	return [...]string{"nothing", "half", "all but the acknowledgement"}[o]
 }
 
-// parts is how many of n parts of a write are durable.
+// parts returns how many of a write's n parts survive.
 func (o outcome) parts(n int) int { return [...]int{0, n / 2, n}[o] }
 
-// powerFail is a power failure in the write numbered at.
+// powerFail is a power failure scheduled for write number at.
 type powerFail struct {
 	at      int
 	outcome outcome
 	then    func() // called without any lock
 }
 
-// lieLength is how many writes a lying disk keeps in its cache before it writes them out.
+// lieLength is how many writes a lying disk caches before it makes them durable.
 const lieLength = 40
 
 type diskSnapshot struct {
@@ -66,11 +66,11 @@ type diskSnapshot struct {
 	data []byte
 }
 
-var errNoKey = errors.New("not found") // the text raft knows a missing key by
+var errNoKey = errors.New("not found") // Raft recognizes a missing key by this text
 
 func newDisk() *disk { return &disk{logs: map[uint64]*raft.Log{}, kv: map[string][]byte{}} }
 
-// fork gives what is found on the disk after a crash.
+// fork returns the disk content that survives a crash.
 func (d *disk) fork() *disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -96,7 +96,7 @@ func (d *disk) content() *disk {
 // lie makes the disk acknowledge writes before they are durable.
 func (d *disk) lie() { d.lying, d.synced = true, d.content() }
 
-// arm lets power fail in the n-th write from now.
+// arm schedules a power failure during the nth write from now.
 func (d *disk) arm(n int, o outcome, then func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -107,8 +107,8 @@ func (d *disk) disarm() { d.mu.Lock(); defer d.mu.Unlock(); d.armed = nil }
 
 func (d *disk) written() int { d.mu.Lock(); defer d.mu.Unlock(); return d.writes }
 
-// write carries out one write of n parts; do makes the first k of them. If power fails
-// in it, what the dying process does afterwards goes to a copy nobody will read.
+// write performs one write of n parts, where do(k) writes the first k parts. If power fails during the write,
+// anything that the dying process writes afterward is discarded.
 func (d *disk) write(n int, do func(k int)) {
 	d.wait()
 	d.mu.Lock()
@@ -133,7 +133,7 @@ func (d *disk) write(n int, do func(k int)) {
 	}
 }
 
-// entry gives the term and content of a log entry; ok is false if it is not there.
+// entry returns the term of a log entry. ok is false if the entry is not in the log.
 func (d *disk) entry(i uint64) (term uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -144,14 +144,14 @@ func (d *disk) entry(i uint64) (term uint64, ok bool) {
 	return l.Term, true
 }
 
-// covers says whether a snapshot stands for the entry.
+// covers reports whether the newest snapshot includes the entry.
 func (d *disk) covers(i uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.snaps) > 0 && d.snaps[len(d.snaps)-1].meta.Index >= i
 }
 
-// hang makes writes wait until t.
+// hang blocks writes until t.
 func (d *disk) hang(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -166,7 +166,7 @@ func (d *disk) wait() {
 		if w <= 0 {
 			return
 		}
-		time.Sleep(min(w, 50*time.Millisecond)) // it may be over sooner
+		time.Sleep(min(w, 50*time.Millisecond)) // poll, because the hang may be lifted early
 	}
 }
 
@@ -203,7 +203,7 @@ func (d *disk) StoreLogs(logs []*raft.Log) error {
 func (d *disk) DeleteRange(lo, hi uint64) error {
 	d.write(int(hi-lo+1), func(k int) {
 		from, to := lo, lo+uint64(k)-1
-		if hi >= d.high { // a tail goes from its end, so that no hole is left
+		if hi >= d.high { // delete a suffix from its end, so that a partial deletion leaves no gap
 			from, to = hi-uint64(k)+1, hi
 		}
 		for i := from; i <= to; i++ {
@@ -249,7 +249,7 @@ func (d *disk) GetUint64(k []byte) (uint64, error) {
 	return n, err
 }
 
-// snapshots is the SnapshotStore side of a disk.
+// snapshots implements raft.SnapshotStore on a disk.
 type snapshots struct{ d *disk }
 
 func (s snapshots) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, _ raft.Transport) (raft.SnapshotSink, error) {
@@ -289,16 +289,16 @@ type sink struct {
 func (s *sink) ID() string    { return s.snap.meta.ID }
 func (s *sink) Cancel() error { return nil }
 
-// Close writes the snapshot. Both the state machine and raft close it; the second does nothing.
+// Close writes the snapshot. Both the state machine and Raft call it, so the second call does nothing.
 func (s *sink) Close() error {
 	if s.closed {
 		return nil
 	}
 	s.closed = true
 	s.snap.data, s.snap.meta.Size = s.Bytes(), int64(s.Len())
-	// A snapshot has two parts: its content, and the rename that makes it count.
+	// Writing a snapshot has two parts: the content, and the rename that commits it.
 	s.d.write(2, func(k int) {
-		if k < 2 || slices.Contains(s.d.snaps, s.snap) { // the write after a power failure in it
+		if k < 2 || slices.Contains(s.d.snaps, s.snap) { // after a power failure, write calls this function a second time
 			return
 		}
 		s.d.snaps = append(s.d.snaps, s.snap)

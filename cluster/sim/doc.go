@@ -1,30 +1,28 @@
-// Package sim runs a whole cluster, the real nodes with raft included, in one process
-// on virtual time (testing/synctest): partitions, crashes, stalls, leader flapping,
-// drifting clocks and clock steps, clients that sleep, crash, resume, duplicate, delay
-// and abandon their requests. After every applied entry it checks the invariants; a
-// seed reproduces a run, as far as the scheduler's own choices allow.
+// Package sim runs a whole cluster of real nodes, including Raft, in one process on virtual time
+// (testing/synctest). It injects partitions, crashes, stalls, leader flapping, clock drift and clock jumps. Its
+// clients sleep, crash and resume, and they duplicate, delay and abandon requests. The invariants are checked after
+// every applied entry. A seed reproduces a run, except for goroutine scheduling.
 //
-// Of three worlds one is ruled, with -ruled two: a policy changes while seats are out, clients wait
-// in the queue with priorities and deadlines, book, borrow (and sleep, return early, are revoked),
-// take what they can get, pay with tokens and seats of a suite and send the heartbeat of many;
-// backups are restored. There too nothing may end early or late, and usage records must add up.
+// A world is one simulated run. An actor is a participant with its own random number stream. The nemesis is the
+// actor that injects and undoes faults. A violation is a broken invariant, reported with its code, such as L2. A
+// client's belief is its own view of whether it holds a lease (see lease.Belief).
 //
-// A run asks for safety, and every second one for liveness too: once the faults are undone
-// and all holders have vanished, whoever waits gets every seat within a stated bound. A
-// crash-point sweep (RunPoint) lets power fail in each single write of a scripted run. Both
-// are tested in turn, by sabotage and by the mutants in tools/mutants.
+// One world in three (two with the -ruled flag) is a "ruled" world, which also exercises the license rules. The
+// policy changes while seats are in use, and backups are restored. Clients wait in the queue with priorities and
+// deadlines, make bookings, borrow seats, make partial checkouts, use license tokens and suites, and send batched
+// heartbeats. In these worlds too, no lease may end early or late, and the usage records must add up.
 //
-// The nodes compare their ledgers over the faulty network too; one that ends because of it is
-// a violation.
+// Every run checks safety, and every second run also checks liveness: once the faults are undone and all holders
+// are gone, waiting clients must get every seat within a fixed time. A crash-point sweep (RunPoint) injects a power
+// failure into each disk write of a scripted run. Sabotage and the mutants in tools/mutants verify that these
+// checks can fail.
 //
-// Its words: a world is one run; an actor is anything with its own stream of random numbers; a fault
-// is something the nemesis does and undoes; a violation is an invariant found broken, with its
-// letter.
+// The nodes also compare their state digests over the faulty network. If a node exits because of that comparison,
+// the run has a violation.
 //
-// Its one rule: what judges shares nothing with what is judged. The monitor keeps its
-// own account from the commands and answers it sees, and asks the Book only for what an
-// operator could ask too.
+// The checks share no logic with the code under test. The monitor builds its own model from the commands and
+// responses that it sees, and reads from the Book only what an operator could query.
 //
-// Its clock assumption: real time is the bubble's time. Node and client clocks drift
-// from it by less than the margin; walls may be stepped at will.
+// Real time in a world is the time of the synctest bubble. Node and client clocks drift from it by less than the
+// allowed margin. Wall clocks may jump arbitrarily.
 package sim

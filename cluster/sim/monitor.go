@@ -16,35 +16,35 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// monitor judges every entry that any node applies. It keeps its own account of epochs,
-// time, tokens, renewals and effects, made from commands and answers.
+// monitor checks every entry that any node applies. It keeps its own model of epochs, cluster time, fencing tokens,
+// renewals and request effects, built from the commands and their responses.
 type monitor struct {
 	w *world
-	// first is what the first node to apply an index made of it; all others must agree.
-	first map[uint64]judged
+	// first holds, for each index, the result on the first node that applied it. All other nodes must match it.
+	first map[uint64]entryResult
 	high  uint64 // highest index applied anywhere
 	at    map[string]uint64
 
 	epochIndex, epochTerm uint64
 	now                   lease.Time
-	base                  lease.Time    // T of the current Lead
-	baseReal              time.Duration // when the first node applied it
-	stampReal             time.Duration // real time of the last stamp, if walls are true
-	looks                 lease.Time    // T when the epoch began, with a Lead or a restore
+	base                  lease.Time    // cluster time at the current Lead entry
+	baseReal              time.Duration // real time at which the first node applied that entry
+	stampReal             time.Duration // real time of the last timestamp; used only if wall clocks are accurate
+	epochStart            lease.Time    // cluster time at which the epoch began, with a Lead entry or a restore
 
 	tokens   map[seat]lease.Token
 	sessions map[lease.SessionID]*account
-	live     map[lease.ID]lease.Lease // as last shown
+	live     map[lease.ID]lease.Lease // active leases, as last seen in a response
 	effects  map[effect]bool
-	attempts map[string]bool // tries of checkouts that had an effect
-	returned []lease.ID      // checked in by the entry being judged
+	attempts map[string]bool // checkout attempts that took effect
+	returned []lease.ID      // leases checked in by the current entry
 	overused map[string]int  // seats in use beyond the total, by feature
 	totals   map[string]int
 	profiles map[string]lease.Profile
 	promised promises
 }
 
-type judged struct {
+type entryResult struct {
 	hash  [32]byte
 	stale bool
 }
@@ -54,7 +54,7 @@ type seat struct {
 	number  int
 }
 
-// account is what the monitor knows of a session.
+// account is the monitor's model of a session.
 type account struct {
 	renewed     lease.Time
 	rev         uint64
@@ -62,7 +62,7 @@ type account struct {
 	seq         uint64
 }
 
-// effect names one request that may have one effect.
+// effect identifies a request, which must take effect at most once.
 type effect struct {
 	session          lease.SessionID
 	incarnation, seq uint64
@@ -70,22 +70,22 @@ type effect struct {
 
 func newMonitor(w *world) monitor {
 	profiles := map[string]lease.Profile{}
-	for _, e := range append(simLicence(1).Entitlements, ruledEntitlements()...) {
+	for _, e := range append(simLicense(1).Entitlements, ruledEntitlements()...) {
 		profiles[e.Feature] = e.Profile
 	}
 	profiles["paint"], profiles["post"] = profiles["studio"], profiles["studio"]
 	return monitor{
 		promised: newPromises(),
-		w:        w, first: map[uint64]judged{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
+		w:        w, first: map[uint64]entryResult{}, at: map[string]uint64{}, tokens: map[seat]lease.Token{},
 		sessions: map[lease.SessionID]*account{}, live: map[lease.ID]lease.Lease{},
 		effects: map[effect]bool{}, attempts: map[string]bool{}, overused: map[string]int{}, totals: map[string]int{}, profiles: profiles,
 	}
 }
 
-// entry judges one applied entry, command by command; the world's lock is held.
+// entry checks one applied entry, command by command. The caller must hold the world's lock.
 func (m *monitor) entry(node string, l *raft.Log, e *logv1.Entry, o fsm.Outcome, steps []step) {
 	if l.Index <= m.at[node] {
-		m.w.report.Restores++ // it replays its log after a start
+		m.w.report.Restores++ // the node is replaying its log after a restart
 	}
 	m.at[node] = l.Index
 	if term, acked := m.w.acks[l.Index]; acked && term != l.Term {
@@ -97,7 +97,7 @@ func (m *monitor) entry(node string, l *raft.Log, e *logv1.Entry, o fsm.Outcome,
 		}
 		return
 	}
-	m.first[l.Index] = judged{o.StateHash, o.Stale}
+	m.first[l.Index] = entryResult{o.StateHash, o.Stale}
 	m.w.report.Entries++
 	if l.Index <= m.high {
 		m.w.fail("F1", "%s applied entry %d after %d", node, l.Index, m.high)
@@ -113,7 +113,7 @@ func (m *monitor) entry(node string, l *raft.Log, e *logv1.Entry, o fsm.Outcome,
 	}
 }
 
-// step judges what one command did.
+// step checks the effects of one command.
 func (m *monitor) step(l *raft.Log, s *step) {
 	m.begin(s)
 	if s.command != nil {
@@ -125,22 +125,22 @@ func (m *monitor) step(l *raft.Log, s *step) {
 		m.afterRestore(s)
 	}
 	m.events(l, s)
-	m.given(l)
+	m.checkCheckIns(l)
 	if s.wrong != nil {
 		m.w.fail("L1", "entry %d: %v", l.Index, s.wrong)
 	}
 	m.capacity(&s.view)
 	m.reclaimed(l)
-	m.placesEnd(l, &s.view)
+	m.checkQueueDeadlines(l, &s.view)
 	m.fenceHolds(l, s)
 	m.bookingsServed(l, s)
 }
 
-// epoch checks C5: an entry counts only if it is of the current epoch and term.
+// epoch checks invariant C5: an entry takes effect only if it belongs to the current epoch and term.
 func (m *monitor) epoch(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	if e.Lead != nil {
 		m.epochIndex, m.epochTerm = l.Index, l.Term
-		m.base, m.baseReal, m.looks = o.Now, m.w.real(), o.Now
+		m.base, m.baseReal, m.epochStart = o.Now, m.w.real(), o.Now
 		m.w.report.Epochs++
 		m.w.note("epoch %d: %s leads in term %d at T=%.3fs", l.Index, e.Lead.Node, l.Term, o.Now.Sub(0).Seconds())
 		return
@@ -157,7 +157,8 @@ func (m *monitor) epoch(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	}
 }
 
-// time checks C1 to C4.
+// time checks invariants C1 to C4: cluster time never goes backward, jumps by more than MaxStep, or runs faster
+// than real time.
 func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	const rounding = 2 * time.Millisecond
 	real := m.w.real()
@@ -171,7 +172,7 @@ func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 		m.w.fail("C2", "entry %d: T moved by %v in %v of real time since the epoch began", l.Index, o.Now.Sub(m.base), real-m.baseReal)
 	}
 	if m.w.wallOK && e.Lead == nil {
-		// The entry carries the true time of its stamp.
+		// Wall clocks are accurate in this world, so the entry's date is the real time at which it was stamped.
 		stamped := time.Duration(e.Calendar)*time.Millisecond - time.Duration(m.w.start.UnixMilli())*time.Millisecond
 		if o.Now > m.now && m.stampReal != 0 && o.Now.Sub(m.now) > stamped-m.stampReal+rounding {
 			m.w.fail("C2/C4", "entry %d: T moved by %v in %v of real time between two stamps", l.Index, o.Now.Sub(m.now), stamped-m.stampReal)
@@ -180,7 +181,7 @@ func (m *monitor) time(l *raft.Log, e *logv1.Entry, o fsm.Outcome) {
 	}
 }
 
-// command judges one command and its answer.
+// command checks one command and its response.
 func (m *monitor) command(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	done := r.Refusal == nil
 	switch {
@@ -215,7 +216,7 @@ func (m *monitor) command(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	}
 }
 
-// renewedMany notes the heartbeats of a batch as it does those of one session.
+// renewedMany records each heartbeat in a batch as if it had been sent alone.
 func (m *monitor) renewedMany(l *raft.Log, pb *logv1.RenewMany, answers []lease.Renewed) {
 	const width = 40 // id, digest, incarnation
 	if len(answers)*width != len(pb.Sessions) {
@@ -234,7 +235,7 @@ func (m *monitor) renewedMany(l *raft.Log, pb *logv1.RenewMany, answers []lease.
 
 func sessionID(s *logv1.SessionRef) (id lease.SessionID) { copy(id[:], s.Id); return id }
 
-// account checks I2: nothing of an older incarnation has an effect.
+// account returns a session's model and checks invariant I2: requests from an older incarnation have no effect.
 func (m *monitor) account(s *logv1.SessionRef) *account {
 	id := sessionID(s)
 	a := m.session(id)
@@ -247,7 +248,8 @@ func (m *monitor) account(s *logv1.SessionRef) *account {
 	return a
 }
 
-// numbered checks I1 and I2: one effect for each seq, none for a lower one.
+// numbered checks invariants I1 and I2: each sequence number takes effect at most once, and never after a higher
+// one.
 func (m *monitor) numbered(l *raft.Log, s *logv1.SessionRef) *account {
 	a := m.account(s)
 	e := effect{sessionID(s), s.Incarnation, s.Seq}
@@ -262,13 +264,12 @@ func (m *monitor) numbered(l *raft.Log, s *logv1.SessionRef) *account {
 	return a
 }
 
-// granted notes what a request was granted. Each new lease checks L3: tokens grow strictly
-// per seat.
+// granted records the leases that a request was granted.
 func (m *monitor) granted(l *raft.Log, r lease.Reply) {
 	m.shown(l, r.Leases)
 }
 
-// fresh notes a lease that is new.
+// fresh records a new lease and checks invariant L3: each seat's fencing tokens strictly increase.
 func (m *monitor) fresh(l *raft.Log, x lease.Lease) {
 	m.w.report.Grants++
 	for _, n := range x.Seats {
@@ -283,14 +284,14 @@ func (m *monitor) fresh(l *raft.Log, x lease.Lease) {
 	}
 }
 
-// shown notes leases as they are and checks L5: a deadline never moves back.
+// shown records the leases in a response and checks invariant L5: a deadline never moves backward.
 func (m *monitor) shown(l *raft.Log, leases []lease.Lease) {
 	for _, x := range leases {
 		old, held := m.live[x.ID]
 		if held && x.Deadline < old.Deadline {
 			m.w.fail("L5", "entry %d: the deadline of lease %d moved back", l.Index, x.ID)
 		}
-		if !held { // else it was held before, and asked for again
+		if !held { // otherwise the request returned a lease that the session already held
 			m.fresh(l, x)
 		}
 		m.live[x.ID] = x
@@ -298,7 +299,7 @@ func (m *monitor) shown(l *raft.Log, leases []lease.Lease) {
 	}
 }
 
-// session is what is known of a session, from now on at least.
+// session returns the model of a session, creating it if necessary.
 func (m *monitor) session(id lease.SessionID) *account {
 	if m.sessions[id] == nil {
 		m.sessions[id] = &account{}
@@ -306,8 +307,9 @@ func (m *monitor) session(id lease.SessionID) *account {
 	return m.sessions[id]
 }
 
-// expired checks L4: only the right token and revision, only after deadline and grace. The
-// revision counts the heartbeats of a session, which move nothing that ends at a fixed time.
+// expired checks invariant L4: an expiration must have the lease's current fencing token and revision, and must
+// come after the TTL and grace period. The revision counts a session's heartbeats, so it is ignored for leases that
+// end at a fixed time.
 func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 	x, ok := m.live[lease.ID(c.Ref.Id)]
 	if !ok {
@@ -322,7 +324,7 @@ func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 	}
 }
 
-// due is when a lease may be reclaimed, by the monitor's own account.
+// due returns the earliest time at which a lease may be reclaimed, according to the monitor's model.
 func (m *monitor) due(x lease.Lease) lease.Time {
 	return m.dueOf(x.Session, m.promised.terms[x.ID])
 }
@@ -334,15 +336,15 @@ func (m *monitor) dueOf(s lease.SessionID, t term) lease.Time {
 	return m.session(s).renewed.Add(t.profile.Lifespan + t.profile.Grace)
 }
 
-// events checks U1: every grant is ended once, with one reason.
+// events checks invariant U1: every granted lease ends exactly once, with a reason.
 func (m *monitor) events(l *raft.Log, s *step) {
 	m.promised.now.ahead = s.events
-	m.silenced(s)
+	m.checkReplaced(s)
 	for _, e := range s.events {
 		switch e.Kind {
 		case lease.Granted:
 			if _, asked := m.live[e.Lease.ID]; !asked {
-				m.foundOut(l, e, &s.view)
+				m.grantedFromQueue(l, e, &s.view)
 			}
 			m.w.note("lease %d of %s granted to %s at %s, token %d", e.Lease.ID, e.Feature, e.Principal.User, e.Principal.Host, e.Lease.Token)
 			continue
@@ -357,14 +359,14 @@ func (m *monitor) events(l *raft.Log, s *step) {
 		if e.Release == 0 || e.At < e.Start {
 			m.w.fail("U1", "lease %d ended without a reason or before it began", e.Lease.ID)
 		}
-		m.endedRightly(e)
+		m.checkLeaseEnd(e)
 		delete(m.live, e.Lease.ID)
 		delete(m.promised.terms, e.Lease.ID)
 	}
 }
 
-// given checks that an acknowledged check-in left nothing behind (L7).
-func (m *monitor) given(l *raft.Log) {
+// checkCheckIns checks invariant L7: a lease is gone after an acknowledged check-in, unless it lingers.
+func (m *monitor) checkCheckIns(l *raft.Log) {
 	for _, id := range m.returned {
 		if x, ok := m.live[id]; ok && m.promised.terms[id].kind != lingering {
 			m.w.fail("L7", "entry %d: lease %d of %s was checked in and is still live", l.Index, id, x.Feature)
@@ -373,8 +375,8 @@ func (m *monitor) given(l *raft.Log) {
 	m.returned = m.returned[:0]
 }
 
-// capacity checks L1: no seat beyond the total is granted; what a smaller licence left
-// over only shrinks.
+// capacity checks invariant L1: no more seats are granted than are licensed. If a license shrinks below the seats
+// in use, the excess may only decrease.
 func (m *monitor) capacity(v *view) {
 	for _, p := range v.pools {
 		most := p.Total + m.promised.most(p.Feature) - m.promised.seats[p.Feature]
@@ -386,17 +388,18 @@ func (m *monitor) capacity(v *view) {
 	}
 }
 
-// reclaimed checks L7: what nobody renews is gone soon after it is due. Cluster time
-// moves only while entries are committed, so this holds in outages too.
+// reclaimed checks invariant L7: a lease that is not renewed is reclaimed soon after it expires. Cluster time
+// advances only while entries are committed, so this also holds during outages.
 func (m *monitor) reclaimed(l *raft.Log) {
 	for id, x := range m.live {
-		if late := m.late(m.due(x)); late > soon {
+		if late := m.late(m.due(x)); late > maxReclaimDelay {
 			m.w.fail("L7", "entry %d: lease %d of %s is %v past its grace", l.Index, id, x.Feature, late)
 		}
 	}
 }
 
-// finish checks U1 at the end: nothing that was granted is unaccounted for.
+// finish checks invariant U1 at the end of a run: every granted lease has ended and is reflected in the usage
+// records.
 func (m *monitor) finish() {
 	for id, x := range m.live {
 		m.w.fail("U1", "lease %d of %s was granted and never ended", id, x.Feature)
@@ -408,14 +411,14 @@ func (m *monitor) finish() {
 	}
 }
 
-// believes checks L2 whenever a belief begins or is looked at: at this instant nobody
-// else who is awake believes in one of these seats. A share group counts as one; a lease
-// that an operator took back is no longer a belief that anybody guarantees.
-func (w *world) believes(c *client, h *holding) {
+// checkExclusive checks invariant L2 whenever a client gains or uses a lease: no other awake client believes that
+// it holds one of the same seats. Clients that share a seat count as one holder. Leases that an operator killed are
+// exempt.
+func (w *world) checkExclusive(c *client, h *holding) {
 	if w.killed[h.ID] || h.belief.State(c.now()) == lease.Gone {
 		return
 	}
-	w.believesBesideTokens(c, h)
+	w.checkAgainstTokens(c, h)
 	for _, o := range w.clients {
 		if o == c || o.session == nil || time.Until(o.asleepUntil) > 0 {
 			continue
@@ -444,7 +447,7 @@ func overlap(a, b []int) bool {
 	return false
 }
 
-// mark names one copy of a request.
+// mark returns a unique tag for one copy of a request.
 func (w *world) mark() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -452,7 +455,7 @@ func (w *world) mark() string {
 	return fmt.Sprint("copy-", w.copies)
 }
 
-// answered notes what a node answered to one try.
+// answered records a node's response to one attempt.
 func (w *world) answered(cmd lease.Command, a cluster.Applied, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

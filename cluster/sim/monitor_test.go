@@ -42,7 +42,7 @@ func newJudgedLog(t *testing.T) *judgedLog {
 	})
 	data, err := fsm.EncodeLead(fsm.Lead{Node: "n1", ClusterID: "c"}, 1)
 	j.apply(data, err)
-	j.entry(fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: j.w.licence(2)}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
+	j.entry(fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: j.w.license(2)}, lease.RotateBorrowKey{Kid: "k", Public: [32]byte{1}, Seed: [32]byte{2}})
 	return j
 }
 

@@ -11,15 +11,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// fault is something the nemesis does; it returns how to undo it, or nil if it passes by
-// itself.
+// fault is a failure that the nemesis can inject. do returns a function that undoes it, or nil if the fault clears
+// by itself.
 type fault struct {
 	name string
 	do   func(w *world) (undo func())
 }
 
-// faults lists all that can go wrong. Which of them are on is drawn per seed (swarm
-// testing: Groce et al., ISSTA 2012), because some faults hide others.
+// faults lists all available faults. Each seed enables a random subset, because some faults mask others (swarm
+// testing: Groce et al., ISSTA 2012).
 var faults = []fault{
 	{"isolate-leader", func(w *world) func() { return w.isolate(w.leader()) }},
 	{"isolate-node", func(w *world) func() { return w.isolate(w.anyNode()) }},
@@ -33,7 +33,7 @@ var faults = []fault{
 	{"cut-clients-from-leader", func(w *world) func() {
 		n := w.leader()
 		for _, c := range w.clients {
-			w.net.setCut(n.name, c.name, true) // requests arrive, answers do not
+			w.net.setCut(n.name, c.name, true) // requests arrive, but responses are lost
 		}
 		return func() {
 			for _, c := range w.clients {
@@ -78,8 +78,8 @@ var faults = []fault{
 		return func() { n.setHandOver(0) }
 	}},
 	{"weather", func(w *world) func() {
-		w.net.weather(w.span(800*time.Millisecond), float64(w.nemesis.IntN(20))/100)
-		return func() { w.net.weather(0, 0) }
+		w.net.setDelayAndLoss(w.span(800*time.Millisecond), float64(w.nemesis.IntN(20))/100)
+		return func() { w.net.setDelayAndLoss(0, 0) }
 	}},
 	{"wall-step", func(w *world) func() {
 		if !w.wallOK {
@@ -97,7 +97,7 @@ func (w *world) span(d time.Duration) time.Duration { return time.Duration(w.nem
 
 func (w *world) anyNode() *node { return w.nodes[w.nemesis.IntN(len(w.nodes))] }
 
-// leader is the node that leads, or any if none does.
+// leader returns the current leader, or a random node if there is none.
 func (w *world) leader() *node {
 	for _, n := range w.nodes {
 		if c := n.current(); c != nil && c.Leading() {
@@ -130,8 +130,8 @@ func (w *world) isolate(n *node) (undo func()) {
 	return func() { set(false) }
 }
 
-// deafTransfer lets a leader hand over while it hears nobody: its successor serves long
-// before it notices.
+// deafTransfer makes the leader transfer leadership while its incoming traffic is blocked. Its successor then
+// starts serving long before the old leader notices.
 func (w *world) deafTransfer() (undo func()) {
 	n := w.leader()
 	set := func(cut bool) {
@@ -181,8 +181,8 @@ func (w *world) cutClient() (undo func()) {
 	return func() { set(false) }
 }
 
-// tormentUntil does one fault after another, overlapping, until ctx ends.
-func (w *world) tormentUntil(ctx context.Context) {
+// injectFaults injects random, overlapping faults until ctx is done.
+func (w *world) injectFaults(ctx context.Context) {
 	var on []fault
 	for _, f := range faults {
 		if drawn := w.nemesis.IntN(2) == 0; slices.Contains(w.cfg.Faults, f.name) || drawn && len(w.cfg.Faults) == 0 {
@@ -229,8 +229,8 @@ func (w *world) tormentUntil(ctx context.Context) {
 	}
 }
 
-// operate is the operator: kills, licences that shrink and grow, and expirations that
-// nobody should believe.
+// operate simulates an operator who kills leases and changes the license's seat count. It also proposes invalid
+// expirations, which the state machine must reject.
 func (w *world) operate(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 3)
 	for ctx.Err() == nil {
@@ -248,16 +248,16 @@ func (w *world) operate(ctx context.Context) {
 		switch p := rnd.IntN(10); {
 		case p < 1 && len(leases) > 0 && rnd.IntN(2) == 0:
 			l := leases[rnd.IntN(len(leases))]
-			if l.State != lease.Borrowed && l.State != lease.Quarantined { // else its seats stay charged
+			if l.State != lease.Borrowed && l.State != lease.Quarantined { // seats of borrowed and quarantined leases stay in use after a kill
 				w.mu.Lock()
-				w.killed[l.ID] = true // from now on nobody guarantees it
+				w.killed[l.ID] = true // exempt the lease from the exclusivity check
 				w.mu.Unlock()
 			}
 			cmd = lease.Kill{Refs: []lease.Ref{l.Ref}, By: "operator"}
 		case p < 2:
-			cmd = lease.InstallLicence{Licence: w.licence(1 + rnd.IntN(4)), Replace: true}
+			cmd = lease.InstallLicence{Licence: w.license(1 + rnd.IntN(4)), Replace: true}
 		case len(leases) > 0:
-			// What a deposed or mistaken expirer would propose.
+			// Propose an expiration as a deposed or buggy leader might.
 			l := leases[rnd.IntN(len(leases))]
 			if len(late) > 0 {
 				l = late[rnd.IntN(len(late))]
@@ -279,14 +279,13 @@ func (w *world) operate(ctx context.Context) {
 	}
 }
 
-// readAround checks R2: a read that was answered reflects every write acknowledged
-// before it began.
-func (w *world) readAround(ctx context.Context) {
+// checkReads checks invariant R2: a successful read reflects every write that was acknowledged before it began.
+func (w *world) checkReads(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 4)
 	for ctx.Err() == nil {
-		// The interesting moment is when two nodes believe that they lead.
-		for wait := time.Duration(rnd.Int64N(int64(3 * time.Second))); wait > 0 && ctx.Err() == nil; wait -= readLook {
-			time.Sleep(readLook)
+		// Stale reads are most likely while two nodes both believe that they are the leader.
+		for wait := time.Duration(rnd.Int64N(int64(3 * time.Second))); wait > 0 && ctx.Err() == nil; wait -= leaderPollInterval {
+			time.Sleep(leaderPollInterval)
 			if leaders := w.leaders(); len(leaders) > 1 {
 				for _, n := range leaders {
 					w.readAt(ctx, n)
@@ -297,10 +296,10 @@ func (w *world) readAround(ctx context.Context) {
 	}
 }
 
-// readLook is how often the reader looks for a second leader.
-const readLook = 100 * time.Millisecond
+// leaderPollInterval is how often checkReads looks for a second leader.
+const leaderPollInterval = 100 * time.Millisecond
 
-// leaders are all nodes that believe they lead.
+// leaders returns all nodes that believe that they are the leader.
 func (w *world) leaders() (list []*node) {
 	for _, n := range w.nodes {
 		if c := n.current(); c != nil && c.Leading() {
@@ -328,9 +327,9 @@ func (w *world) readAt(ctx context.Context, n *node) {
 
 func (w *world) setStrays(on bool) { w.mu.Lock(); defer w.mu.Unlock(); w.strays = on }
 
-// strayEntry remembers an entry now and then, and gives it back later, when another
-// epoch may have begun; or just before a Lead entry, when its epoch is still the latest
-// in the log and only the term tells that its leader is gone.
+// strayEntry occasionally saves an entry and returns it later, to be proposed again in another epoch. It also
+// returns the entry just before a Lead entry. At that point the entry's epoch is still the latest in the log, and
+// only the Raft term shows that it is stale.
 func (w *world) strayEntry(entry []byte) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,29 +11,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// network carries raft's messages between nodes and the clients' requests to them. A
-// link is directed and named by its two ends.
+// network carries Raft messages between nodes, and requests from clients. A link is directional and is identified
+// by its two endpoints.
 type network struct {
 	mu    sync.Mutex
 	rnd   *rand.Rand
 	ends  map[string]*endpoint
 	cut   map[[2]string]bool
-	delay time.Duration // added to each message, at random up to this
+	delay time.Duration // maximum random delay added to each message
 	loss  float64
 }
 
 var errNetwork = errors.New("network")
 
-// rpcTimeout is how long a sender waits for an answer that does not come.
+// rpcTimeout is how long a sender waits for a response.
 const rpcTimeout = 2 * time.Second
 
 func newNetwork(rnd *rand.Rand) *network {
 	return &network{rnd: rnd, ends: map[string]*endpoint{}, cut: map[[2]string]bool{}}
 }
 
-// pass waits for as long as a message takes from one end to the other, and says whether
-// it arrives. Whether it does is decided when it is due: a partition catches what is
-// under way.
+// pass sleeps for a message's transit time and reports whether the message arrives. Partitions are checked on
+// arrival, so they also drop messages in flight.
 func (n *network) pass(from, to string) bool {
 	n.mu.Lock()
 	d := time.Duration(100+n.rnd.IntN(400)) * time.Microsecond
@@ -58,8 +57,8 @@ func (n *network) setCut(from, to string, cut bool) {
 	}
 }
 
-// weather sets delay and loss for all links.
-func (n *network) weather(delay time.Duration, loss float64) {
+// setDelayAndLoss sets the delay and the loss rate of all links.
+func (n *network) setDelayAndLoss(delay time.Duration, loss float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.delay, n.loss = delay, loss
@@ -78,14 +77,14 @@ func (n *network) end(name string) *endpoint {
 	return n.ends[name]
 }
 
-// endpoint is the raft transport of one run of one node.
+// endpoint is the Raft transport of one run of a node's process.
 type endpoint struct {
 	net    *network
 	name   string
 	calls  chan raft.RPC
 	closed chan struct{}
 	once   sync.Once
-	pause  func() // waits while the node is stopped
+	pause  func() // blocks while the node's process is suspended
 }
 
 func (n *network) attach(name string, pause func()) *endpoint {
@@ -101,8 +100,8 @@ func (e *endpoint) Close() error {
 	return nil
 }
 
-// gone says whether the process has crashed. What it did before it was gone is on the
-// disk that its next run will find; what it does afterwards never happened.
+// gone reports whether the process has crashed. Its writes before the crash survive on disk, and anything it does
+// afterward is discarded.
 func (e *endpoint) gone() bool {
 	select {
 	case <-e.closed:
@@ -148,7 +147,7 @@ func (e *endpoint) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, req *
 	return roundTrip(e, string(to), req, bytes.NewReader(body), resp)
 }
 
-// roundTrip sends one request and waits for its answer, both over the faulty links.
+// roundTrip sends one request and waits for its response, both over the faulty network.
 func roundTrip[R any](e *endpoint, to string, req any, data io.Reader, resp *R) error {
 	e.pause()
 	deadline := time.NewTimer(rpcTimeout)
@@ -165,7 +164,7 @@ func roundTrip[R any](e *endpoint, to string, req any, data io.Reader, resp *R) 
 	}
 	peer := e.net.end(to)
 	if peer == nil || e.gone() {
-		return errNetwork // a crashed process says nothing more
+		return errNetwork // a crashed process sends nothing
 	}
 	answer := make(chan raft.RPCResponse, 1)
 	select {
@@ -180,7 +179,7 @@ func roundTrip[R any](e *endpoint, to string, req any, data io.Reader, resp *R) 
 	select {
 	case r := <-answer:
 		if peer.gone() {
-			// It may have answered after it crashed, from a disk that nobody will see again.
+			// The peer may have responded after it crashed, based on writes that were discarded.
 			return lost()
 		}
 		peer.pause()

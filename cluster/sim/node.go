@@ -18,31 +18,31 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// node is one member over all its runs: what a crash does not take away.
+// node is one cluster member, with the state that survives crashes of its process.
 type node struct {
 	w     *world
 	n     int
 	name  string
 	disk  *disk
-	drift float64 // of its monotonic clock
+	drift float64 // drift rate of the monotonic clock
 
 	mu           sync.Mutex
 	run          *run
 	wallStep     time.Duration
-	downUntil    time.Time // a crashed process is started again then
-	stoppedUntil time.Time // a stopped process: what comes in and goes out waits
+	downUntil    time.Time // when a crashed process is restarted
+	stoppedUntil time.Time // the process is suspended until then, which delays all of its messages
 	slowHandOver time.Duration
 
-	ghosts sync.WaitGroup // crashed runs on their way out
+	crashedRuns sync.WaitGroup // crashed processes that are still shutting down
 }
 
-// run is one process run of a node.
+// run is one run of a node's process.
 type run struct {
 	node *cluster.Node
 	fsm  *fsm.FSM
 	end  *endpoint
-	dead bool // crashed: nothing of it counts any more
-	// steps of the entry that it applies now.
+	dead bool // the process has crashed, so its results are ignored
+	// steps holds the commands of the entry that is being applied.
 	steps []step
 }
 
@@ -59,7 +59,7 @@ func newNode(w *world, i int) *node {
 
 func (n *node) id() raft.ServerID { return raft.ServerID(n.name + "-00000001") }
 
-// bootstrap writes the first configuration, equal on all nodes, to the empty disk.
+// bootstrap writes the initial Raft configuration, which is the same on all nodes, to the empty disk.
 func (n *node) bootstrap() {
 	var c raft.Configuration
 	for _, m := range n.w.nodes {
@@ -72,7 +72,7 @@ func (n *node) bootstrap() {
 	}
 }
 
-// start starts a process on what the disk holds.
+// start starts the node's process from the current disk content.
 func (n *node) start() {
 	timeout := n.w.cfg.RaftTimeout
 	n.mu.Lock()
@@ -91,9 +91,9 @@ func (n *node) start() {
 	})
 	cfg := cluster.Config{
 		Name: n.name, APIAddress: n.name, Version: "sim",
-		// Raft's timers at five times our defaults cost a fifth of the events.
+		// Raft timeouts of five times the default cut the number of simulated events to a fifth.
 		HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaderLeaseTimeout: timeout,
-		// Below a tick, or followers would always be one entry behind.
+		// CommitTimeout must be shorter than a tick, or followers would always be one entry behind.
 		CommitTimeout: min(timeout/4, 400*time.Millisecond), Watchdog: max(cluster.DefaultWatchdog, 10*timeout),
 		SnapshotThreshold: 400, SnapshotInterval: 20 * time.Second,
 		Fatal: func(reason string) { n.fatal(r, reason) },
@@ -121,10 +121,10 @@ func (n *node) start() {
 	}
 }
 
-// store is the disk that the node has now: a crash replaces it.
+// store returns the node's current disk. A crash replaces the disk with a fork.
 func (n *node) store() *disk { n.mu.Lock(); defer n.mu.Unlock(); return n.disk }
 
-// losePower arms the disk: power fails in its k-th write from now.
+// losePower schedules a power failure during the kth disk write from now.
 func (n *node) losePower(k int, o outcome, down time.Duration) {
 	d := n.store()
 	d.arm(k, o, func() {
@@ -137,14 +137,14 @@ func (n *node) losePower(k int, o outcome, down time.Duration) {
 	})
 }
 
-// crash ends the process as SIGKILL does: what it wrote stays, what it still does
-// happens in a world of its own.
+// crash kills the process as SIGKILL would. Its completed writes survive. Its goroutines keep running for a while,
+// but are cut off from the disk and the network.
 func (n *node) crash(why string, down time.Duration) {
 	n.mu.Lock()
 	r, old := n.run, n.disk
 	n.run = nil
 	if r != nil {
-		r.end.Close() // before the disk is taken away: no answer without its write
+		r.end.Close() // close the network first, so that no response is sent for a discarded write
 	}
 	n.disk, n.stoppedUntil, n.slowHandOver = n.disk.fork(), time.Time{}, 0
 	n.downUntil = time.Now().Add(down)
@@ -152,20 +152,19 @@ func (n *node) crash(why string, down time.Duration) {
 	if r == nil {
 		return
 	}
-	old.hang(time.Time{}) // nobody waits for it any more
+	old.hang(time.Time{}) // unblock the old process so that it can shut down
 	n.w.mu.Lock()
 	r.dead = true
 	n.w.note("%s crashes: %s", n.name, why)
 	n.w.mu.Unlock()
-	n.ghosts.Go(func() {
+	n.crashedRuns.Go(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		r.node.Shutdown(ctx)
 	})
 }
 
-// fatal is what the node's own watchdog calls: the process ends itself, and whoever
-// supervises it starts it again.
+// fatal is the node's Config.Fatal. It simulates a process that exits and is restarted by its supervisor.
 func (n *node) fatal(r *run, reason string) {
 	n.mu.Lock()
 	current := n.run == r
@@ -180,7 +179,7 @@ func (n *node) fatal(r *run, reason string) {
 	}
 }
 
-// supervise starts the process again when it has been down for long enough.
+// supervise restarts the process if its downtime is over.
 func (n *node) supervise() {
 	n.mu.Lock()
 	due := n.run == nil && !time.Now().Before(n.downUntil)
@@ -214,7 +213,7 @@ func (n *node) wall() time.Time {
 	return time.Now().Add(n.wallStep)
 }
 
-// pause waits while the process is stopped.
+// pause blocks while the process is suspended.
 func (n *node) pause() {
 	n.mu.Lock()
 	t := n.stoppedUntil
@@ -230,9 +229,8 @@ func (n *node) resume() {
 	n.stoppedUntil, n.slowHandOver, n.wallStep = time.Time{}, 0, 0
 }
 
-// handOver delays an encoded entry on its way to raft, as a badly scheduled process
-// would: it may arrive in another epoch. Sometimes an entry of an earlier epoch comes
-// along, as from a leader that does not know yet that it was deposed.
+// handOver delays an encoded entry before it reaches Raft, as a scheduling delay would, so it may arrive in a later
+// epoch. Sometimes it also returns an entry from an earlier epoch, as a deposed leader might propose.
 func (n *node) handOver(entry []byte) (stray []byte) {
 	n.mu.Lock()
 	d := n.slowHandOver
@@ -252,12 +250,13 @@ func (n *node) propose(ctx context.Context, cmd lease.Command) (cluster.Applied,
 	a, err := c.Propose(ctx, cmd)
 	n.pause()
 	if n.current() != c {
-		return cluster.Applied{}, errDown // it died before it could answer
+		return cluster.Applied{}, errDown // the process crashed before it could respond
 	}
 	return a, err
 }
 
-// asking is how a run with this end of the network asks another node what it made of the log.
+// asking returns the Parts.Digest function for the process at endpoint e. It requests another node's state digest
+// over the faulty network.
 func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
 	return func(ctx context.Context, id raft.ServerID, upTo uint64) (fsm.Digest, error) {
 		ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
@@ -269,7 +268,7 @@ func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, u
 		r := peer.run
 		peer.mu.Unlock()
 		if r == nil || e.gone() {
-			return fsm.Digest{}, errNetwork // connection refused, or a crashed process that asks
+			return fsm.Digest{}, errNetwork // the peer is down, or the sender has crashed
 		}
 		d := r.fsm.Digest(upTo)
 		peer.pause()
@@ -281,8 +280,8 @@ func (n *node) asking(e *endpoint) func(ctx context.Context, id raft.ServerID, u
 	}
 }
 
-// step runs after each command of an entry that this node applies. Only the first node to
-// apply an entry is looked at closely.
+// step runs after each command that this node applies. It records the command only on the first node that applies
+// the entry.
 func (n *node) step(r *run, l *raft.Log, pb *logv1.Command, reply lease.Reply, b *lease.Book, events []lease.Event) {
 	if n.isNew(r, l) {
 		r.steps = append(r.steps, newStep(pb, reply, b, events))
@@ -303,7 +302,7 @@ func (n *node) observe(r *run, l *raft.Log, e *logv1.Entry, o fsm.Outcome, b *le
 	}
 }
 
-// isNew says whether no node has applied the entry before.
+// isNew reports whether this node is the first to apply the entry.
 func (n *node) isNew(r *run, l *raft.Log) bool {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()

@@ -9,12 +9,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// CrashPoint is one moment in a scripted run at which one node loses power: in its
-// write numbered Write (log, stable or snapshot store) since the script began.
+// CrashPoint specifies the point in a scripted run at which one node loses power. Write counts that node's log,
+// stable store and snapshot writes since the script began.
 type CrashPoint struct {
 	Seed    uint64
-	Leader  bool // the node that leads as the script begins; else a follower
-	Write   int  // 0: power stays on
+	Leader  bool // crash the initial leader instead of a follower
+	Write   int  // 0 means no power failure
 	Outcome outcome
 }
 
@@ -26,7 +26,7 @@ func (p CrashPoint) String() string {
 	return fmt.Sprintf("script %d, %s, write %d, %v of it is found", p.Seed, role, p.Write, p.Outcome)
 }
 
-// The script: so many requests of so many clients, one after another.
+// Parameters of the scripted run, in which the clients take turns sending requests.
 const (
 	scriptClients  = 3
 	scriptRequests = 63
@@ -34,9 +34,9 @@ const (
 	scriptSnapshot = 12                      // entries between two snapshots
 )
 
-// RunPoint runs the script with one power failure, starts the node again, ends the
-// script and checks all invariants. writes is how many writes the node had made by then.
-// It must be called in a synctest bubble.
+// RunPoint runs the script with one power failure, restarts the node, finishes the script and checks all
+// invariants. writes is the number of disk writes that the node made during the script. RunPoint must be called in
+// a synctest bubble.
 func RunPoint(p CrashPoint) (r *Report, writes int) {
 	w := newWorld(Config{Seed: p.Seed, Nodes: 3, Clients: scriptClients, Length: time.Hour, snapshotEvery: scriptSnapshot})
 	w.boot()
@@ -62,7 +62,7 @@ func RunPoint(p CrashPoint) (r *Report, writes int) {
 	<-supervised
 	if w.heal() {
 		for _, c := range w.clients {
-			if !c.farewell() {
+			if !c.closeSession() {
 				w.violated("LIVE", "client %d was not served after the script", c.n)
 			}
 		}
@@ -75,7 +75,7 @@ func RunPoint(p CrashPoint) (r *Report, writes int) {
 	return w.sum(), writes
 }
 
-// target is the node that loses power.
+// target returns the leader if leader is true, and a follower otherwise.
 func (w *world) target(leader bool) *node {
 	for _, n := range w.nodes {
 		if c := n.current(); c != nil && c.Leading() == leader {
@@ -85,8 +85,8 @@ func (w *world) target(leader bool) *node {
 	return w.nodes[0]
 }
 
-// script is what the clients do: checkouts, renewals, check-ins, repeated starts and
-// ends of sessions in turn, and one transfer of leadership in the middle.
+// script makes the clients check out, renew, check in, restart and close their sessions in turn. Halfway through,
+// it transfers leadership.
 func (w *world) script(ctx context.Context) {
 	for i := range scriptRequests {
 		c := w.clients[i%len(w.clients)]
@@ -132,7 +132,7 @@ func (w *world) scriptSession(c *client, i int) *session {
 	return s
 }
 
-// noSeatInUse checks that the sessions that said goodbye hold nothing.
+// noSeatInUse checks that closed sessions hold no leases.
 func (w *world) noSeatInUse() {
 	w.nodes[0].current().ReadStale(func(b *lease.Book) {
 		w.mu.Lock()

@@ -10,21 +10,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// A ruled world (Config.Ruled) has richer licences, a policy that changes while seats are
-// out, and clients that wait, book, borrow and take what they can get. Its operator also
-// revokes what was borrowed, cancels bookings and restores backups.
+// A ruled world (Config.Ruled) exercises the license rules. It has more complex licenses, a policy that changes
+// while seats are in use, and clients that queue, book, borrow and make partial checkouts. Its operator also
+// revokes borrowed seats, cancels bookings and restores backups.
 
-// ruledFeatures are what its clients ask for, always so many seats of each, so that asking
-// again is asking for what is held.
+// ruledFeatures lists the items that clients request in a ruled world. Each feature has a fixed count, so that a
+// repeated checkout matches the held lease.
 var ruledFeatures = []lease.Item{
 	{Feature: "cad", Count: 1}, {Feature: "mesh", Count: 1}, {Feature: "shared", Count: 1}, {Feature: "solver", Count: 2},
 	{Feature: "field", Count: 1}, {Feature: "units", Count: 2}, {Feature: "draft", Count: 1}, {Feature: "paint", Count: 1}, {Feature: "post", Count: 2},
 }
 
-// Numbers of a ruled world.
+// Parameters of a ruled world.
 const (
-	draftCost = 2 // units for one seat of draft
-	postPer   = 1 // seats of post that one seat of the suite covers, as of paint
+	draftCost = 2 // license tokens (the feature "units") per seat of "draft"
+	postPer   = 1 // seats of "post" that one suite seat covers; the same as for "paint"
 
 	longestBorrow = time.Minute
 	longestBooked = 30 * time.Second
@@ -32,7 +32,7 @@ const (
 	longestWait   = 40 * time.Second
 )
 
-// ruledEntitlements are those that a ruled world has beside the plain ones.
+// ruledEntitlements returns the additional entitlements of a ruled world.
 func ruledEntitlements() []lease.Entitlement {
 	field := lease.Entitlement{Feature: "field", Version: "1", Count: 3, Serial: "5", Profile: quick}
 	field.BorrowHours = 24
@@ -48,9 +48,9 @@ func ruledEntitlements() []lease.Entitlement {
 	}
 }
 
-// licence is what the world's operator installs, with so many seats of cad.
-func (w *world) licence(count int) lease.Licence {
-	l := simLicence(count)
+// license returns the world's license, with count seats of the feature "cad".
+func (w *world) license(count int) lease.Licence {
+	l := simLicense(count)
 	if w.cfg.Ruled {
 		l.Entitlements[0].Overdraft = 1
 		l.Entitlements = append(l.Entitlements, ruledEntitlements()...)
@@ -58,22 +58,21 @@ func (w *world) licence(count int) lease.Licence {
 	return l
 }
 
-// groups of every policy: whoever is in urgent goes ahead in the queue.
+// Groups that every policy defines. Members of urgent have priority in the wait queue.
 var (
 	urgent = lease.PolicyGroup{Name: "urgent", Members: []string{"user1"}, Priority: 2}
 	even   = lease.PolicyGroup{Name: "even", Members: []string{"user0", "user2"}}
 )
 
-// plainPolicy has no rules: everybody may have everything.
+// plainPolicy returns a policy without any rules.
 func plainPolicy() lease.Policy { return lease.Policy{Groups: []lease.PolicyGroup{urgent, even}} }
 
-// drawPolicy makes a policy at random. At most one profile and one linger rule name a
-// feature, and all of them are for everybody: which of several counts is for the tests of
-// the rules.
+// drawPolicy returns a random policy. Each feature has at most one profile rule and one linger rule, and those
+// apply to all users. Rule precedence is tested in package lease instead.
 func drawPolicy(rnd *rand.Rand) lease.Policy {
 	p := plainPolicy()
 	p.Groups[0].Priority = rnd.IntN(3) - 1
-	counted := []string{"cad", "mesh", "solver", "field", "units"} // seats that nobody shares
+	counted := []string{"cad", "mesh", "solver", "field", "units"} // features whose seats are not shared
 	subject := func() lease.Subject {
 		switch rnd.IntN(4) {
 		case 0:
@@ -96,7 +95,7 @@ func drawPolicy(rnd *rand.Rand) lease.Policy {
 		default:
 			s := subject()
 			add(lease.Rule{Kind: lease.RuleReserve, Feature: f, Who: s, Seats: 1 + rnd.IntN(2)})
-			switch rnd.IntN(4) { // what must not stop them
+			switch rnd.IntN(4) { // sometimes add a rule that must not block the reservation's owner
 			case 0:
 				add(lease.Rule{Kind: lease.RuleMax, Feature: f, Who: s})
 			case 1:
@@ -118,7 +117,7 @@ func drawPolicy(rnd *rand.Rand) lease.Policy {
 	return p
 }
 
-// firstRules installs what a ruled world begins with.
+// firstRules installs the borrow key and the initial policy of a ruled world.
 func (w *world) firstRules() {
 	key := lease.RotateBorrowKey{Kid: "first", Public: [32]byte{1}, Seed: [32]byte{2}, IfNone: true}
 	for _, cmd := range []lease.Command{key, lease.ApplyPolicy{Policy: plainPolicy(), Expected: lease.AnyVersion}} {
@@ -127,8 +126,8 @@ func (w *world) firstRules() {
 	}
 }
 
-// rule is the operator of a ruled world: other policies, revocations, cancelled bookings,
-// and now and then a backup is restored.
+// rule simulates the operator of a ruled world, who changes the policy, revokes borrowed seats, cancels bookings
+// and occasionally restores a backup.
 func (w *world) rule(ctx context.Context) {
 	rnd := stream(w.cfg.Seed, 5)
 	var backup []byte
@@ -158,7 +157,7 @@ func (w *world) rule(ctx context.Context) {
 			atOnce := rnd.IntN(3) == 0
 			if atOnce {
 				w.mu.Lock()
-				w.killed[l.ID] = true // the operator takes the overdraft on himself
+				w.killed[l.ID] = true // the operator accepts that the seat may be used twice
 				w.mu.Unlock()
 			}
 			n.Propose(short, lease.RevokeBorrow{ID: l.ID, AtOnce: atOnce, By: "operator"})

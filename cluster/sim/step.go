@@ -11,8 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// step is one command of an entry: what it was, what it was answered and what it brought,
-// and how things stood after it. An entry without commands is one step without a command.
+// step holds one command of an entry, its response and events, and the state after it. An entry without commands is
+// one step with a nil command.
 type step struct {
 	command *logv1.Command
 	reply   lease.Reply
@@ -20,17 +20,17 @@ type step struct {
 	now     lease.Time
 	view    view
 	policy  lease.Policy
-	wrong   error // by the ledger's own count
+	wrong   error // result of the Book's own consistency check
 }
 
 func newStep(pb *logv1.Command, r lease.Reply, b *lease.Book, events []lease.Event) step {
 	if pb != nil {
-		pb = proto.CloneOf(pb) // the next entry is read into the same memory
+		pb = proto.CloneOf(pb) // the next entry is decoded into the same memory
 	}
 	return step{command: pb, reply: r, events: events, now: b.Now(), view: viewOf(b), policy: b.Policy(""), wrong: b.Check()}
 }
 
-// done is a command in the trail.
+// done is an applied command in Report.Trail.
 type done struct {
 	at      time.Duration
 	index   uint64
@@ -54,7 +54,7 @@ func (d done) String() string {
 	return b.String()
 }
 
-// view is what an operator sees of seats and queue after a command.
+// view is the state of the seats and the wait queue after a command, as an operator would see it.
 type view struct {
 	pools    []lease.PoolStatus
 	places   []lease.Place

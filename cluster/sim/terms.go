@@ -11,32 +11,32 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// promises is the monitor's account of when each lease and place may end and must have ended, made
-// from commands, answers and events. Of a policy it reads only times and overdraft: who gets a seat
-// does not depend on faults, and the model in package lease judges it.
+// promises is the monitor's model of the earliest and latest time at which each lease and queue entry may end. It
+// is built from commands, responses and events. It uses only a policy's times and overdraft. Which client gets a
+// seat does not depend on faults, so the model in package lease checks that instead.
 type promises struct {
 	policy lease.Policy
-	seats  map[string]int // licensed
+	seats  map[string]int // licensed seats by feature
 	over   map[string]int // licensed overdraft
 	terms  map[lease.ID]term
-	fences map[string]lease.Time // by feature: no grant before it, after a restore
-	// waiting are the bookings that wait in the queue, by ticket.
+	fences map[string]lease.Time // end of the fence after a restore, by feature
+	// waiting holds the bookings in the wait queue, by ticket.
 	waiting map[uint64]waitingBooking
-	// lived is the seat time of each feature as the entries show it, used what the usage
-	// records say.
+	// lived is each feature's seat time according to the log entries. used is its seat time according to the usage
+	// records.
 	lived, used map[string]time.Duration
-	// idle are places whose deadline has passed, since when.
+	// idle holds, by ticket, when each queue entry was first seen past its deadline.
 	idle map[uint64]lease.Time
-	now  happened
+	now  commandEffects
 }
 
-// waitingBooking is what a booking in the queue has asked for.
+// waitingBooking is the request of a booking in the wait queue.
 type waitingBooking struct {
 	id   string
 	item lease.Item
 }
 
-// term is how a lease ends: by its session's silence, or at a fixed time.
+// term describes when a lease expires: when its session stops sending heartbeats, or at a fixed time.
 type term struct {
 	profile lease.Profile
 	kind    termKind
@@ -48,19 +48,19 @@ type termKind int
 
 const (
 	ordinary  termKind = iota
-	offered            // from the queue, and not collected
+	offered            // granted from the wait queue, but not yet collected by the client
 	lingering          // checked in
 	borrowed
-	replaced // not heard, and another has its place on a shared seat
+	replaced // missed its heartbeats, and another session took its share of a seat
 )
 
-// happened is what one command did.
-type happened struct {
-	ahead    []lease.Event           // all of the command
-	dues     map[lease.ID]lease.Time // before the command
+// commandEffects holds what the monitor knows about the current command.
+type commandEffects struct {
+	ahead    []lease.Event           // all events of the command
+	dues     map[lease.ID]lease.Time // expiration times before the command
 	may      map[lease.ID]bool       // leases that the command may end early
 	gaveUp   map[lease.SessionID]bool
-	kept     map[uint32]lease.Time // by charge: until when a lease that was replaced keeps its seats
+	kept     map[uint32]lease.Time // by charge: how long a replaced lease keeps its seats in use
 	restored bool
 }
 
@@ -72,11 +72,11 @@ func newPromises() promises {
 	}
 }
 
-// begin makes ready for a command, the first of an entry with the time that it moves.
+// begin prepares the model for a command. For the first command of an entry, it also advances cluster time.
 func (m *monitor) begin(s *step) {
 	dt := s.now.Sub(m.now)
 	m.now = s.now
-	h := happened{dues: map[lease.ID]lease.Time{}, may: map[lease.ID]bool{}, gaveUp: map[lease.SessionID]bool{}}
+	h := commandEffects{dues: map[lease.ID]lease.Time{}, may: map[lease.ID]bool{}, gaveUp: map[lease.SessionID]bool{}}
 	for id, x := range m.live {
 		h.dues[id] = m.due(x)
 		m.promised.lived[x.Feature] += time.Duration(x.Count) * dt
@@ -84,7 +84,7 @@ func (m *monitor) begin(s *step) {
 	m.promised.now = h
 }
 
-// ruleCommand notes what a command says about rules and about how leases end.
+// ruleCommand updates the model's policy, license and lease terms from a command.
 func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 	done, h := r.Refusal == nil, &m.promised.now
 	switch k := pb.Kind.(type) {
@@ -147,12 +147,12 @@ func (m *monitor) ruleCommand(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 		if done {
 			h.restored = true
 			m.w.report.Restored++
-			m.epochIndex, m.epochTerm, m.looks = l.Index, l.Term, m.now
+			m.epochIndex, m.epochTerm, m.epochStart = l.Index, l.Term, m.now
 		}
 	}
 }
 
-// policyOf reads the amounts of a policy from the log.
+// policyOf extracts the seat counts and times of a policy's rules from a log entry.
 func policyOf(x *logv1.Policy) (p lease.Policy) {
 	for _, r := range x.Rules {
 		p.Rules = append(p.Rules, lease.Rule{
@@ -163,7 +163,7 @@ func policyOf(x *logv1.Policy) (p lease.Policy) {
 	return p
 }
 
-// find gives the first rule of the kind about a feature; nil: none.
+// find returns the first rule of kind k for a feature, or nil.
 func (r *promises) find(k lease.RuleKind, feature string) *lease.Rule {
 	for i := range r.policy.Rules {
 		if x := &r.policy.Rules[i]; x.Kind == k && x.Feature == feature {
@@ -173,7 +173,7 @@ func (r *promises) find(k lease.RuleKind, feature string) *lease.Rule {
 	return nil
 }
 
-// most is how many seats of a feature may be charged.
+// most returns how many seats of a feature may be in use, including overdraft.
 func (r *promises) most(feature string) int {
 	allowed := 0
 	if x := r.find(lease.RuleMaxOverdraft, feature); x != nil {
@@ -182,7 +182,7 @@ func (r *promises) most(feature string) int {
 	return r.seats[feature] + allowed
 }
 
-// newTerm is how a lease ends that is granted now.
+// newTerm returns the term of a lease that is granted now.
 func (m *monitor) newTerm(feature string) term {
 	t := term{profile: m.profiles[feature]}
 	if x := m.promised.find(lease.RuleProfile, feature); x != nil {
@@ -191,14 +191,14 @@ func (m *monitor) newTerm(feature string) term {
 	return t
 }
 
-// heard notes a heartbeat that shows no leases.
+// heard records a heartbeat from a session.
 func (m *monitor) heard(s *logv1.SessionRef) {
 	a := m.account(s)
 	a.renewed = m.now
 	a.rev++
 }
 
-// collected notes that leases are their session's from now on.
+// collected records that the client has collected leases that were granted from the wait queue.
 func (m *monitor) collected(list []lease.Lease) {
 	for _, x := range list {
 		if t, ok := m.promised.terms[x.ID]; ok && t.kind == offered {
@@ -218,14 +218,14 @@ func (m *monitor) borrowed(l *raft.Log, c *logv1.Borrow, r lease.Reply) {
 	m.numbered(l, c.Session).renewed = m.now
 	m.collected(r.Leases)
 	m.granted(l, r)
-	if t := m.promised.terms[id]; held && t.kind == ordinary { // its holder believed that already
+	if t := m.promised.terms[id]; held && t.kind == ordinary { // the holder already relies on the current TTL and grace period
 		t.end = m.now.Add(t.profile.Lifespan + t.profile.Grace)
 		m.promised.terms[id] = t
 	}
 	m.lent(id, time.Duration(c.Term))
 }
 
-// lent notes that the holder of a lease was told that it may use it for so long.
+// lent records that a borrower was told that it may use a lease for d.
 func (m *monitor) lent(id lease.ID, d time.Duration) {
 	t := m.promised.terms[id]
 	t.kind, t.end = borrowed, max(t.end, m.now.Add(d))
@@ -239,7 +239,7 @@ func (m *monitor) revoke(id lease.ID) {
 	}
 }
 
-// checkedIn notes what a check-in gives back: it may linger.
+// checkedIn records the leases that a check-in releases. They may linger.
 func (m *monitor) checkedIn(c *logv1.CheckIn) {
 	s := sessionID(c.Session)
 	named := func(id lease.ID) bool {
@@ -254,7 +254,7 @@ func (m *monitor) checkedIn(c *logv1.CheckIn) {
 		if t.kind == offered && mine {
 			t.kind = ordinary
 		}
-		if t.kind == ordinary && mine { // what is borrowed its token gives back
+		if t.kind == ordinary && mine { // a borrowed lease is returned with its borrow token instead
 			m.returned = append(m.returned, id)
 			linger := m.promised.find(lease.RuleLinger, x.Feature)
 			if t.kind == ordinary && linger != nil && linger.Time > 0 {
@@ -267,43 +267,44 @@ func (m *monitor) checkedIn(c *logv1.CheckIn) {
 	}
 }
 
-// foundOut notes a lease that was granted while nobody asked: from the queue.
-func (m *monitor) foundOut(l *raft.Log, e lease.Event, v *view) {
+// grantedFromQueue records a lease that was granted from the wait queue instead of in response to a request.
+func (m *monitor) grantedFromQueue(l *raft.Log, e lease.Event, v *view) {
 	x := lease.Lease{Ref: e.Lease, Feature: e.Feature, Count: e.Count, Session: e.Session, Principal: e.Principal}
 	if i := slices.IndexFunc(v.leases, func(y lease.Lease) bool { return y.ID == x.ID }); i >= 0 {
 		x = v.leases[i]
 		m.session(x.Session).rev = x.Rev
 	}
-	x.Deadline = 0 // its client was shown none
+	x.Deadline = 0 // the client has not been told a deadline yet
 	m.fresh(l, x)
 	m.live[x.ID] = x
 	t := m.promised.terms[x.ID]
 	if t.revoked {
-		return // a restore kept it for a borrower
+		return // a restore kept the lease for a borrower
 	}
 	m.w.report.Offered++
 	t.kind, t.end = offered, m.now.Add(t.profile.Lifespan)
 	m.promised.terms[x.ID] = t
 }
 
-// endedRightly judges the end of a lease by what may end it: its time, or a command.
-func (m *monitor) endedRightly(e lease.Event) {
+// checkLeaseEnd checks that a lease ended for a valid reason: it expired, or a command was allowed to end it.
+func (m *monitor) checkLeaseEnd(e lease.Event) {
 	h, t := &m.promised.now, m.promised.terms[e.Lease.ID]
 	m.promised.used[e.Feature] += time.Duration(e.Count) * e.At.Sub(e.Start)
 	due, known := h.dues[e.Lease.ID]
 	switch {
 	case !known, h.restored, h.may[e.Lease.ID], m.now >= min(due, m.dueOf(e.Session, t)):
 	case t.kind == offered && h.gaveUp[e.Session]:
-	case t.kind == lingering && m.takenUp(e):
-	case e.Release == lease.ReleasedMissedHeartbeat && m.stoodFor(e, due):
+	case t.kind == lingering && m.regranted(e):
+	case e.Release == lease.ReleasedMissedHeartbeat && m.coveredByOther(e, due):
 	default:
 		m.w.fail("L4", "lease %d of %s ended (%s) %v before its time; kind %d", e.Lease.ID, e.Feature, e.Release, due.Sub(m.now), t.kind)
 	}
 }
 
-// silenced notes who lost the place on a shared seat to another session of the same user at the same host: only who was
-// not heard in time. The seat stays charged for as long as somebody may believe in it.
-func (m *monitor) silenced(s *step) {
+// checkReplaced checks the leases that lost their share of a seat to another session of the same user and host.
+// That is allowed only after missed heartbeats, and the seat must stay in use for as long as the old holder may
+// still rely on it.
+func (m *monitor) checkReplaced(s *step) {
 	m.promised.now.kept = map[uint32]lease.Time{}
 	for _, x := range s.view.leases {
 		t, known := m.promised.terms[x.ID]
@@ -326,21 +327,22 @@ func (m *monitor) silenced(s *step) {
 	}
 }
 
-// stoodFor says whether a lease that was replaced ended early because another one keeps its seat charged for as long.
-func (m *monitor) stoodFor(e lease.Event, due lease.Time) bool {
+// coveredByOther reports whether another replaced lease keeps the seat in use at least until due. In that case the
+// lease may end early.
+func (m *monitor) coveredByOther(e lease.Event, due lease.Time) bool {
 	return m.promised.now.kept[e.Charge] >= due
 }
 
-// takenUp says whether a lingering seat ends by the command that grants it to the same
-// principal again.
-func (m *monitor) takenUp(e lease.Event) bool {
+// regranted reports whether a lingering lease ended because the same command granted its seat to the same principal
+// again.
+func (m *monitor) regranted(e lease.Event) bool {
 	return slices.ContainsFunc(m.promised.now.ahead, func(g lease.Event) bool {
 		return g.Kind == lease.Granted && g.Feature == e.Feature && g.Principal == e.Principal
 	})
 }
 
-// afterRestore takes over what a restored backup brought: policy, licence, and which
-// leases there are. Nothing may come back that ended, but what is kept for borrowers.
+// afterRestore loads the policy, license and leases of a restored backup into the model. A lease that has ended
+// must not reappear, unless it is kept in quarantine for a borrower.
 func (m *monitor) afterRestore(s *step) {
 	m.promised.policy = s.policy
 	for _, p := range s.view.pools {
@@ -378,21 +380,19 @@ func (m *monitor) afterRestore(s *step) {
 	clear(m.promised.idle)
 }
 
-// late is how long ago in the current epoch something was due. An epoch that ends takes with
-// it what its leader proposed, and the next one looks anew.
-func (m *monitor) late(due lease.Time) time.Duration { return m.now.Sub(max(due, m.looks)) }
+// late returns how long something has been overdue in the current epoch. Earlier epochs do not count, because a
+// leader's pending proposals are lost when its epoch ends.
+func (m *monitor) late(due lease.Time) time.Duration { return m.now.Sub(max(due, m.epochStart)) }
 
-// soon is how much of an epoch's time may pass until a thing that is due is ended. As it
-// falls due, the leader's expirer may have just proposed what was due before, which it waits
-// for no longer than three ticks; then its ticker comes, within a tick; if nothing was
-// committed since, it lets time move, and waits for that as long; then it sees the thing and
-// queues its end. Cluster time is not faster than the leader's clock, so that was at most
-// seven ticks later. What is stamped before the thing's end was stamped by then; the stamp of
-// its own entry is at most one step after the last one that was committed. An epoch's first
-// look comes a tick after its beginning.
-const soon = 7*cluster.DefaultTick + cluster.MaxStep
+// maxReclaimDelay is how much cluster time within one epoch may pass before an expired lease or queue entry is
+// removed. In the worst case, the leader's expiration loop has just proposed earlier expirations and waits three
+// ticks for them. It then waits one tick for its ticker, and three more for a Tick command if nothing else was
+// committed. Only then does it queue the expiration. Cluster time is never faster than the leader's clock, so that
+// is at most seven ticks, and the entry with the expiration adds at most one MaxStep. A new epoch looks for
+// expirations one tick after it begins.
+const maxReclaimDelay = 7*cluster.DefaultTick + cluster.MaxStep
 
-// fenceHolds checks D1: after a restore nothing is granted before the fence lifts, except what the
+// fenceHolds checks invariant D1: after a restore, no lease is granted before the fence ends, except those that the
 // restore itself keeps for borrowers.
 func (m *monitor) fenceHolds(l *raft.Log, s *step) {
 	for _, e := range s.events {
@@ -402,7 +402,8 @@ func (m *monitor) fenceHolds(l *raft.Log, s *step) {
 	}
 }
 
-// bookingsServed checks Q1: a booking that leaves the queue without a refusal has the seats that it asked for.
+// bookingsServed checks invariant Q1: a booking that leaves the wait queue without a refusal has the seats that it
+// requested.
 func (m *monitor) bookingsServed(l *raft.Log, s *step) {
 	for _, e := range s.events {
 		asked, waited := m.promised.waiting[e.Ticket]
@@ -421,8 +422,8 @@ func (m *monitor) bookingsServed(l *raft.Log, s *step) {
 	}
 }
 
-// placesEnd checks that a place does not outlive its deadline.
-func (m *monitor) placesEnd(l *raft.Log, v *view) {
+// checkQueueDeadlines checks that each queue entry is removed soon after its deadline.
+func (m *monitor) checkQueueDeadlines(l *raft.Log, v *view) {
 	for _, x := range v.places {
 		since, known := m.promised.idle[x.Ticket]
 		switch {
@@ -430,7 +431,7 @@ func (m *monitor) placesEnd(l *raft.Log, v *view) {
 			delete(m.promised.idle, x.Ticket)
 		case !known:
 			m.promised.idle[x.Ticket] = m.now
-		case m.late(since) > soon:
+		case m.late(since) > maxReclaimDelay:
 			m.w.fail("L7", "entry %d: place %d in the queue is %v past its deadline", l.Index, x.Ticket, m.now.Sub(since))
 		}
 	}

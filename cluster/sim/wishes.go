@@ -12,10 +12,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// What clients of a ruled world do beside taking seats and giving them back.
+// This file contains the additional client actions of a ruled world.
 
-// token is what a borrower has: it believes in its seats offline, whatever becomes of the
-// session, until the token ends on the clock of its machine. It is not told of revocations.
+// token is a borrow token. Its holder uses the seats offline, regardless of the session, until the token expires on
+// the holder's own clock. The holder is not told about revocations.
 type token struct {
 	c       *client
 	ref     lease.Ref
@@ -24,13 +24,13 @@ type token struct {
 	belief  lease.Belief
 }
 
-// wish does one of them.
-func (c *client) wish(ctx context.Context, s *session) {
+// ruledAction performs one random client action of a ruled world.
+func (c *client) ruledAction(ctx context.Context, s *session) {
 	switch p := c.intn(100); {
 	case p < 40:
 		c.queueUp(ctx, s)
 	case p < 55:
-		c.takeSome(ctx, s)
+		c.partialCheckout(ctx, s)
 	case p < 72:
 		c.job(ctx, s)
 	case p < 88:
@@ -42,7 +42,7 @@ func (c *client) wish(ctx context.Context, s *session) {
 	}
 }
 
-// items names n different features.
+// items returns n random, distinct items.
 func (c *client) items(n int) (list []lease.Item) {
 	for len(list) < n {
 		if it := ruledFeatures[c.intn(len(ruledFeatures))]; !slices.Contains(list, it) {
@@ -52,7 +52,7 @@ func (c *client) items(n int) (list []lease.Item) {
 	return list
 }
 
-// numberedCheckout is a checkout of these items by the session, with its next number.
+// numberedCheckout returns a checkout of items with the session's next sequence number.
 func (c *client) numberedCheckout(s *session, items []lease.Item) lease.Checkout {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
@@ -62,7 +62,7 @@ func (c *client) numberedCheckout(s *session, items []lease.Item) lease.Checkout
 	}
 }
 
-// asked sends a checkout and takes in what it came to. answered is false if nobody knows.
+// asked sends a checkout and records its result. answered is false if the outcome is unknown.
 func (c *client) asked(ctx context.Context, s *session, cmd lease.Checkout) (refusal *lease.Refusal, answered bool) {
 	var sent lease.Instant
 	a, err := c.call(ctx, func() lease.Command {
@@ -75,7 +75,7 @@ func (c *client) asked(ctx context.Context, s *session, cmd lease.Checkout) (ref
 	defer c.w.mu.Unlock()
 	switch {
 	case err != nil || cmd.Session.Incarnation != s.incarnation:
-		s.briefly = false
+		s.inSync = false
 		return nil, false
 	case a.Reply.Refusal != nil:
 		c.refused(s, a.Reply.Refusal)
@@ -87,8 +87,8 @@ func (c *client) asked(ctx context.Context, s *session, cmd lease.Checkout) (ref
 	return nil, true
 }
 
-// queueUp waits in the queue, as the SDK does: it asks again with the same number until it
-// has its seats or its time is over. Some vanish from the queue without a word.
+// queueUp waits in the queue as the SDK does: it repeats the request with the same sequence number until it gets
+// its seats or times out. Sometimes it abandons the queue entry without canceling it.
 func (c *client) queueUp(ctx context.Context, s *session) {
 	cmd := c.numberedCheckout(s, c.items(1+c.intn(2)))
 	until := time.Now().Add(time.Second + c.upTo(longestWait))
@@ -115,19 +115,19 @@ func (c *client) queueUp(ctx context.Context, s *session) {
 		c.call(ctx, func() lease.Command { return leave })
 		return
 	}
-	cmd.Wait = 0 // asks for the last time
+	cmd.Wait = 0 // make one last attempt without waiting
 	c.asked(ctx, s, cmd)
 }
 
-// takeSome takes of several things what can be had.
-func (c *client) takeSome(ctx context.Context, s *session) {
+// partialCheckout requests several features and accepts whichever are available.
+func (c *client) partialCheckout(ctx context.Context, s *session) {
 	cmd := c.numberedCheckout(s, c.items(2+c.intn(2)))
 	cmd.Partial = true
 	c.asked(ctx, s, cmd)
 }
 
-// job is what a scheduler does: it books, starts the job a little later, and the job asks
-// for what is booked, perhaps too late.
+// job simulates a scheduler. It makes a booking and starts the job a little later. The job then checks out the
+// booked seats, possibly after the booking has expired.
 func (c *client) job(ctx context.Context, s *session) {
 	it := c.items(1)
 	book := lease.MakeBooking{ID: fmt.Sprintf("job-%s-%d", c.name, c.intn(1<<30)), Items: it, For: 5*time.Second + c.upTo(longestBooked-5*time.Second), By: "scheduler"}
@@ -161,7 +161,7 @@ func (c *client) book(ctx context.Context, book lease.MakeBooking) bool {
 	return false
 }
 
-// borrow takes a seat of field for a while that no heartbeat is needed for.
+// borrow borrows a seat of the feature "field" for a random period.
 func (c *client) borrow(ctx context.Context, s *session) {
 	x := c.numberedCheckout(s, []lease.Item{{Feature: "field", Count: 1}})
 	cmd := lease.Borrow{Tenant: x.Tenant, Session: x.Session, Principal: x.Principal, Item: x.Items[0], For: 2*time.Second + c.upTo(longestBorrow-2*time.Second)}
@@ -176,16 +176,16 @@ func (c *client) borrow(ctx context.Context, s *session) {
 	defer c.w.mu.Unlock()
 	switch {
 	case err != nil || cmd.Session.Incarnation != s.incarnation:
-		s.briefly = false
-		return // nobody has the token; the seat comes back by itself
+		s.inSync = false
+		return // the client got no borrow token, so the seat is freed when the borrow expires
 	case a.Reply.Refusal != nil:
 		c.refused(s, a.Reply.Refusal)
 	case a.Reply.Lent == nil || len(a.Reply.Leases) == 0:
-		return // a replay of what has ended meanwhile
+		return // a replayed response for a lease that has since ended
 	default:
 		l := a.Reply.Leases[0]
 		if _, under := s.returning[l.ID]; under || s.returned[l.ID] || s.closing {
-			return // it is being given back
+			return // the lease is being released
 		}
 		was := lease.Belief{}
 		if h := s.held[l.ID]; h != nil {
@@ -196,7 +196,7 @@ func (c *client) borrow(ctx context.Context, s *session) {
 	}
 }
 
-// ownToken picks one of the client's tokens that have not ended; nil: it has none.
+// ownToken returns one of the client's unexpired borrow tokens at random, or nil if it has none.
 func (c *client) ownToken() *token {
 	n := c.intn(1 << 20)
 	c.w.mu.Lock()
@@ -213,7 +213,7 @@ func (c *client) ownToken() *token {
 	return own[n%len(own)]
 }
 
-// returnEarly throws a token away and then says so, perhaps from another run.
+// returnEarly stops using a borrow token and then returns it. The token may be from an earlier session.
 func (c *client) returnEarly(ctx context.Context) {
 	t := c.ownToken()
 	if t == nil {
@@ -242,26 +242,26 @@ func (c *client) borrowLonger(ctx context.Context) {
 		c.w.mu.Lock()
 		defer c.w.mu.Unlock()
 		t.belief.Confirm(sent, a.Reply.Leases[0].Remaining, 0)
-		c.w.tokenHolds(t)
+		c.w.checkTokenExclusive(t)
 	}
 }
 
-// renewBriefly is the heartbeat of many, which an agent sends for those it serves. What it
-// confirms is what its last full heartbeat was told, and only where nothing is in doubt: the
-// cluster must mean the same leases, which a seat that is being borrowed is not one of.
-func (c *client) renewBriefly(ctx context.Context, s *session) (every time.Duration, ok bool) {
+// renewBatched sends a batched heartbeat (RenewMany), as an agent does for its clients. The response does not list
+// leases, so it only confirms those from the last full heartbeat, and only if the cluster's checksum shows the same
+// set. A seat that is being borrowed is not part of that set.
+func (c *client) renewBatched(ctx context.Context, s *session) (every time.Duration, ok bool) {
 	if !c.w.cfg.Ruled || !c.chance(40) {
 		return 0, false
 	}
 	c.w.mu.Lock()
-	ref, sent, may := s.ref(0), c.now(), s.briefly && len(s.held) > 0
+	ref, sent, may := s.ref(0), c.now(), s.inSync && len(s.held) > 0
 	c.w.mu.Unlock()
 	if !may {
 		return 0, false
 	}
 	stranger := lease.SessionID{0xbb, byte(c.n)}
 	cmd := lease.RenewMany{Sessions: []lease.Heartbeat{{ID: stranger}, {ID: ref.ID, Digest: ref.Digest, Incarnation: ref.Incarnation}}}
-	if c.chance(2) { // all are there, and the leader proposes a RenewAt
+	if c.chance(2) { // if all sessions exist, the leader proposes a RenewAt instead
 		cmd.Sessions = cmd.Sessions[1:]
 	}
 	a, err := c.call(ctx, func() lease.Command { return cmd })
@@ -271,22 +271,22 @@ func (c *client) renewBriefly(ctx context.Context, s *session) (every time.Durat
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	r := a.Reply.Renewed[len(cmd.Sessions)-1]
-	if ref.Incarnation != s.incarnation || r.Reason != "" || r.News || !s.briefly || r.HeldSum != lease.SumRefs(s.heldRefs) {
-		s.briefly = false
-		return 0, false // the full heartbeat tells
+	if ref.Incarnation != s.incarnation || r.Reason != "" || r.News || !s.inSync || r.HeldSum != lease.SumRefs(s.heldRefs) {
+		s.inSync = false
+		return 0, false // fall back to a full heartbeat
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.held)) {
 		h := s.held[id]
 		if h.since > sent || h.belief.State(c.now()) == lease.Gone {
-			continue // the answer is older than the lease, or the lease was lost
+			continue // the request predates the lease, or the lease was already lost
 		}
 		h.belief.Confirm(sent, r.Remaining, r.Grace)
-		c.w.believes(c, h)
+		c.w.checkExclusive(c, h)
 	}
 	return r.Heartbeat, true
 }
 
-// heldRefs yields the leases that the session believes in.
+// heldRefs yields the leases that the session believes it holds.
 func (s *session) heldRefs(yield func(lease.Ref) bool) {
 	for _, h := range s.held {
 		if !yield(h.Ref) {
@@ -295,35 +295,35 @@ func (s *session) heldRefs(yield func(lease.Ref) bool) {
 	}
 }
 
-// take makes a token of a borrowed lease; the world's lock is held.
+// take creates or extends the borrow token for a borrowed lease. The caller must hold the world's lock.
 func (w *world) take(c *client, was *lease.Belief, l lease.Lease, sent lease.Instant) {
 	for _, t := range w.tokens {
 		if t.ref == l.Ref && t.c == c {
 			t.belief.Confirm(sent, l.Remaining, 0)
-			w.tokenHolds(t)
+			w.checkTokenExclusive(t)
 			return
 		}
 	}
 	t := &token{c: c, ref: l.Ref, feature: l.Feature, seats: l.Seats, belief: *was}
 	t.belief.Confirm(sent, l.Remaining, 0)
 	w.tokens = append(w.tokens, t)
-	w.tokenHolds(t)
+	w.checkTokenExclusive(t)
 }
 
-// hasToken says whether somebody holds a token for the lease, used up or not.
+// hasToken reports whether any client has a borrow token for the lease, even an expired one.
 func (w *world) hasToken(r lease.Ref) bool {
 	return slices.ContainsFunc(w.tokens, func(t *token) bool { return t.ref == r })
 }
 
-// awakeToken says whether its holder is awake and believes in it, and an operator has not
-// taken the overdraft on himself.
-func (w *world) awakeToken(t *token) bool {
+// tokenInUse reports whether a borrow token's holder is awake and considers it valid, and no operator has revoked
+// it with immediate effect.
+func (w *world) tokenInUse(t *token) bool {
 	return !w.killed[t.ref.ID] && time.Until(t.c.asleepUntil) <= 0 && t.belief.State(t.c.now()) != lease.Gone
 }
 
-// tokenHolds checks L2 for what is believed offline.
-func (w *world) tokenHolds(t *token) {
-	if !w.awakeToken(t) {
+// checkTokenExclusive checks invariant L2 for a borrow token: no other holder is using its seats.
+func (w *world) checkTokenExclusive(t *token) {
+	if !w.tokenInUse(t) {
 		return
 	}
 	for _, o := range w.clients {
@@ -337,16 +337,16 @@ func (w *world) tokenHolds(t *token) {
 		}
 	}
 	for _, u := range w.tokens {
-		if u != t && u.ref != t.ref && u.feature == t.feature && overlap(u.seats, t.seats) && w.awakeToken(u) {
+		if u != t && u.ref != t.ref && u.feature == t.feature && overlap(u.seats, t.seats) && w.tokenInUse(u) {
 			w.fail("L2", "%s and %s both believe in tokens of seat %v of %s: leases %d and %d", t.c.name, u.c.name, t.seats, t.feature, t.ref.ID, u.ref.ID)
 		}
 	}
 }
 
-// believesBesideTokens checks what somebody holds against what others believe offline.
-func (w *world) believesBesideTokens(c *client, h *holding) {
+// checkAgainstTokens checks that a held lease shares no seat with a borrow token that is in use.
+func (w *world) checkAgainstTokens(c *client, h *holding) {
 	for _, t := range w.tokens {
-		if t.ref != h.Ref && t.feature == h.Feature && overlap(t.seats, h.Seats) && w.awakeToken(t) {
+		if t.ref != h.Ref && t.feature == h.Feature && overlap(t.seats, h.Seats) && w.tokenInUse(t) {
 			w.fail("L2", "%s (lease %d, token %d) believes in seat %v of %s, which %s has borrowed (lease %d, token %d)", c.name, h.ID, h.Token, h.Seats, h.Feature, t.c.name, t.ref.ID, t.ref.Token)
 		}
 	}
@@ -354,7 +354,7 @@ func (w *world) believesBesideTokens(c *client, h *holding) {
 
 var restoreByOperator = cluster.RestoreOptions{By: "operator"}
 
-// backup is what an operator would keep; nil if there is none to be had.
+// backup returns a backup from node n, or nil if that fails.
 func (w *world) backup(ctx context.Context, n *cluster.Node) []byte {
 	b, err := n.Backup(ctx)
 	if err != nil {

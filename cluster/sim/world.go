@@ -14,35 +14,35 @@ import (
 
 // Config describes one run.
 type Config struct {
-	// Seed decides everything that is left to chance.
+	// Seed determines all random choices.
 	Seed uint64
-	// Length is how long faults and clients go on, in virtual time.
+	// Length is how long the faults and clients run, in virtual time.
 	Length time.Duration
-	// Nodes and Clients; 0 lets the seed choose 3 or 5, and 4 to 10.
+	// Nodes and Clients are the numbers of nodes and clients. If they are 0, the seed chooses 3 or 5 nodes and 4 to
+	// 10 clients.
 	Nodes, Clients int
 	Mode           Mode
-	// RaftTimeout is raft's heartbeat and election timeout; 0 means a second. Longer ones
-	// make a run cheaper: heartbeats are most of what happens in it.
+	// RaftTimeout is Raft's heartbeat and election timeout. The default is one second. Longer timeouts make a run
+	// cheaper, because most simulated events are Raft heartbeats.
 	RaftTimeout time.Duration
 	// StopAtFirst ends the run at the first violation.
 	StopAtFirst bool
-	// Sabotage breaks something on purpose, to show that it is found.
+	// Sabotage breaks something on purpose, to verify that the checks detect it.
 	Sabotage Sabotage
-	// Ruled: a world with policies, a queue, bookings, borrowing, tokens, suites, restores.
+	// Ruled adds policies, the wait queue, bookings, borrowing, license tokens, suites and restores.
 	Ruled bool
 
-	// Faults names those that may happen; empty lets the seed draw among all.
+	// Faults lists the faults to enable. If it is empty, the seed chooses a subset of all faults.
 	Faults []string
 
-	snapshotEvery uint64 // entries; 0 means 400
+	snapshotEvery uint64 // entries between snapshots; 0 means 400
 }
 
-// Mode says what a run asks for.
+// Mode selects the properties that a run checks.
 type Mode int
 
-// Safety: any fault, and no invariant is ever broken. Liveness: the same, and when the
-// faults are undone and all holders have vanished, everybody who waits for a seat gets
-// it within a stated bound.
+// Safety checks that no invariant is broken under any fault. Liveness also checks that every waiting client gets
+// its seats within a fixed time, once the faults are undone and all holders have vanished.
 const (
 	Safety Mode = iota
 	Liveness
@@ -51,35 +51,34 @@ const (
 // Sabotage names something the simulator breaks on purpose.
 type Sabotage string
 
-// What can be broken.
+// Kinds of sabotage.
 const (
-	NoSync       Sabotage = "no-sync"       // disks acknowledge writes that a power failure takes back
+	NoSync       Sabotage = "no-sync"       // disks acknowledge writes that a power failure then loses
 	StoppedClock Sabotage = "stopped-clock" // the nodes' monotonic clocks stand still
 )
 
-// Report says what a run did, so that a run in which nothing happened is not taken for
-// a good one.
+// Report summarizes a run. Its counters show whether the run did enough for a pass to be meaningful.
 type Report struct {
 	Seed uint64
-	// Violations are the invariants found broken, in the order found; at most maxViolations.
+	// Violations lists the first maxViolations invariant violations, in the order they were found.
 	Violations []string
-	// Trail is the last events before the end; once something is violated, all since then.
+	// Trail holds the most recent events. After a violation, it also keeps all later events.
 	Trail []fmt.Stringer
-	// Schedule is everything the nemesis did, with its time.
+	// Schedule lists the injected faults with their times.
 	Schedule []string
-	// Acknowledged commands, power failures within a write, and waiters of the liveness
-	// mode: how many had to wait, and how long at most.
+	// Acknowledged counts acknowledged entries, and PowerFailures counts power failures during a write. In liveness
+	// mode, Waited counts the clients that had to wait for seats, and Slowest is the longest wait.
 	Acknowledged, PowerFailures, Waited int
 	Slowest                             time.Duration
-	// Virtual is how long the run took on its own clock.
+	// Virtual is the run's duration in virtual time.
 	Virtual time.Duration
 
-	// Of ruled worlds: places taken in the queue, grants from it, bookings, borrowings, other
-	// policies, backups restored.
+	// Counters of ruled worlds: queued checkouts, grants from the wait queue, bookings, borrows, policy changes and
+	// restored backups.
 	Queued, Offered, Booked, Borrowed, Policies, Restored int
 	// BookedAfterWait counts the bookings that were served from the queue.
 	BookedAfterWait int
-	// Replaced are leases of sessions that were not heard whose place another one took.
+	// Replaced counts the leases that missed their heartbeats and lost their share of a seat to another session.
 	Replaced int
 
 	Entries, Stale, Epochs, Grants, Replays, Renewals, Expirations, Denials, Restores int
@@ -91,8 +90,7 @@ const (
 	trailLength   = 400
 )
 
-// world is one run. Its lock guards all that clients believe and the monitor knows; it
-// is never held while anything waits.
+// world is one simulated run. Its lock guards the clients' state and the monitor, and is never held while blocking.
 type world struct {
 	cfg     Config
 	start   time.Time
@@ -100,28 +98,28 @@ type world struct {
 	nodes   []*node
 	clients []*client
 	nemesis *rand.Rand
-	wallOK  bool // no wall clock is tampered with: entries carry real time
+	wallOK  bool // wall clocks never jump in this run, so entries carry real time
 
 	mu      sync.Mutex
 	monitor monitor
 	report  Report
 	killed  map[lease.ID]bool
-	tokens  []*token // of what is borrowed
+	tokens  []*token // borrow tokens
 	copies  int
 	refused map[string]bool // copies of checkouts answered "not applied"
 	acked   uint64          // highest index acknowledged to any client
 	acks    map[uint64]uint64
 	abort   context.CancelFunc
-	strays  bool // entries of earlier epochs are handed to raft again
+	strays  bool // entries from earlier epochs are proposed again
 	stray   []byte
-	// strayEpoch is the epoch in which stray was made; handed counts entries handed over.
+	// strayEpoch is the epoch in which stray was created. handed counts the entries passed to Raft.
 	strayEpoch uint64
 	handed     int
 }
 
 func stream(seed, actor uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, actor)) }
 
-// Run runs one world to its end. It must be called in a synctest bubble.
+// Run runs one simulation to completion. It must be called in a synctest bubble.
 func Run(cfg Config) *Report {
 	w := newWorld(cfg)
 	ctx, stop := context.WithTimeout(context.Background(), cfg.Length)
@@ -131,17 +129,17 @@ func Run(cfg Config) *Report {
 	for _, c := range w.clients {
 		actors.Go(func() { c.run(ctx) })
 	}
-	actors.Go(func() { w.tormentUntil(ctx) })
+	actors.Go(func() { w.injectFaults(ctx) })
 	actors.Go(func() { w.operate(ctx) })
 	if cfg.Ruled {
 		actors.Go(func() { w.rule(ctx) })
 	}
-	actors.Go(func() { w.readAround(ctx) })
+	actors.Go(func() { w.checkReads(ctx) })
 	actors.Go(func() { w.watchTime(ctx) })
 	actors.Wait()
 	stop()
 	if !cfg.StopAtFirst || !w.broken() {
-		w.calmDown()
+		w.checkAfterHealing()
 	}
 	w.shutDown()
 	return w.sum()
@@ -173,10 +171,10 @@ func newWorld(cfg Config) *world {
 	return w
 }
 
-// broken says whether an invariant was.
+// broken reports whether any invariant has been violated.
 func (w *world) broken() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.report.Violations) > 0 }
 
-// sum is the report, after the last node was shut down.
+// sum completes and returns the report. Call it after the last node has shut down.
 func (w *world) sum() *Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,10 +182,10 @@ func (w *world) sum() *Report {
 	return &w.report
 }
 
-// real is the time since the run began.
+// real returns the virtual time since the run began.
 func (w *world) real() time.Duration { return time.Since(w.start) }
 
-// fail notes a violation; w.mu is held.
+// fail records a violation. The caller must hold w.mu.
 func (w *world) fail(letter, format string, args ...any) {
 	v := fmt.Sprintf("%s at %v: %s", letter, w.real().Round(time.Millisecond), fmt.Sprintf(format, args...))
 	if len(w.report.Violations) < maxViolations {
@@ -199,17 +197,17 @@ func (w *world) fail(letter, format string, args ...any) {
 	}
 }
 
-// note adds to the trail; w.mu is held.
+// note adds a formatted line to the trail. The caller must hold w.mu.
 func (w *world) note(format string, args ...any) {
 	w.trace(line(fmt.Sprintf("%10.3fs ", w.real().Seconds()) + fmt.Sprintf(format, args...)))
 }
 
-// line is one event of the trail, in words.
+// line is a trail event that is already formatted.
 type line string
 
 func (l line) String() string { return string(l) }
 
-// trace adds to the trail what may never be put into words; w.mu is held.
+// trace adds an event to the trail, which is formatted only if the trail is printed. The caller must hold w.mu.
 func (w *world) trace(x fmt.Stringer) {
 	w.report.Trail = append(w.report.Trail, x)
 	if n := len(w.report.Trail) - trailLength; n > 0 && len(w.report.Violations) == 0 {
@@ -223,14 +221,14 @@ func (w *world) logf(format string, args ...any) {
 	w.note(format, args...)
 }
 
-// Profiles are short, so that a run of minutes sees many leases run out.
+// Profiles are short, so that many leases expire in a run of a few minutes.
 var (
 	quick = lease.Profile{Lifespan: 6 * time.Second, Grace: 3 * time.Second}
 	usual = lease.Profile{Lifespan: 20 * time.Second, Grace: 10 * time.Second}
 	slow  = lease.Profile{Lifespan: 45 * time.Second, Grace: 0}
 )
 
-func simLicence(count int) lease.Licence {
+func simLicense(count int) lease.Licence {
 	share := lease.ShareRule{By: lease.MaskUser | lease.MaskHost, MaxSessions: 2}
 	return lease.Licence{ID: "L-1", Vendor: "acme", Tenant: lease.DefaultTenant, Entitlements: []lease.Entitlement{
 		{Feature: "cad", Version: "2026.0", Count: count, Serial: "1", Profile: usual},
@@ -240,13 +238,13 @@ func simLicence(count int) lease.Licence {
 	}}
 }
 
-// boot starts the nodes and installs the licence.
+// boot starts the nodes and installs the license.
 func (w *world) boot() {
 	for _, n := range w.nodes {
 		n.bootstrap()
 		n.start()
 	}
-	for _, first := range []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: w.licence(2)}} {
+	for _, first := range []lease.Command{fsm.RaiseVersion{Version: fsm.LatestVersion}, lease.InstallLicence{Licence: w.license(2)}} {
 		for !w.eventually(first) {
 			if w.real() > time.Minute {
 				w.mu.Lock()
@@ -261,7 +259,8 @@ func (w *world) boot() {
 	}
 }
 
-// eventually proposes a command at whichever node leads; false: not this time.
+// eventually proposes a command on each node in turn and reports whether one succeeded. After a failure it sleeps
+// briefly, so that callers can retry in a loop.
 func (w *world) eventually(cmd lease.Command) bool {
 	for _, n := range w.nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
@@ -280,12 +279,12 @@ func (w *world) shutDown() {
 		n.crash("the end", time.Hour)
 	}
 	for _, n := range w.nodes {
-		n.ghosts.Wait()
+		n.crashedRuns.Wait()
 	}
-	time.Sleep(lateness + 4*patience) // until the last duplicate has arrived nowhere
+	time.Sleep(maxDuplicateDelay + 4*requestTimeout) // wait until the last duplicate request has timed out
 }
 
-// String words the report for a person.
+// String formats the report as human-readable text.
 func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d entries (%d stale), %d epochs, %d grants, %d replays, %d renewals, %d expirations, %d denials, %d restores, faults %v\n",

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 )
 
-// addressesFile holds the API address that each member had last, by id. Gossip forgets a member that
-// is down, and monitoring knows it by that address.
+// addressesFile holds the last known API address of each member, by server ID. Gossip forgets a member that is
+// down, but monitoring still identifies the member by that address.
 const addressesFile = "api-addresses"
 
-// ReadAPIAddresses returns what WriteAPIAddresses wrote; nothing if it cannot be read, since the
-// addresses are only shown.
+// ReadAPIAddresses returns the addresses that WriteAPIAddresses saved. It returns nil if the file cannot be read,
+// because the addresses are only informational.
 func ReadAPIAddresses(dir string) (byID map[string]string) {
 	if data, err := os.ReadFile(filepath.Join(dir, addressesFile)); err != nil || json.Unmarshal(data, &byID) != nil {
 		return nil

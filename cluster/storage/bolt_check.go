@@ -10,54 +10,53 @@ import (
 	"os"
 )
 
-// Bolt trusts its file: it maps it into memory and follows every offset it finds there,
-// so that one flipped bit may end the process in a fault that nothing can catch, or show
-// an older state as if it were the newest. This file reads bolt's format with every
-// bound checked, and is asked before bolt is.
+// Bolt memory-maps its file and follows every offset in it without validation. A single flipped bit can therefore
+// crash the process with an unrecoverable fault, or make an older state appear to be the newest. This file parses
+// bolt's format with full bounds checks, before bolt opens the file.
 
-// The format of a bolt file, version 2; numbers are in the machine's byte order.
+// Constants of the bolt file format, version 2. Numbers are stored in the machine's byte order.
 const (
 	boltMagic    = 0xED0CDAED
 	boltVersion  = 2
-	boltHeader   = 16 // of a page: id 8, flags 2, count 2, overflow 4
-	boltElement  = 16 // of a branch or leaf page
+	boltHeader   = 16 // page header size: id 8, flags 2, count 2, overflow 4
+	boltElement  = 16 // size of an element in a branch or leaf page
 	boltMetaSize = 64
 	boltBranch   = 1
 	boltLeaf     = 2
 	boltMetaPage = 4
 	boltBucket   = 1 // flag of a leaf element whose value is a bucket
-	// boltDepth is more levels than a tree of any size has.
+	// boltDepth is more than the depth of any valid tree.
 	boltDepth = 32
 )
 
-// boltPair is one key and its value. flags are bolt's.
+// boltPair is a key and its value, with bolt's element flags.
 type boltPair struct {
 	flags      uint32
 	key, value []byte
 }
 
-// boltReader walks one file.
+// boltReader validates and reads one bolt file.
 type boltReader struct {
 	f        io.ReaderAt
 	size     int64
 	pageSize int64
-	pages    uint64 // page numbers in use are below it
+	pages    uint64 // all page numbers in use are below this
 	root     uint64
 	txid     uint64
 	seen     map[uint64]bool
-	keysOnly bool     // of the bucket that is read
-	buffers  [][]byte // with keysOnly, by depth: memory for a page
+	keysOnly bool     // skip the values of the current bucket
+	buffers  [][]byte // reusable page buffers by tree depth; used only with keysOnly
 }
 
-// order is the byte order of bolt's file, little that of everything of our own in it.
+// order is the byte order of bolt's own structures. little is the byte order of the data that this package stores.
 var (
 	order  = binary.NativeEndian
 	little = binary.LittleEndian
 )
 
-// readBolt returns the records of every bucket of the file, in key order, and the
-// number of its newest transaction. Of the bucket named large it returns the keys alone, and
-// needs memory for one page at a time. The error says what is damaged.
+// readBolt returns the records of every bucket in key order, and the ID of the newest transaction. For the bucket
+// named large, it returns only the keys and reads one page at a time to save memory. An error describes the
+// corruption that was found.
 func readBolt(path, large string) (buckets map[string][]boltPair, txid uint64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -84,7 +83,7 @@ func readBolt(path, large string) (buckets map[string][]boltPair, txid uint64, e
 		r.keysOnly = string(p.key) == large
 		root := order.Uint64(p.value)
 		var pairs []boltPair
-		if root == 0 { // a small bucket stands in the value itself
+		if root == 0 { // a small bucket is stored inline in the value
 			pairs, err = r.inline(p.value[boltHeader:])
 		} else {
 			pairs, err = r.bucket(root)
@@ -102,7 +101,7 @@ func readBolt(path, large string) (buckets map[string][]boltPair, txid uint64, e
 	return buckets, r.txid, nil
 }
 
-// boltTransaction returns the number of the newest transaction of the file.
+// boltTransaction returns the ID of the file's newest transaction.
 func boltTransaction(path string) (uint64, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -118,9 +117,9 @@ func boltTransaction(path string) (uint64, error) {
 	return r.txid, err
 }
 
-// readMeta finds the newer of the two meta pages that are whole.
+// readMeta reads the newest valid one of the two meta pages.
 func (r *boltReader) readMeta() error {
-	sizes := []int64{0} // offsets at which the second one may stand
+	sizes := []int64{0} // possible offsets of a meta page
 	for s := int64(1024); s <= 1<<16; s *= 2 {
 		sizes = append(sizes, s)
 	}
@@ -154,14 +153,14 @@ func (r *boltReader) readMeta() error {
 	return nil
 }
 
-// bucket returns all pairs below a root page.
+// bucket returns all key-value pairs in the tree at a root page.
 func (r *boltReader) bucket(root uint64) ([]boltPair, error) {
 	var pairs []boltPair
 	err := r.walk(root, 0, nil, &pairs)
 	return pairs, err
 }
 
-// page reads one page with what overflows from it, once.
+// page reads one page and its overflow pages. It fails if any of them was already read.
 func (r *boltReader) page(id uint64, depth int) ([]byte, error) {
 	if id < 2 || id >= r.pages {
 		return nil, fmt.Errorf("page %d is out of range", id)
@@ -187,7 +186,7 @@ func (r *boltReader) page(id uint64, depth int) ([]byte, error) {
 	return page, nil
 }
 
-// pageBuffer is memory for a page of that depth.
+// pageBuffer returns a buffer for a page at the given tree depth.
 func (r *boltReader) pageBuffer(depth, size int) []byte {
 	if !r.keysOnly {
 		return make([]byte, size)
@@ -201,8 +200,8 @@ func (r *boltReader) pageBuffer(depth, size int) []byte {
 	return r.buffers[depth][:size]
 }
 
-// walk appends the pairs below page id in order. floor is the key that the parent
-// gives for the page: nothing in it may be lower.
+// walk appends the pairs in the subtree at page id, in order. floor is the parent's key for this page, and no key
+// in the subtree may be lower.
 func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair) error {
 	if depth > boltDepth {
 		return errors.New("its tree has no end")
@@ -232,7 +231,7 @@ func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair)
 			return fmt.Errorf("the keys of page %d are out of order", id)
 		}
 		if i == 0 {
-			key = floor // what is lower than the first key goes there too
+			key = floor // the first child also holds keys below the first key
 		}
 		if err := r.walk(order.Uint64(page[at+8:]), depth+1, key, pairs); err != nil {
 			return err
@@ -272,7 +271,7 @@ func (r *boltReader) leafPairs(page []byte, id uint64, floor []byte, pairs *[]bo
 	return nil
 }
 
-// boltSpan cuts key and value out of a page; pos counts from the element itself.
+// boltSpan extracts a key and its value from a page. pos is relative to the element at offset at.
 func boltSpan(page []byte, at, count int, pos, ksize, vsize uint32) (key, value []byte, ok bool) {
 	from := uint64(at) + uint64(pos)
 	mid := from + uint64(ksize)

@@ -11,13 +11,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DamageError is returned when a file of the data directory is not what this node
-// wrote. A node must not go on with it: it might forget an acknowledged checkout or a
-// vote.
+// DamageError is returned when a file in the data directory is corrupt. The node must not run with that file,
+// because it might forget an acknowledged checkout or a vote.
 type DamageError struct {
 	File string // the damaged file
 	What string // what is wrong with it
-	ID   string // server id of the node, if it could be read
+	ID   string // the node's server ID, if it could be read
 }
 
 func (e *DamageError) Error() string {
@@ -29,7 +28,7 @@ func (e *DamageError) Error() string {
 		e.File, e.What, dataDirOf(e.File), id)
 }
 
-// dataDirOf is the data directory that a file of it belongs to.
+// dataDirOf returns the data directory that contains file.
 func dataDirOf(file string) string {
 	dir := filepath.Dir(file)
 	for d := dir; d != filepath.Dir(d); d = filepath.Dir(d) {
@@ -40,20 +39,20 @@ func dataDirOf(file string) string {
 	return dir
 }
 
-// logState is what inspectLog found.
+// logState is the result of inspectLog.
 type logState struct {
 	incarnation string
 	layout      string
 	txid, last  uint64
 	mark        mark
 	unused      bool         // Raft has never written anything
-	journal     journalState // with layoutJournal
-	walList     []byte       // with layoutWAL: the value of keySegments
-	walEntries  []*raft.Log  // with layoutWAL: the whole log
+	journal     journalState // set for layoutJournal
+	walList     []byte       // value of keySegments; set for layoutWAL
+	walEntries  []*raft.Log  // the whole log; set for layoutWAL
 }
 
-// inspectLog reads all files of the log, without bolt, and returns what they hold or a
-// *DamageError. Only entries up to snapshotIndex, where the newest snapshot ends, may be missing.
+// inspectLog reads and validates all log files without using bolt. It returns their contents or a *DamageError.
+// Entries may be missing only up to snapshotIndex, the index of the newest snapshot.
 func inspectLog(dir, id string, snapshotIndex uint64) (st logState, err error) {
 	path := filepath.Join(dir, markFile)
 	if st.mark, err = readMark(path); err == nil {
@@ -71,7 +70,7 @@ func inspectLog(dir, id string, snapshotIndex uint64) (st logState, err error) {
 	default:
 		err = fmt.Errorf("it names a log store %q", st.layout)
 	}
-	if errors.Is(err, fs.ErrPermission) { // no reason to rebuild the node
+	if errors.Is(err, fs.ErrPermission) { // a permission error is not corruption, so do not advise a rebuild
 		return logState{}, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
 	}
 	if err != nil {
@@ -147,18 +146,17 @@ func (st *logState) inspectJournal(path string, snapshotIndex uint64) (err error
 	return nil
 }
 
-// checkEntries reads every entry once, so that damage is found at the start and not
-// when an entry is needed.
+// checkEntries reads every entry once, so that corruption is found at startup instead of when the entry is needed.
 func (c *Log) checkEntries() error {
 	first, last, err := c.ends()
 	if err != nil {
 		return err
 	}
 	for i := first; i <= last && first > 0; i++ {
-		var l raft.Log // a new one each time: its bytes may be the journal's
+		var l raft.Log // not reused, because it may share memory with the journal
 		switch err := c.get(i, &l); {
 		case errors.Is(err, raft.ErrLogNotFound):
-			// inspectLog has found the gap to be covered by a snapshot
+			// inspectLog has already verified that a snapshot covers the gap.
 		case err != nil:
 			return err
 		case l.Type == raft.LogConfiguration:

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/filelock"
 )
 
-// Names in the data directory.
+// File names in the data directory.
 const (
 	lockFile = "lock"
 	idFile   = "node-id"
@@ -23,15 +23,15 @@ const (
 )
 
 const (
-	// boltTimeout bounds the wait for bolt's own lock; ours is taken before.
+	// boltTimeout limits the wait for bolt's file lock. The directory lock is already held by then.
 	boltTimeout = time.Second
-	// snapshotsKept: the newest may be the one being replaced.
+	// snapshotsKept is two, so that a snapshot remains while the newest one is being replaced.
 	snapshotsKept = 2
 )
 
-// Dir is the data directory of one node: checked, open and locked.
+// Dir is a node's data directory after it has been locked, validated and opened.
 type Dir struct {
-	ID        string // the server id, NAME-INCARNATION
+	ID        string // the server ID, NAME-INCARNATION
 	Log       *Log
 	Snapshots *Snapshots
 
@@ -39,9 +39,9 @@ type Dir struct {
 	lock *os.File
 }
 
-// Open opens or creates the data directory of the node with that name. The incarnation in it is
-// part of the server id, so an emptied directory is a new server and never votes as the old one,
-// whose promises it has lost. Its errors include *DamageError and *SpentError.
+// Open opens or creates the data directory of the named node. The server ID includes an incarnation that is stored
+// in the directory. A node with an emptied directory is therefore a new server, and cannot vote as the old server
+// whose log and votes it has lost. Errors include *DamageError and *SpentError.
 func Open(dir, name string, log hclog.Logger) (*Dir, error) {
 	d := &Dir{path: dir}
 	err := d.openWritable(name, log)
@@ -65,7 +65,7 @@ func (d *Dir) openWritable(name string, log hclog.Logger) (err error) {
 	if err := CheckSpent(d.path); err != nil {
 		return err
 	}
-	removeRestoreFiles(d.path) // first, because the rest may need their space
+	removeRestoreFiles(d.path) // done first, because later steps may need the space
 	if _, err := finishRecovery(d.path); err != nil {
 		return err
 	}
@@ -82,10 +82,10 @@ func (d *Dir) openWritable(name string, log hclog.Logger) (err error) {
 		return err
 	}
 	removeSegments(d.path, log)
-	return atomicfile.SyncDir(d.path) // neither bolt nor the snapshot store syncs the directory it makes files in
+	return atomicfile.SyncDir(d.path) // bolt and the snapshot store do not sync the directory in which they create files
 }
 
-// openReadOnly checks all that Open checks and changes neither log nor snapshots.
+// openReadOnly validates the directory like Open, without modifying the log or the snapshots.
 func (d *Dir) openReadOnly(name string) error {
 	incarnation, err := readIncarnation(filepath.Join(d.path, idFile))
 	if err != nil {
@@ -98,7 +98,7 @@ func (d *Dir) openReadOnly(name string) error {
 	return err
 }
 
-// Close lets go of everything that is open.
+// Close closes the log and unlocks the directory.
 func (d *Dir) Close() error {
 	var errs []error
 	if d.Log != nil {
@@ -124,7 +124,7 @@ func makeDataDir(dir string) error {
 	return nil
 }
 
-// CheckPath says why there can be no such directory.
+// CheckPath returns an error if dir is not a directory and cannot be created as one.
 func CheckPath(dir string) error {
 	info, err := os.Stat(dir)
 	switch {
@@ -140,7 +140,7 @@ func CheckPath(dir string) error {
 	return nil
 }
 
-// lockDir makes sure that one process at a time uses the directory.
+// lockDir ensures that only one process at a time uses the directory.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// SyncBound ends SyncProbe early, because a person waits for it.
+	// SyncBound limits how long SyncProbe keeps measuring, because a user is waiting for the result.
 	SyncBound      = 2 * time.Second
 	syncProbes     = 8
 	syncProbeBytes = 4 << 10
 	// syncProbeFile is overwritten by the next probe if a crash leaves it behind.
 	syncProbeFile = "disk.probe"
-	// restoreFile begins the name of the file that holds a backup while it is restored.
+	// restoreFile is the name prefix of the temporary file that holds a backup during a restore.
 	restoreFile = "restore.tmp"
 )
 
@@ -29,7 +29,7 @@ func writeSynced(path, content string) error {
 	return atomicfile.Write(path, []byte(content), atomicfile.SingleWriter)
 }
 
-// withoutPath drops the path that the caller's message has already.
+// withoutPath strips the path from a *fs.PathError, for messages that already include it.
 func withoutPath(err error) error {
 	if pe := (*fs.PathError)(nil); errors.As(err, &pe) {
 		return pe.Err
@@ -37,9 +37,8 @@ func withoutPath(err error) error {
 	return err
 }
 
-// writeFailed says in one line that a node stops because it cannot write, and what to
-// do. After a failed write or sync nobody knows what is on the disk, so going on would
-// be a guess; a restart reads it again.
+// writeFailed returns the one-line error with which a node exits after a failed write. After a failed write or
+// fsync, the contents of the disk are unknown, so the node must restart and read them again.
 func writeFailed(path string, err error) error {
 	todo := "check the disk, then start it again"
 	if isFull(err) {
@@ -48,12 +47,12 @@ func writeFailed(path string, err error) error {
 	return fmt.Errorf("%s cannot be written (%w): this node stops and the others go on; %s", path, err, todo)
 }
 
-// isFull knows a full disk, also where bolt has made text of the error.
+// isFull reports whether err means that the disk is full, even if bolt has flattened the error to text.
 func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || strings.Contains(err.Error(), syscall.ENOSPC.Error())
 }
 
-// SyncProbe times small synced writes in dir.
+// SyncProbe measures the latency of small synced writes in dir.
 func SyncProbe(dir string) (took []time.Duration, err error) {
 	name := filepath.Join(dir, syncProbeFile)
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
@@ -75,11 +74,11 @@ func SyncProbe(dir string) (took []time.Duration, err error) {
 	return took, nil
 }
 
-// CreateRestoreFile makes a file for a backup that is being restored. The caller removes it, or
-// the next Open does. An empty dir means the system's temporary directory.
+// CreateRestoreFile creates a temporary file for a backup that is being restored. If the caller does not remove it,
+// the next Open does. If dir is empty, the system's temporary directory is used.
 func CreateRestoreFile(dir string) (*os.File, error) { return os.CreateTemp(dir, restoreFile+"*") }
 
-// removeRestoreFiles removes what a crash in the middle of a restore left in the directory.
+// removeRestoreFiles removes the temporary files left by a crash during a restore.
 func removeRestoreFiles(dir string) {
 	left, _ := filepath.Glob(filepath.Join(dir, restoreFile+"*"))
 	for _, name := range left {

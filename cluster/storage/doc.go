@@ -1,13 +1,13 @@
-// Package storage is the data directory of a node: its identity, Raft's log and snapshots, and a
-// few notes that must outlive a restart.
+// Package storage manages a node's data directory: its identity, the Raft log and snapshots, and a few small files
+// that must survive a restart.
 //
-// Its one rule: return what was written, or nothing. Open reads and checks the whole directory
-// first, and damage is a *DamageError that says how to rebuild the node. After a failed write
-// there is no second one, because nobody knows what the disk has.
+// The package never returns corrupt data. Open validates the whole directory first, and reports corruption as a
+// *DamageError that explains how to rebuild the node. After a write fails, no further writes are attempted, because
+// the contents of the disk are unknown.
 //
-// An entry passes three layers. ParallelLog lets a leader send it while it is being written. Log
-// adds a checksum and moves the mark, which shows when the newest writes are lost. The journal
-// makes it durable with one write and one sync, and moves it to bolt later.
+// A log entry passes through three layers. ParallelLog lets the leader replicate the entry while it is still being
+// written. Log adds a checksum and advances a high-water mark, which reveals whether recent writes were lost. The
+// journal makes the entry durable with one write and one fsync, and later moves it to bolt.
 //
-// The package knows neither the network nor a running node. ../DESIGN.md has the reasons.
+// The package does not depend on the network or on a running node. ../DESIGN.md explains the design.
 package storage

@@ -12,11 +12,11 @@ import (
 	"slices"
 )
 
-// gossipKeysFile holds the keys of a rotation, because a node cannot write its config.
+// gossipKeysFile stores rotated gossip keys, because a node cannot write to its config file.
 const gossipKeysFile = "gossip-keys"
 
 type rotatedKeys struct {
-	Replace []byte   `json:"replace"` // digest of the config's keys at the time
+	Replace []byte   `json:"replace"` // digest of the configured keys at the time of the rotation
 	Keys    [][]byte `json:"keys"`
 }
 
@@ -25,7 +25,8 @@ func digestOfKeys(keys [][]byte) []byte {
 	return sum[:]
 }
 
-// GossipKeys returns the keys that a rotation has put in place of the configured ones, or else those.
+// GossipKeys returns the rotated keys that replace the configured keys. If there are none, or the configured keys
+// have changed since the rotation, it returns the configured keys.
 func GossipKeys(dir string, configured [][]byte) (keys [][]byte, rotated bool, err error) {
 	path := filepath.Join(dir, gossipKeysFile)
 	text, err := os.ReadFile(path)
@@ -45,7 +46,7 @@ func GossipKeys(dir string, configured [][]byte) (keys [][]byte, rotated bool, e
 	return saved.Keys, true, nil
 }
 
-// WriteGossipKeys puts keys in place of the configured ones.
+// WriteGossipKeys saves keys as the replacement for the configured keys.
 func WriteGossipKeys(dir string, configured, keys [][]byte) error {
 	text, err := json.Marshal(rotatedKeys{Replace: digestOfKeys(configured), Keys: keys})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 var incarnationForm = regexp.MustCompile(`^[0-9a-f]{8}$`)
 
-// SplitID splits a server id.
+// SplitID splits a server ID into the node name and the incarnation.
 func SplitID(id string) (name, incarnation string, ok bool) {
 	i := strings.LastIndexByte(id, '-')
 	if i < 0 || !incarnationForm.MatchString(id[i+1:]) {
@@ -27,10 +27,9 @@ func SplitID(id string) (name, incarnation string, ok bool) {
 	return id[:i], id[i+1:], true
 }
 
-// ensureIncarnation reads the node's incarnation, or makes it in an empty directory: the
-// log first, with the incarnation in it, then the file that says so to people. A
-// directory that has one without the other has lost something, and is refused, unless
-// it was only never finished.
+// ensureIncarnation returns the node's incarnation, and generates one if the directory is empty. It first creates
+// the log, which contains the incarnation, and then the human-readable node-id file. If only one of the two exists,
+// the directory has lost data and is rejected, unless its initialization was merely interrupted.
 func ensureIncarnation(dir string) (string, error) {
 	logPath, idPath := filepath.Join(dir, logFile), filepath.Join(dir, idFile)
 	incarnation, err := readIncarnation(idPath)
@@ -57,7 +56,7 @@ func ensureIncarnation(dir string) (string, error) {
 			}
 		}
 		if err := os.Remove(filepath.Join(dir, tokensFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("data directory %s: %w", dir, withoutPath(err)) // its tokens may be of another cluster
+			return "", fmt.Errorf("data directory %s: %w", dir, withoutPath(err)) // the saved access tokens may belong to another cluster
 		}
 		var random [4]byte
 		rand.Read(random[:]) // never fails
@@ -72,7 +71,7 @@ func ensureIncarnation(dir string) (string, error) {
 	return incarnation, nil
 }
 
-// readIncarnation returns "" if there is no such file.
+// readIncarnation reads the node-id file. It returns "" if the file does not exist.
 func readIncarnation(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -88,8 +87,8 @@ func readIncarnation(path string) (string, error) {
 	return id, nil
 }
 
-// CheckPresent fails if a directory no longer holds the data of the server with this id. A running
-// node does not notice that otherwise: it goes on writing to the files that it has open.
+// CheckPresent returns an error if dir no longer holds the data of the server with this ID. A running node would
+// not notice otherwise, because it keeps writing to its open files.
 func CheckPresent(dir, id string) error {
 	for _, name := range []string{logFile, idFile} {
 		if _, err := os.Stat(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
@@ -102,8 +101,8 @@ func CheckPresent(dir, id string) error {
 	return nil
 }
 
-// CheckName refuses a node that was renamed since it became a member. The others would count the old
-// name as a dead voter, and this node as a new one.
+// CheckName returns an error if the node was renamed after it became a member. The other members would treat the
+// old name as a dead voter and this node as a new one.
 func (d *Dir) CheckName(members []raft.Server) error {
 	name, own, _ := SplitID(d.ID)
 	was := ""
@@ -122,7 +121,7 @@ func (d *Dir) CheckName(members []raft.Server) error {
 		d.path, was, was, name)
 }
 
-// Members returns the servers of the newest configuration in the data.
+// Members returns the servers of the newest Raft configuration in the log or snapshot.
 func (d *Dir) Members() ([]raft.Server, error) {
 	list, err := d.Snapshots.List()
 	if err != nil {
@@ -137,19 +136,19 @@ func (d *Dir) Members() ([]raft.Server, error) {
 	return nil, nil
 }
 
-// originEntries is how many entries are searched for the first Lead, which names the cluster.
-// Before it a log has a configuration and an empty entry for each election.
+// originEntries is how many entries are searched for the first Lead entry, which contains the cluster ID. That
+// entry is preceded only by a configuration entry and one empty entry per election.
 const originEntries = 10000
 
-// Origin is the cluster that a node's data belong to; see fsm.Status.
+// Origin identifies the cluster that a node's data belongs to. See fsm.Status.
 type Origin struct {
 	ClusterID  string
 	Recoveries uint64
 	Lineage    string
-	Founded    bool // there are data
+	Founded    bool // the node has a log or a snapshot
 }
 
-// Origin reads the newest snapshot, or else the first entries of the log.
+// Origin reads the origin from the newest snapshot or, if there is none, from the first log entries.
 func (d *Dir) Origin() (o Origin, err error) {
 	list, err := d.Snapshots.List()
 	if err != nil {

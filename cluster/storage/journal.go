@@ -13,45 +13,47 @@ import (
 )
 
 const (
-	// maxMoved entries and maxMovedBytes bound one transaction of bolt: enough to share its cost, and
-	// short enough for a vote to wait for.
+	// maxMoved entries and maxMovedBytes limit one bolt transaction. That is enough to amortize the transaction's
+	// cost, and small enough not to delay a vote for long.
 	maxMoved      = 256
 	maxMovedBytes = 4 << 20
-	// While nobody waits, maxRested entries are moved at a time, with a rest of restShare times as
-	// long as that took. Appends then share the disk with one short transaction at most.
-	maxRested = 64
-	restShare = 7
+	// Background moves are throttled unless a writer is waiting for them. They move maxThrottled entries at a time
+	// and then sleep throttleFactor times as long as that took, so an append competes for the disk with at most one
+	// short transaction.
+	maxThrottled   = 64
+	throttleFactor = 7
 )
 
-// journal stands in front of bolt. A bolt transaction copies pages and syncs twice, while the journal
-// needs one write in place and one sync. So entries are made durable here, and moved to bolt in the
-// background. It has one writer at a time.
+// journal is a write-ahead log in front of bolt. A bolt transaction copies pages and syncs twice, while the journal
+// needs only one in-place write and one fsync. Entries are therefore made durable in the journal and moved to bolt
+// in the background. The journal file has two halves that are written alternately. Only one goroutine may write at
+// a time.
 //
-// Only plain appends go this way. Before anything else (an append larger than a half, a cut, the first
-// entry after a snapshot) all entries are moved and a record says that the journal is empty, so that a
-// deleted entry never comes back. Old entries can be deleted without that as long as bolt keeps a
-// newer one, because only entries after bolt's last are read back.
+// Only ordinary appends use the journal. Before any other write (an append larger than one half, a truncation, or
+// the first entry after a snapshot), all entries are moved to bolt and a record marks the journal as empty, so that
+// deleted entries cannot reappear. Old entries can be deleted without this step as long as bolt keeps a newer
+// entry, because only entries after bolt's last one are replayed.
 type journal struct {
 	bolt    raft.LogStore
-	file    journalMedium // nil: the log is only read
-	onError func(error)   // is called when a move in the background fails
+	file    journalMedium // nil if the log is read-only
+	onError func(error)   // called when a background move fails
 
-	size  int64  // of a half
-	half  int64  // where the half that is written begins
-	used  int64  // its bytes in use
-	spare int64  // its bytes that stay empty; 0 after the first half
-	seq   uint64 // of the newest record
+	size  int64  // size of one half
+	half  int64  // offset of the active half
+	used  int64  // bytes used in the active half
+	spare int64  // bytes to leave unused in the active half; 0 after the first switch
+	seq   uint64 // sequence number of the newest record
 	empty bool   // the newest record has no entries
-	buf   []byte // of the newest record
+	buf   []byte // encoding of the newest record
 
 	mu      sync.Mutex
 	changed sync.Cond
-	tail    []*raft.Log        // what bolt may not have; one follows the other
-	hurry   context.CancelFunc // ends bolt's rests; not nil while it takes over what the other half holds
-	failed  error              // why it could not; there is no second try
+	tail    []*raft.Log        // consecutive entries that may not be in bolt yet
+	hurry   context.CancelFunc // stops the throttling; set while a background move is running
+	failed  error              // error of a failed move, which is never retried
 }
 
-// journalMedium is the file, or what stands for it.
+// journalMedium is the journal file, or a mock of it in tests.
 type journalMedium interface {
 	io.WriterAt
 	// Sync returns when everything written is on the disk.
@@ -59,15 +61,15 @@ type journalMedium interface {
 	Close() error
 }
 
-// journalOnDisk syncs its data only: it never changes its size.
+// journalOnDisk syncs only the file's data and not its metadata, because the file's size never changes.
 type journalOnDisk struct{ *os.File }
 
 func (f journalOnDisk) Sync() error {
 	return syncData(f.File)
 }
 
-// newJournal goes on with what a file holds. Bolt takes over what it does not have before
-// anything is written; with no file nothing is.
+// newJournal resumes the journal described by st. It first moves the entries that bolt lacks into bolt. If file is
+// nil, the journal is read-only and nothing is moved.
 func newJournal(bolt raft.LogStore, file journalMedium, st journalState, onError func(error)) (j *journal, err error) {
 	j = &journal{bolt: bolt, file: file, onError: onError, size: st.size, seq: st.seq, empty: st.empty, half: st.half, used: st.used}
 	j.changed.L = &j.mu
@@ -83,8 +85,8 @@ func newJournal(bolt raft.LogStore, file journalMedium, st journalState, onError
 	if file == nil {
 		return j, nil
 	}
-	// A process that was killed may have written the last record and not synced it. Power must
-	// not take it away when there are others behind it.
+	// A killed process may have written the last record without syncing it. Sync it now, so that a power failure
+	// cannot lose it after later records were written.
 	if err := file.Sync(); err != nil {
 		return j, err
 	}
@@ -112,7 +114,7 @@ func (j *journal) LastIndex() (uint64, error) {
 	return j.bolt.LastIndex()
 }
 
-// GetLog reads one entry; raft.ErrLogNotFound says that there is none.
+// GetLog reads one entry. It returns raft.ErrLogNotFound if the entry does not exist.
 func (j *journal) GetLog(index uint64, l *raft.Log) error {
 	if have := j.find(index); have != nil {
 		*l = *have
@@ -133,7 +135,7 @@ func (j *journal) find(index uint64) *raft.Log {
 // StoreLog writes one entry.
 func (j *journal) StoreLog(l *raft.Log) error { return j.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs returns when the entries are on the disk. They must not be changed afterwards.
+// StoreLogs returns when the entries are durable. The caller must not modify them afterward.
 func (j *journal) StoreLogs(logs []*raft.Log) error {
 	last, err := j.LastIndex()
 	if err != nil || len(logs) == 0 {
@@ -148,7 +150,7 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	return j.bolt.StoreLogs(logs)
 }
 
-// DeleteRange deletes entries from lo to hi, both included.
+// DeleteRange deletes the entries from lo to hi, inclusive.
 func (j *journal) DeleteRange(lo, hi uint64) error {
 	kept, err := j.bolt.LastIndex()
 	if err != nil {
@@ -162,8 +164,8 @@ func (j *journal) DeleteRange(lo, hi uint64) error {
 	return j.bolt.DeleteRange(lo, hi)
 }
 
-// sizeOf is what entries take in a record with its head, or a little more. A half has whole
-// pages, so what fills up the last one never makes the difference.
+// sizeOf returns an upper bound on the size of a record that holds logs, without its padding. A half consists of
+// whole pages, so the padding never decides whether a record fits.
 func sizeOf(logs []*raft.Log) (size int64) {
 	for _, l := range logs {
 		size += int64(len(l.Data)+len(l.Extensions)) + 64
@@ -198,8 +200,8 @@ func (j *journal) append(logs []*raft.Log) error {
 	return nil
 }
 
-// freeOtherHalf waits until bolt has all entries of the other half, and starts moving those of this
-// one.
+// freeOtherHalf waits until all entries of the inactive half are in bolt, then starts moving those of the active
+// half.
 func (j *journal) freeOtherHalf() error {
 	if err := j.waitForBolt(); err != nil {
 		return err
@@ -219,7 +221,7 @@ func (j *journal) freeOtherHalf() error {
 	return nil
 }
 
-// waitForBolt hurries a move in the background and waits for its end.
+// waitForBolt stops the throttling of a background move and waits for the move to finish.
 func (j *journal) waitForBolt() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -232,13 +234,13 @@ func (j *journal) waitForBolt() error {
 	return j.failed
 }
 
-// moveToBolt has bolt take over the n oldest entries. It rests in between until hurry is closed; with nil
-// not at all.
+// moveToBolt moves the n oldest entries to bolt. It sleeps between batches until hurry is closed. If hurry is nil,
+// it does not sleep.
 func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 	for n > 0 && err == nil {
 		most := maxMoved
 		if hurry != nil {
-			most = maxRested
+			most = maxThrottled
 		}
 		batch := j.oldest(min(n, most))
 		began := time.Now()
@@ -251,7 +253,7 @@ func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 		j.mu.Unlock()
 		if n -= len(batch); n > 0 && err == nil && hurry != nil {
 			select {
-			case <-time.After(restShare * time.Since(began)):
+			case <-time.After(throttleFactor * time.Since(began)):
 			case <-hurry:
 				hurry = nil
 			}
@@ -264,7 +266,7 @@ func (j *journal) moveToBolt(n int, hurry <-chan struct{}) (err error) {
 	return err
 }
 
-// oldest returns the n oldest entries, or fewer if these are too many bytes for one transaction.
+// oldest returns the n oldest entries, or fewer if they would exceed maxMovedBytes.
 func (j *journal) oldest(n int) []*raft.Log {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -277,7 +279,7 @@ func (j *journal) oldest(n int) []*raft.Log {
 	return j.tail[:n]
 }
 
-// drain has bolt take over everything, and says so in the file.
+// drain moves all entries to bolt and marks the journal as empty.
 func (j *journal) drain() error {
 	err := j.waitForBolt()
 	if err == nil {
@@ -289,19 +291,19 @@ func (j *journal) drain() error {
 	return err
 }
 
-// Close lets go of the file. What it holds stays there. A second one does nothing, as with bolt.
+// Close closes the journal file and leaves its records in place. As with bolt, closing twice is harmless.
 func (j *journal) Close() error {
 	if j.file == nil {
 		return nil
 	}
-	_ = j.waitForBolt() // onError has reported a failure
+	_ = j.waitForBolt() // onError has already reported any failure
 	if err := j.file.Close(); !errors.Is(err, os.ErrClosed) {
 		return err
 	}
 	return nil
 }
 
-// boltEntries are the entries that bolt keeps; each write is a transaction.
+// boltEntries stores log entries directly in bolt. Each write is one transaction.
 type boltEntries struct {
 	*raftboltdb.BoltStore
 	log *Log

@@ -15,29 +15,28 @@ import (
 )
 
 const (
-	// journalFile holds the newest entries of a log that is kept in bolt; see journal.
+	// journalFile holds the newest log entries until they are moved to bolt. See journal.
 	journalFile = "raft.journal"
-	// journalHalf is the size of each of its two halves, which take turns; it is part of the format.
-	// One lasts for about a second of full load, and after a crash at most both are moved to bolt.
+	// journalHalf is the size of each of the file's two halves. It is part of the file format. One half holds about
+	// a second of writes at full load, and at most both halves are moved to bolt after a crash.
 	journalHalf = 4 << 20
-	// journalPage is where a record may begin: a write that power fails in can then spoil
-	// no older record, because no sector holds parts of two.
+	// journalPage is the alignment of records. No disk sector holds parts of two records, so a power failure during
+	// a write cannot corrupt an older record.
 	journalPage = 4096
-	// journalHead is the size of what stands before a record's entries: a mark of its kind,
-	// the checksum of all that follows it, the record's number, its length and its entries.
+	// journalHead is the size of a record's header: a magic number, a checksum of the rest of the record, the
+	// sequence number, the length and the number of entries.
 	journalHead = 28
 	journalKind = 0x314a4b53 // SKJ1
 )
 
-// journalRecord is what one append wrote. One without entries means that all older records are
-// obsolete.
+// journalRecord is the data written by one append. A record without entries marks all older records as obsolete.
 type journalRecord struct {
-	seq  uint64 // grows by one with each record, also across restarts
+	seq  uint64 // increases by one with each record, even across restarts
 	logs []*raft.Log
-	size int64 // how much of the file it takes, in whole pages
+	size int64 // size in the file, including the padding
 }
 
-// appendRecord appends a record, filled up to whole pages.
+// appendRecord appends an encoded record to buf, padded to whole pages.
 func appendRecord(buf []byte, seq uint64, logs []*raft.Log) []byte {
 	start := len(buf)
 	buf = little.AppendUint32(buf, journalKind)
@@ -46,7 +45,7 @@ func appendRecord(buf []byte, seq uint64, logs []*raft.Log) []byte {
 		buf = little.AppendUint64(buf, l.Index)
 		buf = little.AppendUint64(buf, l.Term)
 		buf = append(buf, byte(l.Type))
-		var at int64 // 0: none
+		var at int64 // 0 if the time is not set
 		if !l.AppendedAt.IsZero() {
 			at = l.AppendedAt.UnixNano()
 		}
@@ -61,8 +60,8 @@ func appendRecord(buf []byte, seq uint64, logs []*raft.Log) []byte {
 	return append(buf, make([]byte, -len(head)&(journalPage-1))...)
 }
 
-// pagesFor returns an empty buffer with capacity for size bytes, filled up to whole pages. It begins
-// at a page of memory, which openDirect asks for.
+// pagesFor returns an empty buffer whose capacity is size, rounded up to whole pages. The buffer is page-aligned,
+// as direct I/O requires (see openDirect).
 func pagesFor(size int64) []byte {
 	pages := (size + journalPage - 1) &^ (journalPage - 1)
 	buf := make([]byte, pages+journalPage)
@@ -74,8 +73,7 @@ func appendBytes(buf, b []byte) []byte {
 	return append(little.AppendUint32(buf, uint32(len(b))), b...)
 }
 
-// recordAt reads the record that begins at an offset of the file; ok is false if none does,
-// or it is not whole.
+// recordAt decodes the record at an offset in the file. ok is false if there is no complete, valid record there.
 func recordAt(file []byte, at int64) (r journalRecord, ok bool) {
 	head := file[at:]
 	if len(head) < journalHead || little.Uint32(head) != journalKind {
@@ -86,7 +84,7 @@ func recordAt(file []byte, at int64) (r journalRecord, ok bool) {
 		return r, false
 	}
 	r = journalRecord{seq: little.Uint64(head[8:]), size: (int64(n) + journalPage - 1) &^ (journalPage - 1)}
-	body := cutter{rest: head[journalHead:n]}
+	body := fieldReader{rest: head[journalHead:n]}
 	for range little.Uint32(head[24:]) {
 		l := &raft.Log{Index: body.number(8), Term: body.number(8), Type: raft.LogType(body.number(1))}
 		if at := body.number(8); at != 0 {
@@ -101,13 +99,13 @@ func recordAt(file []byte, at int64) (r journalRecord, ok bool) {
 	return r, len(body.rest) == 0
 }
 
-// cutter cuts fields off the front of some bytes.
-type cutter struct {
+// fieldReader consumes fields from the start of a byte slice.
+type fieldReader struct {
 	rest  []byte
-	short bool // there was less than was asked for
+	short bool // a read went past the end of the data
 }
 
-func (c *cutter) cut(n uint64) []byte {
+func (c *fieldReader) cut(n uint64) []byte {
 	if c.short = c.short || n > uint64(len(c.rest)); c.short {
 		return nil
 	}
@@ -116,22 +114,22 @@ func (c *cutter) cut(n uint64) []byte {
 	return b
 }
 
-func (c *cutter) number(size uint64) (v uint64) {
+func (c *fieldReader) number(size uint64) (v uint64) {
 	for i, b := range c.cut(size) {
 		v |= uint64(b) << (8 * i)
 	}
 	return v
 }
 
-func (c *cutter) bytes() []byte { return c.cut(c.number(4)) }
+func (c *fieldReader) bytes() []byte { return c.cut(c.number(4)) }
 
-// journalState is what a journal's file holds.
+// journalState is the parsed content of a journal file.
 type journalState struct {
-	size       int64       // of a half
-	seq        uint64      // of the newest record, 0 if there is none
-	empty      bool        // the newest record says that the journal holds nothing
-	half, used int64       // where the half with the newest record begins, and its bytes in use
-	logs       []*raft.Log // what bolt may not have; one follows the other
+	size       int64       // size of one half
+	seq        uint64      // sequence number of the newest record; 0 if there is none
+	empty      bool        // the newest record marks the journal as empty
+	half, used int64       // offset of the half with the newest record, and the bytes used in it
+	logs       []*raft.Log // consecutive entries that may not be in bolt yet
 }
 
 // readJournal reads the file at path.
@@ -146,9 +144,9 @@ func readJournal(path string) (journalState, error) {
 	return parseJournal(file, journalHalf)
 }
 
-// parseJournal reads all records of a file with halves of that size. Only the mark shows whether a
-// torn last record was ever acknowledged. But a whole record after a torn one is damage, because each
-// is synced before the next is written.
+// parseJournal parses a journal file whose halves have the given size. A torn last record is not an error here,
+// because only the high-water mark shows whether it was acknowledged. A valid record after a torn one is
+// corruption, because each record is synced before the next is written.
 func parseJournal(file []byte, size int64) (st journalState, err error) {
 	if int64(len(file)) != 2*size {
 		return st, fmt.Errorf("it has %d bytes instead of %d", len(file), 2*size)
@@ -167,7 +165,7 @@ func parseJournal(file []byte, size int64) (st journalState, err error) {
 	}
 	for at := int64(0); at < 2*size; at += journalPage {
 		if little.Uint32(file[at:]) != journalKind || little.Uint64(file[at+8:]) <= st.seq {
-			continue // older, or none
+			continue // no record starts here, or only an older one
 		}
 		if r, ok := recordAt(file, at); ok {
 			return st, fmt.Errorf("record %d is missing before record %d", st.seq+1, r.seq)
@@ -176,15 +174,15 @@ func parseJournal(file []byte, size int64) (st journalState, err error) {
 	return st, nil
 }
 
-// read takes in the records that follow each other from the beginning of a half.
+// read parses the consecutive records at the start of one half.
 func (st *journalState) read(file []byte, half int64) error {
 	for at := half; at < int64(len(file)); {
 		r, ok := recordAt(file, at)
 		if !ok || r.seq != st.seq+1 && at > half {
-			return nil // what follows is older, or was never finished
+			return nil // the rest of the half is older or incomplete
 		}
-		// Power may have failed while the older half was written over, which has left some of
-		// its records. If bolt did not have them all, entries are missing before these.
+		// A power failure while the older half was being overwritten can leave some of its records behind. Discard
+		// those. If bolt does not have their entries, the caller detects the gap.
 		if st.empty = len(r.logs) == 0; st.empty || r.seq != st.seq+1 {
 			st.logs = nil
 		}
@@ -200,10 +198,10 @@ func (st *journalState) read(file []byte, half int64) error {
 	return nil
 }
 
-// createJournal makes a journal that holds nothing, whole or not at all; seq is the number of its
-// first record. It is filled with zeros: a sync then has nothing to do but to write an append.
+// createJournal atomically creates an empty journal whose first record has the number seq. The file is filled with
+// zeros in advance, so that later syncs write only data and no file metadata.
 func createJournal(path string, seq uint64) (journalState, error) {
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // there may be no space for two
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // the disk may not have room for two journals
 		return journalState{}, fmt.Errorf("%s cannot be made anew: %w", path, withoutPath(err))
 	}
 	file := make([]byte, 2*journalHalf)

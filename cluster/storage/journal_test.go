@@ -356,8 +356,8 @@ func TestBoltRestsBetweenTransactionsWhileNobodyWaitsForIt(t *testing.T) {
 			w.log.changed.Wait()
 		}
 		w.log.mu.Unlock()
-		if took := time.Since(began); took != (4+3*restShare)*10*time.Millisecond {
-			t.Errorf("with nobody waiting bolt took over within %s, want rests of %d times each transaction", took, restShare)
+		if took := time.Since(began); took != (4+3*throttleFactor)*10*time.Millisecond {
+			t.Errorf("with nobody waiting bolt took over within %s, want rests of %d times each transaction", took, throttleFactor)
 		}
 	})
 }
@@ -522,7 +522,7 @@ func leaves(t *testing.T, log *Log, wantFirst, wantLast uint64) {
 // Who stores an entry waits for a transaction of bolt that deletes old ones, so these are short; an
 // end that another leader's log differs from goes in one, or a hole could be left.
 func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
-	const entries = 4 * maxCut
+	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
 	transactions := func(lo, hi uint64) uint64 {
 		t.Helper()
@@ -530,26 +530,26 @@ func TestOldEntriesAreDeletedAFewAtATime(t *testing.T) {
 		must(t, log.DeleteRange(lo, hi))
 		return log.txid.Load() - before
 	}
-	if n := transactions(1, 3*maxCut); n != 3 {
-		t.Errorf("%d old entries went in %d transactions, want 3", 3*maxCut, n)
+	if n := transactions(1, 3*maxDeleteBatch); n != 3 {
+		t.Errorf("%d old entries went in %d transactions, want 3", 3*maxDeleteBatch, n)
 	}
-	if n := transactions(3*maxCut+10, entries); n != 1 {
+	if n := transactions(3*maxDeleteBatch+10, entries); n != 1 {
 		t.Errorf("the end went in %d transactions, want 1", n)
 	}
-	if n := transactions(3*maxCut+1, 10); n > 1 {
+	if n := transactions(3*maxDeleteBatch+1, 10); n > 1 {
 		t.Errorf("a range that ends before it begins went in %d transactions", n)
 	}
-	leaves(t, log, 3*maxCut+1, 3*maxCut+9)
+	leaves(t, log, 3*maxDeleteBatch+1, 3*maxDeleteBatch+9)
 }
 
 // Old entries may stay for the next time, so nobody who stops a node waits for them; all others go,
 // whatever the node is about to do.
 func TestANodeThatStopsLeavesOldEntries(t *testing.T) {
-	const entries = 4 * maxCut
+	const entries = 4 * maxDeleteBatch
 	log := longLog(t, entries)
 	log.OnFailure(func(reason string) { t.Error(reason) }, func() bool { return true })
-	must(t, log.DeleteRange(1, 3*maxCut))
-	leaves(t, log, maxCut+1, entries)
-	must(t, log.DeleteRange(2*maxCut, entries))
-	leaves(t, log, maxCut+1, 2*maxCut-1)
+	must(t, log.DeleteRange(1, 3*maxDeleteBatch))
+	leaves(t, log, maxDeleteBatch+1, entries)
+	must(t, log.DeleteRange(2*maxDeleteBatch, entries))
+	leaves(t, log, maxDeleteBatch+1, 2*maxDeleteBatch-1)
 }

@@ -16,41 +16,40 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// sumLen is the CRC-32C that ends the extensions of each stored entry and the value of
-// each stored key.
+// sumLen is the size of the CRC-32C that is appended to each entry's extensions and to each stored value.
 const sumLen = 4
 
-// Log is Raft's log and stable store: bolt, with a journal in front. Every record has a checksum,
-// because bolt checks none when it reads. A high-water mark is kept too, because both silently go back
-// one write if their newest one is damaged.
+// Log implements Raft's log store and stable store with bolt and a journal. Every record has a checksum, because
+// bolt does not verify the data that it reads. Log also keeps a high-water mark, because both bolt and the journal
+// silently roll back one write if their newest write is corrupt.
 //
-// It never lets Raft go on after an error; see OnFailure.
+// Log never lets Raft continue after an error. See OnFailure.
 type Log struct {
-	// Applied is the last entry that the state machine is known to have applied. The node raises it,
-	// and it is saved with the mark.
+	// Applied is the index of the last entry that the state machine is known to have applied. The node advances it,
+	// and it is saved with the high-water mark.
 	Applied atomic.Uint64
 
 	bolt    *raftboltdb.BoltStore
 	entries raft.LogStore // the journal, unless the log is read-only
-	journal *journal      // nil if it is read-only
+	journal *journal      // nil if the log is read-only
 	path    string
-	id      string // server id, for messages
+	id      string // server ID, for messages
 
-	// fail reports why the node must stop; nil until the node runs. From then on an
-	// error that raft would turn into a panic ends the goroutine that met it instead:
-	// the process ends a moment later, with one line.
+	// fail reports why the node must stop. It is nil until the node is running. Once it is set, an error that would
+	// make Raft panic terminates the calling goroutine instead, and the process exits shortly afterward with a
+	// one-line message.
 	fail     atomic.Pointer[func(reason string)]
-	stopping func() bool // the node is about to end; set before fail
+	stopping func() bool // reports whether the node is shutting down; set before fail
 
-	members   []byte // the newest configuration that the log held when it was opened
-	membersAt uint64 // its index; 0: none
+	members   []byte // newest Raft configuration in the log when it was opened
+	membersAt uint64 // index of that configuration; 0 if there is none
 
-	txid atomic.Uint64 // bolt's newest transaction; the journal makes some in the background
+	txid atomic.Uint64 // ID of bolt's newest transaction; background moves also advance it
 
-	mu     sync.Mutex // one write at a time: a mark names what is on the disk
+	mu     sync.Mutex // serializes writes, so that the mark matches what is on disk
 	mark   mark
 	marks  *marks // nil on a read-only store
-	broken error  // the first failed write; there is no second
+	broken error  // first write error; all later writes fail with it
 }
 
 // FirstIndex returns the first index of the log, 0 if it is empty.
@@ -59,7 +58,7 @@ func (c *Log) FirstIndex() (uint64, error) { return c.entries.FirstIndex() }
 // LastIndex returns the last index of the log, 0 if it is empty.
 func (c *Log) LastIndex() (uint64, error) { return c.entries.LastIndex() }
 
-// ends are the first and the last index; both 0 if the log is empty.
+// ends returns the first and the last index. Both are 0 if the log is empty.
 func (c *Log) ends() (first, last uint64, err error) {
 	if first, err = c.FirstIndex(); err == nil {
 		last, err = c.LastIndex()
@@ -67,8 +66,8 @@ func (c *Log) ends() (first, last uint64, err error) {
 	return first, last, err
 }
 
-// GetLog reads one entry. It returns raft.ErrLogNotFound where there is none; a damaged
-// entry ends the node.
+// GetLog reads one entry. It returns raft.ErrLogNotFound if the entry does not exist. A corrupt entry stops the
+// node.
 func (c *Log) GetLog(index uint64, l *raft.Log) error {
 	err := c.get(index, l)
 	if damage := (*DamageError)(nil); errors.As(err, &damage) {
@@ -78,14 +77,14 @@ func (c *Log) GetLog(index uint64, l *raft.Log) error {
 }
 
 func (c *Log) get(index uint64, l *raft.Log) (err error) {
-	// A page that the disk cannot read is a fault of the mapped memory.
+	// A disk read error in the memory-mapped file causes a memory fault. Turn it into a recoverable panic.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			err = c.damaged(fmt.Sprintf("entry %d cannot be read (%v)", index, p))
 		}
 	}()
-	*l = raft.Log{} // the decoder leaves what it does not find
+	*l = raft.Log{} // the decoder does not reset fields that are absent
 	switch err := c.entries.GetLog(index, l); {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return err
@@ -98,7 +97,7 @@ func (c *Log) get(index uint64, l *raft.Log) (err error) {
 	return nil
 }
 
-// unsealEntry checks a stored entry and takes its checksum off.
+// unsealEntry verifies a stored entry's checksum and removes it from the entry.
 func unsealEntry(index uint64, l *raft.Log) error {
 	n := len(l.Extensions) - sumLen
 	if n < 0 || l.Index != index {
@@ -117,7 +116,7 @@ func unsealEntry(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// entrySum is the checksum over everything in an entry.
+// entrySum returns the checksum of all fields of an entry.
 func entrySum(l *raft.Log) uint32 {
 	head := make([]byte, 0, 40)
 	head = little.AppendUint64(head, l.Index)
@@ -140,7 +139,7 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 	sealed := make([]raft.Log, len(logs))
 	list := make([]*raft.Log, len(logs))
 	for i, l := range logs {
-		sealed[i] = *l // the caller's own stays as it is: it also goes to others
+		sealed[i] = *l // copy the entry, because the original is also sent to followers
 		sealed[i].Extensions = little.AppendUint32(l.Extensions[:len(l.Extensions):len(l.Extensions)], entrySum(l))
 		list[i] = &sealed[i]
 	}
@@ -152,21 +151,21 @@ func (c *Log) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// maxCut is how many old entries one transaction of bolt takes away, in a few milliseconds.
-const maxCut = 512
+// maxDeleteBatch is how many old entries one bolt transaction deletes. That takes a few milliseconds.
+const maxDeleteBatch = 512
 
-// DeleteRange deletes entries from lo to hi, both included. Old ones, tens of thousands after a
-// snapshot, go a few at a time with rests in between, so that an append waits for one short
-// transaction at most. A node that stops leaves the remainder for the next time.
+// DeleteRange deletes the entries from lo to hi, inclusive. Compaction after a snapshot deletes tens of thousands
+// of old entries, so it works in small batches with pauses in between, and an append waits for at most one short
+// transaction. If the node is shutting down, the rest is left for the next compaction.
 func (c *Log) DeleteRange(lo, hi uint64) error {
 	first, last, err := c.ends()
 	if err != nil {
 		return err
 	}
 	if lo <= first && hi < last {
-		for ; lo+maxCut <= hi; lo += maxCut {
+		for ; lo+maxDeleteBatch <= hi; lo += maxDeleteBatch {
 			began := time.Now()
-			if err := c.deleteRange(lo, lo+maxCut-1); err != nil {
+			if err := c.deleteRange(lo, lo+maxDeleteBatch-1); err != nil {
 				return err
 			}
 			if c.fail.Load() != nil && c.stopping() {
@@ -189,8 +188,8 @@ func (c *Log) deleteRange(lo, hi uint64) error {
 	})
 }
 
-// Set writes a value under a key and returns when it is on the disk. On a node that
-// runs it does not return after an error, but ends the goroutine: raft would panic.
+// Set stores a value under a key and returns when it is durable. If the write fails on a running node, Set
+// terminates the calling goroutine, because Raft would panic on the error.
 func (c *Log) Set(key, value []byte) error {
 	err := c.write(func(*mark) error { return c.set(key, value) })
 	if err != nil && c.fail.Load() != nil {
@@ -199,12 +198,12 @@ func (c *Log) Set(key, value []byte) error {
 	return err
 }
 
-// set is one transaction of bolt.
+// set stores a value in one bolt transaction.
 func (c *Log) set(key, value []byte) error {
 	return c.countTransaction(c.bolt.Set(key, sealValue(key, value)))
 }
 
-// countTransaction notes that bolt has committed one transaction more, if it has.
+// countTransaction increments the transaction ID if err is nil, and returns err.
 func (c *Log) countTransaction(err error) error {
 	if err == nil {
 		c.txid.Add(1)
@@ -212,8 +211,7 @@ func (c *Log) countTransaction(err error) error {
 	return err
 }
 
-// Get reads the value of a key; its error says "not found", as raft wants it, where
-// there is none.
+// Get returns the value of a key. If the key does not exist, the error text is "not found", as Raft expects.
 func (c *Log) Get(key []byte) ([]byte, error) {
 	sealed, err := c.bolt.Get(key)
 	if err != nil {
@@ -259,8 +257,8 @@ func valueSum(key, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum(append(key[:len(key):len(key)], 0), fsm.CRCTable), fsm.CRCTable, value)
 }
 
-// write runs one write and moves the mark. After the first error there is no
-// other: bolt may already show what it failed to sync.
+// write performs one write and advances the high-water mark. After one write fails, all later writes fail too,
+// because bolt may expose data that it failed to sync.
 func (c *Log) write(do func(*mark) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -280,7 +278,7 @@ func (c *Log) write(do func(*mark) error) error {
 	return nil
 }
 
-// saveMark brings the mark up to date and writes it.
+// saveMark updates the high-water mark and writes it to its file.
 func (c *Log) saveMark() {
 	m := &c.mark
 	m.seq++
@@ -288,18 +286,18 @@ func (c *Log) saveMark() {
 	c.marks.write(*m)
 }
 
-// OnFailure makes errors end the node by way of fail instead of reaching raft. stopping reports that
-// the node is about to end.
+// OnFailure makes storage errors stop the node by calling fail, instead of being returned to Raft. stopping must
+// report whether the node is shutting down.
 func (c *Log) OnFailure(fail func(reason string), stopping func() bool) {
-	c.stopping = stopping // published by the store below
+	c.stopping = stopping // the atomic store below makes this visible to other goroutines
 	c.fail.Store(&fail)
 }
 
-// failOrReturn ends a node that runs; before that it returns err.
+// failOrReturn stops the node if it is running. During startup it returns err instead.
 func (c *Log) failOrReturn(err error) error {
 	if fail := c.fail.Load(); fail != nil {
 		(*fail)(err.Error())
-		runtime.Goexit() // raft would panic, or go on
+		runtime.Goexit() // if the error were returned, Raft would panic or ignore it
 	}
 	return err
 }

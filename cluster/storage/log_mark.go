@@ -11,19 +11,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// mark is the high-water mark of the log: what was certainly on the disk once. It is
-// written after each write of the log and never synced, which costs next to nothing:
-// after a power failure it may be older than the log, and says less, but never newer.
+// mark is the log's high-water mark, which records what is known to have reached the disk. It is written after
+// every log write but never synced, so it costs almost nothing. After a power failure the mark may be older than
+// the log, in which case it detects fewer losses, but it is never newer.
 type mark struct {
-	seq     uint64 // of the mark itself
+	seq     uint64 // sequence number of this mark
 	txid    uint64 // bolt's newest transaction
 	last    uint64 // last entry of the log
 	applied uint64 // last entry that the state machine had applied
 	journal uint64 // the journal's newest record
 }
 
-// markSlot is the size of one of the two places, which take turns: a torn write leaves
-// the other one whole.
+// markSlot is the size of each of the two slots in the mark file. The slots are written alternately, so a torn
+// write leaves the other one intact.
 const markSlot = 64
 
 func (m mark) encode() []byte {
@@ -32,7 +32,7 @@ func (m mark) encode() []byte {
 		buf = little.AppendUint64(buf, v)
 	}
 	buf = little.AppendUint32(buf, crc32.Checksum(buf, fsm.CRCTable))
-	buf = little.AppendUint64(buf, m.journal) // older marks have zeros from here on
+	buf = little.AppendUint64(buf, m.journal) // marks written by older builds have zeros from here on
 	buf = little.AppendUint32(buf, crc32.Checksum(buf, fsm.CRCTable))
 	return buf[:markSlot]
 }
@@ -47,17 +47,16 @@ func decodeMark(b []byte) (mark, bool) {
 	return mark{little.Uint64(b), little.Uint64(b[8:]), little.Uint64(b[16:]), little.Uint64(b[24:]), little.Uint64(b[36:])}, true
 }
 
-// marks is the file of the mark. As soon as it has both places it is written through a
-// memory map, where the system has any: that saves a call for each write of the log, and the
-// mark outlives the process all the same.
+// marks manages the mark file. Once both slots exist, it writes them through a memory map if the system supports
+// one. That saves a system call per log write, and the mark still survives a process crash.
 type marks struct {
 	file   *os.File
 	placed [2]bool
-	mem    []byte // the map; nil before there is one, and after it has failed
-	tried  bool   // there is no second one
+	mem    []byte // memory map; nil until the file is mapped, and after a fault
+	tried  bool   // mapping was attempted; it is not retried
 }
 
-// write puts a mark in its slot. Errors are ignored: an older mark only detects less.
+// write stores a mark in its slot. Errors are ignored, because an outdated mark only detects fewer losses.
 func (f *marks) write(m mark) {
 	place := m.seq % 2
 	if f.mem != nil && f.copy(m.encode(), place*markSlot) {
@@ -72,7 +71,8 @@ func (f *marks) write(m mark) {
 	}
 }
 
-// copy returns false if the map has failed: a full file system or an unreadable page is a fault.
+// copy writes b to the memory map. It returns false after a memory fault, which a full file system or an unreadable
+// page can cause.
 func (f *marks) copy(b []byte, at uint64) (done bool) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -96,8 +96,8 @@ func (f *marks) Close() error {
 	return f.file.Close()
 }
 
-// readMark returns the newest whole mark; none is a mark of zeros, which asks nothing.
-// A file of full size with no whole mark in it is damaged.
+// readMark returns the newest valid mark. If there is none, it returns the zero mark, which any log satisfies. A
+// full-size file without a valid mark is corrupt.
 func readMark(path string) (mark, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

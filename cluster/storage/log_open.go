@@ -17,21 +17,21 @@ import (
 
 // Keys in raft.db other than Raft's own.
 var (
-	// keyIncarnation repeats the file node-id, so that another node's, or none, is noticed.
+	// keyIncarnation duplicates the node-id file, so that a missing file or another node's file is detected.
 	keyIncarnation = []byte("SeatkeeperIncarnation")
-	// keyLayout says where the entries are; without it they are in bolt.
+	// keyLayout records where the entries are stored. If it is absent, they are in bolt.
 	keyLayout = []byte("SeatkeeperLogStore")
 )
 
-// The values of keyLayout. A build refuses one that it does not know, so it never takes a part of
-// the log for all of it.
+// Values of keyLayout. A build rejects a value that it does not know, so it never mistakes part of the log for the
+// whole log.
 const (
-	layoutBolt    = "bolt"         // after an orderly stop
+	layoutBolt    = "bolt"         // set by a clean shutdown
 	layoutJournal = "bolt+journal" // the newest entries may be in the journal only
 	layoutWAL     = "wal"          // see wal.go
 )
 
-// openLog checks the log against the snapshots and opens it.
+// openLog validates the log against the snapshots and opens it.
 func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
 	upTo, err := snaps.check()
 	if err != nil {
@@ -50,7 +50,7 @@ func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
 	if c.bolt, err = openBolt(path, readOnly); err != nil {
 		return nil, err
 	}
-	txid, err := boltTransaction(path) // opening it may have made one
+	txid, err := boltTransaction(path) // opening the file may have committed a transaction
 	c.txid.Store(txid)
 	if err == nil {
 		err = c.openEntries(dir, st, readOnly)
@@ -67,7 +67,7 @@ func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
 	return c, nil
 }
 
-// openEntries sets c.entries.
+// openEntries sets c.entries according to the layout, and imports a raft-wal log if necessary.
 func (c *Log) openEntries(dir string, st logState, readOnly bool) (err error) {
 	c.entries = boltEntries{c.bolt, c}
 	switch {
@@ -87,7 +87,7 @@ func (c *Log) openEntries(dir string, st logState, readOnly bool) (err error) {
 	return c.openJournal(dir, st)
 }
 
-// openMarks begins to keep the high-water mark.
+// openMarks opens the mark file and writes the current high-water mark.
 func (c *Log) openMarks(dir string, last uint64) error {
 	path := filepath.Join(dir, markFile)
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -118,7 +118,7 @@ func openBolt(path string, readOnly bool) (*raftboltdb.BoltStore, error) {
 	return b, nil
 }
 
-// createLog makes an empty log that is there whole, or not at all.
+// createLog atomically creates an empty log.
 func createLog(path, incarnation string) error {
 	tmp := path + ".tmp"
 	if err := os.Remove(tmp); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -140,8 +140,8 @@ func createLog(path, incarnation string) error {
 	return nil
 }
 
-// openJournal puts the journal before bolt. Where there was none, or the last one was ended, a
-// new one begins.
+// openJournal sets up the journal in front of bolt. It creates a new journal if there is none or the previous one
+// was closed cleanly.
 func (c *Log) openJournal(dir string, st logState) (err error) {
 	path := filepath.Join(dir, journalFile)
 	if st.layout != layoutJournal {
@@ -162,14 +162,14 @@ func (c *Log) openJournal(dir string, st logState) (err error) {
 		}
 	})
 	c.entries = c.journal
-	// All nodes write the same bytes. A random offset keeps them from moving entries to bolt at the
-	// same time, so that a majority is always free to commit.
+	// All nodes write the same bytes, so they would all move entries to bolt at the same time. A random offset
+	// staggers the moves, which keeps a quorum free to commit.
 	c.journal.spare = rand.Int64N(c.journal.size)
 	return err
 }
 
-// endJournal leaves a log that is whole without its journal, as builds expect it from before
-// there was one.
+// endJournal moves all entries to bolt and marks the log as complete without the journal, so that builds without
+// journal support can open it.
 func (c *Log) endJournal() error {
 	if err := c.journal.drain(); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (c *Log) endJournal() error {
 	return c.set(keyLayout, []byte(layoutBolt))
 }
 
-// Close leaves a last mark and closes the files.
+// Close writes a final high-water mark and closes the files.
 func (c *Log) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,62 +10,63 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxUnwritten bounds what raft may have stored as a leader and this node has not yet
-// written: 32 MiB at worst. A proposer has two entries on their way, so more than
-// a few are a disk that hangs; raft's main loop waits for it then, as it would without a queue.
+// maxUnwritten limits how many of a leader's entries may be queued but not yet written (32 MiB at worst). The
+// proposer has only two entries in flight, so a long queue means that the disk is hung. At the limit, Raft's main
+// loop blocks on the disk, as it would without the queue.
 const maxUnwritten = 64
 
-// cachedEntries recent entries stay in memory for followers that are a little behind: 64 MiB at
-// worst, usually a few.
+// cachedEntries is how many recent entries stay in memory for followers that lag slightly. They take 64 MiB at
+// worst, and usually a few MiB.
 const cachedEntries = 128
 
 var errRefused = errors.New("the log takes no more entries: the node is stopping")
 
-// ParallelLog lets a leader write its log while its followers write theirs (Ongaro, "Consensus:
-// Bridging Theory and Practice", section 10.2.1). Raft stores first and sends afterwards. So a
-// leader's commands are only queued here, and one goroutine writes the queue.
+// ParallelLog lets a leader write its log in parallel with its followers (Ongaro, "Consensus: Bridging Theory and
+// Practice", section 10.2.1). Raft stores an entry before it sends it, so ParallelLog only queues a leader's
+// commands, and a background goroutine writes the queue.
 //
-// Raft thus counts this node before its disk has the entry, and nothing may follow from that too
-// early: the state machine applies nothing that is queued (WaitUntilDurable), and no follower learns
-// that it is committed (CapCommit). A crash then loses nothing that anybody has seen. Until then this
-// node refuses its vote to a candidate that lacks the entry, as if it were on the disk. All other
-// entries (the first of a term, changes of members, all that a follower stores) wait for the queue and
-// are written before the call returns.
+// As a result, Raft counts this node toward the quorum before the entry is on its disk. Two rules keep that safe:
+// the state machine does not apply a queued entry (WaitUntilDurable), and followers are not told that a queued
+// entry is committed (CapCommit). A crash therefore loses nothing that a client has seen. Until it crashes, this
+// node refuses to vote for a candidate that lacks the entry, just as if the entry were on disk.
+//
+// All other entries (the first entry of a term, membership changes, and everything that a follower stores) wait for
+// the queue to drain and are written synchronously.
 type ParallelLog struct {
 	raft.LogStore
-	// leads says whether this node leads; nil until raft runs. Entries are stored by
-	// raft's main loop, which alone changes that.
+	// leads reports whether this node is the leader. It is nil until Raft is running. The result cannot change
+	// during a store, because Raft's main loop both stores entries and changes the node's role.
 	leads    atomic.Pointer[func() bool]
 	refusing atomic.Bool
 
 	mu       sync.Mutex
 	changed  sync.Cond
 	more     sync.Cond   // wakes the writer
-	queue    []*raft.Log // in order; none has been written for sure
-	writing  bool        // there is a writer
-	flushing bool        // it ends when the queue is empty
-	failed   error       // the first failed write of the queue; there is no second
-	// cache holds copies. A leader's entry is part of Raft's future, so Raft's own LogCache would keep
-	// all the answers in memory too.
+	queue    []*raft.Log // entries not yet known to be durable, in order
+	writing  bool        // the writer goroutine is running
+	flushing bool        // the writer should exit when the queue is empty
+	failed   error       // first error from writing the queue; no write follows it
+	// cache holds copies of recent entries. A leader's entry is embedded in Raft's future, so Raft's own LogCache
+	// would also keep all the responses in memory.
 	cache [cachedEntries]raft.Log
 }
 
-// NewParallelLog writes all entries straight to inner until SetLeading is called.
+// NewParallelLog wraps inner. All writes are synchronous until SetLeading is called.
 func NewParallelLog(inner raft.LogStore) *ParallelLog {
 	p := &ParallelLog{LogStore: inner}
 	p.changed.L, p.more.L = &p.mu, &p.mu
 	return p
 }
 
-// SetLeading sets the function that reports whether this node leads.
+// SetLeading sets the function that reports whether this node is the leader.
 func (p *ParallelLog) SetLeading(leads func() bool) { p.leads.Store(&leads) }
 
-// RefuseWrites makes writes fail from now on, also one that is under way. If Raft's main loop was
-// stuck in a write when the node began to stop, it then steps down and answers what is in flight,
-// instead of committing it with nobody left to apply it.
+// RefuseWrites makes all writes fail from now on, including one in progress. If Raft's main loop is blocked in a
+// write during shutdown, it then steps down and fails the entries in flight, instead of committing entries that
+// would never be applied.
 func (p *ParallelLog) RefuseWrites() { p.refusing.Store(true) }
 
-// LastIndex returns the last index of the log with the queue, 0 if it is empty.
+// LastIndex returns the last index of the log, including queued entries, or 0 if the log is empty.
 func (p *ParallelLog) LastIndex() (uint64, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,7 +95,7 @@ func (p *ParallelLog) GetLog(index uint64, l *raft.Log) error {
 // StoreLog is StoreLogs for one entry.
 func (p *ParallelLog) StoreLog(l *raft.Log) error { return p.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs queues the commands of a leader, and writes everything else.
+// StoreLogs queues a leader's commands, and writes all other entries synchronously.
 func (p *ParallelLog) StoreLogs(logs []*raft.Log) error {
 	leads := p.leads.Load()
 	parallel := leads != nil && (*leads)() && !slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand })
@@ -113,7 +114,7 @@ func (p *ParallelLog) StoreLogs(logs []*raft.Log) error {
 			go p.writeQueue()
 		}
 		p.more.Signal()
-	} else if err := p.writeThrough(logs); err != nil { // nobody queues meanwhile: Raft has one main loop
+	} else if err := p.writeThrough(logs); err != nil { // only Raft's main loop stores entries, so the queue stays empty
 		return err
 	}
 	for _, l := range logs {
@@ -122,7 +123,7 @@ func (p *ParallelLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// writeThrough writes entries to the disk. mu is held, and released during the write.
+// writeThrough writes entries to disk. The caller must hold mu, which is released during the write.
 func (p *ParallelLog) writeThrough(logs []*raft.Log) error {
 	p.mu.Unlock()
 	defer p.mu.Lock()
@@ -136,7 +137,8 @@ func (p *ParallelLog) writeThrough(logs []*raft.Log) error {
 	return err
 }
 
-// writeQueue runs until Flush. A goroutine for each write would have to grow its stack each time.
+// writeQueue writes queued entries until Flush is called. It is one long-lived goroutine, because a new goroutine
+// for each write would have to grow its stack every time.
 func (p *ParallelLog) writeQueue() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -163,8 +165,8 @@ func (p *ParallelLog) writeQueue() {
 	p.changed.Broadcast()
 }
 
-// Flush returns when everything is written and the writer has ended. Nothing may be stored
-// meanwhile.
+// Flush waits until the queue is written and the writer goroutine has exited. No entries may be stored during the
+// call.
 func (p *ParallelLog) Flush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -176,7 +178,7 @@ func (p *ParallelLog) Flush() {
 	p.flushing = false
 }
 
-// DeleteRange deletes entries from lo to hi, both included.
+// DeleteRange deletes the entries from lo to hi, inclusive.
 func (p *ParallelLog) DeleteRange(lo, hi uint64) error {
 	p.mu.Lock()
 	for len(p.queue) > 0 && p.queue[0].Index <= hi && p.failed == nil {
@@ -191,7 +193,7 @@ func (p *ParallelLog) DeleteRange(lo, hi uint64) error {
 	return p.LogStore.DeleteRange(lo, hi)
 }
 
-// WaitUntilDurable waits until the entry is on this node's disk. It returns false if it will never be.
+// WaitUntilDurable waits until the entry is on this node's disk. It returns false if the write failed.
 func (p *ParallelLog) WaitUntilDurable(index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -204,7 +206,7 @@ func (p *ParallelLog) WaitUntilDurable(index uint64) bool {
 	return true
 }
 
-// CapCommit lowers a commit index to what this node has written.
+// CapCommit limits a commit index to the last entry that is on this node's disk.
 func (p *ParallelLog) CapCommit(commit uint64) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

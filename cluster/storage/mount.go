@@ -9,16 +9,17 @@ import (
 	"path/filepath"
 )
 
-// A mount point without its disk looks like the data directory of a new node, which would found a
-// second cluster or join as another member. Only a note on another disk can show the difference.
+// If the data disk is not mounted, the empty mount point looks like the data directory of a new node, which would
+// bootstrap a second cluster or join as a new member. Only a file on another disk can reveal that the mount is
+// missing.
 
 type mountNote struct {
 	DataDir    string `json:"data_dir"`
 	MountPoint string `json:"mount_point"`
 }
 
-// NoteMount writes to the file note where the disk of a data directory is mounted, unless that is
-// the root or the note's own disk.
+// NoteMount records the mount point of the data directory dir in the file note. It does nothing if dir is on the
+// root file system or on the same file system as note.
 func NoteMount(note, dir string) error {
 	point := mountPointOf(dir)
 	if point == "" || sameDevice(dir, filepath.Dir(note)) {
@@ -31,8 +32,8 @@ func NoteMount(note, dir string) error {
 	return writeSynced(note, string(text)+"\n")
 }
 
-// CheckMount returns an error while the disk that NoteMount saw is missing. Data under the bare
-// mount point make no difference: they may be an old copy.
+// CheckMount returns an error if the disk that NoteMount recorded is not mounted. It does so even if the bare mount
+// point contains data, because that may be an old copy.
 func CheckMount(note, dir string) error {
 	text, err := os.ReadFile(note)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -51,8 +52,8 @@ func CheckMount(note, dir string) error {
 	return nil
 }
 
-// mountPointOf returns where the file system of a directory begins; "" for the root, and for a
-// directory that is not there.
+// mountPointOf returns the mount point of the file system that contains dir. It returns "" for the root file system
+// or if dir does not exist.
 func mountPointOf(dir string) string {
 	dir, err := filepath.Abs(dir)
 	if err == nil {

@@ -17,11 +17,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// spentFile says why the directory must never be served again. It is never removed: the operator moves
-// the whole directory away.
+// spentFile marks the data directory as invalidated and contains the reason. The file is never removed. Instead,
+// the operator moves the whole directory away.
 const spentFile = "spent"
 
-// SpentError is returned for a data directory that must never be served again. A restart does not
+// SpentError is returned for an invalidated data directory, which must never be used again. Restarting does not
 // help.
 type SpentError struct {
 	Dir string
@@ -32,7 +32,7 @@ func (e *SpentError) Error() string {
 	return fmt.Sprintf("%s; move %s away and start with an empty one; it joins as a new member", e.Why, e.Dir)
 }
 
-// MarkSpent notes in a data directory why it must never be served again. The first reason stays.
+// MarkSpent invalidates a data directory and records the reason. An earlier reason is not overwritten.
 func MarkSpent(dir, why string) error {
 	if noted, err := spentReason(dir); noted != "" || err != nil {
 		return err
@@ -43,25 +43,25 @@ func MarkSpent(dir, why string) error {
 	return nil
 }
 
-// spentReason reads the note; "" if there is none.
+// spentReason returns the reason why dir was invalidated, or "" if it was not.
 func spentReason(dir string) (why string, err error) {
 	path := filepath.Join(dir, spentFile)
 	text, err := os.ReadFile(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // what is wrong with dir shows when it is opened
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // an invalid dir is reported when it is opened
 		return "", nil
 	case err != nil:
 		return "", fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
 	}
 	if why = oneLine(string(text)); why == "" {
-		why = path + " forbids to serve these data" // made by hand
+		why = path + " forbids to serve these data" // an empty file was created manually
 	}
 	return why, nil
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
-// CheckSpent returns a *SpentError for a data directory that must never be served again.
+// CheckSpent returns a *SpentError if the data directory has been invalidated.
 func CheckSpent(dir string) error {
 	why, err := spentReason(dir)
 	if err == nil && why != "" {
@@ -70,13 +70,13 @@ func CheckSpent(dir string) error {
 	return err
 }
 
-// versionFile in the data directory holds the log version that the cluster had when this
-// node last looked; there is none as long as it is the first.
+// versionFile holds the cluster's log version as this node last saw it. The file does not exist at the first log
+// version.
 const versionFile = "log-version"
 
-// CheckVersion refuses a data directory whose log or snapshot may hold what this build does
-// not understand, and returns the version that it is marked with. The mark may be a second
-// behind; the entry that raises the version stops the node in any case.
+// CheckVersion returns the log version recorded in the data directory. It fails if the log or a snapshot may use a
+// version that this build does not support. The recorded version can lag by a second, but in that case the node
+// still stops at the entry that raises the version.
 func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 	marked, err := readVersion(filepath.Join(d.path, versionFile))
 	if err != nil {
@@ -105,7 +105,7 @@ func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 	return max(marked, fsm.FirstVersion), nil
 }
 
-// readVersion returns 0 if there is no such file.
+// readVersion reads the version file. It returns 0 if the file does not exist.
 func readVersion(path string) (uint32, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -121,15 +121,15 @@ func readVersion(path string) (uint32, error) {
 	return uint32(v), nil
 }
 
-// WriteVersion notes the log version, so that an older build refuses the directory.
+// WriteVersion records the log version, so that older builds reject the directory.
 func WriteVersion(dir string, version uint32) error {
 	return writeSynced(filepath.Join(dir, versionFile), fmt.Sprintln(version))
 }
 
-// tokensFile holds the digests of the access tokens that this node knew last.
+// tokensFile holds the digests of the access tokens as this node last saw them.
 const tokensFile = "tokens"
 
-// ReadTokens returns what WriteTokens wrote, or fs.ErrNotExist.
+// ReadTokens returns the access tokens that WriteTokens saved, or fs.ErrNotExist.
 func ReadTokens(dir string) (fsm.KnownTokens, error) {
 	data, err := os.ReadFile(filepath.Join(dir, tokensFile))
 	if err != nil {
@@ -147,8 +147,8 @@ func WriteTokens(dir string, tokens fsm.KnownTokens) error {
 	return writeSynced(filepath.Join(dir, tokensFile), b.String())
 }
 
-// formerFile in the data directory of a recovered node holds the Raft addresses of the
-// members of before, one a line.
+// formerFile exists on a recovered node. It lists the Raft addresses of the members from before the recovery, one
+// per line.
 const formerFile = "former-members"
 
 // FormerMembers returns the Raft addresses at which nodes from before a recovery may come back.
@@ -161,8 +161,8 @@ func FormerMembers(dir string) ([]string, error) {
 	return strings.Fields(string(text)), nil
 }
 
-// lostFile in the data directory of a recovered node that never served holds the voters of
-// before, one a line: server id and Raft address.
+// lostFile exists on a recovered node that has not served yet. It lists the server ID and Raft address of each
+// voter from before the recovery, one voter per line.
 const lostFile = "lost-voters"
 
 // LostVoters returns the voters from before a recovery, until ForgetLostVoters is called.
@@ -179,8 +179,8 @@ func LostVoters(dir string) (list []raft.Server, err error) {
 	return list, nil
 }
 
-// ForgetLostVoters notes that a recovered node serves from now on. Old nodes that come back later have
-// to end.
+// ForgetLostVoters records that a recovered node has started to serve. From then on, old nodes that come back must
+// exit.
 func ForgetLostVoters(dir string) error { return removeSynced(dir, lostFile) }
 
 // removeSynced removes a file if it is there.

@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// syncData returns when the bytes of a file, and what is needed to read them, are on the
-// disk. A file that is closed meanwhile is let go afterwards.
+// syncData flushes a file's data to disk with fdatasync. If the file is closed concurrently, its descriptor stays
+// valid until the call returns.
 func syncData(f *os.File) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
@@ -25,9 +25,9 @@ func syncData(f *os.File) error {
 	return err
 }
 
-// openDirect opens a file to write whole pages past the page cache, from aligned memory (pagesFor).
-// Each write is synced, so a cached copy would only cost processor time. Where that is not supported,
-// the file is opened as usual.
+// openDirect opens a file for direct I/O, which bypasses the page cache and requires whole pages in aligned memory
+// (see pagesFor). Every write is synced, so caching would only waste CPU time. If direct I/O is not supported, the
+// file is opened normally.
 func openDirect(path string) (*os.File, error) {
 	if f, err := os.OpenFile(path, os.O_RDWR|syscall.O_DIRECT, 0); err == nil {
 		if _, err := f.ReadAt(pagesFor(1)[:journalPage], 0); err == nil {

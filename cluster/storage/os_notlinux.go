@@ -4,7 +4,7 @@ package storage
 
 import "os"
 
-// syncData returns when a file is on the disk.
+// syncData flushes a file to disk.
 func syncData(f *os.File) error { return f.Sync() }
 
 // openDirect opens a file for writing.

@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mapFile maps the first size bytes of a file: what is written there is in the file at once.
+// mapFile creates a shared, writable memory map of the first size bytes of a file.
 func mapFile(f *os.File, size int) ([]byte, error) {
 	return syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 }
 
 func unmapFile(mem []byte) error { return syscall.Munmap(mem) }
 
-// keepOwner gives all of dir to the owner of like: what root makes in a data directory
-// must be the server's.
+// keepOwner recursively gives dir the same owner as the file like, if the process runs as root. Files that root
+// creates in a data directory must belong to the server's user.
 func keepOwner(dir, like string) error {
 	info, err := os.Stat(like)
 	if err != nil {
@@ -37,7 +37,8 @@ func keepOwner(dir, like string) error {
 	})
 }
 
-// DiskSpace measures the file system that dir is on, as an unprivileged process sees it.
+// DiskSpace returns the free and total bytes of dir's file system. Free space excludes the blocks reserved for
+// root.
 func DiskSpace(dir string) (free, total uint64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
@@ -47,7 +48,7 @@ func DiskSpace(dir string) (free, total uint64, err error) {
 	return uint64(st.Bavail) * size, uint64(st.Blocks) * size, nil
 }
 
-// sameDevice reports false for two paths that are known to be on different file systems.
+// sameDevice reports whether two paths are on the same file system. It returns true if that cannot be determined.
 func sameDevice(a, b string) bool {
 	var x, y syscall.Stat_t
 	return syscall.Stat(a, &x) != nil || syscall.Stat(b, &y) != nil || x.Dev == y.Dev

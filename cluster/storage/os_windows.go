@@ -11,10 +11,10 @@ func mapFile(*os.File, int) ([]byte, error) { return nil, errors.ErrUnsupported 
 
 func unmapFile([]byte) error { return nil }
 
-// keepOwner does nothing: files inherit their access from the directory.
+// keepOwner does nothing on Windows, where files inherit their permissions from the directory.
 func keepOwner(string, string) error { return nil }
 
-// DiskSpace measures the file system that dir is on, as an unprivileged process sees it.
+// DiskSpace returns the free and total bytes of dir's file system that are available to this process.
 func DiskSpace(dir string) (free, total uint64, err error) {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
@@ -24,5 +24,5 @@ func DiskSpace(dir string) (free, total uint64, err error) {
 	return free, total, err
 }
 
-// sameDevice knows of no mounts: a missing drive leaves no empty folder behind.
+// sameDevice always returns true on Windows, where a missing drive does not leave an empty directory behind.
 func sameDevice(string, string) bool { return true }

@@ -20,22 +20,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// Names in the data directory during a recovery. The new files are made in recoveryTmp. Renaming that
-// to recoveryReady is the point of no return, after which any Open finishes the work.
+// File names used during a recovery. The new files are created in recoveryTmp. Renaming that directory to
+// recoveryReady commits the recovery, and if the process then crashes, the next Open completes it.
 const (
 	recoveryTmp   = "recovery.tmp"
 	recoveryReady = "recovery.ready"
-	recoveryKept  = "kept-as" // in recoveryReady: where the old files go
+	recoveryKept  = "kept-as" // file in recoveryReady that names the directory for the old files
 	keptPrefix    = "before-recovery-"
 )
 
-// recoveredFiles are what a recovery replaces.
+// recoveredFiles lists the files that a recovery replaces.
 var recoveredFiles = []string{markFile, logFile, journalFile, segmentsDir, idFile, snapshotsDir, formerFile, lostFile}
 
-// keyTerm is where Raft keeps its term.
+// keyTerm is the key under which Raft stores its current term.
 var keyTerm = []byte("CurrentTerm")
 
-// OpenForRecovery opens the directory of a stopped node to be read, and then replaced.
+// OpenForRecovery opens a stopped node's data directory read-only, in preparation for Replace.
 func OpenForRecovery(dir, name string) (_ *Dir, err error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", dir, withoutPath(err))
@@ -75,20 +75,20 @@ func (d *Dir) Term() (uint64, error) {
 	return term, err
 }
 
-// Recovered is what a directory holds after a recovery: one snapshot of a cluster of one.
+// Recovered is the content of a data directory after a recovery: one snapshot of a single-node cluster.
 type Recovered struct {
 	Self        raft.Server // with a new incarnation
 	Index, Term uint64
 	State       *fsm.FSM
-	Former      []raft.Server // the members until now
+	Former      []raft.Server // members before the recovery
 }
 
-// Replace makes the directory that of a recovered node, and returns where the old files are kept.
-// After a crash either nothing has changed, or the next Open finishes the work. Only Close may
-// follow it.
+// Replace replaces the directory's contents with the recovered state, and returns the path where the old files are
+// kept. After a crash, either nothing has changed or the next Open completes the replacement. Only Close may be
+// called afterward.
 func (d *Dir) Replace(r Recovered) (kept string, err error) {
 	tmp := filepath.Join(d.path, recoveryTmp)
-	err = errors.Join(d.Log.Close(), os.RemoveAll(tmp)) // Windows renames no open file
+	err = errors.Join(d.Log.Close(), os.RemoveAll(tmp)) // Windows cannot rename open files
 	if err == nil {
 		err = r.build(tmp, d.path)
 	}
@@ -108,7 +108,7 @@ func (d *Dir) Replace(r Recovered) (kept string, err error) {
 	return finishRecovery(d.path)
 }
 
-// build makes a whole data directory to replace the old one, and reads back what it wrote.
+// build creates a complete data directory to replace the old one, and verifies it by reading it back.
 func (r Recovered) build(dir, old string) error {
 	name, incarnation, _ := SplitID(string(r.Self.ID))
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -129,7 +129,8 @@ func (r Recovered) build(dir, old string) error {
 			return err
 		}
 	}
-	// Only what has a successor is moved away, and segments must stay with their raft.db.
+	// An old file is moved away only if a new one replaces it. Create an empty segments directory, so that the old
+	// segments move together with their raft.db.
 	if _, err := os.Stat(filepath.Join(old, segmentsDir)); err == nil {
 		if err := os.Mkdir(filepath.Join(dir, segmentsDir), 0o700); err != nil {
 			return err
@@ -138,9 +139,9 @@ func (r Recovered) build(dir, old string) error {
 	return errors.Join(os.Remove(filepath.Join(dir, lockFile)), atomicfile.SyncDir(dir))
 }
 
-// writeNotes writes down the former members, and where the old files go.
+// writeNotes writes the lists of former members and voters, and the name of the directory for the old files.
 func (r Recovered) writeNotes(dir, old string) error {
-	former, err := FormerMembers(old) // from before an earlier recovery
+	former, err := FormerMembers(old) // keep the addresses from earlier recoveries
 	if err != nil {
 		return err
 	}
@@ -178,7 +179,7 @@ func (r Recovered) writeState(d *Dir) error {
 	return snap.Persist(sink)
 }
 
-// checkState compares the state that was written with the one that was meant.
+// checkState verifies that the written snapshot restores to the intended state.
 func (r Recovered) checkState(d *Dir) error {
 	list, err := d.Snapshots.List()
 	if err != nil || len(list) != 1 {
@@ -202,9 +203,8 @@ func (r Recovered) checkState(d *Dir) error {
 	return nil
 }
 
-// finishRecovery puts the files of a recovery that has passed the point of no return in
-// place, and returns where the old ones are kept; "" if there is none. It may be cut short
-// anywhere and begun again.
+// finishRecovery moves the files of a committed recovery into place and returns the path where the old files are
+// kept. It returns "" if no recovery is pending. It can safely be interrupted at any point and run again.
 func finishRecovery(dir string) (kept string, err error) {
 	ready := filepath.Join(dir, recoveryReady)
 	name, err := os.ReadFile(filepath.Join(ready, recoveryKept))
@@ -229,7 +229,8 @@ func finishRecovery(dir string) (kept string, err error) {
 	return kept, errors.Join(os.RemoveAll(ready), atomicfile.SyncDir(dir))
 }
 
-// swapIn moves the old file away and the new one to its place, unless that is done.
+// swapIn moves the old file at to into away, and the new file at from into its place. It skips steps that are
+// already done.
 func swapIn(from, to, away string) error {
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil

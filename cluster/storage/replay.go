@@ -15,19 +15,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Replay chooses what ReplayLog writes.
+// Replay selects the entries that ReplayLog writes.
 type Replay struct {
-	// From and To are the first and the last index wanted; 0 is open.
+	// From and To are the first and the last index to write. 0 means no limit.
 	From, To uint64
-	// Tail also writes the entries at the end of the log that nothing shows to have been
-	// applied; they are marked uncertain, and may never have been committed.
+	// Tail includes the entries at the end of the log that are not known to have been applied. They are marked as
+	// uncertain, because they may never have been committed.
 	Tail bool
 }
 
-// ReplayLog applies the log of a stopped node again and writes the entries that the node
-// had certainly applied, one JSON object a line, with what came of them. The state that
-// the log begins from comes first, as {"snapshot": …}. A data directory in use or
-// damaged is refused.
+// ReplayLog replays the log of a stopped node. For each entry that the node is known to have applied, it writes the
+// entry and its results as one line of JSON. The initial state comes first, as {"snapshot": …}. ReplayLog fails if
+// the data directory is in use or corrupt.
 func ReplayLog(dir string, r Replay, w io.Writer) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, logFile)); err != nil {
 		return fmt.Errorf("%s is no data directory of a node: %w", dir, err)
@@ -51,7 +50,7 @@ type replayer struct {
 	applied uint64
 	w       io.Writer
 	out     *json.Encoder
-	err     error // of the writer
+	err     error // error from writing the output
 }
 
 func (p *replayer) run() (err error) {
@@ -83,14 +82,14 @@ func (p *replayer) run() (err error) {
 	return p.err
 }
 
-// restore loads the oldest state that the log goes on from, and returns the first entry
-// to apply and the last one there is.
+// restore loads the oldest snapshot from which the log continues without a gap. It returns the first index to apply
+// and the last index in the log.
 func (p *replayer) restore(machine *fsm.FSM) (next, last uint64, err error) {
 	first, last, err := p.log.ends()
 	if err != nil {
 		return 0, 0, err
 	}
-	for i := first; i <= last && i > 0; i++ { // below a snapshot some may be missing
+	for i := first; i <= last && i > 0; i++ { // entries covered by a snapshot may be missing
 		if err := p.log.GetLog(i, new(raft.Log)); errors.Is(err, raft.ErrLogNotFound) {
 			first = i + 1
 		}

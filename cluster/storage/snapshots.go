@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// Names that raft's file snapshot store uses.
+// File names that Raft's file snapshot store uses.
 const (
 	snapshotsDir  = "snapshots"
 	snapshotMeta  = "meta.json"
@@ -26,22 +26,22 @@ const (
 	snapshotTmp   = ".tmp"
 )
 
-// snapshotMagic begins the state file of a snapshot; a copy of the metadata follows.
+// snapshotMagic starts a snapshot's state file. It is followed by a copy of the metadata.
 const snapshotMagic = "SKMETA01"
 
-// maxSnapshotMeta bounds that copy: a few hundred bytes for each member.
+// maxSnapshotMeta limits the size of the metadata copy, which needs a few hundred bytes per member.
 const maxSnapshotMeta = 1 << 20
 
-// Snapshots is raft's file snapshot store with two holes closed: the metadata
-// (index, term, members) is covered by no checksum there, so a copy of it, with one,
-// goes in front of the state; and the directory of a new snapshot is not synced, so that
-// a power failure could leave it without its files after the log was shortened.
+// Snapshots wraps Raft's file snapshot store and fixes two weaknesses. First, Raft has no checksum for the metadata
+// (index, term and members), so a checksummed copy is written before the state. Second, Raft does not sync a new
+// snapshot's directory, so a power failure after log compaction could lose the snapshot's files.
 type Snapshots struct {
 	files *raft.FileSnapshotStore
-	dir   string // of the snapshots
-	id    string // server id, for messages
-	// whole are the snapshots that check has verified, so that Open need not read them twice: a start
-	// opens the newest several times. The state's own checksum is verified again when it is restored.
+	dir   string // directory that contains the snapshots
+	id    string // server ID, for messages
+	// whole holds the snapshots that check has verified, so that Open does not verify them again. The newest
+	// snapshot is opened several times during startup. The state's own checksum is still verified when it is
+	// restored.
 	whole map[string]*raft.SnapshotMeta
 }
 
@@ -49,7 +49,7 @@ type Snapshots struct {
 func (c *Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := c.files.Create(v, index, term, conf, confIndex, t)
 	if err != nil {
-		c.removeUnfinished(fmt.Sprintf("%d-%d-", term, index)) // raft leaves it there, on a disk that may be full
+		c.removeUnfinished(fmt.Sprintf("%d-%d-", term, index)) // Raft leaves the partial snapshot behind, and the disk may be full
 		return nil, err
 	}
 	s := &checkedSink{SnapshotSink: sink, tmp: filepath.Join(c.dir, sink.ID()+snapshotTmp)}
@@ -58,7 +58,7 @@ func (c *Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft
 		_, err = sink.Write(head)
 	}
 	if err == nil {
-		err = atomicfile.SyncDir(s.tmp) // its two files have been made; their contents are synced at Close
+		err = atomicfile.SyncDir(s.tmp) // sync the directory entries of the two files; Close syncs their contents
 	}
 	if err != nil {
 		_ = s.Cancel()
@@ -67,14 +67,14 @@ func (c *Snapshots) Create(v raft.SnapshotVersion, index, term uint64, conf raft
 	return s, nil
 }
 
-// List returns the newest snapshot only: an older one would leave a hole between it and
-// the log, which goes back further than the newest one only by chance.
+// List returns only the newest snapshot. The log does not necessarily reach back to an older one, so restoring that
+// could leave a gap.
 func (c *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	list, err := c.files.List()
 	return list[:min(1, len(list))], err
 }
 
-// Open returns a snapshot, and checks all of it unless that was done at the start.
+// Open opens a snapshot, and verifies it unless it was already verified at startup.
 func (c *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, state, err := c.openFile(id)
 	if err != nil {
@@ -90,17 +90,17 @@ func (c *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &m, state, nil
 }
 
-// openFile opens the file of the state, head and all.
+// openFile opens a snapshot's state file, positioned at the metadata copy.
 func (c *Snapshots) openFile(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, ok := c.whole[id]
 	if !ok {
-		return c.files.Open(id) // which reads it to the end
+		return c.files.Open(id) // reads the whole file to verify its checksum
 	}
 	state, err := os.Open(filepath.Join(c.dir, id, snapshotState))
 	return meta, state, err
 }
 
-// checkHead reads the copy of the metadata in front of the state, and returns how long it is.
+// checkHead verifies the metadata copy at the start of the state file and returns its length.
 func (c *Snapshots) checkHead(meta *raft.SnapshotMeta, state io.Reader) (int64, error) {
 	want, err := snapshotHead(meta)
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *Snapshots) checkHead(meta *raft.SnapshotMeta, state io.Reader) (int64, 
 	return int64(len(want)), nil
 }
 
-// snapshotHead is the copy of the metadata that stands in front of the state.
+// snapshotHead encodes the metadata copy that starts the state file.
 func snapshotHead(m *raft.SnapshotMeta) ([]byte, error) {
 	body, err := json.Marshal(struct {
 		Version         raft.SnapshotVersion
@@ -132,9 +132,8 @@ func snapshotHead(m *raft.SnapshotMeta) ([]byte, error) {
 	return little.AppendUint32(head, crc32.Checksum(head, fsm.CRCTable)), nil
 }
 
-// snapshotSyncBytes is how much of a snapshot may wait in the kernel for its disk. All of it
-// at once, 200 MB of a million leases, would hold up every sync of the log behind it for
-// longer than followers wait for their leader.
+// snapshotSyncBytes is how much snapshot data is written between syncs. Syncing a whole snapshot at once (200 MB
+// for a million leases) would delay the log's fsyncs for longer than the election timeout.
 const snapshotSyncBytes = 4 << 20
 
 type checkedSink struct {
@@ -144,14 +143,14 @@ type checkedSink struct {
 	unsynced int
 }
 
-// Write adds to the state, and syncs what has come together.
+// Write appends to the state file and syncs it after every snapshotSyncBytes.
 func (s *checkedSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
 	if s.unsynced += n; err != nil || s.unsynced < snapshotSyncBytes {
 		return n, err
 	}
 	s.unsynced = 0
-	if s.state == nil { // Windows syncs only what is open for writing
+	if s.state == nil { // Windows can only sync a file that is open for writing
 		if s.state, err = os.OpenFile(filepath.Join(s.tmp, snapshotState), os.O_WRONLY, 0); err != nil {
 			return n, err
 		}
@@ -161,11 +160,11 @@ func (s *checkedSink) Write(p []byte) (int, error) {
 
 func (s *checkedSink) closeState() {
 	if s.state != nil {
-		s.state.Close() // nothing was written by it
+		s.state.Close() // used only for syncing, so the error does not matter
 	}
 }
 
-// Close ends the snapshot; on error nothing of it stays.
+// Close completes the snapshot. If that fails, it removes the snapshot's files.
 func (s *checkedSink) Close() error {
 	s.closeState()
 	err := s.SnapshotSink.Close()
@@ -175,8 +174,8 @@ func (s *checkedSink) Close() error {
 	return err
 }
 
-// Cancel drops the snapshot. Raft's own leaves its files there if it cannot flush them,
-// which on a full disk is always.
+// Cancel discards the snapshot. Raft's own Cancel leaves the files behind if it cannot flush them, which is always
+// the case on a full disk.
 func (s *checkedSink) Cancel() error {
 	s.closeState()
 	err := s.SnapshotSink.Cancel()
@@ -193,7 +192,7 @@ func (c *Snapshots) removeUnfinished(prefix string) {
 	}
 }
 
-// check reads all snapshots and returns where the newest one ends, 0 if there is none.
+// check verifies all snapshots and returns the index of the newest, or 0 if there is none.
 func (c *Snapshots) check() (newest uint64, err error) {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
@@ -231,14 +230,14 @@ func (c *Snapshots) checkOne(name string) (*raft.SnapshotMeta, error) {
 	return meta, err
 }
 
-// checkSum verifies the checksum that the state machine ends its snapshots with, which is quicker than
-// raft's own. If it fails, raft's check says what is wrong.
+// checkSum verifies the state machine's own checksum at the end of a snapshot, which is faster than Raft's check.
+// If it fails, the caller runs Raft's check to get an error message.
 func (c *Snapshots) checkSum(name string) (*raft.SnapshotMeta, bool) {
 	text, err := os.ReadFile(filepath.Join(c.dir, name, snapshotMeta))
 	if err != nil {
 		return nil, false
 	}
-	var file struct { // as raft reads it: what it cannot read, it does not list
+	var file struct { // the fields that Raft decodes; it does not list a snapshot if that fails
 		raft.SnapshotMeta
 		CRC []byte
 	}

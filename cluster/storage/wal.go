@@ -19,12 +19,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// With log_store: wal, earlier releases kept entries in the segment files of hashicorp/raft-wal 0.4.
-// This file reads such a log, so that Open can import it into bolt.
+// With log_store: wal, earlier releases kept entries in the segment files of hashicorp/raft-wal 0.4. This file
+// reads such a log so that Open can import it into bolt.
 //
-// A segment is a header followed by frames, each padded to 8 bytes. A frame begins with its kind
-// and its length, 4 bytes each. Every append ends with a commit frame, which has the CRC-32C of all
-// bytes since the previous one in place of a length.
+// A segment is a header followed by frames, each padded to 8 bytes. A frame begins with its kind and its length, 4
+// bytes each. Every append ends with a commit frame. In place of a length, a commit frame holds the CRC-32C of all
+// bytes since the previous commit frame.
 const (
 	segmentsDir   = "wal"
 	segmentHeader = 32
@@ -37,14 +37,14 @@ const (
 // keySegments in raft.db lists the segments, oldest first, as JSON.
 var keySegments = []byte("SeatkeeperSegments")
 
-// segment describes one file. Its entries outside MinIndex to MaxIndex count as deleted.
+// segment describes one segment file. Entries outside the range MinIndex to MaxIndex count as deleted.
 type segment struct {
 	ID, BaseIndex      uint64
 	MinIndex, MaxIndex uint64
-	SealTime           time.Time // zero: it is still appended to, and has no MaxIndex
+	SealTime           time.Time // zero for the active segment, which has no MaxIndex yet
 }
 
-// inspectSegments reads and checks all entries.
+// inspectSegments reads and validates all entries in the segment files.
 func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 	if _, err := os.Stat(dir); err != nil {
 		return withoutPath(err)
@@ -55,7 +55,7 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 			return fmt.Errorf("the list of its files cannot be read (%w)", err)
 		}
 	}
-	st.last = 0 // entries in bolt are left from an import that was cut short
+	st.last = 0 // ignore any entries in bolt, which are left over from an interrupted import
 	for _, s := range list.Segments {
 		entries, err := s.read(dir)
 		if err != nil {
@@ -71,18 +71,19 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 			st.walEntries, st.last = append(st.walEntries, l), l.Index
 		}
 	}
-	// Every cut of the log changes raft.db first, so otherwise only a loss makes it shorter.
+	// Every truncation of the log updates raft.db first. If raft.db is unchanged and the log is shorter, entries
+	// were lost.
 	if st.txid == st.mark.txid && st.last < st.mark.last {
 		return fmt.Errorf("its newest writes are gone (entry %d of %d)", st.last, st.mark.last)
 	}
 	return nil
 }
 
-// read returns the entries that are not deleted, with their checksums still on.
+// read returns the segment's entries that are not deleted, with their checksums still attached.
 func (s segment) read(dir string) (entries []*raft.Log, err error) {
 	name := fmt.Sprintf("%020d-%016x.wal", s.BaseIndex, s.ID)
 	file, err := os.ReadFile(filepath.Join(dir, name))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new segment is listed before it is made
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new segment is listed before its file is created
 		return nil, err
 	}
 	frames, damaged := committedFrames(file)
@@ -104,8 +105,8 @@ func (s segment) read(dir string) (entries []*raft.Log, err error) {
 	return entries, nil
 }
 
-// committedFrames returns the entry frames up to the first append that is not whole. A crash can
-// tear only the last append, so a whole one after it means damage.
+// committedFrames returns the entry frames up to the first incomplete append. A crash can tear only the last
+// append, so a complete append after it means that the file is corrupt.
 func committedFrames(file []byte) (frames [][]byte, damaged bool) {
 	for skip := uint64(segmentHeader); ; skip = 0 {
 		more, size := readAppend(file, skip)
@@ -124,10 +125,10 @@ func committedFrames(file []byte) (frames [][]byte, damaged bool) {
 	return frames, false
 }
 
-// readAppend reads the append that b begins with, whose frames start after skip bytes. Its size is
-// 0 if it is not whole.
+// readAppend parses the append at the start of b, whose frames start after skip bytes. size is 0 if the append is
+// incomplete.
 func readAppend(b []byte, skip uint64) (frames [][]byte, size int) {
-	c := cutter{rest: b}
+	c := fieldReader{rest: b}
 	c.cut(skip)
 	for {
 		before := b[:len(b)-len(c.rest)]
@@ -147,9 +148,9 @@ func readAppend(b []byte, skip uint64) (frames [][]byte, size int) {
 	}
 }
 
-// decodeFrame decodes an entry. If the frame is malformed, the entry does not match its checksum.
+// decodeFrame decodes an entry. A malformed frame produces an entry that fails checksum verification.
 func decodeFrame(frame []byte) *raft.Log {
-	c := cutter{rest: frame}
+	c := fieldReader{rest: frame}
 	varint := func() uint64 {
 		v, n := binary.Uvarint(c.rest)
 		c.cut(uint64(max(n, 0)))
@@ -162,8 +163,9 @@ func decodeFrame(frame []byte) *raft.Log {
 	return l
 }
 
-// importSteps are the transactions that copy entries into bolt. Until the last one the segments
-// remain the log, also for an earlier release, so a crash only makes the next start begin again.
+// importSteps returns the transactions that copy entries into bolt. The segments remain the authoritative log until
+// the last transaction commits, even for an earlier release. After a crash, the next start simply repeats the
+// import.
 func (c *Log) importSteps(entries []*raft.Log) []func() error {
 	bolt := boltEntries{c.bolt, c}
 	steps := []func() error{func() error { return bolt.DeleteRange(0, math.MaxUint64) }}
@@ -173,8 +175,8 @@ func (c *Log) importSteps(entries []*raft.Log) []func() error {
 	return append(steps, func() error { return c.set(keyLayout, []byte(layoutBolt)) })
 }
 
-// removeSegments deletes the files of a log that has been imported. What fails is tried again at
-// the next start.
+// removeSegments deletes the segment files of an imported log. Files that cannot be deleted are retried at the next
+// start.
 func removeSegments(dataDir string, log hclog.Logger) {
 	dir := filepath.Join(dataDir, segmentsDir)
 	names, _ := fs.Glob(os.DirFS(dir), "*.wal")
@@ -186,5 +188,5 @@ func removeSegments(dataDir string, log hclog.Logger) {
 			log.Warn("a file that is no longer needed cannot be removed", "error", err)
 		}
 	}
-	_ = os.Remove(dir) // it stays if it is a mount point or holds something else
+	_ = os.Remove(dir) // fails harmlessly if dir is a mount point or contains other files
 }

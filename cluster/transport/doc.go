@@ -1,12 +1,12 @@
-// Package transport is the two ports on which nodes talk to each other.
+// Package transport implements the two ports on which nodes communicate with each other.
 //
-// Raft's port carries Raft's messages and short questions about a node (Ask). Every connection
-// begins with the server id that it is meant for, and with TLS both ends prove that they are nodes.
-// Wrap adds what a node needs from any transport of Raft, also a simulated one.
+// The Raft port carries Raft messages and short status queries (see Dialer.Ask). Every connection starts with a
+// greeting line that names the target server ID. With TLS, both sides authenticate as nodes. Wrap adds the behavior
+// that a node needs to any Raft transport, including a simulated one.
 //
-// The gossip port finds the other nodes and spreads what each says of itself (Member). That is a
-// hint and never the truth.
+// The gossip port discovers other nodes and distributes each node's description of itself (see Member). Gossip is
+// only a hint and is never authoritative.
 //
-// Its one rule: what an outsider can cost on either port is bounded (limits.go). The package
-// decides nothing about membership.
+// On both ports, the resources that an unauthenticated peer can consume are limited (see limits.go). The package
+// makes no membership decisions.
 package transport

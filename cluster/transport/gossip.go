@@ -23,47 +23,47 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Settings of gossip that differ from memberlist's own.
+// Gossip settings, including those that override memberlist's defaults.
 const (
-	// reclaimTime after which a member that moved may take its name along.
+	// reclaimTime is how long a member must be dead before its name can be reused at a new address.
 	reclaimTime = 10 * time.Second
-	// gossipTimeout bounds one TCP exchange, and so how long stopping may take.
+	// gossipTimeout limits one TCP exchange, and therefore how long shutdown can take.
 	gossipTimeout = 2 * time.Second
-	// publishTimeout bounds the wait for a broadcast; it travels later anyway.
+	// publishTimeout limits the wait for a broadcast. After a timeout, the update is still delivered later.
 	publishTimeout = 500 * time.Millisecond
-	// maxLeft bounds the members remembered as gone: each emptied directory makes another.
+	// maxLeft limits how many departed members are remembered. Every emptied data directory adds one.
 	maxLeft = 1000
-	// runLength is the length of a run's name in letters of five bits each.
+	// runLength is the length of a run ID (see Member.Run) in base32 characters.
 	runLength = 8
-	// farewell begins the message of a member that goes away on purpose; its id and run
+	// leavePrefix starts the message that a member sends when it leaves gracefully. Its server ID and run ID
 	// follow.
-	farewell = "left "
+	leavePrefix = "left "
 )
 
-// Member is what a node says of itself. It travels in gossip metadata, so
-// its JSON names are short and never change their meaning.
+// Member is the description that a node publishes about itself. It is sent as gossip metadata, so its JSON keys are
+// short and must never change their meaning.
 type Member struct {
 	ID          string `json:"i"`           // NAME-INCARNATION
-	Name        string `json:"n"`           // for people
+	Name        string `json:"n"`           // human-readable name
 	RaftAddress string `json:"r"`           // host:port
 	APIAddress  string `json:"a"`           // host:port
-	IP          string `json:"-"`           // where gossip finds it
-	Expect      int    `json:"e,omitempty"` // its bootstrap_expect
-	// Founded is set once the node has a raft configuration, by founding or joining.
+	IP          string `json:"-"`           // the node's gossip IP address
+	Expect      int    `json:"e,omitempty"` // the node's bootstrap_expect
+	// Founded is set once the node has a Raft configuration, after it has bootstrapped or joined a cluster.
 	Founded bool `json:"b,omitempty"`
-	// ClusterID is the cluster it belongs to, when it knows.
+	// ClusterID is the ID of the node's cluster, if the node knows it.
 	ClusterID string `json:"c,omitempty"`
-	// DiskLow says that its disk is nearly full.
+	// DiskLow is set if the node's disk is nearly full.
 	DiskLow bool `json:"d,omitempty"`
-	// DiskFull says that it has only its last reserve.
+	// DiskFull is set if only the space reserved for heartbeats and check-ins is left.
 	DiskFull bool `json:"k,omitempty"`
-	// Recoveries and Lineage say which recovery from the loss of a majority, or restore in the
-	// place of a lost cluster, its data comes after; see fsm.Status.
+	// Recoveries and Lineage identify the last disaster recovery in the node's data: either a recovery from quorum
+	// loss or a restore that replaced a lost cluster. See fsm.Status.
 	Recoveries uint64 `json:"g,omitempty"`
 	Lineage    string `json:"l,omitempty"`
-	// Founders is a digest of the configuration it is ready to found a cluster with.
+	// Founders is a digest of the configuration with which the node is ready to bootstrap a cluster.
 	Founders string `json:"f,omitempty"`
-	// Run is another one after each start of its process.
+	// Run is a random ID that changes each time the node's process starts.
 	Run string `json:"u,omitempty"`
 }
 
@@ -79,35 +79,35 @@ type GossipConfig struct {
 	Network memberlist.Transport
 }
 
-// Gossip finds other nodes with memberlist. A member's name there is its full server id.
+// Gossip discovers other nodes with memberlist. Each node's memberlist name is its full server ID.
 type Gossip struct {
 	list      atomic.Pointer[instance]
-	replacing sync.RWMutex // written while list is replaced
+	replacing sync.RWMutex // write-locked while list is replaced
 	log       hclog.Logger
 	changed   chan struct{}
 	cancel    context.CancelFunc
 	done      sync.WaitGroup
 
-	name    string              // the server id
-	label   string              // of the cluster: others are not listened to
-	run     string              // names this process, to distinguish a restart from late news
-	keyring *memberlist.Keyring // nil: gossip is not encrypted
+	name    string              // the server ID
+	label   string              // identifies the cluster; messages with other labels are ignored
+	run     string              // identifies this process, to tell a restart from a delayed message
+	keyring *memberlist.Keyring // nil if gossip is not encrypted
 
 	mu       sync.Mutex
 	meta     []byte
-	expected map[string]string    // last gossip addresses by id; see Expect
+	expected map[string]string    // last gossip addresses by ID; see Expect
 	members  map[string]neighbour // by memberlist name, kept up to date by its callbacks
-	left     map[string]string    // of members that went, by id, the run that said goodbye, or ""
+	left     map[string]string    // departed members by ID: the run ID if the member left gracefully, otherwise ""
 }
 
-// neighbour is a live member and where it gossips: copies, because the nodes that memberlist
-// hands out change under the reader.
+// neighbour is a live member and its gossip address. It holds a copy of the memberlist.Node, because memberlist
+// modifies its nodes concurrently.
 type neighbour struct {
 	Member
 	node memberlist.Node
 }
 
-// StartGossip listens, and joins in the background until somebody answers.
+// StartGossip opens the gossip port and keeps trying to join the other nodes in the background.
 func StartGossip(cfg GossipConfig, self Member) (*Gossip, error) {
 	g := &Gossip{name: self.ID, log: cfg.Logger.Named("gossip"), changed: make(chan struct{}, 1), run: rand.Text()[:runLength], members: make(map[string]neighbour), left: make(map[string]string)}
 	if err := g.setMeta(self); err != nil {
@@ -162,7 +162,7 @@ func (g *Gossip) memberlistConfig(cfg GossipConfig) (*memberlist.Config, error) 
 	return mc, nil
 }
 
-// IsLoopback reports whether only this machine can reach a host.
+// IsLoopback reports whether host is a loopback address or "localhost".
 func IsLoopback(host string) bool {
 	if host == "localhost" {
 		return true
@@ -179,13 +179,14 @@ func splitAddr(what, addr string) (host string, port int, err error) {
 	if err != nil {
 		return "", 0, fmt.Errorf("%s %q: want host:port", what, addr)
 	}
-	if host == "localhost" { // memberlist takes addresses only
+	if host == "localhost" { // memberlist accepts only IP addresses
 		host = "127.0.0.1"
 	}
 	return host, port, nil
 }
 
-// portFree asks the kernel first, because memberlist's own error is three lines long.
+// portFree checks that a TCP port can be bound. It runs before memberlist binds the port, because memberlist's own
+// error is three lines long.
 func portFree(what, addr string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -201,10 +202,10 @@ func listenError(what, addr string, err error) error {
 	return fmt.Errorf("%s %s: %w", what, addr, err)
 }
 
-// Address is where this node gossips, as others see it.
+// Address returns this node's advertised gossip address.
 func (g *Gossip) Address() string { return g.list.Load().address }
 
-// Members returns the live members, this node among them, in the order of their ids.
+// Members returns the live members, including this node, sorted by ID.
 func (g *Gossip) Members() []Member {
 	var members []Member
 	for _, n := range g.neighbours() {
@@ -220,7 +221,7 @@ func (g *Gossip) neighbours() []neighbour {
 	return slices.Collect(maps.Values(g.members))
 }
 
-// Publish replaces what this node says of itself.
+// Publish updates the description that this node publishes about itself.
 func (g *Gossip) Publish(self Member) error {
 	if err := g.setMeta(self); err != nil {
 		return err
@@ -229,7 +230,7 @@ func (g *Gossip) Publish(self Member) error {
 	defer g.replacing.RUnlock()
 	list := g.list.Load()
 	if list.retired.Load() {
-		return nil // the next one begins with these metadata
+		return nil // the replacement instance starts with the new metadata
 	}
 	if err := list.UpdateNode(publishTimeout); err != nil {
 		g.log.Debug("update is still on its way", "error", err)
@@ -249,10 +250,10 @@ func (g *Gossip) setMeta(self Member) error {
 	return nil
 }
 
-// Changed delivers a token when Members may have changed.
+// Changed returns a channel that is signaled when the result of Members may have changed.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
 
-// Leave announces that this node goes away on purpose, waiting at most timeout.
+// Leave announces that this node is leaving gracefully. It waits at most timeout for the broadcast.
 func (g *Gossip) Leave(timeout time.Duration) error {
 	g.cancel()
 	g.replacing.RLock()
@@ -261,19 +262,20 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 	if list.retired.Load() {
 		return nil
 	}
-	goodbye := []byte(farewell + g.name + " " + g.run)
+	goodbye := []byte(leavePrefix + g.name + " " + g.run)
 	var sent sync.WaitGroup
 	defer sent.Wait()
 	for _, n := range g.neighbours() {
 		if n.ID != g.name {
-			// memberlist reports members that left and members that died alike.
+			// Send our own message, because memberlist's callbacks do not distinguish a graceful leave from a
+			// failure.
 			sent.Go(func() { _ = list.SendReliable(&n.node, goodbye) })
 		}
 	}
 	return list.Leave(timeout)
 }
 
-// Close stops gossiping at once.
+// Close stops gossip immediately.
 func (g *Gossip) Close() error {
 	g.cancel()
 	g.replacing.RLock()
@@ -283,17 +285,17 @@ func (g *Gossip) Close() error {
 	return err
 }
 
-// NodeMeta is called by memberlist.
+// NodeMeta implements memberlist.Delegate. It returns this node's encoded metadata.
 func (g *Gossip) NodeMeta(int) []byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.meta
 }
 
-// NotifyMsg is called by memberlist with another member's farewell. It may arrive before older news of
-// that member, or after it was suspected dead. Farewells of unknown nodes are ignored.
+// NotifyMsg is called by memberlist with another member's leave message. The message may arrive before older
+// updates about that member, or after the member was declared dead. Messages from unknown nodes are ignored.
 func (g *Gossip) NotifyMsg(msg []byte) {
-	who, ok := strings.CutPrefix(string(msg), farewell)
+	who, ok := strings.CutPrefix(string(msg), leavePrefix)
 	id, run, _ := strings.Cut(who, " ")
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -309,7 +311,8 @@ func (g *Gossip) GetBroadcasts(int, int) [][]byte { return nil }
 func (g *Gossip) LocalState(bool) []byte          { return nil }
 func (g *Gossip) MergeRemoteState([]byte, bool)   {}
 
-// NotifyJoin is called by memberlist, which may hold its locks: it only takes note.
+// NotifyJoin records a new or updated member. memberlist may hold its locks during the call, so NotifyJoin must not
+// call back into it.
 func (g *Gossip) NotifyJoin(node *memberlist.Node) {
 	m, err := decodeMeta(node.Meta)
 	if err != nil || m.ID != node.Name {
@@ -327,10 +330,10 @@ func (g *Gossip) NotifyJoin(node *memberlist.Node) {
 	})
 }
 
-// NotifyUpdate is called by memberlist.
+// NotifyUpdate is called by memberlist when a member's metadata changes.
 func (g *Gossip) NotifyUpdate(node *memberlist.Node) { g.NotifyJoin(node) }
 
-// NotifyLeave is called by memberlist, for members that left and that died.
+// NotifyLeave is called by memberlist when a member has left or failed.
 func (g *Gossip) NotifyLeave(node *memberlist.Node) {
 	g.update(func() {
 		_, here := g.members[node.Name]
@@ -342,7 +345,7 @@ func (g *Gossip) NotifyLeave(node *memberlist.Node) {
 	})
 }
 
-// HasLeft reports whether a member went away on purpose.
+// HasLeft reports whether a member left gracefully.
 func (g *Gossip) HasLeft(id string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -359,7 +362,7 @@ func (g *Gossip) update(change func()) {
 	}
 }
 
-// SetKeys replaces the keys: the first one encrypts from now on, all of them decrypt.
+// SetKeys replaces the gossip keys. The first key encrypts, and all of them decrypt.
 func (g *Gossip) SetKeys(keys [][]byte) error {
 	switch {
 	case g.keyring == nil && len(keys) == 0:
@@ -380,7 +383,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	if err := g.keyring.UseKey(keys[0]); err != nil {
 		return err
 	}
-	for _, old := range slices.Backward(g.Keys()) { // memberlist shifts later keys under their readers
+	for _, old := range slices.Backward(g.Keys()) { // go backward, because removing a key shifts later keys while they are being read
 		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, old) }) {
 			if err := g.keyring.RemoveKey(old); err != nil {
 				return err
@@ -390,10 +393,10 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	return nil
 }
 
-// Keys returns the keys of encrypted gossip; the first one encrypts.
+// Keys returns the gossip keys, starting with the one that encrypts. Gossip must be encrypted.
 func (g *Gossip) Keys() [][]byte { return slices.Clone(g.keyring.GetKeys()) }
 
-// KeyID is the GossipKeyID of the key that encrypts, or empty.
+// KeyID returns the GossipKeyID of the encryption key, or "" if gossip is not encrypted.
 func (g *Gossip) KeyID() string {
 	if g.keyring == nil {
 		return ""
@@ -401,7 +404,8 @@ func (g *Gossip) KeyID() string {
 	return GossipKeyID(g.keyring.GetPrimaryKey())
 }
 
-// GossipKeyID identifies a gossip key without revealing it: the key is long and random.
+// GossipKeyID returns a fingerprint of a gossip key. Keys are long and random, so the fingerprint does not reveal
+// the key.
 func GossipKeyID(key []byte) string {
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte("seatkeeper gossip key id"))

@@ -11,21 +11,23 @@ import (
 )
 
 const (
-	// deflated begins metadata that are compressed because their JSON is too long. Older builds read
-	// plain JSON only, so that is sent wherever it fits.
+	// deflated is the prefix of metadata that was compressed because its JSON is too long. Older builds read only
+	// plain JSON, so metadata is compressed only when necessary.
 	deflated = "z"
-	// maxInflated bounds such JSON: two addresses of the longest kind and all else take under 1 KiB.
+	// maxInflated limits the size of decompressed metadata. Even with two addresses of maximum length, the JSON is
+	// under 1 KiB.
 	maxInflated = 2 << 10
 )
 
-// encodeMeta refuses what memberlist would panic on.
+// encodeMeta encodes gossip metadata. It returns an error if the result is too large, because memberlist would
+// panic.
 func encodeMeta(m Member) ([]byte, error) {
 	meta, err := json.Marshal(m)
 	if err != nil || len(meta) <= memberlist.MetaMaxSize {
 		return meta, err
 	}
 	packed := bytes.NewBufferString(deflated)
-	w, _ := flate.NewWriter(packed, flate.BestCompression) // neither the level nor a buffer fails
+	w, _ := flate.NewWriter(packed, flate.BestCompression) // cannot fail with a valid level, and neither can writes to a buffer
 	_, _ = w.Write(meta)
 	_ = w.Close()
 	if packed.Len() > memberlist.MetaMaxSize || len(meta) > maxInflated {
@@ -44,8 +46,8 @@ func decodeMeta(meta []byte) (m Member, err error) {
 	return m, err
 }
 
-// CheckFits refuses a name and addresses that gossip could not carry once all other fields are
-// filled. Their stand-ins repeat no character, so real values compress no worse.
+// CheckFits returns an error if the name and addresses would not fit in gossip metadata once all other fields are
+// set. The placeholder values repeat no characters, so real values compress at least as well.
 func CheckFits(name, raftAddress, apiAddress string) error {
 	_, err := encodeMeta(Member{ID: name + "-ABCDEFGH", Name: name, RaftAddress: raftAddress, APIAddress: apiAddress,
 		Expect: 7, Founded: true, DiskLow: true, DiskFull: true, Recoveries: 98,

@@ -10,9 +10,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// gossipPort is memberlist's own transport with a bound on what comes in: connections,
-// their rate and length, packets, their rate and size. What is beyond is dropped before
-// memberlist keeps or decrypts any of it.
+// gossipPort wraps memberlist's transport and limits incoming traffic: the number, rate and length of connections,
+// and the rate and size of packets. Excess traffic is dropped before memberlist buffers or decrypts it.
 type gossipPort struct {
 	*memberlist.NetTransport
 	metrics *Metrics
@@ -25,11 +24,11 @@ type gossipPort struct {
 	once                    sync.Once
 }
 
-// listenGossip opens the ports that mc names; port 0 picks a free one.
+// listenGossip opens the TCP and UDP ports configured in mc. Port 0 picks a free port.
 func listenGossip(mc *memberlist.Config, m *Metrics) (*gossipPort, error) {
 	inner, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 		BindAddrs: []string{mc.BindAddr}, BindPort: mc.BindPort, Logger: mc.Logger})
-	// The kernel picks the port for TCP alone: somebody may have it for UDP.
+	// The kernel picks a port that is free for TCP, but it may be in use for UDP, so retry.
 	for range 9 {
 		if err == nil || mc.BindPort != 0 {
 			break
@@ -52,11 +51,12 @@ func listenGossip(mc *memberlist.Config, m *Metrics) (*gossipPort, error) {
 	return d, nil
 }
 
-// StreamCh and PacketCh are what memberlist reads.
+// StreamCh and PacketCh give memberlist the connections and packets that passed the limits.
 func (d *gossipPort) StreamCh() <-chan net.Conn           { return d.streams }
 func (d *gossipPort) PacketCh() <-chan *memberlist.Packet { return d.packets }
 
-// Shutdown stops the filters last, because the inner transport waits for them to take what it has.
+// Shutdown stops the filter goroutines last, because the inner transport blocks until they have received its
+// pending traffic.
 func (d *gossipPort) Shutdown() error {
 	err := d.NetTransport.Shutdown()
 	d.once.Do(func() { close(d.stop) })
@@ -108,7 +108,7 @@ func (d *gossipPort) filterPackets() {
 		case len(p.Buf) > maxGossipPacket:
 			d.reject("packets", "size")
 		default:
-			p.Buf = bytes.Clone(p.Buf) // it came in a buffer of 64 KiB, and a thousand may wait
+			p.Buf = bytes.Clone(p.Buf) // release the 64 KiB read buffer, because a thousand packets may be queued
 			select {
 			case d.packets <- p:
 			case <-d.stop:
@@ -118,7 +118,7 @@ func (d *gossipPort) filterPackets() {
 	}
 }
 
-// gossipStream ends when too much was sent on it.
+// gossipStream is a connection whose reads fail after maxGossipStream bytes.
 type gossipStream struct {
 	net.Conn
 	d    *gossipPort

@@ -13,20 +13,21 @@ import (
 )
 
 const (
-	// rejoinMissing is how often a node that is alone, or misses a member, looks for the others; rejoin
-	// is how often any node does, so that two halves that forgot each other meet again.
+	// rejoinMissing is how often a node tries to rejoin while it is alone or a member is missing. rejoin is how
+	// often it tries otherwise, so that two sides of a healed partition find each other again.
 	rejoinMissing = time.Second
 	rejoin        = 30 * time.Second
-	// resolveInterval is how often a node looks its own name up again.
+	// resolveInterval is how often a node resolves its own advertised host name.
 	resolveInterval = 5 * time.Second
 )
 
-// instance is one memberlist. That cannot change its address, so a new address takes a new one.
+// instance is one running memberlist. A memberlist cannot change its address, so a new address needs a new
+// instance.
 type instance struct {
 	*memberlist.Memberlist
 	g       *Gossip
-	address string      // as others see it
-	retired atomic.Bool // its timers outlive it, and must not report deaths
+	address string      // the advertised address
+	retired atomic.Bool // set once replaced; its timers keep firing, and their events must be ignored
 }
 
 func (l *instance) NotifyJoin(n *memberlist.Node)   { l.report(l.g.NotifyJoin, n) }
@@ -39,7 +40,7 @@ func (l *instance) report(event func(*memberlist.Node), n *memberlist.Node) {
 	}
 }
 
-// listen starts an instance at the address that the advertised name has now.
+// listen starts an instance that advertises the current IP address of the node's host name.
 func (g *Gossip) listen(cfg GossipConfig) error {
 	mc, err := g.memberlistConfig(cfg)
 	if err != nil {
@@ -64,13 +65,13 @@ func (g *Gossip) listen(cfg GossipConfig) error {
 	return nil
 }
 
-// followOwnName moves gossip to the new address of the advertised name. A node often starts before
-// DNS has heard of its new address.
+// followOwnName restarts gossip whenever the advertised host name resolves to a new address. A node often starts
+// before DNS has been updated.
 func (g *Gossip) followOwnName(ctx context.Context, cfg GossipConfig) {
 	for pause(ctx, resolveInterval) {
 		current := g.list.Load()
 		ip, _, _ := net.SplitHostPort(current.address)
-		found, _ := lookup(ctx, cfg.Advertise) // none for an IP address, and while DNS is away
+		found, _ := lookup(ctx, cfg.Advertise) // empty for an IP address, or while DNS is unavailable
 		if len(found) == 0 || slices.Contains(found, ip) && !current.retired.Load() {
 			continue
 		}
@@ -85,18 +86,18 @@ func (g *Gossip) relisten(ctx context.Context, cfg GossipConfig) error {
 	g.replacing.Lock()
 	defer g.replacing.Unlock()
 	if ctx.Err() != nil {
-		return nil // closed meanwhile
+		return nil // gossip was closed in the meantime
 	}
 	if old := g.list.Load(); !old.retired.Swap(true) {
-		_ = old.Leave(publishTimeout) // others take a new address at once from a member that has left
+		_ = old.Leave(publishTimeout) // other nodes accept a new address immediately only from a member that has left
 		_ = old.Shutdown()
 		g.update(func() { clear(g.members) })
 	}
 	return g.listen(cfg)
 }
 
-// Expect names the servers that should be there. One that goes missing is looked for where it was
-// last, because memberlist never tries a dead member again.
+// Expect sets the servers that should be present. If one goes missing, gossip keeps trying its last address,
+// because memberlist never contacts a dead member again.
 func (g *Gossip) Expect(ids []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -110,8 +111,8 @@ func (g *Gossip) Expect(ids []string) {
 	g.expected = expected
 }
 
-// missing returns the last addresses of the expected servers that are not there, and whether there
-// is anybody to look for.
+// missing returns the last known addresses of the expected servers that are absent. incomplete is true if any
+// server is absent or this node is alone.
 func (g *Gossip) missing() (addresses []string, incomplete bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -125,7 +126,7 @@ func (g *Gossip) missing() (addresses []string, incomplete bool) {
 	return addresses, incomplete || len(g.members) < 2
 }
 
-// Join exchanges the members with the nodes at some addresses. It fails if none of them answers.
+// Join exchanges member lists with the nodes at the given addresses. It fails if none of them responds.
 func (g *Gossip) Join(addresses ...string) error {
 	_, err := g.list.Load().Join(addresses)
 	return err
@@ -141,15 +142,15 @@ func (g *Gossip) keepJoining(ctx context.Context, join []string) {
 		last = time.Now()
 		addresses = append(addresses, join...)
 		slices.Sort(addresses)
-		var tries sync.WaitGroup // at once, because a silent address takes gossipTimeout
+		var tries sync.WaitGroup // join in parallel, because an unresponsive address takes gossipTimeout
 		for _, address := range slices.Compact(addresses) {
-			tries.Go(func() { _ = g.Join(address) }) // memberlist logs why not
+			tries.Go(func() { _ = g.Join(address) }) // memberlist logs any failure
 		}
 		tries.Wait()
 	}
 }
 
-// pause reports whether d has passed before ctx ended.
+// pause sleeps for d. It returns false if ctx is done first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

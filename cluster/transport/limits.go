@@ -10,41 +10,41 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Limits of the two ports that only nodes should reach. They bound what an outsider can cost; the
-// largest cluster needs a tenth of them.
+// Limits of the Raft and gossip ports, which only other nodes should reach. They bound the resources that an
+// attacker can consume. The largest cluster needs about a tenth of each.
 const (
-	// maxRaftPeers bounds connections that have greeted. Eight peers keep raftPool idle
-	// ones each and have a few in use; one costs raft 300 KiB of buffers.
+	// maxRaftPeers limits the connections that have sent a greeting. Each of up to eight peers keeps raftPool idle
+	// connections and a few active ones. Raft allocates 300 KiB of buffers per connection.
 	maxRaftPeers = 256
-	// maxRaftUngreeted bounds those that have not. A peer greets with its first packet, so at the
-	// limit the one that has been silent longest is closed: silent connections keep nobody out.
+	// maxRaftUngreeted limits the connections that have not sent a greeting yet. A real peer sends its greeting
+	// immediately, so at the limit the oldest connection is closed, and idle connections cannot lock peers out.
 	maxRaftUngreeted = 128
-	// maxGossipStreams bounds gossip's TCP connections: joins, a full exchange every 30
-	// seconds from each peer, and probes where UDP is lost. Each lasts gossipTimeout at most.
+	// maxGossipStreams limits gossip's TCP connections. They are used for joins, for each peer's full state
+	// exchange every 30 seconds, and for probes when UDP fails. Each lasts at most gossipTimeout.
 	maxGossipStreams = 64
-	// maxGossipStream bounds what is read from one: a full exchange has about 700 bytes for
-	// each member. It is kept in memory before the key is tried on it.
+	// maxGossipStream limits the bytes read from one gossip connection, because they are buffered before they are
+	// authenticated. A full state exchange needs about 700 bytes per member.
 	maxGossipStream = 256 << 10
-	// maxGossipPacket bounds a packet; memberlist makes them of 1400 bytes and a header.
+	// maxGossipPacket limits the size of a packet. memberlist sends at most 1400 bytes plus a header.
 	maxGossipPacket = 4 << 10
-	// raftPerSecond and the two others bound what one address may send in a second; the
-	// rest is closed or dropped. Peers open some ten connections in the worst second of an
-	// election, and send some hundred packets in one when many members change.
+	// These rates limit the connections and packets per second from one IP address. Any excess is closed or
+	// dropped. A real peer opens about ten connections per second during an election, and sends a few hundred
+	// packets per second when many members change.
 	raftPerSecond    = 200
 	gossipPerSecond  = 100
 	packetsPerSecond = 2000
-	// maxAddresses bounds the addresses counted apart in a second; those beyond share one
-	// count, so that invented senders of packets cost no memory.
+	// maxAddresses limits how many addresses are tracked individually each second. Further addresses share one
+	// counter, so that spoofed source addresses cannot exhaust memory.
 	maxAddresses = 1024
 )
 
-// Metrics count what came to the ports for nodes, and what was turned away.
+// Metrics counts the open connections and the rejected traffic on the Raft and gossip ports.
 type Metrics struct {
 	open    *prometheus.GaugeVec
 	refused *prometheus.CounterVec
 }
 
-// NewMetrics registers the metrics, unless reg is nil; close unregisters them.
+// NewMetrics creates the metrics and, unless reg is nil, registers them. close unregisters them.
 func NewMetrics(reg prometheus.Registerer) (m *Metrics, close func() error, err error) {
 	const ns, sub = "seatkeeper", "cluster"
 	m = &Metrics{
@@ -70,17 +70,17 @@ func NewMetrics(reg prometheus.Registerer) (m *Metrics, close func() error, err 
 	}, nil
 }
 
-// rateLimit bounds what each address does in a second.
+// rateLimit limits the events per second from each IP address.
 type rateLimit struct {
 	most int
 
 	mu    sync.Mutex
 	since time.Time
 	of    map[netip.Addr]int
-	rest  int // of all that did not fit
+	rest  int // shared counter for the addresses beyond maxAddresses
 }
 
-// allow counts one more from an address.
+// allow counts one event from an address and reports whether it is within the limit.
 func (c *rateLimit) allow(from net.Addr) bool {
 	ip := addrOf(from)
 	c.mu.Lock()

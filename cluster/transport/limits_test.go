@@ -199,11 +199,11 @@ func TestWhoTakesNothingOfAStateIsGivenUpSoon(t *testing.T) {
 		c := &dialed{Conn: near, gone: func() {}}
 		defer c.Close()
 		must(t, c.SetDeadline(time.Now().Add(time.Hour)))
-		const size = 20 * writtenAtOnce
+		const size = 20 * writeChunk
 		go func() {
-			for range size / writtenAtOnce { // slower than any link, but it goes on
+			for range size / writeChunk { // slower than any link, but it goes on
 				time.Sleep(stallTimeout / 2)
-				_, _ = io.ReadFull(far, make([]byte, writtenAtOnce))
+				_, _ = io.ReadFull(far, make([]byte, writeChunk))
 			}
 		}()
 		if n, err := c.Write(make([]byte, size)); n != size || err != nil {

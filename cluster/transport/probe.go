@@ -14,40 +14,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Limits of trying things out.
+// Limits of connectivity probes.
 const (
-	// reachTimeout bounds one try of one port: well above any round trip.
+	// reachTimeout limits the probe of one port. It is well above any round-trip time.
 	reachTimeout = 1500 * time.Millisecond
-	// refusalWait is how long a Raft peer gets to reject a greeting by closing the connection. One
-	// that accepts it sends nothing.
+	// refusalWait is how long to wait for a Raft peer to reject a greeting by closing the connection. A peer that
+	// accepts the greeting sends nothing.
 	refusalWait = 600 * time.Millisecond
-	// pings by UDP, one after the other: packets get lost, and machines are busy.
+	// pings is how many UDP pings are tried in sequence, to allow for packet loss and busy machines.
 	pings = 4
-	// maxReached bounds the addresses tried at once: a cluster has five, each with three ports.
+	// maxReached limits the number of concurrent probes. A five-node cluster needs three per node.
 	maxReached = 32
 )
 
-// The ports that Reach tries.
+// The ports that Reach probes.
 const (
 	PortRaft      = "raft"
 	PortGossipTCP = "gossip_tcp"
 	PortGossipUDP = "gossip_udp"
 )
 
-// Reached is what became of trying one port of another node.
+// Reached is the result of probing one port of another node.
 type Reached struct {
-	ID       string // server id; empty for a join address that no member has
+	ID       string // server ID; empty for a join address that belongs to no member
 	Address  string
 	Port     string
-	Took     time.Duration // until it answered; the Raft port answers by taking the connection
-	Resolved []string      // of a host name
-	Err      error         // nil: it answered
-	// DropsLargePackets is of the Raft port; see the function.
+	Took     time.Duration // response time; for the Raft port, the time to connect
+	Resolved []string      // IP addresses that the host name resolved to
+	Err      error         // nil if the port responded
+	// DropsLargePackets is set only for the Raft port. See the function DropsLargePackets.
 	DropsLargePackets bool
 }
 
-// Reach tries the Raft and gossip ports of every other member and every join address
-// from here, all at once, and takes at most three seconds.
+// Reach probes the Raft and gossip ports of every other member, and every join address. The probes run in parallel
+// and take at most three seconds.
 func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, join []string) []Reached {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout+refusalWait)
 	defer cancel()
@@ -83,8 +83,7 @@ func (d Dialer) Reach(ctx context.Context, servers []raft.Server, g *Gossip, joi
 	return tries
 }
 
-// others are the gossip addresses of other members, and those join addresses that are none
-// of them.
+// others returns the gossip addresses of the other members, plus any join addresses that belong to no member.
 func (g *Gossip) others(join []string) (list []Reached) {
 	known := []string{g.Address()}
 	for _, n := range g.neighbours() {
@@ -104,7 +103,7 @@ func (g *Gossip) others(join []string) (list []Reached) {
 	return list
 }
 
-// lookup resolves the host of an address, if it is a name.
+// lookup resolves the host of an address. It returns nil if the host is an IP address.
 func lookup(ctx context.Context, address string) ([]string, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil || net.ParseIP(host) != nil {
@@ -117,7 +116,8 @@ func lookup(ctx context.Context, address string) ([]string, error) {
 	return found, nil
 }
 
-// tryTCP connects and sends the label as a member does; without it the other node logs an error.
+// tryTCP connects to a gossip port and sends the cluster label, as a member would. Without the label, the other
+// node would log an error.
 func (g *Gossip) tryTCP(ctx context.Context, address string) ([]string, error) {
 	resolved, err := lookup(ctx, address)
 	if err != nil {
@@ -130,8 +130,8 @@ func (g *Gossip) tryTCP(ctx context.Context, address string) ([]string, error) {
 	return resolved, errors.Join(memberlist.AddLabelHeaderToStream(conn, g.label), conn.Close())
 }
 
-// tryRaft connects and greets as raft would, and sends nothing more. took is the time to connect,
-// which is one round trip.
+// tryRaft connects to a Raft port and sends only the greeting. took is the time to connect, which is one round
+// trip.
 func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []string, took time.Duration, err error) {
 	if resolved, err = lookup(ctx, address); err != nil {
 		return resolved, 0, err
@@ -154,7 +154,7 @@ func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []str
 	var timeout net.Error
 	switch {
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return resolved, took, nil // it has accepted the greeting
+		return resolved, took, nil // the peer accepted the greeting
 	case err == nil:
 		return resolved, took, errors.New("something that is no Raft port answers there")
 	case errors.Is(err, io.EOF):
@@ -163,11 +163,11 @@ func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []str
 	return resolved, took, err
 }
 
-// errNoAck is returned when a ping by UDP was not answered.
+// errNoAck is returned when a UDP ping gets no response.
 var errNoAck = errors.New("no answer by UDP: a firewall, another gossip key or another cluster name")
 
-// ping sends a gossip ping by UDP. A node ignores pings for another name, so the name is empty for a
-// join address.
+// ping sends a gossip ping over UDP. A node ignores pings addressed to another name, so name must be empty for a
+// join address, whose node is unknown.
 func (g *Gossip) ping(ctx context.Context, name, address string) error {
 	addr, err := net.ResolveUDPAddr("udp", address)
 	if err != nil {

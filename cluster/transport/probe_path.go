@@ -9,32 +9,33 @@ import (
 	"time"
 )
 
-// A knock is answered in plain text, also where the Raft port speaks TLS, because a handshake needs
-// the large packets whose loss it is to find. It has the length of a TLS record header, so that the
-// failed handshake hands it over whole. Older builds hang up, which also shows that it arrived.
+// A path probe detects MTU problems. It gets a plain-text response even on a TLS port, because a TLS handshake
+// needs the large packets that may be getting lost. The probe is exactly as long as a TLS record header, so the
+// error from the failed handshake contains all of it. Older builds close the connection instead, which also shows
+// that the probe arrived.
 const (
-	knock       = "path\n"
-	knockAnswer = "seatkeeper raft\n"
-	// knockPadding fills the first packet, also with jumbo frames.
-	knockPadding = 10 << 10
-	// largeWait is how much longer than a small knock a large one may take: TCP repeats a lost packet
-	// twice in it. After raftIOTimeout the other node would hang up.
+	pathProbe         = "path\n"
+	pathProbeResponse = "seatkeeper raft\n"
+	// pathProbePadding is enough to fill the first packet, even with jumbo frames.
+	pathProbePadding = 10 << 10
+	// largeWait is how much longer a large probe may take than a small one. TCP retransmits a lost packet twice in
+	// that time. It must be less than raftIOTimeout, after which the other node closes the connection.
 	largeWait = time.Second
 )
 
-// isKnock recognises one by the first line of a connection, or by the error of reading it.
-func isKnock(line []byte, err error) bool {
+// isPathProbe recognizes a path probe from a connection's first line, or from the TLS error that reading it caused.
+func isPathProbe(line []byte, err error) bool {
 	var plain tls.RecordHeaderError
-	return string(line) == knock || errors.As(err, &plain) && string(plain.RecordHeader[:]) == knock
+	return string(line) == pathProbe || errors.As(err, &plain) && string(plain.RecordHeader[:]) == pathProbe
 }
 
-// IsRaftPort reports whether a node's Raft port answers at an address.
+// IsRaftPort reports whether address is the Raft port of a Seatkeeper node.
 func IsRaftPort(ctx context.Context, address string) bool {
-	answer, _ := smallKnock(ctx, address)
-	return answer == knockAnswer
+	answer, _ := sendSmallProbe(ctx, address)
+	return answer == pathProbeResponse
 }
 
-func smallKnock(ctx context.Context, address string) (answer string, arrived bool) {
+func sendSmallProbe(ctx context.Context, address string) (answer string, arrived bool) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	conn, err := Dialer{}.connect(ctx, address)
@@ -44,13 +45,14 @@ func smallKnock(ctx context.Context, address string) (answer string, arrived boo
 	defer conn.Close()
 	deadline, _ := ctx.Deadline()
 	_ = conn.SetDeadline(deadline)
-	_, _ = io.WriteString(conn, knock)
-	got, err := io.ReadAll(io.LimitReader(conn, int64(len(knockAnswer))))
+	_, _ = io.WriteString(conn, pathProbe)
+	got, err := io.ReadAll(io.LimitReader(conn, int64(len(pathProbeResponse))))
 	return string(got), !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// DropsLargePackets reports whether a small packet arrives at a Raft port while a full one that
-// was sent before it does not: the path has a smaller MTU than its ends, and does not say so.
+// DropsLargePackets reports whether a small packet reaches a Raft port while a full-size packet sent before it does
+// not. That indicates an MTU black hole: the path has a smaller MTU than its endpoints and drops large packets
+// silently.
 func DropsLargePackets(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
@@ -60,10 +62,10 @@ func DropsLargePackets(ctx context.Context, address string) bool {
 	}
 	defer large.Close()
 	_ = large.SetDeadline(time.Now().Add(reachTimeout))
-	if _, err := large.Write(append([]byte(knock), make([]byte, knockPadding)...)); err != nil {
+	if _, err := large.Write(append([]byte(pathProbe), make([]byte, pathProbePadding)...)); err != nil {
 		return false
 	}
-	if _, arrived := smallKnock(ctx, address); !arrived {
+	if _, arrived := sendSmallProbe(ctx, address); !arrived {
 		return false
 	}
 	_ = large.SetDeadline(time.Now().Add(largeWait))

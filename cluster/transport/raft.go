@@ -19,26 +19,26 @@ import (
 const (
 	// raftPool is how many idle connections are kept to each peer.
 	raftPool = 3
-	// raftIOTimeout bounds one raft message, so that a peer whose host vanished is
-	// tried again soon after it is back.
+	// raftIOTimeout limits one Raft message, so that a peer whose host went down is retried soon after it comes
+	// back.
 	raftIOTimeout = 2 * time.Second
-	// SlowestLink is what a link between two nodes must carry, in bytes a second: 25 Mbit/s. Whatever
-	// has a size that others choose gets over it within its time-out.
+	// SlowestLink is the minimum bandwidth between nodes, in bytes per second (25 Mbit/s). At this rate, every
+	// message whose size depends on user input arrives within its timeout.
 	SlowestLink = 25_000_000 / 8
-	// maxMessage bounds the entries of one message to two of the largest, which is what a leader has
-	// in flight. Two such messages arrive within raftIOTimeout over the slowest link.
+	// maxMessage limits the entries in one message to twice the maximum entry size, which is what a leader can have
+	// in flight. Two such messages cross the slowest link within raftIOTimeout.
 	maxMessage = 2 * fsm.MaxEntryBytes
-	// stallTimeout is how long a peer may take to accept writtenAtOnce bytes of a snapshot: a hundred
+	// stallTimeout is how long a peer may take to accept writeChunk bytes of a snapshot. It is more than a hundred
 	// times what the slowest link needs.
-	stallTimeout  = 5 * time.Second
-	writtenAtOnce = 64 << 10
-	// greeting begins each connection; the server id that is meant follows, and a newline.
+	stallTimeout = 5 * time.Second
+	writeChunk   = 64 << 10
+	// greeting starts each Raft connection. It is followed by the target server ID and a newline.
 	greeting = "seatkeeper-raft 1 "
-	// maxGreeting bounds that line: an id has at most 72 bytes, a cluster's id 16, and a question
-	// names two servers.
+	// maxGreeting limits the length of a connection's first line. The longest line is a query, which contains two
+	// server IDs of up to 72 bytes and a cluster ID of 16 bytes.
 	maxGreeting = 256
-	// acceptPause is the rest after a failed accept (no file descriptor left), so that it
-	// burns no core until one is free.
+	// acceptPause is the delay after a failed accept. It prevents a busy loop when the process is out of file
+	// descriptors.
 	acceptPause = 50 * time.Millisecond
 )
 
@@ -46,9 +46,9 @@ const (
 // cannot vote until the transfer ends or fails.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3}
 
-// Raft is a transport that addresses a server id, not just a host and port. Raft's own messages do not
-// name their receiver, so a node with an emptied directory would acknowledge entries and vote as the
-// server that was at its address before.
+// Raft is a Raft transport that addresses each connection to a server ID, not just to a host and port. Raft's own
+// messages do not name their recipient. Without the ID, a node with an emptied data directory would acknowledge
+// entries and vote as the server that previously had its address.
 type Raft struct {
 	*raft.NetworkTransport
 	Dialer
@@ -58,14 +58,14 @@ type Raft struct {
 
 // RaftConfig describes the Raft port of a node.
 type RaftConfig struct {
-	ID        string // the server id
-	Advertise string // host:port by which others reach it; empty: where it listens
+	ID        string // the server ID
+	Advertise string // host:port that other nodes connect to; defaults to the listen address
 	Dialer    Dialer
 	Logger    hclog.Logger
 	Metrics   *Metrics
 }
 
-// ListenRaft opens the port at host:port.
+// ListenRaft opens the Raft port at a host:port address.
 func ListenRaft(address string, cfg RaftConfig) (*Raft, error) {
 	l, err := (&net.ListenConfig{KeepAliveConfig: keepAlive}).Listen(context.Background(), "tcp", address)
 	if err != nil {
@@ -74,7 +74,7 @@ func ListenRaft(address string, cfg RaftConfig) (*Raft, error) {
 	return NewRaft(l, cfg), nil
 }
 
-// NewRaft serves the port on a listener, which it closes in the end.
+// NewRaft serves the Raft port on l. Closing the transport closes l.
 func NewRaft(l net.Listener, cfg RaftConfig) *Raft {
 	s := &stream{Listener: l, Dialer: cfg.Dialer, advertise: l.Addr(), id: cfg.ID, log: cfg.Logger.Named("raft-net"),
 		metrics: cfg.Metrics, rate: rateLimit{most: raftPerSecond}, peers: make(chan net.Conn), done: make(chan struct{}),
@@ -89,7 +89,7 @@ func NewRaft(l net.Listener, cfg RaftConfig) *Raft {
 	})}
 }
 
-// withID is the address that stream.Dial takes apart again.
+// withID returns the address in the form host:port/ID, which stream.Dial expects.
 func (r *Raft) withID(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	return r.Locate(raft.Server{ID: id, Address: target}).Address + "/" + raft.ServerAddress(id)
 }
@@ -118,28 +118,28 @@ func (r *Raft) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft
 	return r.NetworkTransport.TimeoutNow(id, r.withID(id, target), req, resp)
 }
 
-// stream carries raft over TCP, with TLS if there are settings for it. Unlike raft's own
-// it may advertise a host name, and its connections begin with whom they are for.
+// stream is a raft.StreamLayer over TCP, with optional TLS. Unlike Raft's own, it can advertise a host name, and it
+// starts each connection with the target server ID.
 type stream struct {
 	net.Listener
 	advertise net.Addr
 	id        string
 	log       hclog.Logger
 	Dialer
-	responder atomic.Pointer[Responder] // nil: questions are not answered yet
+	responder atomic.Pointer[Responder] // nil until the node can respond to queries
 	metrics   *Metrics
 	rate      rateLimit
-	peers     chan net.Conn // that have greeted, for Accept
-	done      chan struct{} // closed when nothing is accepted any more
+	peers     chan net.Conn // connections that have sent a valid greeting, for Accept
+	done      chan struct{} // closed when the accept loop exits
 
 	mu        sync.Mutex
-	warned    map[string]bool       // ids that were asked for in vain
-	ungreeted []net.Conn            // that have not greeted, the oldest first
-	greeted   map[net.Conn]struct{} // open connections that have
-	dialed    map[net.Conn]struct{} // open connections that raft made; nil: it may make no more
+	warned    map[string]bool       // wrong server IDs that were already logged
+	ungreeted []net.Conn            // connections that have not sent a greeting, oldest first
+	greeted   map[net.Conn]struct{} // open connections that have sent a greeting
+	dialed    map[net.Conn]struct{} // open outgoing connections; nil after Close
 }
 
-// hostAddr is a net.Addr that is kept as it was written.
+// hostAddr is a net.Addr that keeps a host name unresolved.
 type hostAddr string
 
 func (a hostAddr) Network() string { return "tcp" }
@@ -147,7 +147,7 @@ func (a hostAddr) String() string  { return string(a) }
 
 func (s *stream) Addr() net.Addr { return s.advertise }
 
-// Close stops listening and ends all connections, whatever is under way on them.
+// Close stops listening and closes all connections, including active ones.
 func (s *stream) Close() error {
 	err := s.Listener.Close()
 	s.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// acceptLoop accepts connections until the listener is closed. Until one has greeted it costs a
-// goroutine and a socket, not the buffers that raft keeps for a peer.
+// acceptLoop accepts connections until the listener is closed. A connection is passed to Raft, which allocates
+// large buffers for it, only after it has sent a greeting.
 func (s *stream) acceptLoop() {
 	defer close(s.done)
 	for {
@@ -37,8 +37,8 @@ func (s *stream) reject(conn net.Conn, limit string) {
 	_ = conn.Close()
 }
 
-// awaitGreeting reads a new connection's greeting in the background. At the limit it closes the
-// connection that has been silent longest.
+// awaitGreeting reads a new connection's greeting in the background. If too many connections are waiting, it closes
+// the oldest.
 func (s *stream) awaitGreeting(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,15 +68,15 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	conn := raw
 	if s.TLS != nil {
 		_, accept := s.TLS()
-		conn = tls.Server(raw, accept) // the first Read does the handshake
+		conn = tls.Server(raw, accept) // the first Read performs the handshake
 	}
 	if err := conn.SetDeadline(time.Now().Add(raftIOTimeout)); err != nil {
 		return nil, err
 	}
 	r := bufio.NewReaderSize(conn, maxGreeting)
 	line, err := r.ReadSlice('\n')
-	if isKnock(line, err) {
-		_, _ = io.WriteString(raw, knockAnswer)
+	if isPathProbe(line, err) {
+		_, _ = io.WriteString(raw, pathProbeResponse)
 		return nil, errAsked
 	}
 	if err != nil {
@@ -104,9 +104,9 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 	return &greeted{Conn: conn, r: r, gone: gone}, conn.SetDeadline(time.Time{})
 }
 
-// warnOfWrongID logs, once for each id, that another server was expected at this address.
+// warnOfWrongID logs that a peer expected a different server at this address. It logs each ID once.
 func (s *stream) warnOfWrongID(id string) {
-	const most = 100 // ids remembered; a cluster has fewer
+	const most = 100 // maximum number of IDs to remember; more than any cluster has
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.warned[id] || len(s.warned) >= most {
@@ -116,7 +116,8 @@ func (s *stream) warnOfWrongID(id string) {
 	s.log.Warn(fmt.Sprintf("another server is looked for at this address: if it lost its data directory, replace it by this one (seatkeeper operator raft replace-peer %s %s)", id, s.id))
 }
 
-// promote makes a peer of a connection that has greeted, and reports whether it may stay.
+// promote removes a connection from the waiting list and, if it sent a valid greeting, registers it as a peer. It
+// reports whether the connection may stay open.
 func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,10 +138,10 @@ func (s *stream) promote(conn net.Conn, greeted bool) bool {
 	return stay
 }
 
-// errAsked ends a connection that came with a question and has its answer.
+// errAsked indicates that a connection carried a query or path probe, which has been handled.
 var errAsked = errors.New("answered")
 
-// dropUngreeted forgets a connection that is being closed.
+// dropUngreeted removes a connection that is being closed from the waiting list.
 func (s *stream) dropUngreeted(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +153,7 @@ func (s *stream) updateGauge() {
 	s.metrics.open.WithLabelValues("raft").Set(float64(len(s.ungreeted) + len(s.greeted)))
 }
 
-// Accept returns the next connection that has greeted.
+// Accept returns the next connection that has sent a valid greeting.
 func (s *stream) Accept() (net.Conn, error) {
 	select {
 	case conn := <-s.peers:
@@ -162,11 +163,11 @@ func (s *stream) Accept() (net.Conn, error) {
 	}
 }
 
-// greeted is a connection of a peer, with what came behind the greeting.
+// greeted is a peer's connection, including any data that was buffered after the greeting.
 type greeted struct {
 	net.Conn
 	r    *bufio.Reader
-	gone func() // once
+	gone func() // unregisters the connection; safe to call more than once
 }
 
 func (g *greeted) Read(p []byte) (int, error) { return g.r.Read(p) }

@@ -15,58 +15,57 @@ import (
 	"github.com/seatkeeper/seatkeeper/fsm"
 )
 
-// Nodes ask each other about their build, clock and ledger on Raft's port, where TLS proves that both
-// ends are nodes. Gossip would be only a hint, and the API would need a token. A question that names
-// another server gets only this one's id and cluster. Older builds neither send nor read the last
-// fields.
+// Nodes query each other for their build, wall clock and state digest on the Raft port, where TLS authenticates
+// both sides. Gossip would be unreliable for this, and the API would need an access token. A query addressed to a
+// different server ID gets only the responder's ID and cluster. Older builds neither send nor read the last fields.
 //
 //	> seatkeeper-version 1 SERVER-ID CLUSTER-ID LOG-VERSION INDEX RECOVERIES ASKING-ID
 //	< {"id":"…","cluster":"…","recoveries":1,"knows":true,"log_version":2,"build":"…","wall":…,"index":…,"hash":"…"}
 const (
 	questionGreeting = "seatkeeper-version 1 "
-	// maxAnswer bounds the answer, which is one line.
+	// maxAnswer limits the size of a response, which is a single line.
 	maxAnswer = 1 << 10
-	// noCluster stands for the id of a cluster that has none yet.
+	// noCluster is sent in place of the cluster ID if there is none yet.
 	noCluster = "-"
-	// Anybody is asked for when it does not matter which server is there.
+	// Anybody is the target ID of a query that any server at the address may respond to.
 	Anybody raft.ServerID = "-"
 )
 
-// Question is what the asking node wants to know, and what it says of itself.
+// Question is a query to another node. It also describes the sender.
 type Question struct {
 	ClusterID  string
-	LogVersion uint32 // that the cluster is at
-	UpTo       uint64 // asks for the digest of the ledger at this index; 0: for none
+	LogVersion uint32 // the cluster's current log version
+	UpTo       uint64 // index of the requested state digest; 0 requests none
 	Recoveries uint64
-	From       string // its server id
+	From       string // the sender's server ID
 }
 
-// Answer is what a server says of itself.
+// Answer is a server's response to a Question.
 type Answer struct {
 	ID         string `json:"id"`
 	ClusterID  string `json:"cluster,omitempty"`
 	Recoveries uint64 `json:"recoveries,omitempty"`
-	// KnowsAsker says that the asking node is among its members.
+	// KnowsAsker is true if the sender of the query is in the responder's Raft configuration.
 	KnowsAsker bool   `json:"knows,omitempty"`
 	LogVersion uint32 `json:"log_version"`
 	Build      string `json:"build"`
-	// Wall is its wall clock in milliseconds; 0: an older build does not say.
+	// Wall is the responder's wall clock in Unix milliseconds. It is 0 for older builds.
 	Wall int64 `json:"wall,omitempty"`
-	// Index and Hash are its ledger's digest; see fsm.Digest. An older build sends none.
+	// Index and Hash are the responder's state digest (see fsm.Digest). Older builds do not send them.
 	Index uint64 `json:"index,omitempty"`
 	Hash  []byte `json:"hash,omitempty"`
-	// Faults are the kinds of its alarms about itself; KeysID is equal where trusted_keys are.
+	// Faults lists the kinds of the responder's local alarms. KeysID is a fingerprint of its trusted_keys.
 	Faults []string `json:"faults,omitempty"`
 	KeysID string   `json:"keys,omitempty"`
 }
 
-// Digest returns the ledger's digest, if the answer has one.
+// Digest returns the state digest, if the response contains one.
 func (s Answer) Digest() (d fsm.Digest, ok bool) {
 	d.Index = s.Index
 	return d, copy(d.Hash[:], s.Hash) == len(d.Hash)
 }
 
-// Ask puts a question to one server and waits for the answer until ctx ends.
+// Ask sends a query to one server and waits for the response until ctx is done.
 func (d Dialer) Ask(ctx context.Context, to raft.Server, q Question) (Answer, error) {
 	raw, err := d.connect(ctx, string(to.Address))
 	if err != nil {
@@ -97,22 +96,23 @@ func (d Dialer) Ask(ctx context.Context, to raft.Server, q Question) (Answer, er
 	return answer, nil
 }
 
-// Identify finds out which server is at an address, and says nothing of the asking node but its id.
-// The answer is empty if something accepts connections there and does not say what it is.
+// Identify finds out which server is at an address. The query reveals only the sender's ID. The response is empty
+// if the address accepts connections but does not identify itself.
 func (d Dialer) Identify(ctx context.Context, s raft.Server, from string) (a Answer, connects bool) {
 	conn, err := d.connect(ctx, string(s.Address))
 	if err != nil {
 		return a, false
 	}
 	conn.Close()
-	// The first release answers to its own id only, a node that is starting only to others.
+	// Try both forms of the query. The first release responds only to its own ID, and a starting node responds only
+	// to other IDs.
 	if a, err = d.Ask(ctx, s, Question{From: from}); err != nil {
 		a, _ = d.Ask(ctx, raft.Server{ID: Anybody, Address: s.Address}, Question{From: from})
 	}
 	return a, true
 }
 
-// describeNetError shortens a network error to what an operator needs.
+// describeNetError replaces a timeout or dial error with a short description for operators.
 func describeNetError(err error) error {
 	var op *net.OpError
 	var timeout net.Error
@@ -125,11 +125,11 @@ func describeNetError(err error) error {
 	return err
 }
 
-// Responder handles a question; byID reports whether it names this server. It calls reply at most
-// once, and does so before it acts on the question, because that may end the process.
+// Responder handles a query. byID is true if the query is addressed to this server's ID. A Responder calls reply at
+// most once, and does so before it acts on the query, because acting may exit the process.
 type Responder func(q Question, byID bool, reply func(Answer))
 
-// SetResponder sets what answers questions from now on.
+// SetResponder sets the function that handles queries.
 func (r *Raft) SetResponder(respond Responder) { r.stream.responder.Store(&respond) }
 
 func (s *stream) serveQuestion(conn net.Conn, line string) {

@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Dialer makes connections to the Raft ports of other nodes.
+// Dialer connects to the Raft ports of other nodes.
 type Dialer struct {
-	// TLS returns the settings for a new connection, for either end; nil means plain TCP.
+	// TLS returns the client and server settings for a new connection. If it is nil, connections use plain TCP.
 	TLS func() (dial, accept *tls.Config)
 	// Connect replaces TCP in tests.
 	Connect func(ctx context.Context, address string) (net.Conn, error)
@@ -27,11 +27,12 @@ func (d Dialer) connect(ctx context.Context, address string) (net.Conn, error) {
 	return (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext(ctx, "tcp", address)
 }
 
-// sendGreeting begins a connection with the first line; on error it is closed.
+// sendGreeting starts TLS if it is configured, and sends the connection's first line. It closes the connection on
+// error.
 func (d Dialer) sendGreeting(conn net.Conn, line string, deadline time.Time) (_ net.Conn, err error) {
 	if d.TLS != nil {
 		dial, _ := d.TLS()
-		conn = tls.Client(conn, dial) // the first Write does the handshake
+		conn = tls.Client(conn, dial) // the first Write performs the handshake
 	}
 	if err = conn.SetDeadline(deadline); err == nil {
 		_, err = io.WriteString(conn, line)
@@ -74,11 +75,11 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	}}, nil
 }
 
-// dialed is a connection that raft made. Raft sets one deadline for a whole message, half an hour for
-// a snapshot of 200 MB, so Write adds stallTimeout to notice a vanished peer.
+// dialed is an outgoing Raft connection. Raft sets a single deadline for a whole message, which is half an hour for
+// a 200 MB snapshot. Write therefore also applies stallTimeout, to detect a dead peer sooner.
 type dialed struct {
 	net.Conn
-	until time.Time // raft's own bound; zero: none
+	until time.Time // the deadline that Raft set; zero if there is none
 	gone  func()
 }
 
@@ -96,7 +97,7 @@ func (c *dialed) Write(p []byte) (n int, err error) {
 	for len(p) > 0 && err == nil {
 		piece := p
 		if time.Until(c.until) > stallTimeout {
-			piece = p[:min(len(p), writtenAtOnce)]
+			piece = p[:min(len(p), writeChunk)]
 			if err = c.Conn.SetWriteDeadline(time.Now().Add(stallTimeout)); err != nil {
 				break
 			}

@@ -16,14 +16,14 @@ type RaftEcho struct {
 	request   *raft.AppendEntriesRequest
 }
 
-// echoEntryBytes is about what the log entry of one checkout has.
+// echoEntryBytes is the approximate size of the log entry for one checkout.
 const echoEntryBytes = 200
 
 func newEchoTransport() (*raft.NetworkTransport, error) {
 	return raft.NewTCPTransport("127.0.0.1:0", nil, 1, raftIOTimeout, io.Discard)
 }
 
-// ServeRaftEcho announces an address on loopback and answers there until ctx ends.
+// ServeRaftEcho listens on loopback, passes its address to announce, and acknowledges entries until ctx is done.
 func ServeRaftEcho(ctx context.Context, announce func(address string)) error {
 	t, err := newEchoTransport()
 	if err != nil {
@@ -41,7 +41,7 @@ func ServeRaftEcho(ctx context.Context, announce func(address string)) error {
 	}
 }
 
-// DialRaftEcho connects to one that serves.
+// DialRaftEcho connects to a server started by ServeRaftEcho.
 func DialRaftEcho(address string) (*RaftEcho, error) {
 	t, err := newEchoTransport()
 	if err != nil {
@@ -59,7 +59,7 @@ func DialRaftEcho(address string) (*RaftEcho, error) {
 	return e, nil
 }
 
-// Ask sends one entry and returns when it is answered.
+// Ask sends one entry and waits for its acknowledgment.
 func (e *RaftEcho) Ask() error {
 	if _, err := e.pipeline.AppendEntries(e.request, new(raft.AppendEntriesResponse)); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (e *RaftEcho) Ask() error {
 	return (<-e.pipeline.Consumer()).Error()
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (e *RaftEcho) Close() {
 	_ = e.pipeline.Close()
 	_ = e.transport.Close()

@@ -8,23 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Only a leader can change an address in Raft's configuration, and there is none when most nodes have
-// moved. So each node dials the others where gossip says they are. Gossip stays a hint: it counts
-// only if the server answers by its id there, and no longer at the configured address.
+// Only a leader can change an address in the Raft configuration, but no leader can be elected if most nodes have
+// changed their addresses. Each node therefore dials the others at the addresses that they publish through gossip.
+// Because gossip is only a hint, a new address is used only if the server responds with its ID there and no longer
+// responds at the configured address.
 
-// move is a server that answers at another address than the configured one.
+// move records that a server responds at an address other than its configured one.
 type move struct {
 	from, to raft.ServerAddress
-	vacated  bool // it does not answer at from
+	vacated  bool // the server no longer responds at from
 }
 
-// moves are the confirmed ones, by server id.
+// moves holds the confirmed address changes by server ID.
 type moves struct {
 	mu   sync.Mutex
 	byID map[raft.ServerID]move
 }
 
-// of returns the move that the configuration has not caught up with, or the zero move.
+// of returns the server's address change if it is not yet in the Raft configuration, or else the zero move.
 func (m *moves) of(s raft.Server) move {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,12 +35,13 @@ func (m *moves) of(s raft.Server) move {
 	return move{}
 }
 
-// FollowMoves checks the servers of which gossip has another address, until ctx ends.
+// FollowMoves verifies the address of each server whose gossiped address differs from its configured one, and
+// records the confirmed changes. ctx limits the checks.
 func (r *Raft) FollowMoves(ctx context.Context, servers []raft.Server, members []Member) {
 	found := make([]move, len(servers))
 	var wg sync.WaitGroup
 	for i, s := range servers {
-		found[i] = r.moves.of(s) // stays while gossip has lost the server
+		found[i] = r.moves.of(s) // keep a known move while gossip cannot see the server
 		switch at := slices.IndexFunc(members, func(m Member) bool { return m.ID == string(s.ID) }); {
 		case string(s.ID) == r.stream.id:
 			found[i] = move{from: s.Address, to: r.LocalAddr(), vacated: true}
@@ -74,7 +76,7 @@ func (r *Raft) answers(ctx context.Context, id raft.ServerID, at raft.ServerAddr
 // MovedTo returns the confirmed new address of a server, or "".
 func (r *Raft) MovedTo(s raft.Server) raft.ServerAddress { return r.moves.of(s).to }
 
-// Locate returns the server with the address at which it is dialled.
+// Locate returns s with the address that this node should dial.
 func (r *Raft) Locate(s raft.Server) raft.Server {
 	if m := r.moves.of(s); m.vacated {
 		s.Address = m.to

@@ -7,10 +7,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Acks remembers what followers acknowledged: how far their logs agree with ours (to
-// promote a non-voter), and the newest request of ours that they answered (to serve
-// a read). Requests are numbered by when they were sent, because an answer says
-// nothing about what happened after its request left.
+// Acks tracks followers' acknowledgments. For each follower, it records how far its log matches the leader's, which
+// decides promotions, and the newest request that it responded to, which confirms reads. Requests are numbered in
+// the order they are sent, because a response only proves that this node was the leader when the request was sent.
 type Acks struct {
 	mu    sync.Mutex
 	sent  uint64
@@ -18,13 +17,13 @@ type Acks struct {
 }
 
 type Ack struct {
-	Term  uint64    // of the newest answered request
-	sent  uint64    // its number
-	Index uint64    // highest log index known to agree, in that term
-	At    time.Time // when that answer came
+	Term  uint64    // term of the newest acknowledged request
+	sent  uint64    // sequence number of that request
+	Index uint64    // highest log index known to match the leader's in that term
+	At    time.Time // when the acknowledgment arrived
 }
 
-// next numbers a request about to be sent.
+// next returns the sequence number for a request that is about to be sent.
 func (a *Acks) next() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -32,7 +31,7 @@ func (a *Acks) next() uint64 {
 	return a.sent
 }
 
-// record notes a successful answer to the request that was sent as number sent.
+// record records a successful response to the request with sequence number sent.
 func (a *Acks) record(id raft.ServerID, sent uint64, req *raft.AppendEntriesRequest) {
 	index := req.PrevLogEntry
 	if n := len(req.Entries); n > 0 {
@@ -55,21 +54,21 @@ func (a *Acks) record(id raft.ServerID, sent uint64, req *raft.AppendEntriesRequ
 	a.peers[id] = p
 }
 
-// Last returns the newest answer of id; its time is zero if there was none.
+// Last returns the newest acknowledgment from server ID. Its At field is zero if there is none.
 func (a *Acks) Last(id raft.ServerID) Ack {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.peers[id]
 }
 
-// Mark returns a number below that of every request sent from now on.
+// Mark returns a sequence number that is lower than that of every future request.
 func (a *Acks) Mark() uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.sent
 }
 
-// AnsweredSince reports whether id has answered a request of this term sent after mark.
+// AnsweredSince reports whether server ID has acknowledged a request that was sent in term after mark.
 func (a *Acks) AnsweredSince(id raft.ServerID, term, mark uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -77,7 +76,7 @@ func (a *Acks) AnsweredSince(id raft.ServerID, term, mark uint64) bool {
 	return p.Term == term && p.sent > mark
 }
 
-// Index returns how far id's log is known to agree with that of this term's leader.
+// Index returns how far the log of server ID is known to match that of the leader of term.
 func (a *Acks) Index(id raft.ServerID, term uint64) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,25 +86,27 @@ func (a *Acks) Index(id raft.ServerID, term uint64) uint64 {
 	return 0
 }
 
-// wrapped adds four things to a raft transport. It records acknowledgements, caps the commit index
-// that followers learn, and cuts messages to what a slow link carries in time. And it ignores raft's
-// heartbeat handler, as the contract allows: that runs while the main loop changes the log, and can
-// make nodes commit different data (hashicorp/raft#695).
+// wrapped changes a Raft transport in four ways:
+//   - It records acknowledgments.
+//   - It caps the commit index that is sent to followers.
+//   - It limits messages to a size that a slow link can deliver in time.
+//   - It ignores Raft's fast-path heartbeat handler, as the Transport contract allows. That handler runs
+//     concurrently with the main loop and can make nodes commit different data (hashicorp/raft#695).
 type wrapped struct {
 	raft.Transport
 	acks      *Acks
 	capCommit func(commit uint64) uint64
 }
 
-// preVoteTransport is a transport whose inner one knows pre-votes. Raft asks by type,
-// so a wrapper may only have the method if what it wraps has it.
+// preVoteTransport wraps a transport that supports pre-vote. Raft detects support with a type assertion, so the
+// wrapper must have the method only if the inner transport has it.
 type preVoteTransport struct {
 	*wrapped
 	raft.WithPreVote
 }
 
-// Wrap returns the transport that a node hands to Raft; see wrapped. It records answers in a and
-// lowers the commit index of each request by capCommit.
+// Wrap returns the transport that a node passes to Raft (see wrapped). It records acknowledgments in a, and passes
+// each request's commit index through capCommit.
 func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Transport {
 	t := &wrapped{Transport: inner, acks: a, capCommit: capCommit}
 	if pv, ok := inner.(raft.WithPreVote); ok {
@@ -114,9 +115,9 @@ func Wrap(inner raft.Transport, a *Acks, capCommit func(uint64) uint64) raft.Tra
 	return t
 }
 
-// fitMessage returns the entries that fit into maxMessage, and at least one. Raft takes up to 64 of
-// any size, and would repeat them forever to a follower that cannot get them within raftIOTimeout. It
-// reads its progress from the request itself, so what is cut off is sent next.
+// fitMessage returns the leading entries that fit in maxMessage, and always at least one. Raft sends up to 64
+// entries of any size, and would retry forever if a follower could not receive them within raftIOTimeout. Raft
+// tracks its progress from the request itself, so it sends the omitted entries next.
 func fitMessage(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, l := range entries {
@@ -127,10 +128,10 @@ func fitMessage(entries []*raft.Log) []*raft.Log {
 	return entries
 }
 
-// SetHeartbeatHandler does nothing, on purpose; see wrapped.
+// SetHeartbeatHandler intentionally does nothing. See wrapped.
 func (t *wrapped) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries sends one request and notes its answer.
+// AppendEntries sends one request and records its acknowledgment.
 func (t *wrapped) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	sent := t.acks.next()
 	req.LeaderCommitIndex = t.capCommit(req.LeaderCommitIndex)
@@ -142,7 +143,7 @@ func (t *wrapped) AppendEntries(id raft.ServerID, target raft.ServerAddress, req
 	return err
 }
 
-// AppendEntriesPipeline opens a pipeline whose answers are noted too.
+// AppendEntriesPipeline opens a pipeline that records acknowledgments.
 func (t *wrapped) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	inner, err := t.Transport.AppendEntriesPipeline(id, target)
 	if err != nil {
@@ -163,7 +164,7 @@ func (t *wrapped) Close() error {
 	return nil
 }
 
-// pipeline passes requests and answers on and notes the answers on their way.
+// pipeline wraps a raft.AppendPipeline and records acknowledgments as it forwards them.
 type pipeline struct {
 	inner     raft.AppendPipeline
 	id        raft.ServerID
@@ -198,7 +199,7 @@ func (p *pipeline) forget(req *raft.AppendEntriesRequest) uint64 {
 	return sent
 }
 
-// forward runs until Close; answers come ready, so Error does not block here.
+// forward passes responses on until Close is called. The futures are already complete, so Error does not block.
 func (p *pipeline) forward() {
 	for {
 		select {
