@@ -96,10 +96,10 @@ func (n *Node) disputed() dispute {
 
 func (d dispute) alarms() (out []string) {
 	for _, id := range d.members {
-		out = append(out, fmt.Sprintf("node %s: its ledger differs from this node's; the one that a majority contradicts ends: rebuild it", id))
+		out = append(out, fmt.Sprintf("node %s: its replicated state differs from this node's; the node that disagrees with the quorum exits and must be rebuilt (see docs/troubleshooting.md)", id))
 	}
 	if d.undecided {
-		out = append(out, "the ledgers of the nodes differ and no majority agrees on one: nobody serves until it does; bring back the nodes that are away")
+		out = append(out, "the cluster is unavailable because its nodes have different replicated states and no quorum agrees on one; start the nodes that are down")
 	}
 	return out
 }
@@ -132,7 +132,7 @@ func (n *Node) watchLedgers(ctx context.Context) {
 		// Exit only after a second round, so that the other nodes also see the divergence and raise an alarm about
 		// this node.
 		if quorumDisagrees && v.quorumDisagrees() {
-			n.invalidateAndExit(fmt.Sprintf("the ledger of this node is wrong: of %d voters %d agree on another one (entry %d)", v.voters, v.against, upTo))
+			n.invalidateAndExit(fmt.Sprintf("this node's replicated state has diverged: %d of %d voters agree on a different state at log entry %d", v.against, v.voters, upTo))
 			return
 		}
 		quorumDisagrees = v.quorumDisagrees()
@@ -189,7 +189,7 @@ func (n *Node) awaitMajority(ctx context.Context, answers <-chan report) bool {
 		case r := <-answers:
 			reports[r.ID] = r
 		case <-late:
-			n.log.Warn("this node leads and does not serve yet: no majority has said that it made the same of the log")
+			n.log.Warn("elected leader but not serving yet: waiting for a quorum to confirm this node's replicated state")
 		case <-ctx.Done():
 			return false
 		}

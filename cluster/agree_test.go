@@ -49,7 +49,7 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 			if wrong.Leading() {
 				t.Fatal("it leads")
 			}
-			return ended.saying("the ledger of this node is wrong")
+			return ended.saying("this node's replicated state has diverged")
 		})
 		for _, n := range others(nodes, wrong) {
 			if !anyContains(n.Alarms(), wrong.ID(), "differs") {
@@ -57,7 +57,7 @@ func TestANodeWithAnotherLedgerEndsAndNeverLeads(t *testing.T) {
 			}
 		}
 		crash(t, wrong)
-		checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "start with an empty one")
+		checkLine(t, storage.CheckSpent(wrong.cfg.DataDir), "restart with an empty one")
 		propose(t, leaderOf(t, others(nodes, wrong)...))
 	})
 }
@@ -76,7 +76,7 @@ func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
 		leader = leaderOf(t, leader, wrong)
 		corrupt(t, wrong)
 		eventually(t, "both say why they do not serve", func() bool {
-			return !leader.Leading() && !wrong.Leading() && anyContains(leader.Alarms(), "no majority agrees") && anyContains(wrong.Alarms(), "no majority agrees")
+			return !leader.Leading() && !wrong.Leading() && anyContains(leader.Alarms(), "no quorum agrees") && anyContains(wrong.Alarms(), "no quorum agrees")
 		})
 		if ended.saying("") {
 			t.Error("a node ended although nobody knows who is right")
@@ -84,11 +84,11 @@ func TestNobodyServesWhileNoMajorityAgreesOnALedger(t *testing.T) {
 		cfg := away.cfg
 		cfg.RaftAddr, cfg.GossipAddr, cfg.Join = away.raftAddress, gossipAddr(away), []string{gossipAddr(leader)}
 		back := start(t, cfg)
-		eventually(t, "the wrong one ends", func() bool { return ended.saying("the ledger of this node is wrong") })
+		eventually(t, "the wrong one ends", func() bool { return ended.saying("this node's replicated state has diverged") })
 		crash(t, wrong)
 		next := leaderOf(t, leader, back)
 		propose(t, next)
-		eventually(t, "the alarm ends", func() bool { return !anyContains(next.Alarms(), "no majority agrees") })
+		eventually(t, "the alarm ends", func() bool { return !anyContains(next.Alarms(), "no quorum agrees") })
 	})
 }
 

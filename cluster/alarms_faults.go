@@ -25,12 +25,12 @@ const (
 )
 
 var faultTexts = map[string]string{
-	FaultCertificate: "the certificate on its disk cannot be used: it shows the old one, and would not start again",
-	FaultConfig:      "its config file has a mistake: it runs with the old one, and would not start again",
+	FaultCertificate: "its TLS certificate on disk cannot be loaded, so it is still using the previous one and would fail to restart",
+	FaultConfig:      "its config file is invalid, so it is still using the previous config and would fail to restart",
 	FaultBackup:      "it cannot write backups",
-	FaultDataDir:     "its data directory is gone: it forgets all at its next start",
-	FaultMTU:         "its large packets do not reach another node (MTU)",
-	FaultNotify:      "its notices are not delivered",
+	FaultDataDir:     "its data directory is missing, so it will lose all its data when it restarts",
+	FaultMTU:         "large packets from it do not reach another node (MTU mismatch)",
+	FaultNotify:      "it cannot deliver notifications",
 }
 
 // faults holds this node's own faults and those that the other members last reported.
@@ -51,9 +51,9 @@ func (n *Node) SetFault(kind string, err error) {
 	}
 	switch {
 	case err != nil && !was:
-		n.log.Error("alarm about this node: "+faultTexts[kind], "kind", kind, "error", err)
+		n.log.Error("alarm raised on this node: "+faultTexts[kind], "kind", kind, "error", err)
 	case err == nil && was:
-		n.log.Info("an alarm about this node is over", "kind", kind)
+		n.log.Info("alarm cleared on this node", "kind", kind)
 	}
 }
 
@@ -104,7 +104,7 @@ func (f *faults) alarms(self string) (out []lease.Alarm) {
 	if len(byKeys) > 1 {
 		fewest := slices.MinFunc(slices.SortedFunc(maps.Values(byKeys), slices.Compare), func(a, b []string) int { return len(a) - len(b) })
 		out = append(out, lease.Alarm{Kind: AlarmTrustedKeys,
-			Text: fmt.Sprintf("trusted_keys differ on %s: whether a licence is accepted depends on which node leads; see seatkeeper doctor", strings.Join(fewest, ", "))})
+			Text: fmt.Sprintf("trusted_keys differ on %s, so whether a license is accepted depends on which node is the leader; see seatkeeper doctor", strings.Join(fewest, ", "))})
 	}
 	return out
 }
@@ -116,7 +116,7 @@ func nameAlarms(members []Member) (out []lease.Alarm) {
 		for _, o := range members[:i] {
 			if m.Name == o.Name && m.RaftAddress != o.RaftAddress && (m.ClusterID == o.ClusterID || m.ClusterID == "" || o.ClusterID == "") {
 				out = append(out, lease.Alarm{Kind: AlarmName, Subject: m.ID,
-					Text: fmt.Sprintf("two nodes are called %s: %s at %s and %s at %s", m.Name, o.ID, o.RaftAddress, m.ID, m.RaftAddress)})
+					Text: fmt.Sprintf("two nodes are named %s: %s at %s and %s at %s", m.Name, o.ID, o.RaftAddress, m.ID, m.RaftAddress)})
 			}
 		}
 	}

@@ -67,7 +67,7 @@ func (n *Node) askServer(ctx context.Context, s raft.Server, upTo uint64) report
 	answer, err := n.asker.Ask(ctx, s, q)
 	n.exitIfOutdated(answer)
 	if err == nil && answer.ID != string(s.ID) {
-		err = fmt.Errorf("%s answers", answer.ID)
+		err = fmt.Errorf("a different server (%s) responded at its address", answer.ID)
 	}
 	answer.ID = string(s.ID)
 	return report{answer, err}
@@ -125,7 +125,7 @@ func startingResponder(cfg Config, self Member, members []raft.Server) transport
 		}
 		if why := outdated(self, senderOf(q, byID)); why != "" {
 			if err := storage.MarkSpent(cfg.DataDir, why); err != nil {
-				cfg.Logger.Error("this node was told that its data are old, which is not noted in them", "error", err)
+				cfg.Logger.Error("the cluster was recovered without this node, but marking the data directory as invalid failed", "error", err)
 			}
 		}
 	}

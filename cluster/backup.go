@@ -31,9 +31,9 @@ const (
 // ErrUnknown.
 var (
 	// ErrBadBackup is wrapped by errors about a backup that this cluster cannot restore. Retrying does not help.
-	ErrBadBackup = errors.New("not restored")
+	ErrBadBackup = errors.New("cannot restore the backup")
 	// ErrRestoring is returned while another restore is in progress.
-	ErrRestoring = errors.New("another restore is under way")
+	ErrRestoring = errors.New("another restore is in progress")
 )
 
 // Backup returns a backup that contains every write acknowledged before the call. On a node that is not the leader,
@@ -127,11 +127,11 @@ func (n *Node) Restore(ctx context.Context, backup io.Reader, o RestoreOptions) 
 func (n *Node) bufferBackup(backup io.Reader) (*os.File, uint64, error) {
 	file, err := storage.CreateRestoreFile(n.cfg.DataDir)
 	if err != nil {
-		return nil, 0, fmt.Errorf("%w: no place to keep the backup: %w", ErrBadBackup, err)
+		return nil, 0, fmt.Errorf("%w: failed to create a temporary file: %w", ErrBadBackup, err)
 	}
 	size, err := io.Copy(file, io.LimitReader(backup, fsm.MaxBackup+1))
 	if err == nil && size > fsm.MaxBackup {
-		err = fmt.Errorf("%w: the backup is too big: at most %d MiB can be restored", ErrBadBackup, fsm.MaxBackup>>20)
+		err = fmt.Errorf("%w: it is larger than the limit of %d MiB", ErrBadBackup, fsm.MaxBackup>>20)
 	}
 	if err != nil {
 		file.Close()
@@ -151,7 +151,7 @@ func (n *Node) checkBackup(file *os.File, o RestoreOptions) (*fsm.Backup, error)
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	if own := n.fsm.Status().ClusterID; b.Header.ClusterID != own && !o.TakeClusterID {
-		return nil, fmt.Errorf("%w: the backup is of cluster %s, this is cluster %s", ErrBadBackup, b.Header.ClusterID, own)
+		return nil, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s; to replace a lost cluster, see docs/disaster-recovery.md", ErrBadBackup, b.Header.ClusterID, own)
 	}
 	if b.LogVersion > n.fsm.LogVersion() {
 		return nil, fmt.Errorf("%w: %w", ErrBadBackup, n.versionError("the backup", b.LogVersion))
@@ -181,7 +181,7 @@ func (n *Node) stageBackup(ctx context.Context, e *epoch, file *os.File, sum [32
 		case errors.Is(err, errEpochOver):
 			return n.notLeader()
 		case err != nil:
-			return fmt.Errorf("%w (the backup was not sent to a majority in time)", ErrNotApplied)
+			return fmt.Errorf("%w (timed out while replicating the backup to a quorum)", ErrNotApplied)
 		case applied.Reply.Refusal != nil:
 			return fmt.Errorf("%w: %s", ErrBadBackup, applied.Reply.Refusal.Message)
 		}

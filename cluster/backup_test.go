@@ -253,7 +253,7 @@ func TestTooBigBackupIsRefusedWithTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := newOffice(t, 1)
 		_, err := o.leader().Restore(t.Context(), zeros{}, RestoreOptions{})
-		if want := fmt.Sprintf("not restored: the backup is too big: at most %d MiB can be restored", fsm.MaxBackup>>20); err == nil || err.Error() != want {
+		if want := fmt.Sprintf("cannot restore the backup: it is larger than the limit of %d MiB", fsm.MaxBackup>>20); err == nil || err.Error() != want {
 			t.Errorf("%v", err)
 		}
 		o.stop(t)
@@ -438,8 +438,8 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 		joining := again(lost, gossipAddr(taker))
 		joining.BootstrapExpect = 0
 		_, err := Start(joining)
-		checkLine(t, err, "restored in its place")
-		checkLine(t, err, "start with an empty one")
+		checkLine(t, err, "replaced from a backup")
+		checkLine(t, err, "restart with an empty one")
 		// Without, and never told, it is the lost cluster until it hears of the new one.
 		must(t, os.Remove(filepath.Join(lost.cfg.DataDir, "spent")))
 		fatal := make(chan string, 1)
@@ -450,12 +450,12 @@ func TestNodesOfALostClusterAreKeptOutOfTheOneThatTookOver(t *testing.T) {
 		if err := back.gossip.Join(gossipAddr(taker)); err != nil {
 			t.Fatal(err)
 		}
-		if reason := <-fatal; !strings.Contains(reason, "restored in its place") {
+		if reason := <-fatal; !strings.Contains(reason, "replaced from a backup") {
 			t.Errorf("it ends with %q", reason)
 		}
 		eventually(t, "the new cluster keeps it out and says so", func() bool {
 			h, err := taker.Autopilot()
-			return err == nil && len(h.Servers) == 1 && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "recovered or restored")
+			return err == nil && len(h.Servers) == 1 && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "recovery or restore")
 		})
 
 		// A restore of its own backup is no other lineage: nodes that are away come back.

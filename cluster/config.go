@@ -220,33 +220,33 @@ func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
 	case len(c.Name) > maxNameLen || !nodeName.MatchString(c.Name):
-		return fmt.Errorf("node name %.80q: want 1 to %d letters, digits, '.', '_' or '-'", c.Name, maxNameLen)
+		return fmt.Errorf("invalid node name %.80q: use 1 to %d letters, digits, '.', '_' or '-'", c.Name, maxNameLen)
 	case len(c.ClusterName) > maxNameLen || !nodeName.MatchString(c.ClusterName):
-		return fmt.Errorf("cluster name %.80q: want 1 to %d letters, digits, '.', '_' or '-'", c.ClusterName, maxNameLen)
+		return fmt.Errorf("invalid cluster name %.80q: use 1 to %d letters, digits, '.', '_' or '-'", c.ClusterName, maxNameLen)
 	case c.APIAddress == "":
-		return errors.New("API address is missing: clients could not be sent to this node")
+		return errors.New("API address is missing: it is needed to redirect clients to this node")
 	case len(c.APIAddress) > maxAddressLen:
 		return fmt.Errorf("API address %.80q is longer than %d bytes", c.APIAddress, maxAddressLen)
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > MaxBootstrapExpect:
-		return fmt.Errorf("bootstrap_expect %d: want 0 to %d (three or five is usual)", c.BootstrapExpect, MaxBootstrapExpect)
+		return fmt.Errorf("invalid bootstrap_expect %d: must be 0 to %d (usually 3 or 5)", c.BootstrapExpect, MaxBootstrapExpect)
 	case c.BootstrapExpect == 1 && len(c.Join) > 0:
-		return errors.New("bootstrap_expect 1 founds a cluster of this node alone: leave it out to join others")
+		return errors.New("bootstrap_expect 1 creates a single-node cluster and cannot be combined with join: remove bootstrap_expect to join an existing cluster")
 	case c.EntriesInFlight < 1 || c.EntriesInFlight > MaxEntriesInFlight:
-		return fmt.Errorf("entries in flight %d: want 1 to %d", c.EntriesInFlight, MaxEntriesInFlight)
+		return fmt.Errorf("invalid number of entries in flight %d: must be 1 to %d", c.EntriesInFlight, MaxEntriesInFlight)
 	case c.TrailingLogs <= uint64(c.EntriesInFlight) || c.TrailingLogs <= MaxEntriesInFlight:
-		return fmt.Errorf("trailing logs %d: must be more than %d, or a follower could never catch up", c.TrailingLogs, MaxEntriesInFlight)
+		return fmt.Errorf("invalid number of trailing logs %d: must be more than %d, or a follower might never catch up", c.TrailingLogs, MaxEntriesInFlight)
 	case c.LowSpace.Percent < 1 || c.LowSpace.Percent > 100 || c.LowSpace.MiB < MinLowMiB || c.LowSpace.MiB > MaxLowMiB:
-		return fmt.Errorf("low space %d %%, %d MiB: want 1 to 100 %%, %d to %d MiB", c.LowSpace.Percent, c.LowSpace.MiB, MinLowMiB, MaxLowMiB)
+		return fmt.Errorf("invalid low space thresholds %d%% and %d MiB: must be 1 to 100%% and %d to %d MiB", c.LowSpace.Percent, c.LowSpace.MiB, MinLowMiB, MaxLowMiB)
 	case c.SnapshotBytes < minSnapshotBytes:
-		return fmt.Errorf("snapshot bytes %d: want at least %d", c.SnapshotBytes, minSnapshotBytes)
+		return fmt.Errorf("invalid snapshot bytes %d: must be at least %d", c.SnapshotBytes, minSnapshotBytes)
 	case c.MaxQueue < 1:
-		return fmt.Errorf("queue length %d: want at least 1", c.MaxQueue)
+		return fmt.Errorf("invalid queue length %d: must be at least 1", c.MaxQueue)
 	case c.Tick < 10*time.Millisecond || c.Tick > MaxStep/2:
-		return fmt.Errorf("tick %v: want 10ms to %v, half of what one commit may move cluster time by", c.Tick, MaxStep/2)
+		return fmt.Errorf("invalid tick %v: must be 10ms to %v (half the maximum step of cluster time)", c.Tick, MaxStep/2)
 	case c.Watchdog < watchdogElections*c.ElectionTimeout:
-		return fmt.Errorf("watchdog %v: want at least ten election timeouts (%v)", c.Watchdog, watchdogElections*c.ElectionTimeout)
+		return fmt.Errorf("invalid watchdog %v: must be at least ten election timeouts (%v)", c.Watchdog, watchdogElections*c.ElectionTimeout)
 	case c.ElectionTimeout < c.HeartbeatTimeout || c.LeaderLeaseTimeout > c.HeartbeatTimeout:
-		return fmt.Errorf("raft timeouts: want leader lease %v <= heartbeat %v <= election %v",
+		return fmt.Errorf("invalid raft timeouts: must satisfy leader lease %v <= heartbeat %v <= election %v",
 			c.LeaderLeaseTimeout, c.HeartbeatTimeout, c.ElectionTimeout)
 	}
 	return nil
@@ -260,7 +260,7 @@ func (c Config) ValidateStart() error {
 		return err
 	}
 	if c.DataDir == "" {
-		return errors.New("data directory is missing")
+		return errors.New("data directory is not set")
 	}
 	if err := storage.CheckPath(c.DataDir); err != nil {
 		return err
@@ -277,7 +277,7 @@ func (c Config) ValidateStart() error {
 			return err
 		}
 		if ip := net.ParseIP(host); (host == "" || ip != nil && ip.IsUnspecified()) && !a.advertised {
-			return fmt.Errorf("%s %q listens everywhere: say which address others should use (advertise)", a.what, a.addr)
+			return fmt.Errorf("%s %q listens on all interfaces: set advertise to the address that other nodes should use", a.what, a.addr)
 		}
 	}
 	for what, addr := range map[string]string{"raft advertise address": c.RaftAdvertise, "gossip advertise address": c.GossipAdvertise} {
@@ -290,11 +290,11 @@ func (c Config) ValidateStart() error {
 	}
 	for _, key := range c.GossipKeys {
 		if len(key) != gossipKeyLen {
-			return fmt.Errorf("gossip key has %d bytes: want %d", len(key), gossipKeyLen)
+			return fmt.Errorf("invalid gossip key length %d: must be %d bytes", len(key), gossipKeyLen)
 		}
 	}
 	if host, _, _ := net.SplitHostPort(c.GossipAddr); len(c.GossipKeys) == 0 && !c.Insecure && !transport.IsLoopback(host) {
-		return fmt.Errorf("gossip on %s without a key would take in anybody: set a gossip key", c.GossipAddr)
+		return fmt.Errorf("gossip on %s has no key, so any host could join the cluster: set a gossip key", c.GossipAddr)
 	}
 	return transport.CheckFits(c.Name, cmp.Or(c.RaftAdvertise, c.RaftAddr), c.APIAddress)
 }
@@ -302,10 +302,10 @@ func (c Config) ValidateStart() error {
 func checkAddr(what, addr string) (host string, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		return "", fmt.Errorf("%s %q: want host:port", what, addr)
+		return "", fmt.Errorf("invalid %s %q: must be host:port", what, addr)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-		return "", fmt.Errorf("%s %q: port must be a number from 0 to 65535", what, addr)
+		return "", fmt.Errorf("invalid %s %q: port must be a number from 0 to 65535", what, addr)
 	}
 	return host, nil
 }

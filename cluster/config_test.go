@@ -25,12 +25,12 @@ func TestConfigIsRefusedWithOneLine(t *testing.T) {
 		{"slow tick", func(c *Config) { c.Tick = 2 * time.Second }, "tick"},
 		{"hasty watchdog", func(c *Config) { c.Watchdog = time.Second }, "watchdog"},
 		{"lease above heartbeat", func(c *Config) { c.LeaderLeaseTimeout = time.Second }, "raft timeouts"},
-		{"no data directory", func(c *Config) { c.DataDir = "" }, "data directory is missing"},
-		{"raft address without port", func(c *Config) { c.RaftAddr = "127.0.0.1" }, "want host:port"},
+		{"no data directory", func(c *Config) { c.DataDir = "" }, "data directory is not set"},
+		{"raft address without port", func(c *Config) { c.RaftAddr = "127.0.0.1" }, "must be host:port"},
 		{"port out of range", func(c *Config) { c.RaftAddr = "127.0.0.1:70000" }, "port"},
 		{"everywhere without advertising", func(c *Config) { c.RaftAddr = "0.0.0.0:0" }, "advertise"},
 		{"gossip without key", func(c *Config) { c.GossipAddr = "192.0.2.1:7802" }, "set a gossip key"},
-		{"short key", func(c *Config) { c.GossipKeys = [][]byte{make([]byte, 16)} }, "gossip key has 16 bytes"},
+		{"short key", func(c *Config) { c.GossipKeys = [][]byte{make([]byte, 16)} }, "invalid gossip key length 16"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			cfg := testConfig(t, "n", filepath.Join(t.TempDir(), "n"), 3)

@@ -66,7 +66,7 @@ func (n *Node) watchDates(ctx context.Context) {
 		if held && c.agreed {
 			agree := lease.Tick{Agreed: lease.CalendarOf(n.date())}
 			if err := e.proposer.submitOwn(ctx, []lease.Command{agree}); err != nil {
-				n.log.Warn("the date on which the clocks agree was not committed; it is tried again", "error", err)
+				n.log.Warn("failed to commit the date that the nodes' clocks agree on; will retry", "error", err)
 			}
 		}
 	}
@@ -119,13 +119,13 @@ func compareClocks(list []ahead) (c comparison) {
 			continue
 		}
 		if off := (a.by - c.middle).Round(time.Second); off.Abs() > dateTolerance {
-			c.wrong = append(c.wrong, fmt.Sprintf("node %s: its clock is off by %s from the others': have it set (NTP)", a.id, off))
+			c.wrong = append(c.wrong, fmt.Sprintf("node %s: its clock differs from the other nodes' by %s; synchronize it with NTP", a.id, off))
 		} else {
 			near++
 		}
 	}
 	if c.agreed = 2*near > len(list); !c.agreed {
-		c.wrong = []string{"the clocks of the nodes do not agree on the date: have them set (NTP)"}
+		c.wrong = []string{"the nodes' clocks disagree on the date and time; synchronize them with NTP"}
 	}
 	return c
 }

@@ -27,11 +27,11 @@ func TestTheClockInTheMiddleCounts(t *testing.T) {
 	}{
 		{"alone", said(0), 0, true, ""},
 		{"all alike", said(0, time.Second, -time.Second), 0, true, ""},
-		{"the leader is off", said(0, -years, -years+time.Second), -years + time.Second, true, "node a: its clock is off by 87599h59m59s"},
-		{"another is off", said(0, years, time.Second), time.Second, true, "node b: its clock is off"},
-		{"of two the one behind", said(0, years, silent), 0, false, "do not agree"},
+		{"the leader is off", said(0, -years, -years+time.Second), -years + time.Second, true, "node a: its clock differs from the other nodes' by 87599h59m59s"},
+		{"another is off", said(0, years, time.Second), time.Second, true, "node b: its clock differs"},
+		{"of two the one behind", said(0, years, silent), 0, false, "clocks disagree"},
 		{"no majority answers", said(0, silent, silent), 0, false, ""},
-		{"nobody agrees", said(0, years, -years), 0, false, "do not agree"},
+		{"nobody agrees", said(0, years, -years), 0, false, "clocks disagree"},
 	} {
 		got := compareClocks(c.said)
 		if got.middle != c.middle || got.agreed != c.agreed || !strings.Contains(strings.Join(got.wrong, "; "), c.wrong) || (c.wrong == "") != (len(got.wrong) == 0) {
@@ -79,7 +79,7 @@ func TestLicenceDatesFollowAMajorityOfClocks(t *testing.T) {
 		wrong(leader).Store(int64(10 * 365 * 24 * time.Hour))
 		eventually(t, "the leader's clock is put right by the others' and named", func() bool {
 			ahead, held := date()
-			return !held && ahead < time.Minute && anyContains(leader.Alarms(), leader.ID(), "its clock is off by")
+			return !held && ahead < time.Minute && anyContains(leader.Alarms(), leader.ID(), "its clock differs from the other nodes' by")
 		})
 
 		for i := range off {

@@ -110,7 +110,7 @@ func tryDir(ctx context.Context, cfg Config, trying *singleflight.Group) DiskTri
 	case r := <-done:
 		return r.Val.(DiskTried)
 	case <-ctx.Done():
-		return DiskTried{Dir: cfg.DataDir, Err: fmt.Errorf("the disk has not answered for %s: is it hung?", storage.SyncBound+time.Second)}
+		return DiskTried{Dir: cfg.DataDir, Err: fmt.Errorf("the disk did not respond within %s and may be hung", storage.SyncBound+time.Second)}
 	}
 }
 

@@ -147,7 +147,7 @@ func TestEveryNodeShowsTheFaultsOfAll(t *testing.T) {
 	nodes[1].SetTrustedKeys([]string{"b", "a", "a"})
 	nodes[2].SetTrustedKeys(nil)
 	nodes[1].SetFault(FaultBackup, os.ErrPermission)
-	allShow("node "+nodes[1].ID()+": it cannot write backups", "trusted_keys differ on "+nodes[2].ID()+":")
+	allShow("node "+nodes[1].ID()+": it cannot write backups", "trusted_keys differ on "+nodes[2].ID()+",")
 	nodes[2].SetTrustedKeys([]string{"a", "b"})
 	nodes[1].SetFault(FaultBackup, nil)
 	allShow()

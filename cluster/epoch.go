@@ -102,7 +102,7 @@ func (n *Node) proposeLead(ctx context.Context, e *epoch) (base lease.Time, ok b
 			return out.Now, true
 		}
 		if ctx.Err() == nil {
-			n.log.Warn("Lead entry not committed", "error", err)
+			n.log.Warn("failed to commit the new leader's first entry; will retry", "error", err)
 		}
 		select {
 		case <-time.After(leadRetry):
@@ -206,7 +206,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	}
 	var target *raft.Server
 	if to == "" && !n.otherVoters() {
-		return errors.New("no other node has a vote: leadership stays here")
+		return errors.New("cannot transfer leadership: this node is the only voter")
 	}
 	if to != "" {
 		for _, s := range n.configuration().Servers {
@@ -217,9 +217,9 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		}
 		switch {
 		case target == nil:
-			return fmt.Errorf("no voter is called %.80q", to)
+			return fmt.Errorf("no voter has the name or ID %.80q", to)
 		case string(target.ID) == n.id:
-			return fmt.Errorf("%s leads already", to)
+			return fmt.Errorf("%s is already the leader", to)
 		}
 	}
 	n.transferring.Add(1)
@@ -233,7 +233,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		future = n.raft.LeadershipTransferToServer(target.ID, target.Address)
 	}
 	if err := n.awaitChange(ctx, future); err != nil {
-		return fmt.Errorf("handing leadership over: %w", err)
+		return fmt.Errorf("transferring leadership: %w", err)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (n *Node) submitDue(ctx context.Context, e *epoch, cmds []lease.Command) bo
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.Tick)
 	defer cancel()
 	if err := e.proposer.submitOwn(ctx, cmds); err != nil {
-		n.log.Debug("own commands not applied", "commands", len(cmds), "error", err)
+		n.log.Debug("failed to apply expirations or a clock tick", "commands", len(cmds), "error", err)
 		return false
 	}
 	return true
@@ -83,7 +83,7 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 		if progressed || applied != before || p.inFlight.Load() == 0 {
 			stalled = 0
 		} else if stalled += every; stalled >= n.cfg.Watchdog {
-			n.fail(fmt.Sprintf("leader has committed nothing of its own for %v: is the disk hung?", stalled))
+			n.fail(fmt.Sprintf("the leader has not committed an entry for %v: check whether its disk is hung", stalled))
 			return
 		}
 		refusals := p.transferring.Load()
@@ -95,7 +95,7 @@ func (n *Node) runWatchdog(ctx context.Context, p *progress) {
 		}
 		refused = refusals
 		if stuck >= transferStuck {
-			n.fail(fmt.Sprintf("raft has been in a leadership transfer for %v that nobody asked for", stuck))
+			n.fail(fmt.Sprintf("raft has been stuck in a leadership transfer for %v: restart this node", stuck))
 			return
 		}
 	}

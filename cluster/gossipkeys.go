@@ -49,16 +49,16 @@ func (n *Node) ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err
 	case n.gossip == nil || len(n.configured.keys) == 0:
 		return nil, errors.New("gossip is not encrypted: set gossip.key on all nodes and restart them")
 	case len(ids) > maxGossipKeys:
-		return nil, fmt.Errorf("%d gossip keys: a node takes %d at most", len(ids), maxGossipKeys)
+		return nil, fmt.Errorf("too many gossip keys: got %d, the limit is %d", len(ids), maxGossipKeys)
 	case len(fresh) != 0 && len(fresh) != gossipKeyLen:
-		return nil, fmt.Errorf("gossip key has %d bytes: want %d", len(fresh), gossipKeyLen)
+		return nil, fmt.Errorf("invalid gossip key length %d: must be %d bytes", len(fresh), gossipKeyLen)
 	}
 	known := append(n.gossip.Keys(), fresh)
 	var keys [][]byte
 	for _, id := range ids {
 		at := slices.IndexFunc(known, func(key []byte) bool { return len(key) > 0 && transport.GossipKeyID(key) == id })
 		if at < 0 {
-			return nil, fmt.Errorf("%s has no gossip key %.20q: is another rotation under way?", n.id, id)
+			return nil, fmt.Errorf("%s has no gossip key %.20q: check whether another key rotation is in progress", n.id, id)
 		}
 		keys = append(keys, known[at])
 	}
@@ -86,6 +86,6 @@ func gossipKeysAtStart(cfg Config) ([][]byte, error) {
 	if !rotated {
 		return keys, storage.ForgetGossipKeys(cfg.DataDir)
 	}
-	cfg.Logger.Warn("gossip uses the rotated key in the data directory: write it into the config, or this node cannot join with an empty directory")
+	cfg.Logger.Warn("using the rotated gossip key from the data directory: add it to the config, or this node cannot rejoin if it loses its data directory")
 	return keys, nil
 }

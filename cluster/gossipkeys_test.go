@@ -24,7 +24,7 @@ func TestARotatedGossipKeyLastsUntilTheConfigChanges(t *testing.T) {
 		_, err := n.ChangeGossipKeys(ids, nil)
 		checkLine(t, err, "has no gossip key")
 		_, err = n.ChangeGossipKeys(ids, rotated[:16])
-		checkLine(t, err, "want 32")
+		checkLine(t, err, "must be 32 bytes")
 		uses("refusals", configured)
 
 		_, err = n.ChangeGossipKeys(ids, rotated)

@@ -137,12 +137,12 @@ func (n *Node) membershipChanges(term uint64, members []Member, goal uint64) (ch
 		case m.ID == n.id || m.ID == "" || m.RaftAddress == "":
 		case !known && n.whyCannotJoin(m, servers) != "":
 		case !known:
-			changes = append(changes, memberChange{"joins as non-voter", false, m})
+			changes = append(changes, memberChange{"adding member as a non-voter", false, m})
 		case n.locator.MovedTo(s) != "": // update its address before promoting it
 		case s.Suffrage != raft.Voter && voters < want && goal > 0 && n.acks.Index(s.ID, term) >= goal:
 			voters++
 			m.RaftAddress = string(s.Address) // the address from gossip is not confirmed
-			changes = append(changes, memberChange{"has caught up: becomes voter", true, m})
+			changes = append(changes, memberChange{"promoting caught-up member to voter", true, m})
 		}
 	}
 	return append(changes, n.promotionsWithoutGossip(term, members, want-voters, goal)...)
@@ -169,7 +169,7 @@ func (n *Node) promotionsWithoutGossip(term uint64, members []Member, missing in
 			continue
 		}
 		missing--
-		changes = append(changes, memberChange{"has caught up: becomes voter", true, Member{ID: string(s.ID), RaftAddress: string(s.Address)}})
+		changes = append(changes, memberChange{"promoting caught-up member to voter", true, Member{ID: string(s.ID), RaftAddress: string(s.Address)}})
 	}
 	return changes
 }
@@ -179,18 +179,18 @@ func (n *Node) whyCannotJoin(m Member, servers map[string]raft.Server) string {
 	clusterID := n.fsm.Status().ClusterID
 	switch {
 	case m.ClusterID != "" && m.ClusterID != clusterID:
-		return fmt.Sprintf("node %s is of another cluster (%s): not added; take it out of this one's gossip: correct join on all nodes, then seatkeeper operator gossip rotate-key", m.ID, m.ClusterID)
+		return fmt.Sprintf("node %s cannot join because it belongs to another cluster (%s); to separate the clusters, correct join on all nodes, then run seatkeeper operator gossip rotate-key", m.ID, m.ClusterID)
 	case m.Founded && m.ClusterID == "":
-		return fmt.Sprintf("node %s is of a cluster whose id it does not know: not added", m.ID)
+		return fmt.Sprintf("node %s cannot join because it already has Raft data and does not know which cluster the data belongs to", m.ID)
 	case m.Founded && m.Lineage != n.fsm.Status().Lineage:
-		return fmt.Sprintf("node %s has data from before this cluster was recovered or restored, or of another recovery: not added; stop it, move its data directory away and start it with an empty one", m.ID)
+		return fmt.Sprintf("node %s cannot join because its data predates this cluster's recovery or restore, or comes from a different recovery; stop it, move its data directory away and start it with an empty one", m.ID)
 	}
 	// If another member has the same address, the node has probably lost its data directory and that member is its
 	// old identity. Raft does not allow two servers at one address, and only the operator knows whether the old one
 	// is gone permanently.
 	for id, s := range servers {
 		if id != m.ID && string(s.Address) == m.RaftAddress {
-			return fmt.Sprintf("node %s waits to join at the address of %s: if that has lost its data directory, replace it (seatkeeper operator raft replace-peer %s %s) or remove it (seatkeeper operator raft remove-peer %s)",
+			return fmt.Sprintf("node %s cannot join because member %s has the same address; if that member lost its data directory, replace it (seatkeeper operator raft replace-peer %s %s) or remove it (seatkeeper operator raft remove-peer %s)",
 				m.ID, id, id, m.ID, id)
 		}
 	}
@@ -231,7 +231,7 @@ func (n *Node) updateJoinAlarms(members []Member, servers map[string]raft.Server
 
 // changeMember proposes one membership change. It returns the same errors as awaitChange.
 func (n *Node) changeMember(ctx context.Context, c memberChange) error {
-	n.log.Info("member "+c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
+	n.log.Info(c.why, "id", c.m.ID, "raft", c.m.RaftAddress)
 	id, addr := raft.ServerID(c.m.ID), raft.ServerAddress(c.m.RaftAddress)
 	var future raft.IndexFuture
 	if c.voter {
@@ -243,7 +243,7 @@ func (n *Node) changeMember(ctx context.Context, c memberChange) error {
 	defer cancel()
 	err := n.awaitChange(ctx, future)
 	if err != nil {
-		n.log.Warn("membership change not confirmed", "id", c.m.ID, "error", err)
+		n.log.Warn("membership change failed or was not confirmed", "id", c.m.ID, "error", err)
 	}
 	return err
 }
@@ -300,7 +300,7 @@ func (n *Node) rememberAPIAddresses() {
 	}
 	if n.apiAddresses.Store(&now); n.cfg.DataDir != "" && !maps.Equal(was, now) {
 		if err := storage.WriteAPIAddresses(n.cfg.DataDir, now); err != nil {
-			n.log.Warn("the members' API addresses are not kept in the data directory", "error", err)
+			n.log.Warn("failed to save the members' API addresses in the data directory", "error", err)
 		}
 	}
 }

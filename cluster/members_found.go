@@ -36,7 +36,7 @@ func (n *Node) publishSelf(ctx context.Context) {
 		}
 		if self != published {
 			if err := n.gossip.Publish(self); err != nil {
-				n.log.Warn("cannot publish to gossip", "error", err)
+				n.log.Warn("failed to publish this node's gossip metadata", "error", err)
 			} else {
 				published = self
 			}
@@ -72,7 +72,7 @@ func chooseFounders(members []Member, expect int) (founders []Member, trouble st
 	called := map[string]Member{}
 	for _, m := range can {
 		if other, taken := called[m.Name]; taken {
-			return nil, fmt.Sprintf("two nodes are called %s, at %s and %s: no cluster is founded; give one of them another name in its config file and restart it",
+			return nil, fmt.Sprintf("cannot bootstrap the cluster: two nodes are named %s, at %s and %s; change name in the config file of one of them and restart it",
 				m.Name, other.RaftAddress, m.RaftAddress)
 		}
 		called[m.Name] = m
@@ -108,7 +108,7 @@ func (n *Node) bootstrapCluster() {
 	founders, trouble := chooseFounders(n.gossip.Members(), n.cfg.BootstrapExpect)
 	if foundersDigest(founders) != n.founders {
 		if len(founders) > 0 {
-			trouble = "other founders are here than were agreed on: restart the nodes that wait for the cluster"
+			trouble = "cannot bootstrap the cluster: the set of nodes changed during bootstrap; restart all nodes that are waiting to bootstrap"
 		}
 		n.warnBootstrapBlocked(trouble)
 		return
@@ -126,9 +126,9 @@ func (n *Node) bootstrapCluster() {
 	if !mine {
 		return
 	}
-	n.log.Info("founding the cluster", "servers", len(cfg.Servers))
+	n.log.Info("bootstrapping the cluster", "servers", len(cfg.Servers))
 	err := n.raft.BootstrapCluster(cfg).Error()
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // ErrCantBootstrap: another founding node got there first
-		n.log.Warn("founding failed", "error", err)
+		n.log.Warn("failed to bootstrap the cluster", "error", err)
 	}
 }

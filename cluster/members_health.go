@@ -109,7 +109,7 @@ func (n *Node) Autopilot() (Autopilot, error) {
 	a.Waiting = append(a.Waiting, n.refusedForVersion()...)
 	for _, h := range a.Servers {
 		if !h.Voter {
-			a.Waiting = append(a.Waiting, WaitingServer{h.ID, h.Name, h.Address, "node " + h.ID + " has no vote: " + n.whyNoVote(h, a)})
+			a.Waiting = append(a.Waiting, WaitingServer{h.ID, h.Name, h.Address, "node " + h.ID + " is not a voter: " + n.whyNoVote(h, a)})
 		}
 	}
 	return a, nil
@@ -135,13 +135,13 @@ func (n *Node) whyNoVote(h ServerHealth, a Autopilot) string {
 	dead := slices.IndexFunc(a.Servers, func(s ServerHealth) bool { return s.Voter && !n.inContact(s.ID) })
 	switch want := n.wantedVoters(n.gossiped()); {
 	case !n.inContact(h.ID):
-		return fmt.Sprintf("it does not answer at %s; start it or open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
+		return fmt.Sprintf("it is not responding at %s; start it, open that port, or remove it (seatkeeper operator raft remove-peer %s)", h.Address, h.ID)
 	case len(a.Voters) < want:
-		return fmt.Sprintf("it catches up, with %d of %d entries so far, and votes then", h.LastIndex, n.raft.LastIndex())
+		return fmt.Sprintf("it is catching up (at log entry %d of %d) and will then be promoted", h.LastIndex, n.raft.LastIndex())
 	case dead >= 0:
-		return fmt.Sprintf("%s keeps its own and does not answer; if that is lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)", a.Servers[dead].ID, h.ID)
+		return fmt.Sprintf("the unresponsive member %s still counts as a voter; if that member is permanently lost, replace it (seatkeeper operator raft replace-peer %[1]s %s)", a.Servers[dead].ID, h.ID)
 	default:
-		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; for more voters, set it to their number on this node and restart it", want)
+		return fmt.Sprintf("it is a spare, because no member's bootstrap_expect is above %d; to promote it, set its bootstrap_expect to the desired number of voters and restart it", want)
 	}
 }
 

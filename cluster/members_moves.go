@@ -67,7 +67,7 @@ func (n *Node) addressChanges() (changes []memberChange) {
 			to = net.JoinHostPort(host, "0"+port)
 		}
 		if to != "" && to != string(s.Address) {
-			changes = append(changes, memberChange{"has a new address", s.Suffrage == raft.Voter, Member{ID: string(s.ID), RaftAddress: to}})
+			changes = append(changes, memberChange{"updating member address", s.Suffrage == raft.Voter, Member{ID: string(s.ID), RaftAddress: to}})
 		}
 	}
 	return changes

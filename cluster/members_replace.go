@@ -37,13 +37,13 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	m, err := n.findLiveNode(ref, "")
 	switch {
 	case err == nil && address != "" && address != m.RaftAddress:
-		return "", fmt.Errorf("%s says that its Raft address is %s, not %s: leave the address out", m.ID, m.RaftAddress, address)
+		return "", fmt.Errorf("%s advertises the Raft address %s, not %s: omit the address", m.ID, m.RaftAddress, address)
 	case err == nil:
 	case address == "":
 		return "", err
 	default:
 		if _, _, ok := storage.SplitID(ref); !ok {
-			return "", fmt.Errorf("%.80q is no server id: want NAME-INCARNATION, which the node says when it starts", ref)
+			return "", fmt.Errorf("%.80q is not a valid server ID: use the NAME-INCARNATION that the node logs at startup", ref)
 		}
 		if _, err := checkAddr("Raft address", address); err != nil {
 			return "", err
@@ -56,9 +56,9 @@ func (n *Node) AddPeer(ctx context.Context, ref, address string) (id string, err
 	if why := n.whyCannotJoin(m, servers); why != "" {
 		return "", errors.New(why)
 	}
-	change := memberChange{"is added by the operator as non-voter", false, m}
+	change := memberChange{"adding member as a non-voter at the operator's request", false, m}
 	if len(n.withoutTooOld(ctx, []memberChange{change})) == 0 {
-		return "", fmt.Errorf("%s is not added: it does not understand what the log holds, or does not answer: install this cluster's version there and start it", m.ID)
+		return "", fmt.Errorf("cannot add %s: it is not responding or does not support the cluster's log version; install the version that the cluster runs and start the node", m.ID)
 	}
 	if err := n.changeMember(ctx, change); err != nil {
 		return "", fmt.Errorf("adding %s: %w", m.ID, err)
@@ -76,13 +76,13 @@ func (n *Node) findLiveNode(ref, exclude string) (found Member, err error) {
 		case m.ID == ref:
 			return m, nil
 		case m.Name == ref && found.ID != "":
-			err = fmt.Errorf("two live nodes are called %.80q: name the one that is meant by its id", ref)
+			err = fmt.Errorf("more than one running node is named %.80q: specify the node by its server ID", ref)
 		case m.Name == ref:
 			found = m
 		}
 	}
 	if found.ID == "" {
-		err = fmt.Errorf("no live node is called %.80q: start it with an empty data directory and \"join\" to the members, and wait until it says that it is ready", ref)
+		err = fmt.Errorf("no running node has the name or ID %.80q: start it with an empty data directory and with join set to the existing members, then wait until it logs that it is ready", ref)
 	}
 	return found, err
 }
@@ -112,24 +112,24 @@ func (n *Node) ReplacePeer(ctx context.Context, old, next string, begun bool) (R
 	servers := n.servers()
 	r := Replacement{Old: gone, New: m.ID}
 	if !begun { // only resolve the IDs, so that the caller can safely repeat the later steps
-		r.Step = fmt.Sprintf("%s takes the place of %s", m.ID, gone)
+		r.Step = fmt.Sprintf("replacing %s with %s", gone, m.ID)
 		return r, nil
 	}
 	s, member := servers[m.ID]
 	_, there := servers[gone]
 	switch {
 	case there && n.aliveInGossip(gone):
-		r.Step = fmt.Sprintf("%s does not answer: waiting until gossip finds it dead too", gone)
+		r.Step = fmt.Sprintf("%s is not responding; waiting for gossip to mark it as failed", gone)
 		return r, nil
 	case !member:
 		return r, n.addSuccessor(ctx, &r, m, servers)
 	case s.Suffrage != raft.Voter:
 		return r, n.promoteSuccessor(ctx, &r, s)
 	case there:
-		r.Step = fmt.Sprintf("%s is no member any more", gone)
+		r.Step = fmt.Sprintf("removed %s from the cluster", gone)
 		return r, n.RemovePeer(ctx, gone)
 	}
-	r.Done, r.Step = true, fmt.Sprintf("%s votes in place of %s", m.ID, gone)
+	r.Done, r.Step = true, fmt.Sprintf("%s has replaced %s as a voter", m.ID, gone)
 	return r, nil
 }
 
@@ -158,13 +158,13 @@ func (n *Node) deadMember(ref string, begun bool) (string, error) {
 	case len(dead) == 1:
 		return dead[0], nil
 	case len(dead) > 1:
-		return "", fmt.Errorf("two dead members are called %.80q: name the one to replace by its id", ref)
+		return "", fmt.Errorf("more than one dead member is named %.80q: specify the one to replace by its server ID", ref)
 	case len(alive) > 0 && alive[0] == n.id:
-		return "", fmt.Errorf("%s leads: only a dead member is replaced", n.id)
+		return "", fmt.Errorf("cannot replace %s: it is the leader, and only a dead member can be replaced", n.id)
 	case len(alive) > 0:
-		return "", fmt.Errorf("%s is alive: only a dead member is replaced; stop it first", alive[0])
+		return "", fmt.Errorf("cannot replace %s: it is still running; stop it first", alive[0])
 	case !begun:
-		return "", fmt.Errorf("no member is called %.80q: seatkeeper operator raft list-peers shows them", ref)
+		return "", fmt.Errorf("no member is called %.80q: run seatkeeper operator raft list-peers to list the members", ref)
 	}
 	return ref, nil
 }
@@ -173,10 +173,10 @@ func (n *Node) deadMember(ref string, begun bool) (string, error) {
 // instead, and a later call adds the new server.
 func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, servers map[string]raft.Server) error {
 	if old, there := servers[r.Old]; there && string(old.Address) == m.RaftAddress {
-		r.Step = fmt.Sprintf("%s is no member any more; %s joins at its address", r.Old, m.ID)
+		r.Step = fmt.Sprintf("removed %s from the cluster so that %s can join at the same address", r.Old, m.ID)
 		return n.RemovePeer(ctx, r.Old)
 	}
-	r.Step = fmt.Sprintf("%s joins without a vote", m.ID)
+	r.Step = fmt.Sprintf("added %s as a non-voter", m.ID)
 	_, err := n.AddPeer(ctx, m.ID, "")
 	return err
 }
@@ -185,16 +185,16 @@ func (n *Node) addSuccessor(ctx context.Context, r *Replacement, m Member, serve
 func (n *Node) promoteSuccessor(ctx context.Context, r *Replacement, s raft.Server) error {
 	have, all := n.acks.Index(s.ID, n.raft.CurrentTerm()), n.raft.LastIndex()
 	if !n.inContact(r.New) || have+maxBehind < all {
-		r.Step = fmt.Sprintf("%s catches up: it has %d of %d entries", r.New, have, all)
+		r.Step = fmt.Sprintf("%s is catching up (at log entry %d of %d)", r.New, have, all)
 		return nil
 	}
 	if err := n.electorate().checkNewVoter(r.New); err != nil {
 		return err
 	}
-	r.Step = fmt.Sprintf("%s has caught up and votes", r.New)
+	r.Step = fmt.Sprintf("%s has caught up and is now a voter", r.New)
 	m := Member{ID: r.New, RaftAddress: string(s.Address)}
-	if err := n.changeMember(ctx, memberChange{"has caught up: becomes voter in place of " + r.Old, true, m}); err != nil {
-		return fmt.Errorf("giving %s a vote: %w", r.New, err)
+	if err := n.changeMember(ctx, memberChange{"promoting caught-up member to voter to replace " + r.Old, true, m}); err != nil {
+		return fmt.Errorf("promoting %s to voter: %w", r.New, err)
 	}
 	return nil
 }
@@ -212,11 +212,11 @@ func (n *Node) RemovePeer(ctx context.Context, id string) error {
 	}
 	switch {
 	case !n.isMember(id):
-		return fmt.Errorf("no member has the server id %.80q", id)
+		return fmt.Errorf("no member has the server ID %.80q", id)
 	case id == n.id:
-		return fmt.Errorf("%s leads: transfer leadership first", id)
+		return fmt.Errorf("cannot remove %s: it is the leader; transfer leadership first", id)
 	case n.aliveInGossip(id):
-		return fmt.Errorf("%s is alive: stop it first", id)
+		return fmt.Errorf("cannot remove %s: it is still running; stop it first", id)
 	}
 	if err := n.electorate().checkRemoval(id); err != nil {
 		return err
@@ -255,7 +255,7 @@ func (e electorate) checkRemoval(id string) error {
 		live--
 	}
 	if left := len(e) - 1; live < majority(left) {
-		return fmt.Errorf("%s is not removed: only %d of the other %d voters answer, and %d must: bring nodes back first", id, live, left, majority(left))
+		return fmt.Errorf("cannot remove %s: only %d of the remaining %d voters would be reachable, and a quorum needs %d; start the nodes that are down first", id, live, left, majority(left))
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (e electorate) checkRemoval(id string) error {
 // checkNewVoter returns an error if the voters in contact would not form a quorum after id is promoted.
 func (e electorate) checkNewVoter(id string) error {
 	if all, live := len(e)+1, e.live()+1; live < majority(all) {
-		return fmt.Errorf("%s gets no vote: only %d of then %d voters would answer, and %d must: bring nodes back first", id, live, all, majority(all))
+		return fmt.Errorf("cannot promote %s to voter: only %d of %d voters would be reachable, and a quorum needs %d; start the nodes that are down first", id, live, all, majority(all))
 	}
 	return nil
 }

@@ -57,10 +57,10 @@ func TestADeadNodeIsReplacedByANewOne(t *testing.T) {
 			})
 		}
 		refused("nobody", "n4", "no member is called")
-		refused(alive.ID(), "n4", "only a dead member is replaced")
-		refused(leader.ID(), "n4", "only a dead member is replaced")
+		refused(alive.ID(), "n4", "cannot replace "+alive.ID()+": it is still running")
+		refused(leader.ID(), "n4", "only a dead member can be replaced")
 		eventually(t, "gossip notices the loss", func() bool { return !leaderOf(t, living...).aliveInGossip(lost.ID()) })
-		refused(lost.ID(), "n5", "no live node is called")
+		refused(lost.ID(), "n5", "no running node has the name or ID")
 
 		steps := replaced(t, living, lost.Name(), "n4")
 		leader = leaderOf(t, living...)
@@ -70,9 +70,9 @@ func TestADeadNodeIsReplacedByANewOne(t *testing.T) {
 		gets, goes := -1, -1
 		for i, s := range steps {
 			switch {
-			case strings.Contains(s, "has caught up and votes"):
+			case strings.Contains(s, "has caught up and is now a voter"):
 				gets = i
-			case strings.Contains(s, "is no member any more"):
+			case strings.Contains(s, "removed "+lost.ID()+" from the cluster"):
 				goes = i
 			}
 		}
@@ -105,7 +105,7 @@ func TestANodeRebuiltAtItsAddressReplacesItsOldSelf(t *testing.T) {
 			return err == nil && len(h.Waiting) == 1 && strings.Contains(h.Waiting[0].Why, "replace-peer "+lost.ID()+" "+again.ID())
 		})
 		_, err := leader.AddPeer(t.Context(), again.ID(), "")
-		checkLine(t, err, "waits to join at the address of "+lost.ID())
+		checkLine(t, err, "cannot join because member "+lost.ID()+" has the same address")
 
 		replaced(t, others(nodes, lost), lost.Name(), lost.Name()) // one name for both
 		leader = leaderOf(t, others(nodes, lost)...)

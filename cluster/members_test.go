@@ -55,7 +55,7 @@ func TestTwoNodesOfOneNameFoundNothingAndBothSaySo(t *testing.T) {
 			join = []string{gossipAddr(nodes[0])}
 		}
 		for i, n := range nodes {
-			eventually(t, "both nodes to say so", func() bool { return strings.Contains(logs[i].String(), "two nodes are called twin") })
+			eventually(t, "both nodes to say so", func() bool { return strings.Contains(logs[i].String(), "two nodes are named twin") })
 			if members := n.configuration().Servers; len(members) > 0 {
 				t.Errorf("founded with its namesake: %v", members)
 			}
@@ -121,7 +121,7 @@ func TestAClusterGrowsWithoutARestartAndSaysWhyANodeHasNoVote(t *testing.T) {
 		crash(t, nodes[0])
 		says("replace-peer " + nodes[0].ID() + " " + spare.ID())
 		crash(t, spare)
-		says("it does not answer at " + spare.raftAddress)
+		says("it is not responding at " + spare.raftAddress)
 	})
 }
 

@@ -181,7 +181,7 @@ func (n *Node) startRaft(parts Parts) (err error) {
 	defer func() {
 		// Raft panics if it cannot write its term, for example on a full disk.
 		if p := recover(); p != nil {
-			err = fmt.Errorf("raft does not start: %v", p)
+			err = fmt.Errorf("failed to start raft: %v", p)
 		}
 	}()
 	rc := n.raftConfig()
@@ -308,18 +308,18 @@ func (n *Node) notLeader() error {
 func checkLog(logs raft.LogStore, snaps raft.SnapshotStore) error {
 	first, err := logs.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("raft log cannot be read: %w", err)
+		return fmt.Errorf("cannot read the raft log: %w", err)
 	}
 	list, err := snaps.List()
 	if err != nil {
-		return fmt.Errorf("snapshots cannot be read: %w", err)
+		return fmt.Errorf("cannot list snapshots: %w", err)
 	}
 	var upTo uint64
 	for _, s := range list {
 		upTo = max(upTo, s.Index)
 	}
 	if first > upTo+1 {
-		return fmt.Errorf("raft log begins at entry %d but the newest snapshot ends at %d: entries are missing; start with an empty data directory", first, upTo)
+		return fmt.Errorf("raft log entries are missing: the log begins at entry %d but the newest snapshot ends at %d; rebuild this node with an empty data directory", first, upTo)
 	}
 	return nil
 }

@@ -263,7 +263,7 @@ func TestEmptyDiskUnderAnOldNameNeverWorksAsItsOldSelf(t *testing.T) {
 			t.Errorf("alarms %q do not say what to do", a)
 		}
 		alive := others(others(nodes, lost), leader)[0]
-		for id, want := range map[string]string{again.ID(): "no member has", leader.ID(): "transfer leadership first", alive.ID(): "is alive: stop it first"} {
+		for id, want := range map[string]string{again.ID(): "no member has", leader.ID(): "transfer leadership first", alive.ID(): "it is still running; stop it first"} {
 			checkLine(t, leader.RemovePeer(t.Context(), id), want)
 		}
 		eventually(t, "gossip finds the old one dead, and it can be removed", func() bool { return leader.RemovePeer(t.Context(), old) == nil })

@@ -42,9 +42,9 @@ type NotLeaderError struct{ Leader fsm.Epoch }
 
 func (e *NotLeaderError) Error() string {
 	if e.Leader.APIAddress == "" {
-		return "not the leader, and no leader is known"
+		return "this node is not the leader, and no leader is known"
 	}
-	return fmt.Sprintf("not the leader: ask %s at %s", e.Leader.Node, e.Leader.APIAddress)
+	return fmt.Sprintf("this node is not the leader: send the request to %s at %s", e.Leader.Node, e.Leader.APIAddress)
 }
 
 // outcomeError maps a Raft error to an outcome. Only the errors listed here occur before an entry can reach the
@@ -64,7 +64,7 @@ func outcomeError(err error) error {
 type unknownChangeError struct{ cause error }
 
 func (e *unknownChangeError) Error() string {
-	return fmt.Sprintf("nobody knows whether it was done (%v)", e.cause)
+	return fmt.Sprintf("the outcome is unknown (%v)", e.cause)
 }
 
 func (e *unknownChangeError) Is(target error) bool { return target == ErrUnknown }

@@ -198,7 +198,7 @@ func (p *proposer) newCall(cmd lease.Command, version uint32) (call, error) {
 		return call{}, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, len(encoded), maxCommandBytes)
 	}
 	if version < fsm.LatestVersion && encoded.Needs() > version {
-		return call{}, &VersionError{What: "this", Needs: encoded.Needs(), Cluster: version}
+		return call{}, &VersionError{What: "this operation", Needs: encoded.Needs(), Cluster: version}
 	}
 	return call{encoded: encoded, size: max(len(encoded), fsm.Weight(cmd)), deferrable: deferrable(cmd)}, nil
 }

@@ -144,7 +144,7 @@ func (p *proposer) finish(f *flight) {
 	defer p.waiters.done()
 	out, err := outcomeOf(f.future)
 	if err == nil && len(out.Replies) != len(f.batch) {
-		p.warn("entry has the wrong number of answers", "want", len(f.batch), "got", len(out.Replies))
+		p.warn("log entry produced the wrong number of replies", "want", len(f.batch), "got", len(out.Replies))
 		err = ErrUnknown
 	}
 	p.metrics.inFlight.Dec()
@@ -193,9 +193,9 @@ func outcomeOf(f raft.ApplyFuture) (fsm.Outcome, error) {
 	out, ok := f.Response().(fsm.Outcome)
 	switch {
 	case !ok:
-		return fsm.Outcome{}, fmt.Errorf("%w (the state machine answered %T)", ErrUnknown, f.Response())
+		return fsm.Outcome{}, fmt.Errorf("%w (the state machine returned an unexpected %T)", ErrUnknown, f.Response())
 	case out.Stale:
-		return out, fmt.Errorf("%w (the entry was of an older epoch)", ErrNotApplied)
+		return out, fmt.Errorf("%w (the leadership changed before the entry was applied)", ErrNotApplied)
 	}
 	return out, nil
 }

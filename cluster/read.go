@@ -90,7 +90,7 @@ func (v *verifier) verify(ctx context.Context) error {
 	case <-v.ctx.Done():
 		return errEpochOver
 	case <-ctx.Done():
-		return fmt.Errorf("%w (leader check: %w)", ErrUnknown, ctx.Err())
+		return fmt.Errorf("%w (confirming leadership: %w)", ErrUnknown, ctx.Err())
 	}
 }
 
@@ -127,7 +127,7 @@ func (v *verifier) check() error {
 		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost):
 			return errEpochOver
 		case err != nil:
-			return fmt.Errorf("%w (leader check: %w)", ErrUnknown, err)
+			return fmt.Errorf("%w (confirming leadership: %w)", ErrUnknown, err)
 		case v.raft.CurrentTerm() != v.term: // leadership was lost and regained
 			return errEpochOver
 		case v.confirmed(mark):

@@ -103,7 +103,7 @@ func (r *Recovery) Close() error { return r.dir.Close() }
 func (r *Recovery) read() (err error) {
 	defer func() {
 		if x := recover(); x != nil {
-			err = fmt.Errorf("the log cannot be replayed: %v", x)
+			err = fmt.Errorf("cannot replay the log: %v", x)
 		}
 	}()
 	id, machine := r.dir.ID, r.next.State
@@ -114,7 +114,7 @@ func (r *Recovery) read() (err error) {
 	}
 	st := machine.Status()
 	if st.ClusterID == "" || len(r.next.Former) == 0 {
-		return fmt.Errorf("%s was never a member of a cluster: recover the node that was", id)
+		return fmt.Errorf("cannot recover %s: it was never a member of a cluster; run the recovery on a node that was", id)
 	}
 	current, err := r.dir.Term()
 	if err != nil {

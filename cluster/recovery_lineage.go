@@ -37,7 +37,7 @@ func (n *Node) origin() storage.Origin {
 func outdated(self Member, others ...transport.Answer) string {
 	for _, a := range others {
 		if self.ClusterID != "" && a.ClusterID == self.ClusterID && a.Recoveries > self.Recoveries && !a.KnowsAsker {
-			return fmt.Sprintf("the cluster was recovered without this node, or restored in its place (%s says so): what it holds is old", a.ID)
+			return fmt.Sprintf("this node's data is outdated: the cluster was recovered without this node or replaced from a backup (reported by %s)", a.ID)
 		}
 	}
 	return ""
@@ -121,7 +121,7 @@ func formerServers(dir string) (list []raft.Server, err error) {
 func (n *Node) informFormerMembers(ctx context.Context) {
 	former, err := formerServers(n.cfg.DataDir)
 	if err != nil {
-		n.log.Warn("members of before the recovery are not told of it", "error", err)
+		n.log.Warn("cannot notify former members of the recovery", "error", err)
 	}
 	if len(former) == 0 || n.asker == nil {
 		return

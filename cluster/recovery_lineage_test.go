@@ -68,7 +68,7 @@ func TestOldNodesThatFormTheLostClusterEndWhenEitherSideReachesTheOther(t *testi
 			}
 			recovered = start(t, cfg)
 			for range old {
-				if reason := <-fatal; !strings.Contains(reason, "recovered without this node") || !strings.Contains(reason, "start with an empty one") {
+				if reason := <-fatal; !strings.Contains(reason, "recovered without this node") || !strings.Contains(reason, "restart with an empty one") {
 					t.Errorf("it ends with %q", reason)
 				}
 			}
@@ -150,7 +150,7 @@ func TestASpentDirectoryIsNeverServedAgain(t *testing.T) {
 		t.Errorf("it serves, and says %v", n.Spent())
 	}
 	n.invalidateAndExit("the first\nreason")
-	checkLine(t, errors.New(<-ended), "the first reason; move "+dir+" away")
+	checkLine(t, errors.New(<-ended), "the first reason; data directory "+dir+" can no longer be used: move it away")
 	if s := n.Spent(); s == nil || s.Why != "the first reason" {
 		t.Errorf("it ended for good and says %v", s)
 	}
@@ -161,7 +161,7 @@ func TestASpentDirectoryIsNeverServedAgain(t *testing.T) {
 	if _, err := Start(cfg); !errors.As(err, &spent) || spent.Why != "the first reason" || spent.Dir != dir {
 		t.Errorf("it starts again: %v", err)
 	}
-	checkLine(t, storage.CheckSpent(dir), "the first reason; move "+dir+" away")
+	checkLine(t, storage.CheckSpent(dir), "the first reason; data directory "+dir+" can no longer be used: move it away")
 	if _, err := OpenRecovery(recoveryOf(n)); !errors.As(err, &spent) {
 		t.Errorf("its data are recovered: %v", err)
 	}

@@ -71,7 +71,7 @@ func checkFirstStart(cfg Config, id string, found storage.Origin) error {
 	}
 	why := recoveredSince(before, there)
 	if why == "" && alive >= majority(len(voters)) {
-		why = fmt.Sprintf("%d of %d voters of before the recovery are back: their cluster goes on, and this node gave nothing to anybody since", alive, len(voters))
+		why = fmt.Sprintf("the recovery was abandoned because the original cluster has a quorum again (%d of %d voters are reachable); this node has granted no seats since the recovery", alive, len(voters))
 	}
 	if why == "" {
 		return nil
@@ -99,8 +99,8 @@ func (r *Recovery) checkMajorityLost() error {
 		m := RecoveredMember{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter, Answers: p.connects}
 		r.Plan.Members = append(r.Plan.Members, m)
 		if p.ID == r.Plan.OldID {
-			return fmt.Errorf("these data are a copy: %s runs at %s, and a recovery here would end it for good; "+
-				"if its majority is lost, stop it and recover it there; to try a recovery, use a machine that never reaches it", p.ID, m.Address)
+			return fmt.Errorf("cannot recover from a copy of a running node's data: %s is running at %s and would be shut down permanently; "+
+				"if its cluster has lost quorum, stop that node and recover it there; to test a recovery, use a machine that is isolated from the cluster", p.ID, m.Address)
 		}
 		if !m.Voter {
 			continue
@@ -114,8 +114,8 @@ func (r *Recovery) checkMajorityLost() error {
 		}
 	}
 	if alive >= majority(voters) {
-		return fmt.Errorf("%d of %d voters answer: a majority is there, and a recovery would end their cluster for good; nothing is lost, start this node as usual; "+
-			"if they cannot elect a leader, stop them first; to try a recovery, use a machine that never reaches them", alive, voters)
+		return fmt.Errorf("cannot recover: the cluster still has a quorum (%d of %d voters are reachable), and a recovery would shut it down permanently; no data is lost, so start this node normally; "+
+			"if the voters cannot elect a leader, stop them before you recover; to test a recovery, use a machine that is isolated from the cluster", alive, voters)
 	}
 	return nil
 }

@@ -40,11 +40,11 @@ func TestACopyOfARunningNodeIsNotRecovered(t *testing.T) {
 	must(t, os.CopyFS(o.DataDir, os.DirFS(nodes[0].cfg.DataDir)))
 	first := start(t, again(nodes[0]))
 	_, err := OpenRecovery(o)
-	checkLine(t, err, "these data are a copy: "+first.ID()+" runs at "+first.raftAddress)
+	checkLine(t, err, "copy of a running node's data: "+first.ID()+" is running at "+first.raftAddress)
 	second := start(t, again(nodes[1], gossipAddr(first)))
 	leaderOf(t, first, second)
 	_, err = OpenRecovery(o)
-	checkLine(t, err, "these data are a copy")
+	checkLine(t, err, "copy of a running node's data")
 	propose(t, leaderOf(t, first, second))
 }
 
@@ -58,8 +58,8 @@ func TestARecoveredNodeEndsAtItsFirstStartIfTheOthersAreBack(t *testing.T) {
 	b := start(t, again(nodes[2], gossipAddr(a)))
 	leaderOf(t, a, b)
 	_, err := OpenRecovery(recoveryOf(nodes[0]))
-	checkLine(t, err, "2 of 3 voters answer")
-	endsUnserved(t, again(nodes[0], gossipAddr(a)), "2 of 3 voters of before the recovery are back")
+	checkLine(t, err, "still has a quorum (2 of 3 voters are reachable)")
+	endsUnserved(t, again(nodes[0], gossipAddr(a)), "has a quorum again (2 of 3 voters are reachable)")
 	propose(t, leaderOf(t, a, b))
 
 	crash(t, a)
@@ -115,7 +115,7 @@ func TestVotersOfTheFirstReleaseCountAsThere(t *testing.T) {
 	for _, n := range nodes[1:] {
 		answerAsFirstRelease(t, n.raftAddress, n.ID())
 	}
-	endsUnserved(t, again(nodes[0]), "2 of 3 voters of before the recovery are back")
+	endsUnserved(t, again(nodes[0]), "has a quorum again (2 of 3 voters are reachable)")
 }
 
 func answerAsFirstRelease(t *testing.T, address, id string) {

@@ -41,7 +41,7 @@ func TestRecoveryNeedsAStoppedMemberAndALostMajority(t *testing.T) {
 	checkLine(t, err, "stop the server first")
 	crash(t, nodes[0])
 	_, err = OpenRecovery(recoveryOf(nodes[0]))
-	checkLine(t, err, "a majority is there")
+	checkLine(t, err, "the cluster still has a quorum")
 	crash(t, nodes[1])
 	r, err := OpenRecovery(recoveryOf(nodes[0]))
 	if err != nil {
@@ -52,7 +52,7 @@ func TestRecoveryNeedsAStoppedMemberAndALostMajority(t *testing.T) {
 	empty := recoveryOf(nodes[0])
 	empty.DataDir = t.TempDir()
 	_, err = OpenRecovery(empty)
-	checkLine(t, err, "no data directory of a node")
+	checkLine(t, err, "is not a node's data directory")
 	fresh := start(t, testConfig(t, "n9", filepath.Join(t.TempDir(), "n9"), 0))
 	crash(t, fresh)
 	_, err = OpenRecovery(recoveryOf(fresh))

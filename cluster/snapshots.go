@@ -53,7 +53,7 @@ func (n *Node) snapshotBySize(ctx context.Context, snapshots raft.SnapshotStore)
 		late = lateness()
 		n.keepTrailing(log, newestSnapshot(snapshots).Size)
 		if err := n.waitFuture(ctx, n.raft.Snapshot()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && ctx.Err() == nil {
-			n.log.Warn("the log could not be shortened by a snapshot; it is tried again", "log_bytes", grown, "error", err)
+			n.log.Warn("failed to take a snapshot to compact the log; will retry", "log_bytes", grown, "error", err)
 			continue
 		}
 		saved = now
@@ -107,7 +107,7 @@ func (n *Node) keepTrailing(log growth, state int64) {
 	}
 	rc.TrailingLogs = keep
 	if err := n.raft.ReloadConfig(rc); err != nil {
-		n.log.Warn("the number of log entries that are kept stays as it was", "error", err)
+		n.log.Warn("failed to change the number of log entries kept after a snapshot", "error", err)
 	}
 }
 

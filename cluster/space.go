@@ -76,7 +76,7 @@ func (l LowSpace) Lacks(free, total uint64) bool {
 type fullError struct{ why string }
 
 func (e *fullError) Error() string {
-	return e.why + ": no new checkouts, borrowed seats or bookings until there is space; heartbeats and check-ins go on"
+	return e.why + ": new checkouts, borrows and bookings are refused until disk space is freed; heartbeats and check-ins still work"
 }
 
 func (e *fullError) Is(target error) bool { return target == ErrOverloaded }
@@ -85,10 +85,10 @@ func (e *fullError) Is(target error) bool { return target == ErrOverloaded }
 func checkSpaceToStart(dir string, measure func(dir string) (free, total uint64, err error)) error {
 	free, _, err := measure(dir)
 	if err != nil {
-		return fmt.Errorf("free space of data directory %s cannot be read: %w", dir, err)
+		return fmt.Errorf("cannot determine the free space of data directory %s: %w", dir, err)
 	}
 	if free < spaceToStart {
-		return fmt.Errorf("disk of data directory %s is full: %d KiB free, at least %d KiB are needed; free space, then start again", dir, free>>10, spaceToStart>>10)
+		return fmt.Errorf("the disk of data directory %s is full: %d KiB is free, but at least %d KiB is needed; free up space, then restart the node", dir, free>>10, spaceToStart>>10)
 	}
 	return nil
 }
@@ -146,11 +146,11 @@ func (n *Node) updateDiskAlarm(free, total uint64) {
 	switch {
 	case was == hasSpace && is != hasSpace:
 		n.metrics.diskAlarm.Set(1)
-		n.log.Error("disk nearly full: this node leads only where no other has space; free space or enlarge the disk",
+		n.log.Error("disk nearly full: this node will remain leader only if no other voter has free space; free up space or enlarge the disk",
 			"data_dir", n.cfg.DataDir, "free_mib", free>>20, "free_percent", int(share*100), "low_mib", low.MiB, "low_percent", low.Percent)
 	case was != hasSpace && is == hasSpace:
 		n.metrics.diskAlarm.Set(0)
-		n.log.Info("disk has space again", "data_dir", n.cfg.DataDir, "free_mib", free>>20, "free_percent", int(share*100))
+		n.log.Info("disk is no longer nearly full", "data_dir", n.cfg.DataDir, "free_mib", free>>20, "free_percent", int(share*100))
 	}
 }
 
@@ -183,9 +183,9 @@ func spaceRefusal(servers []raft.Server, disks map[string]fullness) *fullError {
 	case voters == 0:
 		return nil
 	case space == 0:
-		return &fullError{"the disks of all nodes that could lead are nearly full"}
+		return &fullError{"the disks of all running voters are nearly full"}
 	case voters-spent < majority(voters):
-		return &fullError{"the disks of most nodes are full"}
+		return &fullError{"too many voters have almost no disk space left"}
 	}
 	return nil
 }
@@ -233,9 +233,9 @@ func (n *Node) voterWithSpace(disks map[string]fullness) (id string) {
 
 // transferForSpace transfers leadership to a voter that has free disk space.
 func (n *Node) transferForSpace(ctx context.Context, to string) {
-	n.log.Warn("the disk of this leader is nearly full: handing leadership to a node with space", "to", to)
+	n.log.Warn("transferring leadership because this node's disk is nearly full", "to", to)
 	if err := n.TransferLeadership(ctx, to); err != nil && ctx.Err() == nil {
-		n.log.Warn("this node may still lead, on a nearly full disk", "error", err, "again_in", spaceTransferInterval)
+		n.log.Warn("leadership transfer failed: this node may still be the leader with a nearly full disk", "error", err, "again_in", spaceTransferInterval)
 	}
 }
 

@@ -73,7 +73,7 @@ func TestNearlyFullDiskStopsNewCheckoutsOnly(t *testing.T) {
 		}
 		disk.percent.Store(9)
 		time.Sleep(2 * spaceInterval)
-		if _, err := do(checkoutOf(3)); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "disks of all nodes that could lead are nearly full") {
+		if _, err := do(checkoutOf(3)); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "disks of all running voters are nearly full") {
 			t.Errorf("checkout on a nearly full disk: %v", err)
 		}
 		ask := checkoutOf(3)
@@ -165,13 +165,13 @@ func TestWhichDisksStopNewCheckouts(t *testing.T) {
 		{"", "", "", ""},
 		{"a", "", "", ""}, // another leads soon
 		{"ab", "", "", ""},
-		{"abc", "", "", "all nodes that could lead"}, // d has space and no vote
-		{"abd", "", "c", "all nodes that could lead"},
+		{"abc", "", "", "all running voters"}, // d has space and no vote
+		{"abd", "", "c", "all running voters"},
 		{"a", "b", "", ""},
 		{"", "a", "", ""},
 		{"", "ad", "", ""},
-		{"", "ab", "", "most nodes"},
-		{"", "abc", "", "all nodes that could lead"},
+		{"", "ab", "", "too many voters"},
+		{"", "abc", "", "all running voters"},
 		{"", "", "bc", ""}, // that is not for want of space
 	} {
 		disks := map[string]fullness{"a": hasSpace, "b": hasSpace, "c": hasSpace, "d": hasSpace}
@@ -230,7 +230,7 @@ func TestALeaderWithoutSpaceHandsOverToANodeThatHasSome(t *testing.T) {
 			_, refused = leaderOf(t, nodes...).Propose(t.Context(), checkoutOf(3))
 			return errors.Is(refused, ErrOverloaded)
 		})
-		checkLine(t, refused, "nearly full: no new checkouts")
+		checkLine(t, refused, "nearly full: new checkouts, borrows and bookings are refused")
 		served(lease.Renew{Session: checkoutOf(1).Session})
 
 		disks[first.Name()].percent.Store(50)
@@ -280,7 +280,7 @@ func TestNodeOnAFullDiskDoesNotStartUntilThereIsSpace(t *testing.T) {
 	var free atomic.Uint64
 	cfg.DiskSpace = func(string) (uint64, uint64, error) { return free.Load(), 1 << 30, nil }
 	_, err := Start(cfg)
-	checkLine(t, err, "is full: 0 KiB free")
+	checkLine(t, err, "is full: 0 KiB is free")
 	free.Store(1 << 29)
 	leaderOf(t, start(t, cfg))
 }
@@ -296,7 +296,7 @@ func TestDiskWithoutRoomForTheJournalIsCalledFull(t *testing.T) {
 	must(t, os.Symlink("/dev/full", left))
 	_, err := Start(cfg)
 	checkLine(t, err, "disk of data directory "+cfg.DataDir+" is full")
-	checkLine(t, err, "free space, then start again")
+	checkLine(t, err, "free up space, then restart the node")
 	if _, err := os.Lstat(left); err == nil {
 		t.Error("what was written of the journal keeps its room")
 	}

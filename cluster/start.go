@@ -134,7 +134,7 @@ func startMachine(cfg Config, dir *storage.Dir, opened *closers) (*fsm.FSM, *rec
 		Understands: cfg.Understands,
 		Named:       cfg.AuditLog != "" || cfg.DebugLog != "",
 		Fatal: func(err error) {
-			cfg.Logger.Error("giving up", "reason", err)
+			cfg.Logger.Error("stopping the node after a fatal error", "reason", err)
 			go cfg.Fatal(err.Error())
 			select {} // block until the process exits; applying the next entry would make this replica diverge
 		},

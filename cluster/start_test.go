@@ -43,7 +43,7 @@ func TestARenamedMemberIsToldItsOldName(t *testing.T) {
 			}
 			cfg.Name = "after"
 			_, err := Start(cfg)
-			checkLine(t, err, "set name: before again")
+			checkLine(t, err, "set name back to before")
 			cfg.Name = "before"
 			leaderOf(t, start(t, cfg))
 		}
@@ -106,7 +106,7 @@ func TestNodeOnDamagedDiskDoesNotStart(t *testing.T) {
 	})
 	must(t, errors.Join(err, db.Close()))
 	_, err = Start(cfg)
-	checkLine(t, err, "rebuild this node: move "+cfg.DataDir+" away")
+	checkLine(t, err, "rebuild this node, move "+cfg.DataDir+" away")
 	if err != nil && !strings.Contains(err.Error(), "remove "+id) {
 		t.Errorf("%v does not name %s", err, id)
 	}

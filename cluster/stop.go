@@ -43,12 +43,12 @@ func (n *Node) shutdown(ctx context.Context) error {
 	n.drain()
 	if ctx.Err() == nil && n.raft.State() == raft.Leader && n.otherVoters() {
 		if err := n.TransferLeadership(ctx, ""); err != nil {
-			n.log.Warn("stopping while leading", "error", err)
+			n.log.Warn("failed to transfer leadership before shutdown", "error", err)
 		}
 	}
 	if ctx.Err() == nil && n.gossip != nil {
 		if err := n.gossip.Leave(leaveTimeout); err != nil {
-			n.log.Debug("gossip", "error", err)
+			n.log.Debug("failed to announce the shutdown to gossip", "error", err)
 		}
 	}
 	stopped := make(chan error, 1)
@@ -64,7 +64,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 	case <-stopped:
 	case <-time.After(stopTimeout):
 		// Leave the stores open, because closing them while Raft is running is unsafe.
-		return fmt.Errorf("raft has not stopped after %v: is the disk hung?", stopTimeout)
+		return fmt.Errorf("raft did not stop within %v: check whether the disk is hung", stopTimeout)
 	}
 	n.metrics.close()
 	if n.closeAll == nil {
@@ -87,7 +87,7 @@ func (n *Node) endTasks() (stop raft.Future) {
 		return nil
 	case <-time.After(tasksTimeout):
 	}
-	n.log.Warn("stopping raft before the tasks of this node: it does not answer them")
+	n.log.Warn("background tasks are blocked on raft; stopping raft first")
 	stop = n.stopRaft()
 	<-ended
 	return stop
@@ -109,14 +109,14 @@ func (n *Node) drain() {
 	select {
 	case <-n.waiters.Idle():
 	case <-time.After(drainTimeout):
-		n.log.Warn("entries in flight are not answered")
+		n.log.Warn("timed out waiting for in-flight log entries during shutdown")
 	}
 }
 
 // fail logs why this node must stop and calls Config.Fatal. Only the first call has an effect.
 func (n *Node) fail(reason string) {
 	n.failOnce.Do(func() {
-		n.log.Error("giving up", "reason", reason)
+		n.log.Error("stopping the node after a fatal error", "reason", reason)
 		go n.cfg.Fatal(reason)
 	})
 }
@@ -125,7 +125,7 @@ func (n *Node) fail(reason string) {
 func (n *Node) invalidateAndExit(why string) {
 	if n.cfg.DataDir != "" {
 		if err := storage.MarkSpent(n.cfg.DataDir, why); err != nil {
-			n.log.Error("the end of this node's data is not noted in them: do not start it again", "error", err)
+			n.log.Error("failed to mark the data directory as invalid: do not restart this node with its current data", "error", err)
 		}
 	}
 	e := &storage.SpentError{Dir: n.cfg.DataDir, Why: strings.Join(strings.Fields(why), " ")}

@@ -35,7 +35,7 @@ func (n *Node) loadTokens() {
 		return
 	}
 	if err != nil {
-		n.log.Warn("the access tokens known before the start cannot be read; the leader tells them", "error", err)
+		n.log.Warn("cannot read the saved access tokens; this node will get them from the leader", "error", err)
 		return
 	}
 	g.Today = max(g.Today, lease.CalendarOf(n.clocks.Wall())) // reject tokens that expired while the node was down
@@ -50,7 +50,7 @@ func (n *Node) keepTokensSaved(ctx context.Context) {
 	for over := false; ; {
 		if now, _ := n.Access(); now != kept {
 			if err := storage.WriteTokens(n.cfg.DataDir, n.fsm.KnownTokens()); err != nil {
-				n.log.Warn("access tokens not kept in the data directory", "error", err)
+				n.log.Warn("failed to save the access tokens in the data directory", "error", err)
 			} else {
 				kept = now
 			}

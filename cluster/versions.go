@@ -34,9 +34,9 @@ type VersionError struct {
 }
 
 func (e *VersionError) Error() string {
-	text := fmt.Sprintf("%s needs log version %d and the cluster is at %d: ", e.What, e.Needs, e.Cluster)
+	text := fmt.Sprintf("%s needs log version %d, but the cluster is at version %d: ", e.What, e.Needs, e.Cluster)
 	if len(e.Behind) == 0 {
-		return text + "the version is being raised, try again"
+		return text + "the cluster is raising its log version; try again shortly"
 	}
 	return text + "upgrade " + strings.Join(e.Behind, ", and ")
 }
@@ -87,10 +87,10 @@ func (n *Node) raiseVersion(ctx context.Context, e *epoch, at uint32, reports []
 	ctx, cancel := context.WithTimeout(ctx, raiseTimeout)
 	defer cancel()
 	if err := e.proposer.submitOwn(ctx, []lease.Command{raise}); err != nil {
-		n.log.Warn("log version not raised", "to", raise.Version, "error", err)
+		n.log.Warn("failed to raise the log version", "to", raise.Version, "error", err)
 		return
 	}
-	n.log.Info("every member understands it: log version raised", "from", at, "to", raise.Version)
+	n.log.Info("raised the log version, which all members now support", "from", at, "to", raise.Version)
 }
 
 // membersBehind describes each member that prevents the log version from reaching need.
@@ -102,9 +102,9 @@ func (n *Node) membersBehind(need uint32) (out []string) {
 	for _, r := range *reports {
 		switch {
 		case r.err != nil:
-			out = append(out, fmt.Sprintf("node %s (it does not say what it understands: %v)", r.ID, r.err))
+			out = append(out, fmt.Sprintf("node %s (supported log version unknown: %v)", r.ID, r.err))
 		case r.LogVersion < need:
-			out = append(out, fmt.Sprintf("node %s (version %s, understands log version %d)", r.ID, r.Build, r.LogVersion))
+			out = append(out, fmt.Sprintf("node %s (version %s, supports log version %d)", r.ID, r.Build, r.LogVersion))
 		}
 	}
 	return out
@@ -130,7 +130,7 @@ func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 	}
 	leader, _ := n.Leader()
 	if slices.ContainsFunc(*reports, func(r report) bool { return r.ID == leader.Node && r.err == nil && r.LogVersion < e.Needs() }) {
-		return n.versionError("this", e.Needs())
+		return n.versionError("this operation", e.Needs())
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func (n *Node) checkLeaderUnderstands(cmd lease.Command) error {
 func (n *Node) versionAlarms() (out []string) {
 	at := n.fsm.LogVersion()
 	for _, b := range n.membersBehind(n.fsm.Understands()) {
-		out = append(out, fmt.Sprintf("the cluster stays at log version %d until all are upgraded: %s", at, b))
+		out = append(out, fmt.Sprintf("the cluster stays at log version %d until all members are upgraded; waiting for %s", at, b))
 	}
 	if list := n.tooOld.Load(); list != nil {
 		out = append(out, *list...)
@@ -157,10 +157,10 @@ func (n *Node) withoutTooOld(ctx context.Context, changes []memberChange) (out [
 			r := n.askServer(ctx, serverOf(c.m), 0)
 			switch {
 			case r.err != nil:
-				refused = append(refused, fmt.Sprintf("node %s waits to join and does not say which log version it understands: %v", c.m.ID, r.err))
+				refused = append(refused, fmt.Sprintf("node %s cannot join until it reports which log version it supports: %v", c.m.ID, r.err))
 				continue
 			case r.LogVersion < at:
-				refused = append(refused, fmt.Sprintf("node %s (version %s) may not join: it understands log version %d and the cluster is at %d; upgrade it", c.m.ID, r.Build, r.LogVersion, at))
+				refused = append(refused, fmt.Sprintf("node %s (version %s) cannot join: it supports log version %d, but the cluster is at version %d; upgrade the node", c.m.ID, r.Build, r.LogVersion, at))
 				continue
 			}
 		}
@@ -192,7 +192,7 @@ func (n *Node) saveVersion(at uint32) {
 		return
 	}
 	if err := storage.WriteVersion(n.cfg.DataDir, at); err != nil {
-		n.log.Warn("log version not noted in the data directory", "error", err)
+		n.log.Warn("failed to save the log version in the data directory", "error", err)
 		return
 	}
 	n.storedVersion = at
@@ -216,6 +216,6 @@ func (n *Node) makeClusterKey(ctx context.Context, e *epoch) {
 	ctx, cancel := context.WithTimeout(ctx, raiseTimeout)
 	defer cancel()
 	if err := e.proposer.submitOwn(ctx, []lease.Command{cmd}); err != nil {
-		n.log.Warn("cluster key not made yet", "error", err)
+		n.log.Warn("failed to create the cluster key; will retry", "error", err)
 	}
 }

@@ -71,12 +71,12 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 		leaderOf(t, a, b, c)
 		for _, n := range []*Node{a, b} {
 			eventually(t, "the old member is named", func() bool {
-				return anyContains(n.Alarms(), old, "version old, understands log version 1", "stays at log version 1")
+				return anyContains(n.Alarms(), old, "version old, supports log version 1", "stays at log version 1")
 			})
 		}
 		crash(t, c)
 		leaderOf(t, a, b)
-		eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "not reachable") })
+		eventually(t, "a member that is away is named", func() bool { return anyContains(a.Alarms(), old, "is unreachable") })
 		for range 2 { // a round that would raise it has ended
 			for _, n := range []*Node{a, b} {
 				last := n.buildReports.Load()
@@ -98,13 +98,13 @@ func TestLogVersionRisesWithTheLastMember(t *testing.T) {
 		stop(t, c)
 
 		_, err := Start(config("c", 1, gossipAddr(a)))
-		if err == nil || !strings.Contains(err.Error(), "is of log version 2 and this build understands 1") || strings.Contains(err.Error(), "\n") {
+		if err == nil || !strings.Contains(err.Error(), "uses log version 2, but this build supports only up to 1") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("an old build on an upgraded data directory: %v", err)
 		}
 		leader := leaderOf(t, a, b)
 		d := start(t, config("d", 1, gossipAddr(leader)))
 		eventually(t, "the newcomer to be named", func() bool {
-			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "may not join", "understands log version 1 and the cluster is at 2")
+			return anyContains(leaderOf(t, a, b).Alarms(), d.ID(), "cannot join", "supports log version 1, but the cluster is at version 2")
 		})
 		if leader.isMember(d.ID()) {
 			t.Error("it joined")
@@ -136,12 +136,12 @@ func TestCommandBeyondTheLogVersionIsRefused(t *testing.T) {
 }
 
 func TestVersionErrorNamesWhomToUpgrade(t *testing.T) {
-	e := &VersionError{What: "this", Needs: 2, Cluster: 1, Behind: []string{"node c-00000001 (version old, understands log version 1)"}}
-	if got, want := e.Error(), "this needs log version 2 and the cluster is at 1: upgrade node c-00000001 (version old, understands log version 1)"; got != want {
+	e := &VersionError{What: "this operation", Needs: 2, Cluster: 1, Behind: []string{"node c-00000001 (version old, supports log version 1)"}}
+	if got, want := e.Error(), "this operation needs log version 2, but the cluster is at version 1: upgrade node c-00000001 (version old, supports log version 1)"; got != want {
 		t.Errorf("%q", got)
 	}
 	e.Behind = nil
-	if got := e.Error(); !strings.HasSuffix(got, "try again") {
+	if got := e.Error(); !strings.HasSuffix(got, "try again shortly") {
 		t.Errorf("%q", got)
 	}
 }

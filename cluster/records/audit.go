@@ -42,7 +42,7 @@ type auditLog struct {
 func openAuditLog(path, id, version string, log hclog.Logger) (*auditLog, error) {
 	f, last, err := openChained(path)
 	if err != nil {
-		return nil, fmt.Errorf("audit log cannot be written: %w", err)
+		return nil, fmt.Errorf("cannot open the audit log: %w", err)
 	}
 	a := &auditLog{file: f, disk: f, log: log, last: last,
 		run: map[string]string{"node": id, "version": version, "started": time.Now().UTC().Format(time.RFC3339Nano)}}
@@ -86,7 +86,7 @@ func (a *auditLog) followRotation() {
 	}
 	f, last, err := openChained(path)
 	if err != nil {
-		a.log.Error("audit log not reopened: it continues in the old file", "error", err)
+		a.log.Error("failed to reopen the audit log; still writing to the old file", "error", err)
 		return
 	}
 	_ = a.file.Close() // write errors were already logged
@@ -120,7 +120,7 @@ func cutTornLine(f *os.File) error {
 func (a *auditLog) addObject(v any) {
 	line, err := json.Marshal(v)
 	if err != nil {
-		a.log.Warn("audit log: a line was left out", "error", err)
+		a.log.Warn("failed to encode an audit log line; skipping it", "error", err)
 		return
 	}
 	a.addLine(line)
@@ -155,9 +155,9 @@ func (a *auditLog) store(lines []byte) {
 	a.lost = countLines(left)
 	switch {
 	case err != nil && !a.failed:
-		a.log.Error("audit log cannot be written: it is not complete", "file", a.file.Name(), "error", err)
+		a.log.Error("failed to write the audit log; lines are being dropped", "file", a.file.Name(), "error", err)
 	case err == nil && a.failed:
-		a.log.Warn("audit log is written again", "file", a.file.Name())
+		a.log.Warn("writing to the audit log has resumed", "file", a.file.Name())
 	}
 	a.failed = err != nil
 }
@@ -206,7 +206,7 @@ func (a *auditLog) chained(chunk []byte) []byte {
 
 func (a *auditLog) close() error {
 	if !a.out.close() {
-		a.log.Warn("audit log: its disk does not answer")
+		a.log.Warn("timed out closing the audit log: its disk is not responding")
 		return nil
 	}
 	return a.file.Close()

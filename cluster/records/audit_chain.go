@@ -108,10 +108,10 @@ func VerifyAudit(in io.Reader, entry func(index uint64, object []byte) error) (r
 		}
 		object, c, ok := cutChain(line)
 		if !ok {
-			return bad("it has no chain: it was not written by this version, or was changed")
+			return bad("the chain hash is missing: the line was modified, or was written by a different version")
 		}
 		if want := before.next(object); c != want {
-			return bad("its chain does not follow from the line before: one of the two was changed, or lines are missing")
+			return bad("the chain hash does not match: this line or the previous one was modified, or lines are missing")
 		}
 		before, r.Chain = c, hex.EncodeToString(c[:])
 		var head struct {
@@ -120,14 +120,14 @@ func VerifyAudit(in io.Reader, entry func(index uint64, object []byte) error) (r
 			Dropped int    `json:"dropped"`
 		}
 		if err := json.Unmarshal(object, &head); err != nil {
-			return bad("it is no JSON object: %v", err)
+			return bad("not a valid JSON object: %v", err)
 		}
 		r.Dropped += head.Dropped
 		if head.Index == 0 {
 			continue
 		}
 		if known, again := hashes[head.Index]; again && known != head.Hash {
-			return bad("entry %d has another state hash than before", head.Index)
+			return bad("entry %d appears earlier with a different state hash", head.Index)
 		} else if !again {
 			hashes[head.Index] = head.Hash
 			r.Entries++

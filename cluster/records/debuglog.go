@@ -71,7 +71,7 @@ func openDebugLog(path, dataDir string, zone *time.Location, log hclog.Logger) (
 		err = cutTornLine(f)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("debug log cannot be written: %w", err)
+		return nil, fmt.Errorf("cannot open the debug log: %w", err)
 	}
 	d := &debugLog{log: log, placePath: filepath.Join(dataDir, debugPlaceFile), file: f}
 	if data, err := os.ReadFile(d.placePath); err == nil && json.Unmarshal(data, &d.place) != nil {
@@ -204,7 +204,7 @@ func (d *debugLog) writeLines(lines []byte) {
 func (d *debugLog) logFailure(err error) {
 	if !d.failed {
 		d.failed = true
-		d.log.Error("debug log cannot be written: it is not complete", "file", d.file.Name(), "error", err)
+		d.log.Error("failed to write the debug log; it will be incomplete", "file", d.file.Name(), "error", err)
 	}
 }
 
@@ -221,7 +221,7 @@ func (d *debugLog) savePlace() {
 
 func (d *debugLog) close() error {
 	if !d.out.close() {
-		d.log.Warn("debug log: its disk does not answer")
+		d.log.Warn("timed out closing the debug log: its disk is not responding")
 		return nil
 	}
 	return d.file.Close()

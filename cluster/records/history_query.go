@@ -210,9 +210,9 @@ func (h *History) Trouble() string {
 	}
 	switch {
 	case damaged > 0:
-		return fmt.Sprintf("%d of its files were damaged, what stood behind the damage is missing", damaged)
+		return fmt.Sprintf("records are missing because history files were damaged (files affected: %d)", damaged)
 	case slices.ContainsFunc(h.usage.files(), func(s segment) bool { return s.gapped != 0 }):
-		return "it has a gap: this node was so far behind that it was sent a snapshot, or its disk was too slow"
+		return "it has a gap because this node caught up from a snapshot or its disk was too slow"
 	}
 	return ""
 }

@@ -91,11 +91,11 @@ func (h *series) path(number int) string {
 func openSeries(dir string, denials bool, limit int64, log hclog.Logger) (*series, error) {
 	h := &series{dir: dir, denials: denials, limit: limit, max: min(historySegment, limit/historySegments), log: log}
 	if err := os.MkdirAll(h.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("history cannot be kept: %w", err)
+		return nil, fmt.Errorf("cannot create the history directory: %w", err)
 	}
 	entries, err := os.ReadDir(h.dir)
 	if err != nil {
-		return nil, fmt.Errorf("history cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot read the history directory: %w", err)
 	}
 	for _, e := range entries { // sorted by name
 		var number int
@@ -107,7 +107,7 @@ func openSeries(dir string, denials bool, limit int64, log hclog.Logger) (*serie
 		h.segments = []segment{{number: 1}}
 	}
 	if err := h.openFile(h.segments[len(h.segments)-1].number); err != nil {
-		return nil, fmt.Errorf("history cannot be written: %w", err)
+		return nil, fmt.Errorf("cannot open the history for writing: %w", err)
 	}
 	return h, nil
 }
@@ -117,7 +117,7 @@ func (h *series) load(number int) {
 	s := segment{number: number}
 	f, err := os.OpenFile(h.path(number), os.O_RDWR, 0)
 	if err != nil {
-		h.log.Warn("history: a file is left out", "file", h.path(number), "error", err)
+		h.log.Warn("skipping a history file that cannot be opened", "file", h.path(number), "error", err)
 		return
 	}
 	defer f.Close()
@@ -125,7 +125,7 @@ func (h *series) load(number int) {
 	if err != io.EOF {
 		s.damaged = errors.Is(err, errHistoryDamaged)
 		if err := f.Truncate(good); err != nil {
-			h.log.Warn("history: the end of a file is damaged", "file", f.Name(), "error", err)
+			h.log.Warn("failed to truncate the damaged end of a history file", "file", f.Name(), "error", err)
 		}
 	}
 	s.size = good
@@ -249,7 +249,7 @@ func (h *series) store(sync bool, produce func(add func(*logv1.HistoryRecord))) 
 	}
 	if err != nil && !h.failed {
 		h.failed = true
-		h.log.Error("history cannot be written: usage and denials are not complete", "file", h.file.Name(), "error", err)
+		h.log.Error("failed to write the history; usage and denial records will be incomplete", "file", h.file.Name(), "error", err)
 	}
 	current.size += int64(len(buf))
 	if h.buf = buf; cap(buf) > historyBuffer {
@@ -307,7 +307,7 @@ func (h *series) rotate() {
 		err = errors.Join(err, os.Remove(h.path(kept[0].number)))
 	}
 	if err != nil {
-		h.log.Error("history: its files cannot be changed over", "dir", h.dir, "error", err)
+		h.log.Error("failed to rotate the history files", "dir", h.dir, "error", err)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -316,7 +316,7 @@ func (h *series) rotate() {
 
 func (h *series) close() error {
 	if !h.out.close() {
-		h.log.Warn("history: its disk does not answer")
+		h.log.Warn("timed out closing the history: its disk is not responding")
 		return nil
 	}
 	return h.file.Close()

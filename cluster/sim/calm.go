@@ -121,7 +121,7 @@ func (w *world) serveWaiters() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if !ok {
-				w.fail("LIVE", "%d seats of %s have not come back within %v, though their holders vanished", count, feature, w.seatBound(profileOf(feature)))
+				w.fail("LIVE", "seats (%d of %s) were not reclaimed within %v after their holders vanished", count, feature, w.seatBound(profileOf(feature)))
 			}
 			if took > time.Second {
 				w.report.Waited++
@@ -211,7 +211,7 @@ func (w *world) watchTime(ctx context.Context) {
 		w.mu.Lock()
 		now := look{w.monitor.epochIndex, w.report.Entries - w.report.Stale, w.monitor.now}
 		if last.epoch != 0 && now.epoch == last.epoch && now.entries > last.entries+cluster.DefaultEntriesInFlight && now.now == last.now {
-			w.fail("C11", "cluster time stands still at %v, while epoch %d committed %d entries in %v", now.now, now.epoch, now.entries-last.entries, every)
+			w.fail("C11", "cluster time is stuck at %v, although epoch %d committed %d entries in %v", now.now, now.epoch, now.entries-last.entries, every)
 		}
 		last = now
 		w.mu.Unlock()
@@ -238,7 +238,7 @@ func (w *world) compareReplicas() bool {
 			return true
 		}
 		if try > 600 {
-			w.violated("LIVE", "the nodes have not come together a minute after all faults were undone: %s", w.describeNodes())
+			w.violated("LIVE", "the nodes did not converge within a minute after all faults were undone: %s", w.describeNodes())
 			return false
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -252,11 +252,11 @@ func (w *world) checkNoLeaks() {
 		defer w.mu.Unlock()
 		for _, p := range b.Pools("") {
 			if p.InUse != 0 {
-				w.fail("L7", "%d seats of %s are leaked: every client has gone", p.InUse, p.Feature)
+				w.fail("L7", "leaked seats: %d of %s still in use after all clients are gone", p.InUse, p.Feature)
 			}
 		}
 		if sessions, leases := b.Counts(); sessions+leases != 0 {
-			w.fail("I4", "%d sessions and %d leases are left after every client has gone", sessions, leases)
+			w.fail("I4", "state remains after all clients are gone (sessions: %d, leases: %d)", sessions, leases)
 		}
 		w.monitor.finish()
 	})
@@ -281,7 +281,7 @@ func (w *world) durable() {
 		}
 	}
 	if missing > 0 {
-		w.fail("C8", "%d acknowledged commands are not in the log of a majority", missing)
+		w.fail("C8", "acknowledged entries are not stored on a quorum (missing: %d)", missing)
 	}
 }
 

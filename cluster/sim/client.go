@@ -159,7 +159,7 @@ func (c *client) incarnation(ctx context.Context, s *session) (again bool) {
 			c.sleep(s)
 		case p < 88:
 			c.w.mu.Lock()
-			c.w.note("%s crashes and comes back", c.name)
+			c.w.note("%s crashes and restarts", c.name)
 			clear(s.held)
 			s.incarnation++
 			s.seq = 0
@@ -167,7 +167,7 @@ func (c *client) incarnation(ctx context.Context, s *session) (again bool) {
 			return c.pause(ctx, c.upTo(10*time.Second))
 		case p < 91:
 			c.w.mu.Lock()
-			c.w.note("%s crashes for good", c.name)
+			c.w.note("%s crashes permanently", c.name)
 			clear(s.held)
 			c.w.mu.Unlock()
 			return false
@@ -258,7 +258,7 @@ func (c *client) refused(s *session, r *lease.Refusal) {
 		s.over = true
 		clear(s.held)
 	case lease.Fenced, lease.StaleRequest, lease.Forbidden:
-		c.w.fail("I2", "%s, incarnation %d, is the newest of its session and was refused: %v", c.name, s.incarnation, r)
+		c.w.fail("I2", "%s was refused although incarnation %d is the newest of its session: %v", c.name, s.incarnation, r)
 	}
 }
 

@@ -93,7 +93,7 @@ func (m *monitor) entry(node string, l *raft.Log, e *logv1.Entry, o fsm.Outcome,
 	}
 	if seen, ok := m.first[l.Index]; ok {
 		if seen.hash != o.StateHash || seen.stale != o.Stale {
-			m.w.fail("F1", "%s applied entry %d with another result than the first node", node, l.Index)
+			m.w.fail("F1", "%s applied entry %d with a different result than the first node", node, l.Index)
 		}
 		return
 	}
@@ -196,7 +196,7 @@ func (m *monitor) command(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 			return
 		}
 		if m.w.refused[c.InstanceId] {
-			m.w.fail("R1", "entry %d: a checkout answered \"not applied\" was applied", l.Index)
+			m.w.fail("R1", "entry %d: a checkout that was reported as \"not applied\" was applied", l.Index)
 		}
 		m.attempts[c.InstanceId] = true
 		m.numbered(l, c.Session).renewed = m.now
@@ -220,7 +220,7 @@ func (m *monitor) command(l *raft.Log, pb *logv1.Command, r lease.Reply) {
 func (m *monitor) renewedMany(l *raft.Log, pb *logv1.RenewMany, answers []lease.Renewed) {
 	const width = 40 // id, digest, incarnation
 	if len(answers)*width != len(pb.Sessions) {
-		m.w.fail("F1", "entry %d: %d answers for %d bytes of sessions", l.Index, len(answers), len(pb.Sessions))
+		m.w.fail("F1", "entry %d: %d responses for %d bytes of sessions", l.Index, len(answers), len(pb.Sessions))
 		return
 	}
 	for i, r := range answers {
@@ -275,7 +275,7 @@ func (m *monitor) fresh(l *raft.Log, x lease.Lease) {
 	for _, n := range x.Seats {
 		s := seat{x.Feature, n}
 		if x.Token <= m.tokens[s] {
-			m.w.fail("L3", "entry %d: seat %d of %s got token %d after %d", l.Index, n, x.Feature, x.Token, m.tokens[s])
+			m.w.fail("L3", "entry %d: seat %d of %s got fencing token %d after %d", l.Index, n, x.Feature, x.Token, m.tokens[s])
 		}
 		m.tokens[s] = x.Token
 	}
@@ -317,7 +317,7 @@ func (m *monitor) expired(l *raft.Log, c *logv1.Expire) {
 		return
 	}
 	if a := m.session(x.Session); c.Ref.Token != uint64(x.Token) || c.Rev != a.rev && m.promised.terms[x.ID].kind == ordinary {
-		m.w.fail("L4", "entry %d: lease %d was reclaimed by token %d, revision %d; it has %d, %d", l.Index, x.ID, c.Ref.Token, c.Rev, x.Token, a.rev)
+		m.w.fail("L4", "entry %d: lease %d was reclaimed with fencing token %d and revision %d, but it has token %d and revision %d", l.Index, x.ID, c.Ref.Token, c.Rev, x.Token, a.rev)
 	}
 	if due := m.due(x); m.now < due {
 		m.w.fail("L4", "entry %d: lease %d was reclaimed %v early", l.Index, x.ID, due.Sub(m.now))
@@ -393,7 +393,7 @@ func (m *monitor) capacity(v *view) {
 func (m *monitor) reclaimed(l *raft.Log) {
 	for id, x := range m.live {
 		if late := m.late(m.due(x)); late > maxReclaimDelay {
-			m.w.fail("L7", "entry %d: lease %d of %s is %v past its grace", l.Index, id, x.Feature, late)
+			m.w.fail("L7", "entry %d: lease %d of %s is %v past its grace period", l.Index, id, x.Feature, late)
 		}
 	}
 }
@@ -406,7 +406,7 @@ func (m *monitor) finish() {
 	}
 	for _, f := range slices.Sorted(maps.Keys(m.promised.lived)) {
 		if lived, used := m.promised.lived[f], m.promised.used[f]; lived != used {
-			m.w.fail("U1", "usage records of %s say %v of seat time; the entries say %v", f, used, lived)
+			m.w.fail("U1", "usage records of %s show %v of seat time, but the log entries show %v", f, used, lived)
 		}
 	}
 }
@@ -430,7 +430,7 @@ func (w *world) checkExclusive(c *client, h *holding) {
 			if h.Feature == "shared" && o.user == c.user && o.host == c.host {
 				continue
 			}
-			w.fail("L2", "%s (lease %d, token %d) and %s (lease %d, token %d) both believe in seat %v of %s",
+			w.fail("L2", "%s (lease %d, token %d) and %s (lease %d, token %d) both believe that they hold seat %v of %s",
 				c.name, h.ID, h.Token, o.name, x.ID, x.Token, h.Seats, h.Feature)
 		}
 	}
@@ -468,7 +468,7 @@ func (w *world) answered(cmd lease.Command, a cluster.Applied, err error) {
 	if c, ok := cmd.(lease.Checkout); ok && (errors.As(err, &other) || errors.Is(err, cluster.ErrNotApplied) || errors.Is(err, cluster.ErrOverloaded) || errors.Is(err, cluster.ErrStopped)) {
 		w.refused[c.InstanceID] = true
 		if w.monitor.attempts[c.InstanceID] {
-			w.fail("R1", "a checkout answered %q had been applied", err)
+			w.fail("R1", "a checkout failed with %q although it had been applied", err)
 		}
 	}
 }

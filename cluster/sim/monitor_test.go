@@ -155,7 +155,7 @@ func TestWhatIsNotEndedInTimeIsFound(t *testing.T) {
 			time.Sleep(time.Second)
 			j.entry(lease.Tick{})
 		}
-		for _, want := range []string{"lease", "place"} {
+		for _, want := range []string{"lease", "queue entry"} {
 			if !slices.ContainsFunc(j.w.report.Violations, func(v string) bool { return strings.HasPrefix(v, "L7") && strings.Contains(v, want) }) {
 				t.Errorf("no %s was late: %v", want, j.w.report.Violations)
 			}

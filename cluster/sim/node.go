@@ -107,7 +107,7 @@ func (n *node) start() {
 	})
 	if err != nil {
 		n.w.mu.Lock()
-		n.w.fail("START", "%s does not start: %v", n.name, err)
+		n.w.fail("START", "%s failed to start: %v", n.name, err)
 		n.w.mu.Unlock()
 		return
 	}
@@ -117,7 +117,7 @@ func (n *node) start() {
 	lost := n.disk != d
 	n.mu.Unlock()
 	if lost { // power failed while it was starting
-		n.crash("power failed at its start", time.Second)
+		n.crash("power failed during startup", time.Second)
 	}
 }
 
@@ -132,7 +132,7 @@ func (n *node) losePower(k int, o outcome, down time.Duration) {
 			n.w.mu.Lock()
 			n.w.report.PowerFailures++
 			n.w.mu.Unlock()
-			n.crash(fmt.Sprintf("power fails in a write, %v of it is found", o), down)
+			n.crash(fmt.Sprintf("power fails during a write (persisted: %v)", o), down)
 		}
 	})
 }
@@ -172,10 +172,10 @@ func (n *node) fatal(r *run, reason string) {
 	if current {
 		if r.node.Spent() != nil {
 			n.w.mu.Lock()
-			n.w.fail("F1", "%s ends: %s", n.name, reason)
+			n.w.fail("F1", "%s exited: %s", n.name, reason)
 			n.w.mu.Unlock()
 		}
-		n.crash("gives up: "+reason, 2*time.Second)
+		n.crash("fatal error: "+reason, 2*time.Second)
 	}
 }
 

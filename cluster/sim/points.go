@@ -23,7 +23,7 @@ func (p CrashPoint) String() string {
 	if p.Leader {
 		role = "leader"
 	}
-	return fmt.Sprintf("script %d, %s, write %d, %v of it is found", p.Seed, role, p.Write, p.Outcome)
+	return fmt.Sprintf("script %d, %s, write %d (persisted: %v)", p.Seed, role, p.Write, p.Outcome)
 }
 
 // Parameters of the scripted run, in which the clients take turns sending requests.

@@ -197,7 +197,7 @@ func TestSabotageIsFound(t *testing.T) {
 func TestWaitingInVainIsFound(t *testing.T) {
 	for seed := range uint64(20) { // in some, nobody vanishes with a seat
 		r := play(t, Config{Seed: 1 + seed, Length: time.Minute, Mode: Liveness, Sabotage: StoppedClock})
-		if slices.ContainsFunc(r.Violations, func(v string) bool { return strings.HasPrefix(v, "LIVE") && strings.Contains(v, "have not come back") }) {
+		if slices.ContainsFunc(r.Violations, func(v string) bool { return strings.HasPrefix(v, "LIVE") && strings.Contains(v, "were not reclaimed") }) {
 			return
 		}
 	}

@@ -49,7 +49,7 @@ func (d done) String() string {
 		fmt.Fprintf(&b, " -> lease %d of %s, %v left", l.ID, l.Feature, l.Remaining)
 	}
 	if d.reply.Replayed {
-		b.WriteString(" (again)")
+		b.WriteString(" (replayed)")
 	}
 	return b.String()
 }

@@ -297,7 +297,7 @@ func (m *monitor) checkLeaseEnd(e lease.Event) {
 	case t.kind == lingering && m.regranted(e):
 	case e.Release == lease.ReleasedMissedHeartbeat && m.coveredByOther(e, due):
 	default:
-		m.w.fail("L4", "lease %d of %s ended (%s) %v before its time; kind %d", e.Lease.ID, e.Feature, e.Release, due.Sub(m.now), t.kind)
+		m.w.fail("L4", "lease %d of %s ended (%s) %v too early; kind %d", e.Lease.ID, e.Feature, e.Release, due.Sub(m.now), t.kind)
 	}
 }
 
@@ -317,7 +317,7 @@ func (m *monitor) checkReplaced(s *step) {
 				return e.Kind == lease.Granted && e.Feature == x.Feature && e.Principal.User == x.Principal.User && e.Principal.Host == x.Principal.Host
 			})
 			if t.end = m.due(x); m.now < deadline || !joined || x.Deadline < t.end {
-				m.w.fail("L4", "lease %d of %s was replaced %v before its deadline; its seat is kept until %v, and may be believed in until %v", x.ID, x.Feature, deadline.Sub(m.now), x.Deadline, t.end)
+				m.w.fail("L4", "lease %d of %s was replaced %v before its deadline; its seat is kept until %v, but its holder may rely on it until %v", x.ID, x.Feature, deadline.Sub(m.now), x.Deadline, t.end)
 			}
 			m.w.report.Replaced++
 		}
@@ -363,7 +363,7 @@ func (m *monitor) afterRestore(s *step) {
 		t := m.promised.terms[x.ID]
 		if _, known := m.live[x.ID]; !known {
 			if x.State != lease.Quarantined {
-				m.w.fail("U1", "a restore brought lease %d of %s back, which had ended", x.ID, x.Feature)
+				m.w.fail("U1", "a restore revived lease %d of %s, which had ended", x.ID, x.Feature)
 			}
 			t = term{kind: borrowed, end: x.Deadline, revoked: true}
 		}
@@ -432,7 +432,7 @@ func (m *monitor) checkQueueDeadlines(l *raft.Log, v *view) {
 		case !known:
 			m.promised.idle[x.Ticket] = m.now
 		case m.late(since) > maxReclaimDelay:
-			m.w.fail("L7", "entry %d: place %d in the queue is %v past its deadline", l.Index, x.Ticket, m.now.Sub(since))
+			m.w.fail("L7", "entry %d: queue entry %d is %v past its deadline", l.Index, x.Ticket, m.now.Sub(since))
 		}
 	}
 }

@@ -332,13 +332,13 @@ func (w *world) checkTokenExclusive(t *token) {
 		}
 		for _, id := range slices.Sorted(maps.Keys(o.session.held)) {
 			if h := o.session.held[id]; h.Ref != t.ref && h.Feature == t.feature && !w.killed[id] && overlap(h.Seats, t.seats) && h.belief.State(o.now()) != lease.Gone {
-				w.fail("L2", "%s believes in its token of lease %d and %s in lease %d: seat %v of %s", t.c.name, t.ref.ID, o.name, id, h.Seats, t.feature)
+				w.fail("L2", "%s (borrow token of lease %d) and %s (lease %d) both believe that they hold seat %v of %s", t.c.name, t.ref.ID, o.name, id, h.Seats, t.feature)
 			}
 		}
 	}
 	for _, u := range w.tokens {
 		if u != t && u.ref != t.ref && u.feature == t.feature && overlap(u.seats, t.seats) && w.tokenInUse(u) {
-			w.fail("L2", "%s and %s both believe in tokens of seat %v of %s: leases %d and %d", t.c.name, u.c.name, t.seats, t.feature, t.ref.ID, u.ref.ID)
+			w.fail("L2", "%s and %s both have valid borrow tokens for seat %v of %s: leases %d and %d", t.c.name, u.c.name, t.seats, t.feature, t.ref.ID, u.ref.ID)
 		}
 	}
 }
@@ -347,7 +347,7 @@ func (w *world) checkTokenExclusive(t *token) {
 func (w *world) checkAgainstTokens(c *client, h *holding) {
 	for _, t := range w.tokens {
 		if t.ref != h.Ref && t.feature == h.Feature && overlap(t.seats, h.Seats) && w.tokenInUse(t) {
-			w.fail("L2", "%s (lease %d, token %d) believes in seat %v of %s, which %s has borrowed (lease %d, token %d)", c.name, h.ID, h.Token, h.Seats, h.Feature, t.c.name, t.ref.ID, t.ref.Token)
+			w.fail("L2", "%s (lease %d, token %d) believes that it holds seat %v of %s, which %s has borrowed (lease %d, token %d)", c.name, h.ID, h.Token, h.Seats, h.Feature, t.c.name, t.ref.ID, t.ref.Token)
 		}
 	}
 }

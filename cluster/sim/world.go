@@ -248,7 +248,7 @@ func (w *world) boot() {
 		for !w.eventually(first) {
 			if w.real() > time.Minute {
 				w.mu.Lock()
-				w.fail("START", "no leader took a %T within a minute", first)
+				w.fail("START", "no leader accepted a %T within a minute", first)
 				w.mu.Unlock()
 				return
 			}
@@ -276,7 +276,7 @@ func (w *world) eventually(cmd lease.Command) bool {
 
 func (w *world) shutDown() {
 	for _, n := range w.nodes {
-		n.crash("the end", time.Hour)
+		n.crash("the run is over", time.Hour)
 	}
 	for _, n := range w.nodes {
 		n.crashedRuns.Wait()

@@ -93,7 +93,7 @@ func readBolt(path, large string) (buckets map[string][]boltPair, txid uint64, e
 		}
 		for _, x := range pairs {
 			if x.flags != 0 {
-				return nil, 0, fmt.Errorf("bucket %q holds something that is no record", p.key)
+				return nil, 0, fmt.Errorf("bucket %q contains an invalid record", p.key)
 			}
 		}
 		buckets[string(p.key)] = pairs
@@ -145,10 +145,10 @@ func (r *boltReader) readMeta() error {
 		}
 	}
 	if r.pageSize == 0 {
-		return errors.New("neither of its two meta pages is whole")
+		return errors.New("both of its meta pages are invalid")
 	}
 	if r.pages > uint64(r.size/r.pageSize) {
-		return fmt.Errorf("it has been cut off: %d pages were written, %d are there", r.pages, r.size/r.pageSize)
+		return fmt.Errorf("it is truncated: %d pages were written, but the file has only %d", r.pages, r.size/r.pageSize)
 	}
 	return nil
 }
@@ -204,7 +204,7 @@ func (r *boltReader) pageBuffer(depth, size int) []byte {
 // in the subtree may be lower.
 func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair) error {
 	if depth > boltDepth {
-		return errors.New("its tree has no end")
+		return errors.New("its page tree is too deep")
 	}
 	page, err := r.page(id, depth)
 	if err != nil {
@@ -219,7 +219,7 @@ func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair)
 	}
 	count := int(order.Uint16(page[10:]))
 	if count == 0 || boltHeader+count*boltElement > len(page) {
-		return fmt.Errorf("page %d has an impossible count", id)
+		return fmt.Errorf("page %d has an invalid element count", id)
 	}
 	for i := range count {
 		at := boltHeader + i*boltElement
@@ -242,7 +242,7 @@ func (r *boltReader) walk(id uint64, depth int, floor []byte, pairs *[]boltPair)
 
 func (r *boltReader) inline(page []byte) (pairs []boltPair, err error) {
 	if len(page) < boltHeader || order.Uint16(page[8:]) != boltLeaf {
-		return nil, errors.New("the head of a bucket is damaged")
+		return nil, errors.New("a bucket header is damaged")
 	}
 	err = r.leafPairs(page, 0, nil, &pairs)
 	return pairs, err
@@ -251,7 +251,7 @@ func (r *boltReader) inline(page []byte) (pairs []boltPair, err error) {
 func (r *boltReader) leafPairs(page []byte, id uint64, floor []byte, pairs *[]boltPair) error {
 	count := int(order.Uint16(page[10:]))
 	if boltHeader+count*boltElement > len(page) {
-		return fmt.Errorf("page %d has an impossible count", id)
+		return fmt.Errorf("page %d has an invalid element count", id)
 	}
 	for i := range count {
 		at := boltHeader + i*boltElement

@@ -22,9 +22,9 @@ type DamageError struct {
 func (e *DamageError) Error() string {
 	id := e.ID
 	if id == "" {
-		id = "this node's old server id"
+		id = "this node's old server ID"
 	}
-	return fmt.Sprintf("%s is damaged: %s; rebuild this node: move %s away, start with an empty one (it joins as a new member), then remove %s (seatkeeper operator raft remove-peer)",
+	return fmt.Sprintf("%s is damaged: %s; to rebuild this node, move %s away and restart with an empty data directory (the node joins as a new member), then remove %s with seatkeeper operator raft remove-peer",
 		e.File, e.What, dataDirOf(e.File), id)
 }
 
@@ -68,7 +68,7 @@ func inspectLog(dir, id string, snapshotIndex uint64) (st logState, err error) {
 		path = filepath.Join(dir, segmentsDir)
 		err = st.inspectSegments(path, snapshotIndex)
 	default:
-		err = fmt.Errorf("it names a log store %q", st.layout)
+		err = fmt.Errorf("it uses the unknown log store %q", st.layout)
 	}
 	if errors.Is(err, fs.ErrPermission) { // a permission error is not corruption, so do not advise a rebuild
 		return logState{}, fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
@@ -87,7 +87,7 @@ func (st *logState) inspectBolt(path string, snapshotIndex uint64) error {
 	logs, hasLogs := buckets["logs"]
 	conf, hasConf := buckets["conf"]
 	if !hasLogs || !hasConf || len(buckets) != 2 {
-		return errors.New("its buckets are not those of a log")
+		return errors.New("it does not have the buckets of a Raft log")
 	}
 	st.txid, st.layout, st.unused = txid, layoutBolt, len(logs) == 0
 	if err := st.inspectValues(conf); err != nil {
@@ -95,7 +95,7 @@ func (st *logState) inspectBolt(path string, snapshotIndex uint64) error {
 	}
 	for i, p := range logs {
 		if len(p.key) != 8 {
-			return errors.New("an entry has an impossible index")
+			return errors.New("an entry has an invalid index")
 		}
 		index := binary.BigEndian.Uint64(p.key)
 		switch {
@@ -107,7 +107,7 @@ func (st *logState) inspectBolt(path string, snapshotIndex uint64) error {
 		st.last = index
 	}
 	if m := st.mark; txid < m.txid || st.layout == layoutBolt && txid == m.txid && st.last != m.last {
-		return fmt.Errorf("its newest writes are gone (transaction %d of %d, entry %d of %d)", txid, m.txid, st.last, m.last)
+		return fmt.Errorf("its most recent writes are missing (it ends at transaction %d of %d, entry %d of %d)", txid, m.txid, st.last, m.last)
 	}
 	return nil
 }
@@ -136,12 +136,12 @@ func (st *logState) inspectJournal(path string, snapshotIndex uint64) (err error
 	}
 	for _, l := range st.journal.logs {
 		if l.Index > st.last+1 && l.Index > snapshotIndex+1 {
-			return fmt.Errorf("entries %d to %d are missing before it", st.last+1, l.Index-1)
+			return fmt.Errorf("entries %d to %d are missing before its first entry", st.last+1, l.Index-1)
 		}
 		st.last = max(st.last, l.Index)
 	}
 	if st.journal.seq < st.mark.journal {
-		return fmt.Errorf("its newest writes are gone (record %d of %d)", st.journal.seq, st.mark.journal)
+		return fmt.Errorf("its most recent writes are missing (it ends at record %d of %d)", st.journal.seq, st.mark.journal)
 	}
 	return nil
 }

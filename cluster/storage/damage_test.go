@@ -271,18 +271,18 @@ func TestLogThatIsNotWholeIsRefused(t *testing.T) {
 				v := bytes.Clone(b.Get(indexKey(160)))
 				return b.Put(indexKey(161), v)
 			})
-		}, "entry 161 is not what was written"},
+		}, "entry 161 has the wrong index or no checksum"},
 		{"another node's id", func(t *testing.T, dir string) {
 			must(t, os.WriteFile(filepath.Join(dir, idFile), []byte("00000000\n"), 0o600))
-		}, "not the node-id that raft.db belongs to"},
-		{"no id", func(t *testing.T, dir string) { must(t, os.Remove(filepath.Join(dir, idFile))) }, "node-id is missing beside raft.db"},
-		{"no log", func(t *testing.T, dir string) { must(t, os.Remove(filepath.Join(dir, logFile))) }, "it is missing beside node-id"},
+		}, "does not match the node ID stored in raft.db"},
+		{"no id", func(t *testing.T, dir string) { must(t, os.Remove(filepath.Join(dir, idFile))) }, "node-id is missing although raft.db exists"},
+		{"no log", func(t *testing.T, dir string) { must(t, os.Remove(filepath.Join(dir, logFile))) }, "it is missing although node-id exists"},
 		{"a snapshot alone", func(t *testing.T, dir string) {
 			must(t, errors.Join(os.Remove(filepath.Join(dir, logFile)), os.Remove(filepath.Join(dir, idFile)), os.Remove(filepath.Join(dir, markFile))))
-		}, "it is missing beside snapshots"},
+		}, "it is missing although snapshots exists"},
 		{"marks overwritten", func(t *testing.T, dir string) {
 			must(t, os.WriteFile(filepath.Join(dir, markFile), make([]byte, 2*markSlot), 0o600))
-		}, "neither of its two marks is whole"},
+		}, "both copies of the high-water mark are invalid"},
 		{"unfinished snapshot", func(t *testing.T, dir string) {
 			must(t, os.MkdirAll(filepath.Join(dir, snapshotsDir, "3-160-1.tmp"), 0o700))
 		}, ""},
@@ -330,7 +330,7 @@ func TestALostTailIsNoticed(t *testing.T) {
 				must(t, os.WriteFile(filepath.Join(dir, name), was, 0o600))
 			}
 			_, err = Open(dir, "n", hclog.NewNullLogger())
-			checkLine(t, err, "its newest writes are gone")
+			checkLine(t, err, "its most recent writes are missing")
 		})
 	}
 }
@@ -407,8 +407,8 @@ func TestFullDiskIsNamed(t *testing.T) {
 		err  error
 		want string
 	}{
-		{errors.New("file resize error: no space left on device"), "free space, then start it again"},
-		{errors.New("input/output error"), "check the disk, then start it again"},
+		{errors.New("file resize error: no space left on device"), "free up space, then restart the node"},
+		{errors.New("input/output error"), "check the disk, then restart the node"},
 	} {
 		checkLine(t, writeFailed("/data/raft.db", tc.err), tc.want)
 	}
@@ -466,7 +466,7 @@ func reopened(t *testing.T, dir string, want content, what string) (found bool) 
 }
 
 func TestReplayRefusesDamageAndWhatIsNoDataDirectory(t *testing.T) {
-	checkLine(t, ReplayLog(t.TempDir(), Replay{}, &bytes.Buffer{}), "is no data directory")
+	checkLine(t, ReplayLog(t.TempDir(), Replay{}, &bytes.Buffer{}), "is not a node's data directory")
 	dir, _ := usedDir(t)
 	must(t, os.Truncate(filepath.Join(dir, logFile), 9000))
 	checkLine(t, ReplayLog(dir, Replay{}, &bytes.Buffer{}), "is damaged")

@@ -50,7 +50,7 @@ func Open(dir, name string, log hclog.Logger) (*Dir, error) {
 	}
 	d.Close()
 	if isFull(err) {
-		err = fmt.Errorf("disk of data directory %s is full (%w); free space, then start again", dir, err)
+		err = fmt.Errorf("the disk of data directory %s is full (%w); free up space, then restart the node", dir, err)
 	}
 	return nil, err
 }

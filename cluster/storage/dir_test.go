@@ -48,11 +48,11 @@ func TestDataDirectoryTrouble(t *testing.T) {
 		{"a file", func(t *testing.T, dir string) { write(t, dir, "") }, "file", "is not a directory"},
 		{"below a file", func(t *testing.T, dir string) { write(t, filepath.Dir(dir), "") }, "plain/data", "cannot be created"},
 		{"garbage for an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, idFile), "hello") }, "garbage", "8 hexadecimal digits"},
-		{"log without an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, logFile), "x") }, "noid", "is missing beside"},
+		{"log without an id", func(t *testing.T, dir string) { write(t, filepath.Join(dir, logFile), "x") }, "noid", "is missing although"},
 		{"log is no database", func(t *testing.T, dir string) {
 			write(t, filepath.Join(dir, idFile), "0123abcd\n")
 			write(t, filepath.Join(dir, logFile), strings.Repeat("garbage ", 4096))
-		}, "nodb", "neither of its two meta pages is whole"},
+		}, "nodb", "both of its meta pages are invalid"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := filepath.Join(root, tc.dir)

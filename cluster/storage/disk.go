@@ -40,11 +40,11 @@ func withoutPath(err error) error {
 // writeFailed returns the one-line error with which a node exits after a failed write. After a failed write or
 // fsync, the contents of the disk are unknown, so the node must restart and read them again.
 func writeFailed(path string, err error) error {
-	todo := "check the disk, then start it again"
+	todo := "check the disk, then restart the node"
 	if isFull(err) {
-		todo = "free space, then start it again"
+		todo = "free up space, then restart the node"
 	}
-	return fmt.Errorf("%s cannot be written (%w): this node stops and the others go on; %s", path, err, todo)
+	return fmt.Errorf("%s cannot be written (%w): this node is stopping, while the other nodes keep running; %s", path, err, todo)
 }
 
 // isFull reports whether err means that the disk is full, even if bolt has flattened the error to text.

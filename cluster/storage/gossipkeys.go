@@ -38,7 +38,7 @@ func GossipKeys(dir string, configured [][]byte) (keys [][]byte, rotated bool, e
 	}
 	var saved rotatedKeys
 	if json.Unmarshal(text, &saved) != nil || len(saved.Keys) == 0 {
-		return nil, false, fmt.Errorf("%s is damaged: write the cluster's gossip key into the config, and delete the file", path)
+		return nil, false, fmt.Errorf("%s is damaged: put the cluster's current gossip key in the config, then delete this file", path)
 	}
 	if !bytes.Equal(saved.Replace, digestOfKeys(configured)) {
 		return configured, false, nil

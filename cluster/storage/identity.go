@@ -42,17 +42,17 @@ func ensureIncarnation(dir string) (string, error) {
 	case err == nil:
 		st, err := inspectLog(dir, "", 0)
 		if err != nil || !st.unused || !incarnationForm.MatchString(st.incarnation) {
-			return "", fmt.Errorf("%s is missing beside %s: restore it from a backup or start with an empty data directory", idPath, logFile)
+			return "", fmt.Errorf("%s is missing although %s exists: restore the file from a backup, or start with an empty data directory", idPath, logFile)
 		}
 		incarnation = st.incarnation
 	case !errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("data directory %s cannot be read: %w", dir, withoutPath(err))
 	case incarnation != "":
-		return "", &DamageError{File: logPath, What: "it is missing beside " + idFile}
+		return "", &DamageError{File: logPath, What: "it is missing although " + idFile + " exists"}
 	default:
 		for _, left := range []string{snapshotsDir, markFile, segmentsDir, journalFile} {
 			if entries, err := os.ReadDir(filepath.Join(dir, left)); len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return "", &DamageError{File: logPath, What: "it is missing beside " + left}
+				return "", &DamageError{File: logPath, What: "it is missing although " + left + " exists"}
 			}
 		}
 		if err := os.Remove(filepath.Join(dir, tokensFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -82,7 +82,7 @@ func readIncarnation(path string) (string, error) {
 	}
 	id := strings.TrimSpace(string(b))
 	if !incarnationForm.MatchString(id) {
-		return "", fmt.Errorf("%s does not hold 8 hexadecimal digits: restore it from a backup or start with an empty data directory", path)
+		return "", fmt.Errorf("%s must contain 8 hexadecimal digits: restore the file from a backup, or start with an empty data directory", path)
 	}
 	return id, nil
 }
@@ -96,7 +96,7 @@ func CheckPresent(dir, id string) error {
 		}
 	}
 	if found, err := readIncarnation(filepath.Join(dir, idFile)); err == nil && !strings.HasSuffix(id, found) {
-		return fmt.Errorf("%s holds the data of another node", dir)
+		return fmt.Errorf("%s contains another node's data", dir)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (d *Dir) CheckName(members []raft.Server) error {
 	if was == "" {
 		return nil
 	}
-	return fmt.Errorf("data directory %s is of node %s, and the cluster knows it by that name only: set name: %s again (a node called %s needs an empty directory)",
+	return fmt.Errorf("data directory %s belongs to node %s, and a member cannot be renamed: set name back to %s, or use an empty data directory to join as %s",
 		d.path, was, was, name)
 }
 
@@ -125,7 +125,7 @@ func (d *Dir) CheckName(members []raft.Server) error {
 func (d *Dir) Members() ([]raft.Server, error) {
 	list, err := d.Snapshots.List()
 	if err != nil {
-		return nil, fmt.Errorf("snapshots cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot list snapshots: %w", err)
 	}
 	switch at := d.Log.membersAt; {
 	case len(list) > 0 && list[0].ConfigurationIndex >= at:
@@ -152,7 +152,7 @@ type Origin struct {
 func (d *Dir) Origin() (o Origin, err error) {
 	list, err := d.Snapshots.List()
 	if err != nil {
-		return o, fmt.Errorf("snapshots cannot be read: %w", err)
+		return o, fmt.Errorf("cannot list snapshots: %w", err)
 	}
 	if len(list) > 0 {
 		_, state, err := d.Snapshots.Open(list[0].ID)

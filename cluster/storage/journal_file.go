@@ -136,7 +136,7 @@ type journalState struct {
 func readJournal(path string) (journalState, error) {
 	file, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return journalState{}, fmt.Errorf("it is missing beside %s", logFile)
+		return journalState{}, fmt.Errorf("it is missing although %s requires it", logFile)
 	}
 	if err != nil {
 		return journalState{}, withoutPath(err)
@@ -188,7 +188,7 @@ func (st *journalState) read(file []byte, half int64) error {
 		}
 		for _, l := range r.logs {
 			if n := len(st.logs); n > 0 && l.Index != st.logs[n-1].Index+1 {
-				return fmt.Errorf("entry %d follows entry %d", l.Index, st.logs[n-1].Index)
+				return fmt.Errorf("entry %d is out of sequence after entry %d", l.Index, st.logs[n-1].Index)
 			}
 			st.logs = append(st.logs, l)
 		}
@@ -202,12 +202,12 @@ func (st *journalState) read(file []byte, half int64) error {
 // zeros in advance, so that later syncs write only data and no file metadata.
 func createJournal(path string, seq uint64) (journalState, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // the disk may not have room for two journals
-		return journalState{}, fmt.Errorf("%s cannot be made anew: %w", path, withoutPath(err))
+		return journalState{}, fmt.Errorf("%s cannot be recreated: %w", path, withoutPath(err))
 	}
 	file := make([]byte, 2*journalHalf)
 	used := copy(file, appendRecord(nil, seq, nil))
 	if err := writeSynced(path, string(file)); err != nil {
-		return journalState{}, fmt.Errorf("%s cannot be made: %w", path, withoutPath(err))
+		return journalState{}, fmt.Errorf("%s cannot be created: %w", path, withoutPath(err))
 	}
 	return journalState{size: journalHalf, seq: seq, empty: true, used: int64(used)}, nil
 }

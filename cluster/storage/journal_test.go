@@ -448,9 +448,9 @@ func TestAJournalThatIsNotWholeIsRefused(t *testing.T) {
 		damage func(path string) error
 		want   string
 	}{
-		"gone":    {os.Remove, "it is missing beside raft.db"},
+		"gone":    {os.Remove, "it is missing although raft.db requires it"},
 		"cut off": {func(path string) error { return os.Truncate(path, journalHalf) }, "4194304 bytes instead of 8388608"},
-		"emptied": {func(path string) error { return os.WriteFile(path, make([]byte, 2*journalHalf), 0o600) }, "its newest writes are gone"},
+		"emptied": {func(path string) error { return os.WriteFile(path, make([]byte, 2*journalHalf), 0o600) }, "its most recent writes are missing"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")

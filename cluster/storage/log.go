@@ -101,7 +101,7 @@ func (c *Log) get(index uint64, l *raft.Log) (err error) {
 func unsealEntry(index uint64, l *raft.Log) error {
 	n := len(l.Extensions) - sumLen
 	if n < 0 || l.Index != index {
-		return fmt.Errorf("entry %d is not what was written", index)
+		return fmt.Errorf("entry %d has the wrong index or no checksum", index)
 	}
 	sum := little.Uint32(l.Extensions[n:])
 	if l.Extensions = l.Extensions[:n:n]; n == 0 {
@@ -236,7 +236,7 @@ func (c *Log) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, c.failOrReturn(c.damaged(fmt.Sprintf("the value of %q is no number", key)))
+		return 0, c.failOrReturn(c.damaged(fmt.Sprintf("the value of %q is not a valid number", key)))
 	}
 	return little.Uint64(b), nil
 }

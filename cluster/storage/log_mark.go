@@ -114,7 +114,7 @@ func readMark(path string) (mark, error) {
 		}
 	}
 	if !found && len(b) >= 2*markSlot {
-		return mark{}, errors.New("neither of its two marks is whole")
+		return mark{}, errors.New("both copies of the high-water mark are invalid")
 	}
 	return newest, nil
 }

@@ -42,7 +42,7 @@ func openLog(dir, id string, snaps *Snapshots, readOnly bool) (*Log, error) {
 		return nil, err
 	}
 	if _, incarnation, _ := SplitID(id); st.incarnation != incarnation {
-		return nil, &DamageError{File: filepath.Join(dir, idFile), What: "it is not the " + idFile + " that " + logFile + " belongs to", ID: id}
+		return nil, &DamageError{File: filepath.Join(dir, idFile), What: "it does not match the node ID stored in " + logFile, ID: id}
 	}
 	path := filepath.Join(dir, logFile)
 	c := &Log{path: path, id: id, mark: st.mark}
@@ -80,7 +80,7 @@ func (c *Log) openEntries(dir string, st logState, readOnly bool) (err error) {
 	case st.layout == layoutWAL:
 		for _, step := range c.importSteps(st.walEntries) {
 			if err := step(); err != nil {
-				return fmt.Errorf("%s cannot take the entries from %s: %w", c.path, segmentsDir, err)
+				return fmt.Errorf("cannot import the log entries from %s into %s: %w", segmentsDir, c.path, err)
 			}
 		}
 	}

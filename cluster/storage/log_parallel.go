@@ -19,7 +19,7 @@ const maxUnwritten = 64
 // worst, and usually a few MiB.
 const cachedEntries = 128
 
-var errRefused = errors.New("the log takes no more entries: the node is stopping")
+var errRefused = errors.New("cannot append to the log: the node is stopping")
 
 // ParallelLog lets a leader write its log in parallel with its followers (Ongaro, "Consensus: Bridging Theory and
 // Practice", section 10.2.1). Raft stores an entry before it sends it, so ParallelLog only queues a leader's

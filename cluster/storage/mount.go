@@ -44,10 +44,10 @@ func CheckMount(note, dir string) error {
 		err = json.Unmarshal(text, &was)
 	}
 	if err != nil {
-		return fmt.Errorf("%s cannot be read (%w): make sure that the disk of %s is mounted, and delete the file", note, withoutPath(err), dir)
+		return fmt.Errorf("%s cannot be read (%w): make sure that the disk of %s is mounted, then delete this file", note, withoutPath(err), dir)
 	}
 	if was.DataDir == dir && mountPointOf(was.MountPoint) != was.MountPoint {
-		return fmt.Errorf("no disk is mounted at %s, where data directory %s was: mount it, or delete %s if the data have moved or are lost", was.MountPoint, dir, note)
+		return fmt.Errorf("no disk is mounted at %s, which held data directory %s: mount the disk, or delete %s if the data has moved or is lost", was.MountPoint, dir, note)
 	}
 	return nil
 }

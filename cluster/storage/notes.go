@@ -29,7 +29,7 @@ type SpentError struct {
 }
 
 func (e *SpentError) Error() string {
-	return fmt.Sprintf("%s; move %s away and start with an empty one; it joins as a new member", e.Why, e.Dir)
+	return fmt.Sprintf("%s; data directory %s can no longer be used: move it away and restart with an empty one to join as a new member", e.Why, e.Dir)
 }
 
 // MarkSpent invalidates a data directory and records the reason. An earlier reason is not overwritten.
@@ -54,7 +54,7 @@ func spentReason(dir string) (why string, err error) {
 		return "", fmt.Errorf("%s cannot be read: %w", path, withoutPath(err))
 	}
 	if why = oneLine(string(text)); why == "" {
-		why = path + " forbids to serve these data" // an empty file was created manually
+		why = "the file " + path + " marks this node's data as invalid" // an empty file was created manually
 	}
 	return why, nil
 }
@@ -85,7 +85,7 @@ func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 	found := marked
 	list, err := d.Snapshots.List()
 	if err != nil {
-		return 0, fmt.Errorf("snapshots cannot be read: %w", err)
+		return 0, fmt.Errorf("cannot list snapshots: %w", err)
 	}
 	for _, meta := range list {
 		_, state, err := d.Snapshots.Open(meta.ID)
@@ -100,7 +100,7 @@ func (d *Dir) CheckVersion(understands uint32) (uint32, error) {
 		found = max(found, v)
 	}
 	if found > understands {
-		return 0, fmt.Errorf("data directory %s is of log version %d and this build understands %d: the cluster was upgraded; install the version that ran here, or a later one (there is no way back but a backup from before)", d.path, found, understands)
+		return 0, fmt.Errorf("data directory %s uses log version %d, but this build supports only up to %d: install the version that last ran here, or a later one; to downgrade, restore a backup from before the upgrade (see docs/upgrades.md)", d.path, found, understands)
 	}
 	return max(marked, fsm.FirstVersion), nil
 }
@@ -116,7 +116,7 @@ func readVersion(path string) (uint32, error) {
 	}
 	v, err := strconv.ParseUint(strings.TrimSpace(string(data)), 10, 32)
 	if err != nil || v < fsm.FirstVersion {
-		return 0, fmt.Errorf("%s does not hold a number: write the log version into it that seatkeeper status shows on another node", path)
+		return 0, fmt.Errorf("%s does not contain a valid log version: run seatkeeper status on another node and write the log version that it shows into this file", path)
 	}
 	return uint32(v), nil
 }

@@ -55,10 +55,10 @@ func OpenForRecovery(dir, name string) (_ *Dir, err error) {
 	if kept, err := finishRecovery(dir); err != nil {
 		return nil, err
 	} else if kept != "" {
-		return nil, fmt.Errorf("a recovery that was cut short is done now (the old files are in %s): start the server", kept)
+		return nil, fmt.Errorf("an earlier, interrupted recovery has now been completed (the old files are in %s): start the server", kept)
 	}
 	if _, err := os.Stat(filepath.Join(dir, logFile)); err != nil {
-		return nil, fmt.Errorf("%s is no data directory of a node: there is no %s in it", dir, logFile)
+		return nil, fmt.Errorf("%s is not a node's data directory: it contains no %s", dir, logFile)
 	}
 	if err := d.openReadOnly(name); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (d *Dir) Replace(r Recovered) (kept string, err error) {
 	}
 	if err != nil {
 		os.RemoveAll(tmp)
-		return "", fmt.Errorf("nothing was changed: %w", err)
+		return "", fmt.Errorf("recovery failed, and nothing was changed: %w", err)
 	}
 	if err := atomicfile.SyncDir(d.path); err != nil {
 		return "", err
@@ -183,7 +183,7 @@ func (r Recovered) writeState(d *Dir) error {
 func (r Recovered) checkState(d *Dir) error {
 	list, err := d.Snapshots.List()
 	if err != nil || len(list) != 1 {
-		return fmt.Errorf("the new snapshot is not there: %w", err)
+		return fmt.Errorf("cannot find the new snapshot: %w", err)
 	}
 	_, state, err := d.Snapshots.Open(list[0].ID)
 	if err != nil {
@@ -198,7 +198,7 @@ func (r Recovered) checkState(d *Dir) error {
 		return err
 	}
 	if _, err := again.WriteTo(&have); err != nil || !bytes.Equal(want.Bytes(), have.Bytes()) {
-		return errors.New("the new snapshot is not what was written")
+		return errors.New("the new snapshot does not match the recovered state")
 	}
 	return nil
 }
@@ -212,15 +212,15 @@ func finishRecovery(dir string) (kept string, err error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("recovery in %s: %w", dir, withoutPath(err))
+		return "", fmt.Errorf("completing the recovery in %s: %w", dir, withoutPath(err))
 	}
 	kept = filepath.Join(dir, filepath.Base(string(bytes.TrimSpace(name))))
 	if err := os.Mkdir(kept, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", fmt.Errorf("recovery in %s: %w", dir, err)
+		return "", fmt.Errorf("completing the recovery in %s: %w", dir, err)
 	}
 	for _, f := range recoveredFiles {
 		if err := swapIn(filepath.Join(ready, f), filepath.Join(dir, f), filepath.Join(kept, f)); err != nil {
-			return "", fmt.Errorf("recovery in %s: %w", dir, err)
+			return "", fmt.Errorf("completing the recovery in %s: %w", dir, err)
 		}
 	}
 	if err := errors.Join(keepOwner(kept, filepath.Join(dir, logFile)), atomicfile.SyncDir(kept), atomicfile.SyncDir(dir)); err != nil {

@@ -29,7 +29,7 @@ type Replay struct {
 // the data directory is in use or corrupt.
 func ReplayLog(dir string, r Replay, w io.Writer) (err error) {
 	if _, err := os.Stat(filepath.Join(dir, logFile)); err != nil {
-		return fmt.Errorf("%s is no data directory of a node: %w", dir, err)
+		return fmt.Errorf("%s is not a node's data directory: %w", dir, err)
 	}
 	d := &Dir{path: dir}
 	defer d.Close()
@@ -56,7 +56,7 @@ type replayer struct {
 func (p *replayer) run() (err error) {
 	defer func() {
 		if x := recover(); x != nil {
-			err = fmt.Errorf("the log cannot be replayed: %v", x)
+			err = fmt.Errorf("cannot replay the log: %v", x)
 		}
 	}()
 	machine := fsm.New(fsm.Options{Observe: p.observe, Restored: p.restored, Named: true})

@@ -107,11 +107,11 @@ func (c *Snapshots) checkHead(meta *raft.SnapshotMeta, state io.Reader) (int64, 
 		return 0, err
 	}
 	if info, err := os.Stat(filepath.Join(c.dir, meta.ID, snapshotState)); err != nil || info.Size() != meta.Size {
-		return 0, fmt.Errorf("%s has another size than %s says", snapshotState, snapshotMeta)
+		return 0, fmt.Errorf("the size of %s does not match %s", snapshotState, snapshotMeta)
 	}
 	have := make([]byte, len(want))
 	if _, err := io.ReadFull(state, have); err != nil || !bytes.Equal(have, want) {
-		return 0, errors.New("its metadata does not match the copy in its state")
+		return 0, errors.New("its metadata does not match the copy in its state file")
 	}
 	return int64(len(want)), nil
 }
@@ -125,7 +125,7 @@ func snapshotHead(m *raft.SnapshotMeta) ([]byte, error) {
 		ConfigurationAt uint64
 	}{m.Version, m.Index, m.Term, m.Configuration, m.ConfigurationIndex})
 	if err != nil || len(body) > maxSnapshotMeta {
-		return nil, fmt.Errorf("metadata of %d bytes: %w", len(body), err)
+		return nil, fmt.Errorf("cannot encode snapshot metadata (%d bytes): %w", len(body), err)
 	}
 	head := append([]byte(snapshotMagic), little.AppendUint32(nil, uint32(len(body)))...)
 	head = append(head, body...)
@@ -196,7 +196,7 @@ func (c *Snapshots) removeUnfinished(prefix string) {
 func (c *Snapshots) check() (newest uint64, err error) {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
-		return 0, fmt.Errorf("snapshots cannot be read: %w", err)
+		return 0, fmt.Errorf("cannot list snapshots: %w", err)
 	}
 	whole := map[string]*raft.SnapshotMeta{}
 	for _, e := range entries {
@@ -224,7 +224,7 @@ func (c *Snapshots) checkOne(name string) (*raft.SnapshotMeta, error) {
 	}
 	defer state.Close()
 	if meta.ID != name {
-		return nil, fmt.Errorf("%s names snapshot %s", snapshotMeta, meta.ID)
+		return nil, fmt.Errorf("%s belongs to a different snapshot, %s", snapshotMeta, meta.ID)
 	}
 	_, err = c.checkHead(meta, state)
 	return meta, err

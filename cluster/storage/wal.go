@@ -52,7 +52,7 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 	var list struct{ Segments []segment }
 	if st.walList != nil {
 		if err := json.Unmarshal(st.walList, &list); err != nil {
-			return fmt.Errorf("the list of its files cannot be read (%w)", err)
+			return fmt.Errorf("the list of its segment files cannot be read (%w)", err)
 		}
 	}
 	st.last = 0 // ignore any entries in bolt, which are left over from an interrupted import
@@ -66,7 +66,7 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 			case st.last == 0 && l.Index > snapshotIndex+1:
 				return fmt.Errorf("it begins at entry %d but the newest snapshot ends at %d", l.Index, snapshotIndex)
 			case st.last > 0 && l.Index != st.last+1:
-				return fmt.Errorf("entry %d follows entry %d", l.Index, st.last)
+				return fmt.Errorf("entry %d is out of sequence after entry %d", l.Index, st.last)
 			}
 			st.walEntries, st.last = append(st.walEntries, l), l.Index
 		}
@@ -74,7 +74,7 @@ func (st *logState) inspectSegments(dir string, snapshotIndex uint64) error {
 	// Every truncation of the log updates raft.db first. If raft.db is unchanged and the log is shorter, entries
 	// were lost.
 	if st.txid == st.mark.txid && st.last < st.mark.last {
-		return fmt.Errorf("its newest writes are gone (entry %d of %d)", st.last, st.mark.last)
+		return fmt.Errorf("its most recent writes are missing (it ends at entry %d of %d)", st.last, st.mark.last)
 	}
 	return nil
 }
@@ -181,11 +181,11 @@ func removeSegments(dataDir string, log hclog.Logger) {
 	dir := filepath.Join(dataDir, segmentsDir)
 	names, _ := fs.Glob(os.DirFS(dir), "*.wal")
 	if len(names) > 0 {
-		log.Info("the log was moved into raft.db; to go back to an earlier release, set log_store: bolt", "from", dir)
+		log.Info("imported the raft-wal log into raft.db; to downgrade to an earlier release, set log_store: bolt", "from", dir)
 	}
 	for _, name := range names {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil {
-			log.Warn("a file that is no longer needed cannot be removed", "error", err)
+			log.Warn("failed to remove an imported raft-wal segment file", "error", err)
 		}
 	}
 	_ = os.Remove(dir) // fails harmlessly if dir is a mount point or contains other files

@@ -177,7 +177,7 @@ func splitAddr(what, addr string) (host string, port int, err error) {
 		port, err = strconv.Atoi(p)
 	}
 	if err != nil {
-		return "", 0, fmt.Errorf("%s %q: want host:port", what, addr)
+		return "", 0, fmt.Errorf("invalid %s %q: must be host:port", what, addr)
 	}
 	if host == "localhost" { // memberlist accepts only IP addresses
 		host = "127.0.0.1"
@@ -233,7 +233,7 @@ func (g *Gossip) Publish(self Member) error {
 		return nil // the replacement instance starts with the new metadata
 	}
 	if err := list.UpdateNode(publishTimeout); err != nil {
-		g.log.Debug("update is still on its way", "error", err)
+		g.log.Debug("metadata update has not been broadcast yet", "error", err)
 	}
 	return nil
 }
@@ -316,7 +316,7 @@ func (g *Gossip) MergeRemoteState([]byte, bool)   {}
 func (g *Gossip) NotifyJoin(node *memberlist.Node) {
 	m, err := decodeMeta(node.Meta)
 	if err != nil || m.ID != node.Name {
-		g.log.Warn("member with unreadable metadata", "name", node.Name)
+		g.log.Warn("ignoring a gossip member with invalid metadata", "name", node.Name)
 		g.NotifyLeave(node)
 		return
 	}
@@ -368,7 +368,7 @@ func (g *Gossip) SetKeys(keys [][]byte) error {
 	case g.keyring == nil && len(keys) == 0:
 		return nil
 	case g.keyring == nil || len(keys) == 0:
-		return errors.New("encryption of gossip is switched on and off by a restart only")
+		return errors.New("enabling or disabling gossip encryption requires a restart")
 	}
 	for _, key := range keys {
 		if err := memberlist.ValidateKey(key); err != nil {

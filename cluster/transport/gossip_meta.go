@@ -31,7 +31,7 @@ func encodeMeta(m Member) ([]byte, error) {
 	_, _ = w.Write(meta)
 	_ = w.Close()
 	if packed.Len() > memberlist.MetaMaxSize || len(meta) > maxInflated {
-		return nil, fmt.Errorf("name and addresses of this node do not fit into the %d bytes of gossip: advertise the same host for API and Raft, or a shorter one", memberlist.MetaMaxSize)
+		return nil, fmt.Errorf("this node's name and addresses exceed the %d-byte limit of gossip metadata: advertise the same host name for the API and Raft, or use shorter names", memberlist.MetaMaxSize)
 	}
 	return packed.Bytes(), nil
 }

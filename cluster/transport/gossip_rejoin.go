@@ -75,9 +75,9 @@ func (g *Gossip) followOwnName(ctx context.Context, cfg GossipConfig) {
 		if len(found) == 0 || slices.Contains(found, ip) && !current.retired.Load() {
 			continue
 		}
-		g.log.Info("the name of this node has a new address", "name", cfg.Advertise, "old", ip, "new", found)
+		g.log.Info("this node's advertised host name resolves to a new address", "name", cfg.Advertise, "old", ip, "new", found)
 		if err := g.relisten(ctx, cfg); err != nil {
-			g.log.Error("gossip is down until the next try", "error", err)
+			g.log.Error("failed to restart gossip at the new address; will retry", "error", err)
 		}
 	}
 }

@@ -82,10 +82,10 @@ func TestReachKnowsWhoIsNotWhoItLooksFor(t *testing.T) {
 	} else if took > time.Since(began)-refusalWait {
 		t.Errorf("the silence after the greeting counts as distance: %v", took)
 	}
-	if _, _, err := a.raft.tryRaft(t.Context(), "b-00000001", a.raftAddress); err == nil || !strings.Contains(err.Error(), "another server") {
+	if _, _, err := a.raft.tryRaft(t.Context(), "b-00000001", a.raftAddress); err == nil || !strings.Contains(err.Error(), "different server ID") {
 		t.Errorf("another id at this address: %v", err)
 	}
-	if _, _, err := a.raft.tryRaft(t.Context(), a.id, "no..such..host:1"); err == nil || !strings.Contains(err.Error(), "does not resolve") {
+	if _, _, err := a.raft.tryRaft(t.Context(), a.id, "no..such..host:1"); err == nil || !strings.Contains(err.Error(), "cannot resolve host name") {
 		t.Errorf("a name that does not resolve: %v", err)
 	}
 	list := a.raft.Reach(t.Context(), nil, a.gossip, []string{l.Addr().String()})

@@ -49,9 +49,9 @@ func NewMetrics(reg prometheus.Registerer) (m *Metrics, close func() error, err 
 	const ns, sub = "seatkeeper", "cluster"
 	m = &Metrics{
 		open: prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: ns, Subsystem: sub,
-			Name: "connections", Help: "Open connections from other nodes, or from who says so, by port (raft, gossip)."}, []string{"port"}),
+			Name: "connections", Help: "Open incoming connections on the node-to-node ports, by port (raft, gossip)."}, []string{"port"}),
 		refused: prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: ns, Subsystem: sub,
-			Name: "refused_total", Help: "Connections closed and packets dropped at the ports for nodes, by port (raft, gossip, packets) and by the limit reached (rate, count, size, greeting)."},
+			Name: "refused_total", Help: "Connections closed and packets dropped on the node-to-node ports, by port (raft, gossip, packets) and by the limit reached (rate, count, size, greeting)."},
 			[]string{"port", "limit"}),
 	}
 	for _, port := range []string{"raft", "gossip"} {

@@ -111,7 +111,7 @@ func lookup(ctx context.Context, address string) ([]string, error) {
 	}
 	found, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil {
-		return nil, fmt.Errorf("the name %s does not resolve here: %w", host, err)
+		return nil, fmt.Errorf("cannot resolve host name %s: %w", host, err)
 	}
 	return found, nil
 }
@@ -156,15 +156,15 @@ func (d Dialer) tryRaft(ctx context.Context, id, address string) (resolved []str
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return resolved, took, nil // the peer accepted the greeting
 	case err == nil:
-		return resolved, took, errors.New("something that is no Raft port answers there")
+		return resolved, took, errors.New("the service at this address is not a Seatkeeper Raft port")
 	case errors.Is(err, io.EOF):
-		return resolved, took, errors.New("it hangs up: another server than this id answers there, or it does not take this node's certificate")
+		return resolved, took, errors.New("the peer closed the connection: it has a different server ID, or it rejected this node's certificate")
 	}
 	return resolved, took, err
 }
 
 // errNoAck is returned when a UDP ping gets no response.
-var errNoAck = errors.New("no answer by UDP: a firewall, another gossip key or another cluster name")
+var errNoAck = errors.New("no response to UDP pings: check for a firewall, a different gossip key or a different cluster name")
 
 // ping sends a gossip ping over UDP. A node ignores pings addressed to another name, so name must be empty for a
 // join address, whose node is unknown.

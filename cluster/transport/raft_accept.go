@@ -80,7 +80,7 @@ func (s *stream) readGreeting(raw net.Conn) (*greeted, error) {
 		return nil, errAsked
 	}
 	if err != nil {
-		s.log.Debug("connection closed: silent, or not one of us", "from", raw.RemoteAddr(), "error", err)
+		s.log.Debug("closed a connection that sent no valid greeting", "from", raw.RemoteAddr(), "error", err)
 		return nil, io.EOF
 	}
 	if question, ok := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), questionGreeting); ok {
@@ -113,7 +113,7 @@ func (s *stream) warnOfWrongID(id string) {
 		return
 	}
 	s.warned[id] = true
-	s.log.Warn(fmt.Sprintf("another server is looked for at this address: if it lost its data directory, replace it by this one (seatkeeper operator raft replace-peer %s %s)", id, s.id))
+	s.log.Warn(fmt.Sprintf("a peer expects a different server at this address: if that server lost its data directory, replace it with this node (seatkeeper operator raft replace-peer %s %s)", id, s.id))
 }
 
 // promote removes a connection from the waiting list and, if it sent a valid greeting, registers it as a peer. It

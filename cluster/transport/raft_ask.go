@@ -84,14 +84,14 @@ func (d Dialer) Ask(ctx context.Context, to raft.Server, q Question) (Answer, er
 	}
 	line, err := bufio.NewReader(io.LimitReader(conn, maxAnswer)).ReadBytes('\n')
 	if errors.Is(err, io.EOF) {
-		return Answer{}, errors.New("another server or an older build is there")
+		return Answer{}, errors.New("the connection was closed without a response, possibly by a different server or an older build")
 	}
 	if err != nil {
 		return Answer{}, describeNetError(err)
 	}
 	var answer Answer
 	if err := json.Unmarshal(line, &answer); err != nil {
-		return Answer{}, errors.New("its answer cannot be read")
+		return Answer{}, errors.New("invalid response")
 	}
 	return answer, nil
 }
@@ -118,9 +118,9 @@ func describeNetError(err error) error {
 	var timeout net.Error
 	switch {
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return errors.New("it does not answer")
+		return errors.New("the request timed out")
 	case errors.As(err, &op) && op.Op == "dial":
-		return errors.New("it is not reachable")
+		return errors.New("the node is unreachable")
 	}
 	return err
 }

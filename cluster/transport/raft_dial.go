@@ -50,7 +50,7 @@ func (d Dialer) sendGreeting(conn net.Conn, line string, deadline time.Time) (_ 
 func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	host, id, ok := strings.Cut(string(addr), "/")
 	if !ok {
-		return nil, fmt.Errorf("raft address %s does not say which server is meant", addr)
+		return nil, fmt.Errorf("raft address %s does not include a server ID", addr)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
