@@ -18,14 +18,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// accessService serves Access.
+// accessService implements the Access service.
 type accessService struct {
 	pb.UnimplementedAccessServer
 	s *Server
 }
 
-// AclBootstrap makes the first token. Whoever comes first gets it: that is why a server
-// that others can reach asks for client certificates, or is bootstrapped before.
+// AclBootstrap creates the first access token. The first caller gets it, so a server that is reachable from other hosts
+// should require client certificates or be bootstrapped before it is exposed.
 func (h *accessService) AclBootstrap(ctx context.Context, r *pb.AclBootstrapRequest) (*pb.AclBootstrapResponse, error) {
 	ask := fsm.CreateToken{Token: access.Token{Role: access.Admin, Description: r.GetDescription()}, First: true}
 	if r.GetResetAdmin() {
@@ -41,17 +41,17 @@ func (h *accessService) AclBootstrap(ctx context.Context, r *pb.AclBootstrapRequ
 	return &pb.AclBootstrapResponse{Token: token, Secret: secret}, nil
 }
 
-// confirmReset wants to be shown that the caller has the machine of this node, which leads.
-// The log tells of each try.
+// confirmReset checks that the caller who requests a new admin token has access to the leader's data directory. Every
+// attempt is logged.
 func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequest) error {
 	if !h.s.cfg.Node.Leading() {
-		return h.notHere(ctx)
+		return h.redirectToLeader(ctx)
 	}
 	table, _ := h.s.cfg.Node.Access()
 	if slices.ContainsFunc(table.List(), func(x access.Token) bool {
 		return x.ID == r.GetTokenId() && bytes.Equal(x.Digest[:], r.GetTokenDigest())
 	}) {
-		return nil // sent again: it was made, and the proof is used up
+		return nil // this is a retry: the token exists, and the reset file was consumed
 	}
 	err := errors.New("this node allows none")
 	if h.s.cfg.ConfirmReset != nil {
@@ -83,19 +83,18 @@ func (h *accessService) TokenCreate(ctx context.Context, r *pb.TokenCreateReques
 	return &pb.TokenCreateResponse{Token: token, Secret: secret}, nil
 }
 
-// minted is what a caller says of a token that it has minted itself.
+// minted is a request that may carry the ID and digest of an access token that the caller generated.
 type minted interface {
 	GetTokenId() string
 	GetTokenDigest() []byte
 }
 
-// create makes a token and returns its text, unless the caller has minted it. The text is
-// in the answer and nowhere else: what is proposed, and so logged, stored and replicated,
-// has its digest.
+// create creates an access token. It returns the token's secret text, unless the caller generated the token. The secret
+// appears only in the response. The command that is logged, stored and replicated holds its digest.
 func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateToken) (*pb.AccessToken, string, error) {
 	x := ask.Token
 	if !h.s.cfg.Node.Leading() {
-		return nil, "", h.notHere(ctx)
+		return nil, "", h.redirectToLeader(ctx)
 	}
 	if err := decode.CheckNames("tenant", x.Tenant, "user", x.User, "description", x.Description); err != nil {
 		return nil, "", err
@@ -110,7 +109,8 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 		x.ID = id
 		copy(x.Digest[:], digest)
 	}
-	if ask.First { // strangers may ask this, so what would be refused is not written to the log
+	// Anyone may request the first token, so keep requests that would be refused out of the Raft log.
+	if ask.First {
 		table, today := h.s.cfg.Node.Access()
 		if _, refusal := table.Create(x, true, today); refusal != nil {
 			return nil, "", refusal
@@ -123,7 +123,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	table, today := h.s.cfg.Node.Access()
 	for _, kept := range table.List() {
 		if kept.ID == x.ID {
-			x = kept // with the date it was made
+			x = kept // the stored copy has the creation date
 		}
 	}
 	return tokenPB(x, today), text, nil
@@ -131,14 +131,15 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 
 var hexID = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
-// notHere sends the caller to the leader.
-func (h *accessService) notHere(ctx context.Context) error {
+// redirectToLeader returns the error that redirects the caller to the leader.
+func (h *accessService) redirectToLeader(ctx context.Context) error {
 	_, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {})
 	return err
 }
 
 func (h *accessService) TokenList(ctx context.Context, _ *pb.TokenListRequest) (*pb.TokenListResponse, error) {
-	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {}); err != nil { // the table is then as new as that
+	// A linearizable read ensures that the token table is current.
+	if _, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {}); err != nil {
 		return nil, err
 	}
 	table, today := h.s.cfg.Node.Access()
@@ -154,7 +155,8 @@ func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeReques
 		return nil, apierror.Invalid("id is missing: seatkeeper token list shows them")
 	}
 	if len(r.GetId()) > 2*access.IDBytes {
-		return nil, apierror.Invalid("id is the token's short id, never the token itself") // which must not reach the log
+		// The caller may have sent the secret by mistake, and a secret must not reach the Raft log.
+		return nil, apierror.Invalid("id is the token's short id, never the token itself")
 	}
 	if _, err := h.s.replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: callerOf(ctx).Name}); err != nil {
 		return nil, err
@@ -178,7 +180,8 @@ func tokenPB(x access.Token, today lease.Calendar) *pb.AccessToken {
 		Created: date(x.Created), Expires: date(x.Expires), Expired: x.Expired(today)}
 }
 
-// author is the caller's name for a change of licences or policies, once the log can hold it.
+// author returns the caller's name, to be recorded with a license or policy change. It returns "" while the cluster's
+// log version is too old to store authors.
 func (s *Server) author(ctx context.Context) string {
 	if s.cfg.Node.ReadStale(func(*lease.Book) {}).LogVersion < fsm.AuthorsVersion {
 		return ""

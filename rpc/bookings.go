@@ -14,7 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxBookingPoll bounds how long one request for a booking waits: well within the life of its place.
+// maxBookingPoll limits how long one BookingHold request waits. It is well below the lifetime of the booking's queue
+// entry.
 const maxBookingPoll = lease.MaxBookingWait / 4
 
 func (h *queueService) BookingCreate(ctx context.Context, r *pb.BookingCreateRequest) (*pb.BookingCreateResponse, error) {
@@ -53,7 +54,7 @@ func (h *queueService) BookingHold(ctx context.Context, r *pb.BookingHoldRequest
 	return &pb.BookingHoldResponse{Booking: bookingPB(applied.Reply.Booking), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-// awaitBooking sleeps until the place of a booking has ended or the wait is over, and asks again.
+// awaitBooking sleeps until the booking leaves the wait queue or the wait times out, then proposes cmd again.
 func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, place *lease.Place, wait time.Duration) (none cluster.Applied, err error) {
 	ticket := ticketOf(ctx)
 	if !h.s.waiters.enter(ticket.Tenant) {
@@ -64,7 +65,7 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	defer h.s.metrics.Waiting.Dec()
 	woken := h.s.watch.add(place.Session)
 	defer h.s.watch.remove(place.Session, woken)
-	var waits bool // it may have been served before the watch began
+	var waits bool // the booking may have been granted before the watch began
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
 	if waits {
 		ticket.Leave()
@@ -78,8 +79,8 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 			return none, err
 		}
 	}
-	// Without items, a request cannot recreate a booking that was cancelled meanwhile, but it also keeps
-	// the queue entry. So the items stay only if the entry is still there and is to be given up.
+	// A command without items cannot recreate a booking that was canceled meanwhile, but it leaves the queue entry in
+	// place. So send the items only if the entry still exists and has to be removed.
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { _, waits = b.PlaceNamed("", place.Handle) })
 	if !waits || cmd.Wait > 0 {
 		cmd.Items = nil
@@ -87,8 +88,8 @@ func (h *queueService) awaitBooking(ctx context.Context, cmd lease.HoldBooking, 
 	return h.s.replicate(ctx, cmd)
 }
 
-// takeBackBooked ends the leases on the seats of a booking, as kill does.
-func (h *queueService) takeBackBooked(ctx context.Context, tenant, id string) error {
+// killBookedLeases revokes the leases that use a booking's seats, as Kill does.
+func (h *queueService) killBookedLeases(ctx context.Context, tenant, id string) error {
 	var refs []lease.Ref
 	if _, err := h.s.read(ctx, false, func(b *lease.Book) { refs = b.LeasesToTakeBack(tenant, id) }); err != nil {
 		return err
@@ -139,7 +140,7 @@ func (h *queueService) BookingCancel(ctx context.Context, r *pb.BookingCancelReq
 		return nil, err
 	}
 	if r.GetTakeBack() {
-		if err := h.takeBackBooked(ctx, r.GetTenant(), r.GetId()); err != nil {
+		if err := h.killBookedLeases(ctx, r.GetTenant(), r.GetId()); err != nil {
 			return nil, err
 		}
 	}

@@ -22,15 +22,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// BorrowRenewAfter is the part of a borrowed seat's term after which its holder renews it,
-// when it is online: half of it leaves the other half to come online again.
+// BorrowRenewAfter is the divisor of the borrow period after which a holder should renew. Renewing at half time leaves
+// the holder the other half to get back online.
 const BorrowRenewAfter = 2
 
-// jwksMaxAge is how long a copy of the public keys may be kept: a rotated key is published
-// before it signs anything that another copy would have to verify.
+// jwksMaxAge is the Cache-Control value of the JWK set. It limits how long a cached copy can lack a new key after a
+// rotation.
 const jwksMaxAge = "max-age=300"
 
-// borrowing serves seats that are taken to where there is no network.
+// borrowing implements the Borrowing service, which lends seats for offline use.
 type borrowing struct {
 	pb.UnimplementedBorrowingServer
 	s *Server
@@ -56,14 +56,14 @@ func (h *borrowing) Borrow(ctx context.Context, r *pb.BorrowRequest) (*pb.Borrow
 		RaftIndex: applied.Index, Term: applied.Term, Replayed: applied.Reply.Replayed}, nil
 }
 
-// borrowOf reads the command out of a request.
+// borrowOf converts a request into a Borrow command.
 func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err error) {
 	if r.GetFeature() == "" {
 		return cmd, apierror.Invalid("feature is missing")
 	}
 	count := r.GetCount()
 	if count == 0 {
-		count = 1 // proto cannot tell 0 from nothing
+		count = 1 // proto3 cannot distinguish 0 from an unset field
 	}
 	if cmd.Item, err = decode.ItemOf(r.GetFeature(), r.GetVersion(), count); err != nil {
 		return cmd, err
@@ -88,21 +88,21 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 	if r.GetSessionSecret() != "" || r.GetIncarnation() != 0 || r.GetSeq() != 0 {
 		return cmd, apierror.Invalid("session_id is missing beside session_secret, incarnation or seq")
 	}
-	id, secret := mint() // nobody will ask by it again: the token does all that is left to do
+	id, secret := newSession() // the session is used only once, because later calls present the borrow token
 	cmd.Session, cmd.Ephemeral = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}, true
 	return cmd, nil
 }
 
-// termOf reads how long a seat is wanted; what the rules allow is theirs to say.
+// termOf converts the requested borrow period to a duration. Package lease enforces the limits on it.
 func termOf(ms uint64) (time.Duration, error) {
-	const most = 10 * 366 * 24 * time.Hour // far beyond any licence, and no overflow
+	const most = 10 * 366 * 24 * time.Hour // longer than any license allows, and too short to overflow
 	if ms == 0 {
 		return 0, apierror.Invalid("term_ms is missing: say for how long, in milliseconds")
 	}
 	return time.Duration(min(ms, uint64(most.Milliseconds()))) * time.Millisecond, nil
 }
 
-// issued is a token and what goes along with it.
+// issued is a signed borrow token with the other fields of its response.
 type issued struct {
 	lease      *pb.Lease
 	text       string
@@ -112,7 +112,7 @@ type issued struct {
 	proof      *pb.Proof
 }
 
-// token signs what the rules granted.
+// token signs a borrow token for the lease that was granted.
 func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 	if len(a.Reply.Leases) != 1 || a.Reply.Lent == nil {
 		return issued{}, &lease.Refusal{Reason: lease.Fenced, Message: "what this request borrowed has ended meanwhile; borrow again with a new number", Final: true}
@@ -125,7 +125,7 @@ func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 		seed, known = b.BorrowSeed(lent.Kid)
 		keys = b.BorrowKeys()
 	})
-	if !known { // replaced in this very moment
+	if !known { // the key was rotated after the command was applied
 		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the key was rotated meanwhile; send it again with the same seq"}
 	}
 	c := offline.Claims{
@@ -150,7 +150,7 @@ func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 		renewAfter: uint64(max(0, l.Remaining/BorrowRenewAfter).Milliseconds())}, err
 }
 
-// sign makes the JWS.
+// sign returns the claims as a JWS in compact form.
 func sign(c *offline.Claims, kid string, seed [32]byte) (string, error) {
 	private := ed25519.NewKeyFromSeed(seed[:])
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: jose.JSONWebKey{Key: private, KeyID: kid}},
@@ -177,9 +177,10 @@ func jwks(keys []lease.BorrowKey) offline.Keys {
 	return set
 }
 
-// shown reads a token that a holder shows: its signature is the right to act for it. That
-// it has expired does not matter here; the ledger knows whether its lease lives.
-func (h *borrowing) shown(ctx context.Context, token string) (c offline.Claims, err error) {
+// verifyToken checks the signature of a borrow token and returns its claims. A valid signature authorizes the caller to
+// renew or return the seat. Expiry is not checked here, because the replicated state decides whether the lease still
+// exists.
+func (h *borrowing) verifyToken(ctx context.Context, token string) (c offline.Claims, err error) {
 	if token == "" {
 		return c, apierror.Invalid("token is missing")
 	}
@@ -195,7 +196,7 @@ func (h *borrowing) shown(ctx context.Context, token string) (c offline.Claims, 
 	case offline.Malformed:
 		return c, apierror.Invalid(err.Error())
 	case offline.UnknownKey:
-		if !h.s.cfg.Node.Leading() { // perhaps it has just not heard of the key
+		if !h.s.cfg.Node.Leading() { // a follower may not have received the key yet
 			_, err := h.s.cfg.Node.Read(ctx, func(*lease.Book) {})
 			return c, err
 		}
@@ -204,7 +205,7 @@ func (h *borrowing) shown(ctx context.Context, token string) (c offline.Claims, 
 }
 
 func (h *borrowing) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (*pb.RenewBorrowResponse, error) {
-	c, err := h.shown(ctx, r.GetToken())
+	c, err := h.verifyToken(ctx, r.GetToken())
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +228,7 @@ func (h *borrowing) RenewBorrow(ctx context.Context, r *pb.RenewBorrowRequest) (
 }
 
 func (h *borrowing) ReturnBorrow(ctx context.Context, r *pb.ReturnBorrowRequest) (*pb.ReturnBorrowResponse, error) {
-	c, err := h.shown(ctx, r.GetToken())
+	c, err := h.verifyToken(ctx, r.GetToken())
 	if err != nil {
 		return nil, err
 	}
@@ -247,12 +248,14 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		return nil, apierror.Invalid("say which lease: lease_id or handle")
 	}
 	id := lease.ID(r.GetLeaseId())
-	if id == 0 { // the id is for ever, a handle may be another's by the time it is applied
+	// Resolve the handle to a lease ID first. IDs are never reused, but a handle could belong to another lease by the
+	// time the command is applied.
+	if id == 0 {
 		var found []lease.Lease
 		var waits error
 		_, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
 			found, _ = b.Leases(lease.Filter{Tenant: tenant, Handle: lease.Handle(r.GetHandle())}, 0, 1)
-			waits = namesPlace(b, tenant, lease.Handle(r.GetHandle()))
+			waits = rejectQueueHandles(b, tenant, lease.Handle(r.GetHandle()))
 		})
 		if err = cmp.Or(err, waits); err != nil {
 			return nil, err
@@ -275,7 +278,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		}
 		// As after a check-in, the lease has ended although its seats linger.
 		released = []lease.Released{{Ref: l.Ref, Feature: l.Feature, Count: l.Count, Reason: lease.ReleasedByAdmin}}
-		answer.Lingering = keptPB(l)
+		answer.Lingering = stillInUsePB(l)
 	}
 	if len(released) > 0 {
 		answer.Released = releasedPB(nil, released)[0]
@@ -283,8 +286,8 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 	return answer, nil
 }
 
-// BorrowKeys is for operators: it shows a rotation at once, where the JWK set of a node may
-// be a moment behind.
+// BorrowKeys lists the public keys that verify borrow tokens. It reads from the leader, so it shows a rotation
+// immediately, whereas a follower's JWK set may lag.
 func (h *borrowing) BorrowKeys(ctx context.Context, _ *pb.BorrowKeysRequest) (*pb.BorrowKeysResponse, error) {
 	var keys []lease.BorrowKey
 	if _, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) { keys = b.BorrowKeys() }); err != nil {
@@ -311,7 +314,7 @@ func (h *borrowing) RotateBorrowKey(ctx context.Context, _ *pb.RotateBorrowKeyRe
 	return &pb.RotateBorrowKeyResponse{Kid: cmd.Kid, RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-// ensureKey makes the first key when the first seat is borrowed.
+// ensureKey creates the first signing key when the first seat is borrowed.
 func (h *borrowing) ensureKey(ctx context.Context) error {
 	var have bool
 	h.s.cfg.Node.ReadStale(func(b *lease.Book) { have = b.CanSign() })
@@ -327,8 +330,8 @@ func (h *borrowing) ensureKey(ctx context.Context) error {
 	return err
 }
 
-// newBorrowKey makes a key at random. That happens here and not in the rules, which know
-// no chance; it is in the log and in snapshots from then on, and in no other place.
+// newBorrowKey generates a random signing key. This cannot happen in the state machine, which must be deterministic.
+// The key is stored only in the Raft log and in snapshots.
 func newBorrowKey() (lease.RotateBorrowKey, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -341,13 +344,13 @@ func newBorrowKey() (lease.RotateBorrowKey, error) {
 	return cmd, nil
 }
 
-// serveJWKS publishes the public keys, as this node knows them.
+// serveJWKS serves the public keys for borrow tokens from this node's local state.
 func (s *Server) serveJWKS(w http.ResponseWriter, _ *http.Request) {
 	var keys []lease.BorrowKey
 	s.cfg.Node.ReadStale(func(b *lease.Book) { keys = b.BorrowKeys() })
 	text, err := json.Marshal(jwks(keys))
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusInternalServerError) // cannot happen: plain strings
+		http.Error(w, err.Error(), http.StatusInternalServerError) // cannot happen: the keys consist of plain strings
 		return
 	}
 	w.Header().Set("Content-Type", "application/jwk-set+json")

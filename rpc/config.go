@@ -17,102 +17,100 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
-// Limits of the API, each with its reason. Those an operator may want to change
-// are fields of Config; these are what the fields start from, or fixed.
+// Limits of the API. The Default constants are the defaults of Config fields. The other limits are fixed.
 const (
-	// DefaultConnections is the most connections held at once. One costs about 20 KiB.
+	// DefaultConnections is the maximum number of open connections. Each one uses about 20 KiB.
 	DefaultConnections = 10_000
-	// DefaultRequestTimeout bounds one request, without the time it waits for seats: elections and
-	// slow disks fit.
+	// DefaultRequestTimeout limits one request, not counting the time that it waits for seats. It allows for a leader
+	// election or a slow disk.
 	DefaultRequestTimeout = 10 * time.Second
-	// DefaultStatusWait is how long a status waits for what the other nodes say of themselves: one
-	// slow node must not keep it from being answered.
+	// DefaultStatusWait is how long a status request waits for the other nodes to report, so that one slow node cannot
+	// block the response.
 	DefaultStatusWait = 500 * time.Millisecond
-	// DefaultWaiters is the most requests that wait for seats at once: each of them
-	// asks again whenever a seat comes free. One tenant has three quarters of them at most.
+	// DefaultWaiters is the maximum number of requests that wait for seats at once. The limit is needed because each of
+	// them repeats its checkout while it waits. One tenant may use at most three quarters of it.
 	DefaultWaiters = 1000
-	// DefaultPipelines is the most pipelined streams at once, one for each busy client: beside its
-	// connection one costs some 30 KiB while nothing happens on it.
+	// DefaultPipelines is the maximum number of Pipeline streams. Each busy client opens one. An idle stream uses about
+	// 30 KiB in addition to its connection.
 	DefaultPipelines = 2048
 
-	// MaxWait is the longest wait for seats in one request; a longer wait_ms is held
-	// to it, and the client may ask again.
+	// MaxWait is the longest time that one request waits for seats. A larger wait_ms is reduced to it, and the client
+	// may then repeat the request.
 	MaxWait = 10 * time.Minute
-	// MaxHeader bounds the headers of one request; tokens are well below it.
+	// MaxHeader limits the size of a request's headers. Access tokens are much smaller.
 	MaxHeader = 16 << 10
-	// MaxStreams bounds the calls in flight on one gRPC connection. It is above
-	// DefaultWaiters, so that waiting calls of one client do not block its renewals.
+	// MaxStreams limits the calls in flight on one gRPC connection. It exceeds DefaultWaiters, so that a client's
+	// waiting checkouts cannot block its heartbeats.
 	MaxStreams = 2048
-	// MaxKill is the most leases one kill takes back; more is likely a mistake.
+	// MaxKill is the maximum number of leases that one Kill revokes. A larger selection is probably a mistake.
 	MaxKill = 10_000
 
-	// A peer that is silent or slow holds a connection and a goroutine for no longer than these.
-	headerTimeout   = 10 * time.Second // headers of a JSON request
-	idleTimeout     = 2 * time.Minute  // a kept JSON connection between requests
-	grpcIdleTimeout = 15 * time.Minute // a gRPC connection without a call
-	grpcPing        = 30 * time.Second // finds half-open gRPC connections
+	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
+	headerTimeout   = 10 * time.Second // time to read the headers of an HTTP request
+	idleTimeout     = 2 * time.Minute  // idle time of an HTTP keep-alive connection
+	grpcIdleTimeout = 15 * time.Minute // idle time of a gRPC connection
+	grpcPing        = 30 * time.Second // keepalive interval, to detect half-open gRPC connections
 	grpcPingTimeout = 10 * time.Second
-	grpcMinPing     = 5 * time.Second        // clients that ping faster are cut off
-	readBuffer      = 4 << 10                // per gRPC connection: thousands may be silent
-	streamWindow    = 256 << 10              // unread bytes of a call: what a piece of a backup has
-	connWindow      = 1 << 20                // on their way on a connection: 20 MB/s over a path of 50 ms
-	streamWorkers   = 128                    // goroutines kept for calls: what two full tenants have in flight
-	peerDialBound   = time.Second            // a node that is gone is noticed, and the client asks elsewhere
-	peerRetry       = 500 * time.Millisecond // between attempts to connect: one falls into peerDialBound
-	peerPing        = 10 * time.Second       // finds a path that was cut without a word; gRPC allows no less
+	grpcMinPing     = 5 * time.Second        // clients that ping more often are disconnected
+	readBuffer      = 4 << 10                // small, because thousands of gRPC connections may be idle
+	streamWindow    = 256 << 10              // flow-control window of a call; fits one chunk of a backup
+	connWindow      = 1 << 20                // flow-control window of a connection; 20 MB/s at a 50 ms RTT
+	streamWorkers   = 128                    // reusable handler goroutines; enough for two tenants at their limit
+	peerDialBound   = time.Second            // short, so that a client soon tries elsewhere if the leader is down
+	peerRetry       = 500 * time.Millisecond // reconnect interval; one attempt fits within peerDialBound
+	peerPing        = 10 * time.Second       // keepalive interval between nodes; the shortest that gRPC allows
 	peerPingTimeout = 5 * time.Second
-	killChunk       = 1000                  // leases in one Kill command: well below an entry's limit
-	capPause        = 2 * time.Second       // a waiter that a cap holds up and that has no queue entry
-	crowdPause      = 50 * time.Millisecond // a woken waiter that finds no room
+	killChunk       = 1000                  // leases per Kill command; well below the size limit of a log entry
+	capPause        = 2 * time.Second       // retry delay of a waiter that is blocked by a cap and not queued
+	admitPause      = 50 * time.Millisecond // retry delay of a woken waiter that admission control refused
 )
 
-// Config is what a Server needs. Node is required; zero values of the rest mean the
-// defaults above.
+// Config configures a Server. Only Node is required. A limit that is zero takes its default.
 type Config struct {
 	Node    Node
 	Version string
-	// TrustedKeys are the vendors' verifier keys; licences signed by others are refused.
+	// TrustedKeys are the vendors' public keys. Licenses signed with any other key are refused.
 	TrustedKeys []string
 
 	admission.Limits
-	AdmitWait      time.Duration // wait for a ticket
-	Connections    int           // open connections
-	Waiters        int           // requests waiting for seats
-	Pipelines      int           // pipelined streams
-	RequestTimeout time.Duration // one request, without its wait for seats
-	StatusWait     time.Duration // of a status for the other nodes
+	AdmitWait      time.Duration // maximum time in the admission queue
+	Connections    int           // maximum number of open connections
+	Waiters        int           // maximum number of requests that wait for seats
+	Pipelines      int           // maximum number of Pipeline streams
+	RequestTimeout time.Duration // timeout of a request, not counting its wait for seats
+	StatusWait     time.Duration // how long a status request waits for the other nodes
 
-	// TLS is what clients are met with; nil: plain text. It must offer "h2" and
-	// "http/1.1". PeerTLS gives the settings for a connection to another node when it is
-	// made, and PeerName is the DNS name by which the certificate of one is known.
+	// TLS configures client connections and must offer "h2" and "http/1.1". If it is nil, the server uses plain text.
+	// PeerTLS is called for each new connection to another node. PeerName is the DNS name that identifies a certificate
+	// as that of a cluster node.
 	TLS      *tls.Config
 	PeerTLS  func() *tls.Config
 	PeerName string
 
-	// TokensRequired serves nobody before the first access token was made; else a cluster
-	// is open until then. BindUser holds a client to the user its certificate names (CN).
+	// TokensRequired refuses calls until the first access token is created. Without it, the cluster is open to everyone
+	// until then. BindUser restricts a client to the user named in its certificate (CN).
 	TokensRequired bool
 	BindUser       bool
-	// ConfirmReset says (nil) that whoever has the machine of this node asked for an admin's
-	// token with this id and digest, at most once for each. Nil: nobody can.
+	// ConfirmReset returns nil if someone with access to this node's host requested an admin token with this ID and
+	// digest. It confirms each request only once. If ConfirmReset is nil, resets are disabled.
 	ConfirmReset func(tokenID string, digest []byte) error
-	// SignIn is the OpenID Connect provider, if there is one.
+	// SignIn configures single sign-on (SSO) through an OpenID Connect provider. It is optional.
 	SignIn signin.Config
 
-	// Diagnosis is what those who look for trouble are told beside what the node knows.
+	// Diagnosis supplies information about the server process to the Diagnosis service.
 	Diagnosis diagnosis.Process
 
-	// Tracer makes spans of calls; nil: none.
+	// Tracer records a span for each call. If it is nil, tracing is off.
 	Tracer trace.Tracer
 
-	// Registerer takes the metrics of the API, Gatherer feeds /metrics. Both nil: a
-	// registry of its own.
+	// Registerer registers the API's metrics, and Gatherer supplies /metrics. If both are nil, the server uses a
+	// private registry.
 	Registerer prometheus.Registerer
 	Gatherer   prometheus.Gatherer
 	Logger     hclog.Logger
 }
 
-// Validate fills the defaults in and returns an error that names the wrong field.
+// Validate fills in the defaults. If a field is invalid, the error names it.
 func (c *Config) Validate() error {
 	if c.Node == nil {
 		return errors.New("rpc: Node is missing")

@@ -1,35 +1,30 @@
-// Package rpc is the API of a node: it decodes a request, asks who is calling,
-// admits or refuses it by load, hands it to the node (or sends the caller to the
-// leader) and encodes the answer. It holds no rule about seats: an "if" about seats
-// belongs in package lease.
+// Package rpc implements a node's API. It authenticates each request, applies admission control, decodes the request,
+// passes it to the node (or redirects the caller to the leader) and encodes the response. It contains no licensing
+// rules. Those belong in package lease.
 //
-// One port serves everything. The first bytes of a connection decide: the HTTP/2
-// preface is native gRPC, an HTTP/1 method is JSON (and health, metrics), and
-// anything else closes that connection only. Over TLS, browsers get JSON by HTTP/2 too.
-// A JSON call is turned into the same
-// message that gRPC carries and passes the same interceptor, in this process and
-// without a socket between, so no check can be passed by choosing the other door.
+// One port serves all protocols, and the first bytes of a connection select one. The HTTP/2 preface selects gRPC. An
+// HTTP/1 method selects the JSON API, health checks and metrics. Anything else closes the connection. Over TLS,
+// browsers can also use the JSON API with HTTP/2. A JSON request is converted to the equivalent gRPC message and passes
+// through the same interceptor in process, so both protocols get the same checks.
 //
-// A call passes the packages listener, gateway (JSON only), auth, admission and decode, in this
-// order; intercept.go leads it through them, and the handlers here answer it.
+// A call passes through the packages listener, gateway (JSON only), auth, admission and decode, in that order. The
+// interceptor in intercept.go runs the checks, and the handlers in this package respond.
 //
-// Its words:
+// The package uses these terms:
 //
-//	refusal    a definite "no" with a reason; the table in apierror says what each
-//	           reason looks like in HTTP, gRPC and FlexNet numbers
-//	redirect   the answer of a node that does not lead: 307 with Location for JSON,
-//	           UNAVAILABLE with a NotLeader detail for gRPC
-//	forward    what the node does instead when the caller asks for it (header
-//	           X-Seatkeeper-Forward: 1, the default for most JSON calls): it calls the
-//	           leader itself, one hop only
-//	stale      answered from this node's own state, without asking the leader
-//	ticket     the right of one request to be worked on; a request that waits for
-//	           seats gives its ticket back while it sleeps
+//	refusal    A definite rejection with a reason. Package apierror maps each reason to an HTTP status
+//	           and a gRPC code.
+//	redirect   A follower's response to a call that needs the leader. It is 307 with a Location header
+//	           for JSON, and UNAVAILABLE with a NotLeader detail for gRPC.
+//	forward    Instead of redirecting, a follower can call the leader itself, for one hop only. Callers
+//	           request this with "X-Seatkeeper-Forward: 1". It is the default for most JSON calls.
+//	stale      A stale read is served from the node's local state, without contacting the leader.
+//	ticket     A request's concurrency slot in admission control. A request that waits for seats
+//	           releases its ticket while it sleeps.
 //
-// Outcomes stay apart, as they leave the cluster: done; refused (final or not); not
-// applied (reason not_leader or overloaded: safe to send again anywhere); unknown
-// (reason unknown_outcome: send again with the same seq).
+// Every call has one of four outcomes. It succeeded, it was refused (finally or not), it was not applied, or its
+// outcome is unknown. A call that was not applied (not_leader or overloaded) is safe to retry on any node. After
+// unknown_outcome, the client must retry with the same seq.
 //
-// Its clock assumption: none that matters. The process clock times out requests and
-// bounds waiting; it never reaches a lease.
+// The process clock is used only for request timeouts and waits. It never affects when a lease expires.
 package rpc

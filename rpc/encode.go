@@ -11,14 +11,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// millis rounds down, so that a client never believes in time it does not have.
+// millis converts d to milliseconds. It rounds down, so that a client never overestimates the time it has left.
 func millis(d time.Duration) uint32 {
 	return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32))
 }
 
 func date(c lease.Calendar) string { return decode.FormatDate(c) }
 
-// until is the date of a borrowed lease; the answer for any other does not have the name.
+// until returns the end date of a borrowed lease. For other leases it returns nil, which omits the field.
 func until(l lease.Lease) *string {
 	if l.Until == 0 {
 		return nil
@@ -27,8 +27,9 @@ func until(l lease.Lease) *string {
 	return &s
 }
 
-// more lengthens a list by an empty element, which may have been another's.
-func more[M any](list []*M) ([]*M, *M) {
+// appendReused appends an empty message to list and returns both. It reuses a pooled message from the slice's spare
+// capacity if there is one.
+func appendReused[M any](list []*M) ([]*M, *M) {
 	n := len(list)
 	if n == cap(list) {
 		list = append(list, nil)
@@ -55,13 +56,13 @@ func seatsPB(out []int32, seats []int) []int32 {
 
 func leasePB(l lease.Lease) *pb.Lease { return leasesPB(nil, []lease.Lease{l})[0] }
 
-// leasesPB appends to an empty list, which may have had others before.
+// leasesPB appends the encoded leases to out, which must be empty. It reuses messages in out's spare capacity.
 func leasesPB(out []*pb.Lease, ls []lease.Lease) []*pb.Lease {
 	out = slices.Grow(out, len(ls))
 	for i := range ls {
 		var x *pb.Lease
 		l := &ls[i]
-		out, x = more(out)
+		out, x = appendReused(out)
 		x.Id, x.Handle, x.FencingToken = uint64(l.ID), uint32(l.Handle), uint64(l.Token)
 		x.Feature, x.Version, x.Count, x.Seats = l.Feature, l.Version, int32(l.Count), seatsPB(x.Seats, l.Seats)
 		x.State, x.RemainingMs, x.GraceMs = l.State.String(), millis(l.Remaining), millis(l.Grace)
@@ -80,13 +81,13 @@ func lostPB(ls []lease.Lost) []*pb.LostLease {
 	return out
 }
 
-// releasedPB appends to an empty list, which may have had others before.
+// releasedPB appends the encoded leases to out, which must be empty. It reuses messages in out's spare capacity.
 func releasedPB(out []*pb.ReleasedLease, rs []lease.Released) []*pb.ReleasedLease {
 	out = slices.Grow(out, len(rs))
 	for i := range rs {
 		var x *pb.ReleasedLease
 		r := &rs[i]
-		out, x = more(out)
+		out, x = appendReused(out)
 		x.Id, x.FencingToken, x.Feature = uint64(r.ID), uint64(r.Token), r.Feature
 		x.Count, x.Reason = int32(r.Count), r.Reason.String()
 	}
@@ -158,7 +159,7 @@ func entriesPB(ls []lease.Lease) []*pb.LeaseEntry {
 func poolsPB(pools []lease.PoolStatus) []*pb.PoolStatus {
 	out := make([]*pb.PoolStatus, len(pools))
 	for i, p := range pools {
-		out[i] = entitledPB(&pb.PoolStatus{Feature: p.Feature, Version: p.Version, Total: int32(p.Total), InUse: int32(p.InUse),
+		out[i] = addLicenseTerms(&pb.PoolStatus{Feature: p.Feature, Version: p.Version, Total: int32(p.Total), InUse: int32(p.InUse),
 			Reserved: int32(p.Reserved), ReservedFor: reservedPB(p.ReservedFor), OverdraftAllowed: int32(p.OverdraftAllowed), Queued: int32(p.Queued), Vendor: p.Vendor, Expiry: date(p.Expiry), Tz: license.FormatZone(p.Zone),
 			Expiring: int32(p.Expiring), Tenant: p.Tenant}, &pools[i])
 		for _, e := range p.Ends {
@@ -168,7 +169,7 @@ func poolsPB(pools []lease.PoolStatus) []*pb.PoolStatus {
 	return out
 }
 
-// overdraftPB is left out where there is none, as nearly everywhere.
+// overdraftPB returns nil unless the lease uses an overdraft seat, so that most responses omit the field.
 func overdraftPB(l *lease.Lease) *bool {
 	if !l.Overdraft {
 		return nil

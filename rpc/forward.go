@@ -27,13 +27,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// maxPeerConns bounds the kept connections to other nodes: a cluster has five, and
-// addresses change when nodes are replaced.
+// maxPeerConns limits the cached connections to other nodes. A typical cluster has five nodes, but their addresses
+// change when nodes are replaced.
 const maxPeerConns = 16
 
-// peerConns keeps one connection per API address of another node.
+// peerConns caches one connection for each API address of the other nodes.
 type peerConns struct {
-	tls   func() *tls.Config // nil: plain text
+	tls   func() *tls.Config // nil for plain text
 	reach func(ctx context.Context, address string) (net.Conn, error)
 
 	mu     sync.Mutex
@@ -49,8 +49,8 @@ func newPeerConns(tls func() *tls.Config) *peerConns {
 		}}
 }
 
-// dial connects to another node. TLS is begun here and not by grpc, so that each
-// connection has the certificate of its time.
+// dial connects to another node. It performs the TLS handshake itself, instead of leaving that to gRPC, so that each
+// new connection uses the current certificate.
 func (p *peerConns) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := p.reach(ctx, address)
 	if err != nil || p.tls == nil {
@@ -78,8 +78,8 @@ func (p *peerConns) to(address string) (*grpc.ClientConn, error) {
 	if len(p.conns) >= maxPeerConns {
 		p.dropAll()
 	}
-	// No proxy: nodes reach each other directly or not at all. Left to themselves, gRPC would
-	// try a node that was away only after two minutes, and TCP a path that was cut.
+	// Nodes always connect directly, without a proxy. The backoff and keepalive are short because with the defaults,
+	// gRPC can take two minutes to reconnect to a node that was down, and TCP as long to notice a broken link.
 	c, err := grpc.NewClient("passthrough:///"+address, grpc.WithNoProxy(),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: listener.HandshakeTimeout,
 			Backoff: backoff.Config{BaseDelay: peerRetry / 4, Multiplier: 1.6, Jitter: 0.2, MaxDelay: peerRetry}}),
@@ -93,7 +93,7 @@ func (p *peerConns) to(address string) (*grpc.ClientConn, error) {
 	return c, nil
 }
 
-// drop closes a connection, so that the next call makes a new one.
+// drop closes a connection, so that the next call opens a new one.
 func (p *peerConns) drop(address string, c *grpc.ClientConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,16 +103,16 @@ func (p *peerConns) drop(address string, c *grpc.ClientConn) {
 	}
 }
 
-// status asks a node for its own view of itself. A connection that stands and stays silent is given
-// up: after a cut, TCP waits for as long again before it repeats what was lost.
+// status fetches another node's own status. If an established connection times out, status closes it. After a network
+// partition, TCP's backoff could otherwise delay retransmission for as long as the partition lasted.
 func (p *peerConns) status(ctx context.Context, address string) (*pb.StatusResponse, error) {
 	conn, err := p.to(address)
 	if err != nil {
 		return nil, err
 	}
-	stood := conn.GetState() == connectivity.Ready
+	wasReady := conn.GetState() == connectivity.Ready
 	st, err := pb.NewClusterClient(conn).Status(ctx, &pb.StatusRequest{Stale: true})
-	if stood && status.Code(err) == codes.DeadlineExceeded {
+	if wasReady && status.Code(err) == codes.DeadlineExceeded {
 		p.drop(address, conn)
 	}
 	return st, err
@@ -132,8 +132,7 @@ func (p *peerConns) close() {
 	p.dropAll()
 }
 
-// ready waits until the connection stands, so that a failure to connect is known to
-// be "not sent".
+// ready waits until the connection is established. If it returns false, no request has been sent.
 func ready(ctx context.Context, c *grpc.ClientConn) bool {
 	ctx, cancel := context.WithTimeout(ctx, peerDialBound)
 	defer cancel()
@@ -152,8 +151,8 @@ func ready(ctx context.Context, c *grpc.ClientConn) bool {
 	}
 }
 
-// forward calls the leader in the caller's place. The hop mark makes it one hop
-// only: a node that is asked with it answers or refuses, and never forwards.
+// forward calls the leader on behalf of the caller. It marks the call as forwarded, and a node never forwards a marked
+// call again.
 func (s *Server) forward(ctx context.Context, method string, req any) (any, error) {
 	epoch, ok := s.cfg.Node.Leader()
 	if !ok || epoch.APIAddress == "" || epoch.Node == s.cfg.Node.ID() {
@@ -179,14 +178,14 @@ func (s *Server) forward(ctx context.Context, method string, req any) (any, erro
 		return reply, nil
 	}
 	if problem, _ := apierror.Details(status.Convert(err)); problem == nil {
-		// The leader did not speak; the request may have reached it.
+		// The error did not come from the leader, so the request may or may not have been applied.
 		return nil, cluster.ErrUnknown
 	}
 	return nil, err
 }
 
-// forwardUnknown forwards the call of a token that this node does not know; the leader
-// judges it. The certificate is judged here, because the leader sees this node's only.
+// forwardUnknown forwards a call whose access token this node does not know, so that the leader can validate the token.
+// The client certificate is checked here, because the leader sees only this node's certificate.
 func (s *Server) forwardUnknown(ctx context.Context, method string, req any, who auth.Caller) (any, error) {
 	err := s.auth.HoldToCertificate(ctx, &who)
 	if err == nil {
@@ -200,7 +199,7 @@ func (s *Server) forwardUnknown(ctx context.Context, method string, req any, who
 	return s.forward(ctx, method, req)
 }
 
-// newReply makes the empty answer of a method, "/package.Service/Method".
+// newReply returns an empty response message for a method named "/package.Service/Method".
 func newReply(method string) (proto.Message, error) {
 	name := strings.ReplaceAll(strings.TrimPrefix(method, "/"), "/", ".")
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
@@ -218,9 +217,9 @@ func newReply(method string) (proto.Message, error) {
 	return t.New().Interface(), nil
 }
 
-// statusOfPeers asks the other members for their own view of themselves, all at once and
-// for at most StatusWait, and returns what answered by node id. A node that refuses connections
-// is not waited for; one that comes back is seen within peerRetry.
+// statusOfPeers fetches the status of the other members concurrently, waiting at most StatusWait, and returns the
+// responses by node ID. It does not wait for a node that refuses connections. A node that recovers is seen again within
+// peerRetry.
 func (s *Server) statusOfPeers(ctx context.Context, peers []cluster.Peer) map[string]*pb.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.StatusWait)
 	defer cancel()

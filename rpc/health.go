@@ -12,14 +12,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/gateway"
 )
 
-// livez says that the process answers; a node without a leader is alive.
+// livez responds with 200 as long as the process is running, even if there is no leader.
 func (s *Server) livez(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_, _ = w.Write([]byte("ok\n"))
 }
 
-// readyz says whether calls make sense here: the node knows a leader and has applied
-// something of the log.
+// readyz responds with 200 if the node knows a leader and has applied at least one log entry.
 func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if err := s.notReady(); err != nil {
@@ -45,7 +44,7 @@ func (s *Server) notReady() error {
 	return nil
 }
 
-// sysHealthBody has the names of Vault's /v1/sys/health where they fit.
+// sysHealthBody uses the field names of Vault's /v1/sys/health where they apply.
 type sysHealthBody struct {
 	Initialized   bool   `json:"initialized"`
 	Standby       bool   `json:"standby"`
@@ -57,8 +56,8 @@ type sysHealthBody struct {
 	ServerTimeUTC int64  `json:"server_time_utc"`
 }
 
-// sysHealth answers as load balancers set up for Vault expect: 200 leader, 429
-// standby (200 with ?standbyok), 503 no leader.
+// sysHealth responds with the status codes that load balancers configured for Vault expect. They are 200 on the leader,
+// 429 on a follower (200 with ?standbyok) and 503 if there is no leader.
 func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	node := s.cfg.Node
 	st := node.ReadStale(func(*lease.Book) {})
@@ -83,8 +82,8 @@ func (s *Server) sysHealth(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(text)
 }
 
-// health is the standard gRPC health service. Watch is left out: a stream per
-// checker costs more than a call, and clients treat its absence as "healthy".
+// health implements the standard gRPC health service. It omits Watch, because a stream for each checker costs more than
+// a call, and clients treat a missing Watch as healthy.
 type health struct {
 	healthpb.UnimplementedHealthServer
 	s *Server

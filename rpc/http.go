@@ -16,7 +16,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// newHandler builds everything that is not gRPC; calls go to conn.
+// newHandler builds the handler for all HTTP requests. It sends API calls to conn.
 func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error) {
 	api, err := gateway.NewRoutes(conn)
 	if err != nil {
@@ -34,12 +34,12 @@ func (s *Server) newHandler(conn grpc.ClientConnInterface) (http.Handler, error)
 	mux.Handle("/", api)
 	mux.Handle(console.Path, console.New(mux, s.stopping))
 	mux.Handle("/{$}", gateway.ReadOnly(http.RedirectHandler(console.Path, http.StatusFound)))
-	return gateway.Bounded(s.ownPages(console.Refusals(gateway.OneSlash(mux)))), nil
+	return gateway.Bounded(s.rejectCrossSite(console.Refusals(gateway.OneSlash(mux)))), nil
 }
 
-// ownPages refuses changes that a page of another site asks a browser for and, until there are
-// tokens, all that one asks that has made itself look like the node's own.
-func (s *Server) ownPages(next http.Handler) http.Handler {
+// rejectCrossSite refuses cross-origin browser requests that would change state. Until authentication is enabled, it
+// also checks the Host header, to protect against DNS rebinding.
+func (s *Server) rejectCrossSite(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := console.CheckOrigin(r)
 		if table, _ := s.cfg.Node.Access(); err == nil && !table.Enforced() {
@@ -54,7 +54,8 @@ func (s *Server) ownPages(next http.Handler) http.Handler {
 	})
 }
 
-// withBearer lets what is served by HTTP alone pass authenticate like any call.
+// withBearer copies the Authorization header into gRPC metadata, so that HTTP-only endpoints can authenticate like any
+// other call.
 func withBearer(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if values := r.Header.Values("Authorization"); len(values) > 0 {
@@ -64,7 +65,7 @@ func withBearer(next http.Handler) http.Handler {
 	})
 }
 
-// withRole serves next to those who may make the call that method stands for.
+// withRole serves next only to callers that are authorized to call method.
 func (s *Server) withRole(method string, next http.Handler) http.Handler {
 	return withBearer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := s.auth.Authenticate(r.Context(), method, nil); err != nil {

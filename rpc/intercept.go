@@ -27,14 +27,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// ownServices is the prefix of the services that are admitted and authenticated;
-// health and reflection stand outside.
+// ownServices is the method prefix of Seatkeeper's own services, which need authentication and admission control. The
+// gRPC health and reflection services need neither.
 const ownServices = "/seatkeeper.v1."
 
-// operatorCalls is the prefix of those that authenticate themselves.
+// operatorCalls is the method prefix of the Operator service, whose handlers authenticate their callers themselves.
 const operatorCalls = "/seatkeeper.v1.Operator/"
 
-// intercept is what every unary call passes, whichever door it came through.
+// intercept is the interceptor for all unary calls, whether they arrive as gRPC or as JSON.
 func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (resp any, err error) {
 	start := time.Now()
 	s.metrics.InFlight.Inc()
@@ -45,8 +45,8 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		defer func() { endSpan(span, status.Convert(err)) }()
 	}
 	defer func() {
-		// A bug in answering one request must not cost all others their leader. What is
-		// replicated is judged elsewhere, and a panic there does end the process.
+		// A panic in one request must not crash the leader and disrupt all other clients. Replicated commands are
+		// applied elsewhere, where a panic does stop the process.
 		if bug := recover(); bug != nil {
 			resp, err = nil, s.reportPanic(info.FullMethod, bug, debug.Stack())
 		}
@@ -57,7 +57,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 			return next(ctx, req)
 		}
 	}
-	s.nameCluster(ctx)
+	s.sendClusterID(ctx)
 	resp, err = serve(ctx, req, info.FullMethod, next)
 	if err == nil {
 		compress(ctx, info.FullMethod, resp)
@@ -69,11 +69,11 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	return nil, st.Err()
 }
 
-// compressFrom is the size from which on an answer is compressed: a tenth of a second over a slow line.
+// compressFrom is the smallest response that is compressed. It takes about 0.1 s to send over a slow link.
 const compressFrom = 256 << 10
 
-// compress has a large answer sent compressed, which takes nine tenths off a list: a program gives a node a few
-// seconds, and a slow line is passed twice where another node forwards. Who cannot read that gets it as it is.
+// compress enables gzip for a large response, if the client supports it. That shrinks a listing by about 90%. It
+// matters because clients wait only a few seconds for a node, and a forwarded response crosses a slow link twice.
 func compress(ctx context.Context, method string, answer any) {
 	if admission.MethodClasses[method] != admission.Reading && method != pb.Cluster_Status_FullMethodName || grpc.ServerTransportStreamFromContext(ctx) == nil {
 		return
@@ -83,15 +83,15 @@ func compress(ctx context.Context, method string, answer any) {
 	}
 }
 
-// reportPanic notes a panic and returns the answer of the request that met it.
+// reportPanic logs and counts a panic, and returns the error for the request that caused it.
 func (s *Server) reportPanic(method string, bug any, stack []byte) error {
 	s.metrics.Bugs.Inc()
 	s.cfg.Logger.Error("a request met a bug", "method", method, "error", bug, "stack", string(stack))
 	return apierror.Refused(&lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the node met a bug in this request; its log has the details"}).Err()
 }
 
-// interceptStream is what every stream passes. The operator's authenticate and count
-// themselves, because JSON callers reach them by another way.
+// interceptStream is the interceptor for all streams. Operator streams do their own authentication and metrics, because
+// HTTP callers reach them without passing through here.
 func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
 	defer func() {
 		if bug := recover(); bug != nil {
@@ -101,13 +101,13 @@ func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *gr
 	if !strings.HasPrefix(info.FullMethod, ownServices) {
 		return next(service, stream)
 	}
-	method, judged := info.FullMethod, info.FullMethod
+	method, authorizeAs := info.FullMethod, info.FullMethod
 	if _, known := auth.Rules[method]; !known {
-		method, judged = unknownMethods, pb.Access_WhoAmI_FullMethodName // whoever has a token may hear that
+		method, authorizeAs = unknownMethods, pb.Access_WhoAmI_FullMethodName // any valid token may learn this
 	} else if strings.HasPrefix(method, operatorCalls) {
 		return next(service, stream)
 	}
-	if _, err = s.auth.Authenticate(stream.Context(), judged, nil); err == nil {
+	if _, err = s.auth.Authenticate(stream.Context(), authorizeAs, nil); err == nil {
 		err = next(service, stream)
 	}
 	var st *status.Status
@@ -115,16 +115,16 @@ func (s *Server) interceptStream(service any, stream grpc.ServerStream, info *gr
 		st = s.errorStatus(err)
 		err = st.Err()
 	}
-	s.metrics.Ended(method, st) // its time is not that of a request: it lasts for days
+	s.metrics.Ended(method, st) // no latency is recorded, because a stream can last for days
 	return err
 }
 
-// unknownMethods stands for all methods that this build does not serve, in metrics: their
-// names are the callers'.
+// unknownMethods is the metric label for all methods that this build does not serve. Callers choose those names, so
+// using them as labels would allow unlimited series.
 const unknownMethods = "unknown"
 
-// unknownMethod answers calls that this build does not know, most likely those of a newer
-// program: it says which version it is and what to do, where grpc would only say "unknown".
+// unknownMethod handles calls to methods that this build does not have, which usually come from a newer client. Unlike
+// gRPC's default error, its error gives the node's version and says what to do.
 func (s *Server) unknownMethod(_ any, stream grpc.ServerStream) error {
 	method, _ := grpc.MethodFromServerStream(stream)
 	name, ours := strings.CutPrefix(method, ownServices)
@@ -139,7 +139,8 @@ func (s *Server) unknownMethod(_ any, stream grpc.ServerStream) error {
 	return st.Err()
 }
 
-// serve authenticates, admits, bounds and, where asked to, forwards one call.
+// serve runs one call through authentication and admission control, with a timeout. It forwards the call to the leader
+// if that is necessary and the caller asked for it.
 func (s *Server) serve(ctx context.Context, req any, method string, next grpc.UnaryHandler) (any, error) {
 	who, err := s.auth.Authenticate(ctx, method, req)
 	var notLeader *cluster.NotLeaderError
@@ -156,7 +157,7 @@ func (s *Server) serve(ctx context.Context, req any, method string, next grpc.Un
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.RequestTimeout+waitOf(req))
 	defer cancel()
 	a := &admittedCall{Context: ctx, caller: who}
-	a.ticket = s.admission.NewTicket(s.roomFor(tenant, who), admission.MethodClasses[method], admission.ClientOf(req, who.IP))
+	a.ticket = s.admission.NewTicket(s.bucketFor(tenant, who), admission.MethodClasses[method], admission.ClientOf(req, who.IP))
 	t := &a.ticket
 	if conn := listener.PeerOf(ctx); conn != nil {
 		defer conn.InFlight.Add(-1)
@@ -173,13 +174,13 @@ func (s *Server) serve(ctx context.Context, req any, method string, next grpc.Un
 	}
 	resp, err := next(a, req)
 	if errors.As(err, &notLeader) && auth.AsksForward(ctx) {
-		t.Leave() // the leader has its own door
+		t.Leave() // the leader applies its own admission control
 		return s.forward(ctx, method, req)
 	}
 	return resp, err
 }
 
-// admittedCall is the context of a call that was let in: who calls, and the ticket.
+// admittedCall is the context of an admitted call. It carries the caller and the admission ticket.
 type admittedCall struct {
 	context.Context
 	caller auth.Caller
@@ -191,7 +192,7 @@ type (
 	callerKey       struct{}
 )
 
-// Value finds the asker itself and leaves the rest to the context around.
+// Value returns the call or its caller for their keys, and delegates other keys to the parent context.
 func (a *admittedCall) Value(key any) any {
 	switch key.(type) {
 	case admittedCallKey:
@@ -214,7 +215,7 @@ func callerOf(ctx context.Context) auth.Caller {
 	return c
 }
 
-// waitOf is how long the request may wait for seats on top of its own work.
+// waitOf returns how long the request may wait for seats, in addition to the request timeout.
 func waitOf(req any) time.Duration {
 	switch r := req.(type) {
 	case *pb.CheckoutRequest:
@@ -225,18 +226,18 @@ func waitOf(req any) time.Duration {
 	return 0
 }
 
-// errorStatus is the error of a handler as it leaves this node.
+// errorStatus converts a handler's error to the status that the client receives.
 func (s *Server) errorStatus(err error) *status.Status {
 	return apierror.StatusOf(err, s.cfg.Node.ID(), s.cfg.Node.Leader)
 }
 
-// clusterKey in a request asks for the cluster's id, under the same key in the header of the
-// answer. A client with the addresses of several clusters needs it also of a refusal, so it is
-// given without a token, as in /health.
+// clusterKey is the metadata key with which a request asks for the cluster ID. The response header returns the ID under
+// the same key. A client that is configured with several clusters needs the ID even if its call is refused, so no
+// access token is required, as for /v1/sys/health.
 const clusterKey = "x-seatkeeper-cluster"
 
-// clusterIDAge is how old the copy of the id may be: it changes by a restore only, and requests
-// that are not admitted yet must not queue for the ledger's lock.
+// clusterIDAge is how long the cluster ID is cached. The ID changes only on a restore, and the cache keeps requests
+// that are not yet admitted from contending for the state machine's lock.
 const clusterIDAge = time.Second
 
 type clusterIDCopy struct {
@@ -244,7 +245,7 @@ type clusterIDCopy struct {
 	read time.Time
 }
 
-// clusterIDFor is the cluster's id if the request asks for it and the node has one.
+// clusterIDFor returns the cluster ID if the request asks for it and the node has one.
 func (s *Server) clusterIDFor(ctx context.Context) string {
 	if len(metadata.ValueFromIncomingContext(ctx, clusterKey)) == 0 {
 		return ""
@@ -259,11 +260,11 @@ func (s *Server) clusterIDFor(ctx context.Context) string {
 	return id
 }
 
-// nameCluster puts that id into the header of the answer, and returns it.
-func (s *Server) nameCluster(ctx context.Context) string {
+// sendClusterID adds the cluster ID to the response header if the request asks for it, and returns the ID.
+func (s *Server) sendClusterID(ctx context.Context) string {
 	id := s.clusterIDFor(ctx)
 	if id != "" {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(clusterKey, id)) // fails over JSON, which has no use for it
+		_ = grpc.SetHeader(ctx, metadata.Pairs(clusterKey, id)) // fails for JSON calls, which do not need it
 	}
 	return id
 }

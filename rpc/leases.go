@@ -14,7 +14,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// cursorOf reads a page token; without one it is 0.
+// cursorOf parses a page token. An empty token gives 0.
 func cursorOf(token string) (uint64, error) {
 	if token == "" {
 		return 0, nil
@@ -36,7 +36,7 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 		return nil, err
 	}
 	if r.GetSort() != "" || r.GetSearch() != "" || r.GetTotals() || r.GetOffset() > 0 {
-		return h.surveyLeases(ctx, r, filter, size)
+		return h.searchLeases(ctx, r, filter, size)
 	}
 	cursor, err := cursorOf(r.GetPageToken())
 	if err != nil {
@@ -55,9 +55,9 @@ func (h *clusterService) Leases(ctx context.Context, r *pb.LeasesRequest) (*pb.L
 	return answer, nil
 }
 
-// surveyLeases answers what takes a look at every lease.
-func (h *clusterService) surveyLeases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (*pb.LeasesResponse, error) {
-	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Book) {}) // later reads are at least as new
+// searchLeases serves a listing that must scan every lease, because it searches, sorts, counts or skips.
+func (h *clusterService) searchLeases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (*pb.LeasesResponse, error) {
+	st, err := h.s.read(ctx, r.GetStale(), func(*lease.Book) {}) // later local reads are at least as current
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +81,13 @@ func filterOf(r *pb.LeasesRequest) (lease.Filter, error) {
 	return f, err
 }
 
-// Usage answers from this node's own state: records are closed and never change.
+// Usage reads this node's local history. That is safe because usage records never change.
 func (h *clusterService) Usage(_ context.Context, r *pb.UsageRequest) (*pb.UsageResponse, error) {
 	return h.s.reports.Usage(r)
 }
 
-// Kill selects on a consistent read and then takes back by id and token, so that a
-// lease granted in between is never hit by a handle meant for another.
+// Kill selects leases with a linearizable read, then revokes them by ID and fencing token. A new lease that reuses one
+// of their handles in between is therefore never revoked by mistake.
 func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse, error) {
 	sel, err := selectionOf(r)
 	if err != nil {
@@ -96,10 +96,10 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	var found []lease.Lease
 	var whole bool
 	var waits error
-	var lingers []time.Duration // of a dry run
+	var lingers []time.Duration // set only in a dry run
 	st, err := h.s.cfg.Node.Read(ctx, func(b *lease.Book) {
 		found, whole = sel.find(b)
-		waits = namesPlace(b, sel.filter.Tenant, sel.handles...)
+		waits = rejectQueueHandles(b, sel.filter.Tenant, sel.handles...)
 		lingers = nil
 		for i := 0; r.GetDryRun() && i < len(found); i++ {
 			lingers = append(lingers, b.LingerAfterKill(found[i].ID))
@@ -136,10 +136,10 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 			ended[e.Ref] = true
 		}
 		for _, l := range applied.Reply.Leases {
-			answer.Killed = append(answer.Killed, keptPB(l))
+			answer.Killed = append(answer.Killed, stillInUsePB(l))
 		}
 		for _, l := range chunk {
-			if ended[l.Ref] { // the others had ended by themselves
+			if ended[l.Ref] { // the others had already expired or been released
 				answer.Killed = append(answer.Killed, entryPB(l))
 			}
 		}
@@ -147,9 +147,9 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 	return answer, nil
 }
 
-// keptPB shows a lease that an operator has ended and whose seats stay in use. It is either quarantined
-// until its borrow term ends, or lingering under the license's terms.
-func keptPB(l lease.Lease) *pb.LeaseEntry {
+// stillInUsePB encodes a revoked lease whose seats remain in use. The lease is either quarantined until its borrow
+// period expires, or lingering under the license's terms.
+func stillInUsePB(l lease.Lease) *pb.LeaseEntry {
 	x := entryPB(l)
 	if l.State == lease.Lingering {
 		x.LingerMs = new(x.RemainingMs)
@@ -157,8 +157,8 @@ func keptPB(l lease.Lease) *pb.LeaseEntry {
 	return x
 }
 
-// namesPlace refuses the handles of waiting requests, which hold no seat.
-func namesPlace(b *lease.Book, tenant string, handles ...lease.Handle) error {
+// rejectQueueHandles returns an error if one of the handles belongs to a queue entry, which holds no seat.
+func rejectQueueHandles(b *lease.Book, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
 		if p, ok := b.PlaceNamed(tenant, h); ok {
 			return apierror.Invalid(fmt.Sprintf("handle %d is a place in the queue for %s, which holds no seat; nothing was taken back; `seatkeeper queue cancel %[1]d` removes it from the queue", h, p.Items[0].Feature))
@@ -167,8 +167,9 @@ func namesPlace(b *lease.Book, tenant string, handles ...lease.Handle) error {
 	return nil
 }
 
-// selection is which leases a kill means; its parts narrow each other. Who names a handle means the
-// seats, which are free only when all that share them are taken back; a lease id means that lease.
+// selection describes the leases that a Kill request targets. A lease must match all criteria that are set. A handle
+// also selects every lease that shares the same seats, because the seats are free only when all those leases are
+// revoked. A lease ID selects only that lease.
 type selection struct {
 	ids     []lease.ID
 	handles []lease.Handle
@@ -207,7 +208,7 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 	return s, nil
 }
 
-// find lists the leases meant; whole is false when there are more than MaxKill.
+// find returns the selected leases. whole is false if there are more than MaxKill.
 func (s selection) find(b *lease.Book) (found []lease.Lease, whole bool) {
 	seen := make(map[lease.ID]bool)
 	whole = true

@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// installable reads a licence file that the caller may install here and now.
+// installable verifies a license file and checks that the caller may install it on this cluster now.
 func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.Licence, now lease.Calendar, err error) {
 	if len(file) == 0 {
 		return l, 0, apierror.Invalid("file is missing: send the signed licence file")
@@ -51,7 +51,8 @@ func (h *clusterService) LicenseCheck(ctx context.Context, r *pb.LicenseCheckReq
 	}
 	var before []lease.PoolStatus
 	var view *lease.Frozen
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) }) // installable has just read consistently
+	// A local read is enough, because installable has just done a linearizable one.
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { before, view = b.Pools(l.Tenant), fsm.Freeze(b) })
 	after, standings, refusal := view.TryLicence(l)
 	if refusal != nil {
 		return nil, refusal
@@ -78,7 +79,7 @@ func (h *clusterService) LicenseApply(ctx context.Context, r *pb.LicenseApplyReq
 	return &pb.LicenseApplyResponse{License: LicenseMessage(l, nil, now), RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-// licenceRefusal gives what is wrong with a file its reason.
+// licenceRefusal converts an error in a license file to a refusal with the matching reason.
 func licenceRefusal(err error) error {
 	r := &lease.Refusal{Reason: lease.Invalid, Message: err.Error(), Final: true}
 	switch license.CodeOf(err) {
@@ -92,7 +93,7 @@ func licenceRefusal(err error) error {
 	return r
 }
 
-// LicenseList shows the signed file itself only when one licence is asked for.
+// LicenseList lists the installed licenses. It includes the signed file only if the request names a license ID.
 func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListRequest) (*pb.LicenseListResponse, error) {
 	var view *lease.Frozen
 	st, err := h.s.read(ctx, r.GetStale(), func(b *lease.Book) { view = fsm.Freeze(b) })
@@ -132,8 +133,8 @@ func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveR
 	return &pb.LicenseRemoveResponse{RaftIndex: applied.Index, Term: applied.Term}, nil
 }
 
-// LicenseMessage puts a licence into the API's words. standings are those of its features
-// in their order; without them the dates alone are judged, at now.
+// LicenseMessage converts a license to its API message. standings gives the state of each feature, in order. If
+// standings is nil, the states are derived from the features' dates at the time now.
 func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calendar) *pb.License {
 	out := &pb.License{Id: l.ID, Vendor: l.Vendor, Tenant: l.Tenant, Customer: l.Customer, Cluster: l.Cluster, Issued: date(l.Issued)}
 	for i := range l.Entitlements {
@@ -168,8 +169,8 @@ func LicenseMessage(l lease.Licence, standings []lease.Standing, now lease.Calen
 	return out
 }
 
-// entitledPB adds to a pool what its licences say beyond seats and dates.
-func entitledPB(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
+// addLicenseTerms adds the pool's license terms and derived seat counts to out.
+func addLicenseTerms(out *pb.PoolStatus, p *lease.PoolStatus) *pb.PoolStatus {
 	out.Uncounted, out.OverUse, out.InGrace, out.GraceEnd = p.Uncounted, int32(p.OverUse), int32(p.InGrace), date(p.GraceEnd)
 	free := int32(p.Free)
 	out.HeldBack, out.Free = int32(p.HeldBack), &free

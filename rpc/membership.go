@@ -10,21 +10,20 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// membership is what the API needs of the node for its members. Elsewhere than on the
-// leader all of it gives *cluster.NotLeaderError; cluster.ErrUnknown means that a change
-// may have been made, and any other error that none was.
+// membership is the part of the node that manages cluster members. On a follower, its methods return
+// *cluster.NotLeaderError. After cluster.ErrUnknown the change may have been made. After any other error it was not.
 type membership interface {
-	// Autopilot says how healthy the members are.
+	// Autopilot reports the health of the members.
 	Autopilot() (cluster.Autopilot, error)
-	// AddPeer makes a server a member without a vote and returns its id.
+	// AddPeer adds a server as a non-voter and returns its ID.
 	AddPeer(ctx context.Context, ref, address string) (id string, err error)
-	// ReplacePeer does one step of a replacement.
+	// ReplacePeer performs the next step of replacing a member.
 	ReplacePeer(ctx context.Context, old, next string, begun bool) (cluster.Replacement, error)
-	// ChangeGossipKeys is about this node alone, whether it leads or not.
+	// ChangeGossipKeys changes the gossip keys of this node only. It also works on a follower.
 	ChangeGossipKeys(ids []string, fresh []byte) (inUse []string, err error)
 }
 
-// membershipService serves Membership.
+// membershipService implements the Membership service.
 type membershipService struct {
 	pb.UnimplementedMembershipServer
 	s *Server
@@ -90,7 +89,8 @@ func (h *membershipService) GossipKeys(_ context.Context, r *pb.GossipKeysReques
 	return &pb.GossipKeysResponse{Id: h.s.cfg.Node.ID(), KeyIds: ids}, nil
 }
 
-// membershipError makes a refusal of what the node says no to.
+// membershipError converts a rejected membership change to an "invalid" refusal. It returns errors about leadership and
+// timeouts unchanged.
 func membershipError(err error) error {
 	var notLeader *cluster.NotLeaderError
 	if errors.As(err, &notLeader) || errors.Is(err, cluster.ErrUnknown) || errors.Is(err, cluster.ErrNotApplied) ||

@@ -9,7 +9,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// notesService serves Notes. A request always has a tenant, so the cluster's own are out of reach.
+// notesService implements the Notes service. Every request has a tenant, so callers cannot reach the cluster's internal
+// notes, which have none.
 type notesService struct {
 	pb.UnimplementedNotesServer
 	s *Server
@@ -42,7 +43,7 @@ func (h *notesService) NoteSet(ctx context.Context, r *pb.NoteSetRequest) (*pb.N
 		Note: lease.Note{Tenant: tenant, Key: r.GetKey(), Text: r.GetText(), Author: callerOf(ctx).Name},
 		Keep: time.Duration(min(r.GetKeepMs(), tooLong)) * time.Millisecond,
 	}
-	if refusal := cmd.Check(); refusal != nil { // before a large one gets into the log
+	if refusal := cmd.Check(); refusal != nil { // keeps oversized notes out of the Raft log
 		return nil, refusal
 	}
 	if _, err := h.s.replicate(ctx, cmd); err != nil {

@@ -22,41 +22,38 @@ import (
 
 // Limits of a pipeline.
 const (
-	// pipeWindow is how many calls of one stream are on their way at once: with two
-	// milliseconds for a commit one stream then brings 100,000 in a second. What a client
-	// sends beyond stays in the flow control of its own connection. A message has no more
-	// either.
+	// pipeWindow limits the calls in flight on one stream, and the calls in one message. At 2 ms per commit, it allows
+	// a stream about 100,000 calls per second. Further calls wait in the flow control of the client's connection.
 	pipeWindow = 256
-	// pipeSessions bounds the sessions that they renew: eight full batches, 1 MiB.
+	// pipeSessions limits the sessions that a stream's calls in flight renew. Eight full batches take 1 MiB.
 	pipeSessions = 8 * lease.MaxRenewMany
-	// streamedAtOnce bounds the renewals and check-ins of all streams on their way, at half
-	// of the proposer's queue. They wait for their turn and are not refused: their clients
-	// have asked for nothing new. Checkouts are bounded by admission.
-	streamedAtOnce = cluster.DefaultMaxQueue / 2
-	// connPipelines bounds the streams of one connection: clients share one stream, and
-	// one for each of a connection's usual clients is generous.
+	// maxStreamedRenewals limits the heartbeats and check-ins in flight on all streams to half of the proposal queue.
+	// Calls beyond it wait instead of being refused, because they request no new seats. Checkouts are limited by
+	// admission control instead.
+	maxStreamedRenewals = cluster.DefaultMaxQueue / 2
+	// connPipelines limits the Pipeline streams on one connection. It is generous, because the clients on a connection
+	// normally share one stream.
 	connPipelines = 64
-	// answerWeight bounds the leases and sessions in one message of answers: some hundred
-	// KiB, far below the 4 MiB that a client takes.
+	// answerWeight limits the leases and sessions in one response message. That keeps a message to a few hundred KiB,
+	// far below the 4 MiB that clients accept.
 	answerWeight = 4096
 )
 
-// pipeTimes are what a pipeline looks at its clock for.
+// pipeTimes holds the intervals and timeouts of a pipeline.
 type pipeTimes struct {
-	// look is how often a stream is looked at: whether this node leads, whether its reader
-	// takes what it is sent, whether a call waits too long.
+	// tick is how often a stream checks for lost leadership, unread responses and calls that have timed out.
 	tick time.Duration
-	// idle ends a stream without a request: twice the longest usual heartbeat.
+	// idle is how long a stream stays open without a request. It is twice the longest common heartbeat interval.
 	idle time.Duration
-	// unread ends a stream whose client does not read its answers.
+	// unread is how long a stream stays open while its client does not read the responses.
 	unread time.Duration
 }
 
 var defaultPipeTimes = pipeTimes{tick: time.Second, idle: 10 * time.Minute, unread: gateway.WriteTimeout}
 
-// Pipeline serves one stream. The handler watches and brings in what had to wait for room;
-// one goroutine receives and proposes, one answers. Both end when the handler returns,
-// because that ends the stream.
+// Pipeline serves one stream with three goroutines. One receives and proposes calls, and another sends responses. The
+// handler's own goroutine checks timeouts and resumes calls that waited for admission. When the handler returns, the
+// stream closes, which stops the other two.
 func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]) error {
 	s := h.s
 	if !s.cfg.Node.Leading() {
@@ -75,12 +72,12 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	}
 	s.metrics.Streams.Inc()
 	defer s.metrics.Streams.Dec()
-	named := s.nameCluster(stream.Context())
-	if err := stream.SendHeader(nil); err != nil { // the client may begin
+	named := s.sendClusterID(stream.Context())
+	if err := stream.SendHeader(nil); err != nil { // the header tells the client that it may start sending
 		return err
 	}
 	p := &pipeline{s: s, cluster: named, conn: conn, ctx: stream.Context(), stream: stream, ended: make(chan error, 2),
-		woke: make(chan struct{}, 1), lined: make(map[*piped]struct{})}
+		woke: make(chan struct{}, 1), admitting: make(map[*piped]struct{})}
 	p.space.L, p.work.L = &p.mu, &p.mu
 	defer p.close()
 	p.touched.Store(time.Now().UnixNano())
@@ -88,7 +85,7 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 		err := p.receive()
 		if err == nil {
 			p.drain(nil)
-			return errSaidAll
+			return errClientDone
 		}
 		return err
 	})
@@ -96,36 +93,36 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	return p.watch()
 }
 
-// pipeline is one stream of calls.
+// pipeline is the state of one Pipeline stream.
 type pipeline struct {
 	s       *Server
 	conn    *listener.Peer // nil in tests
-	cluster string         // as the header named it
+	cluster string         // cluster ID that was sent in the header
 	ctx     context.Context
 	stream  grpc.BidiStreamingServer[pb.PipelineRequest, pb.PipelineResponse]
-	ended   chan error    // why a goroutine has ended; nil: all is answered
-	woke    chan struct{} // holds one token when awake has something
+	ended   chan error    // result of each goroutine that exits; nil if all calls were answered
+	woke    chan struct{} // signals that awake is not empty
 
-	touched atomic.Int64 // when the last request came
-	sending atomic.Int64 // since when an answer is being sent; 0: none is
+	touched atomic.Int64 // arrival time of the last request, in Unix nanoseconds
+	sending atomic.Int64 // start time of the current send, in Unix nanoseconds; 0 if there is none
 
-	mu          sync.Mutex // held for moments only: neither admission nor proposer is called under it
+	mu          sync.Mutex // never held while calling admission control or proposing
 	space, work sync.Cond
-	open        int                 // calls taken in, not answered yet
-	sessions    int                 // in them
-	ready       []*piped            // known, to be answered
-	lined       map[*piped]struct{} // held, or waiting for room
-	awake       []*piped            // of these: something has happened
-	sent        []*proposal         // oldest first
-	drained     bool                // the client has said all
-	over        error               // no more calls are taken; the stream ends when all are answered
-	closed      bool                // the stream has ended
+	open        int                 // calls received but not yet answered
+	sessions    int                 // sessions in the open calls
+	ready       []*piped            // finished calls whose responses are not yet sent
+	admitting   map[*piped]struct{} // checkouts that wait for admission
+	awake       []*piped            // waiting checkouts that are ready for their next step
+	sent        []*proposal         // proposals in flight, oldest first
+	drained     bool                // the stream closes once all open calls are answered
+	over        error               // if set, new calls fail with this error, and so does the stream
+	closed      bool                // the handler has returned
 }
 
-// errSaidAll ends the receiver alone.
-var errSaidAll = errors.New("the client has said all")
+// errClientDone means that the client closed its side of the stream. It stops only the receiving goroutine.
+var errClientDone = errors.New("the client has said all")
 
-// runRecovering runs one of the two goroutines and keeps a bug in it from ending the node.
+// runRecovering runs one of the stream's goroutines. It recovers from a panic, so that a bug cannot crash the node.
 func (p *pipeline) runRecovering(run func() error) {
 	defer func() {
 		if bug := recover(); bug != nil {
@@ -135,15 +132,15 @@ func (p *pipeline) runRecovering(run func() error) {
 	p.ended <- run()
 }
 
-// watch returns when the stream is over, and why.
+// watch blocks until the stream must close, and returns the stream's final error.
 func (p *pipeline) watch() error {
-	look := time.NewTicker(p.s.pipes.tick)
-	defer look.Stop()
+	ticker := time.NewTicker(p.s.pipes.tick)
+	defer ticker.Stop()
 	stopping := p.s.stopping
 	for {
 		select {
 		case err := <-p.ended:
-			if err != errSaidAll {
+			if err != errClientDone {
 				return err
 			}
 		case <-p.woke:
@@ -153,7 +150,7 @@ func (p *pipeline) watch() error {
 			p.drain(cluster.ErrStopped)
 		case <-p.ctx.Done():
 			return p.ctx.Err()
-		case now := <-look.C:
+		case now := <-ticker.C:
 			if end, err := p.checkTimeouts(now); end {
 				return err
 			}
@@ -161,7 +158,7 @@ func (p *pipeline) watch() error {
 	}
 }
 
-// checkTimeouts is what happens once a second.
+// checkTimeouts runs once per tick and reports whether the stream must close now.
 func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 	since := p.sending.Load()
 	switch {
@@ -170,19 +167,19 @@ func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 		return true, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the answers of this stream are not read"}
 	case now.Sub(time.Unix(0, p.touched.Load())) > p.s.pipes.idle:
 		p.drain(nil)
-	case p.cluster != p.s.clusterIDFor(p.ctx): // a restore has changed it: the next stream says so
+	case p.cluster != p.s.clusterIDFor(p.ctx): // a restore changed the cluster ID; a new stream will report it
 		p.drain(nil)
 	case !p.s.cfg.Node.Leading():
 		if p.drain(&cluster.NotLeaderError{}) {
-			return true, &cluster.NotLeaderError{} // what it has no answer for after a look will have none
+			return true, &cluster.NotLeaderError{} // calls still pending after a full tick will never finish
 		}
 	}
 	p.giveUp(context.DeadlineExceeded, now.Add(-p.s.cfg.RequestTimeout))
 	return false, nil
 }
 
-// drain takes no more calls and ends the stream when all are answered. It says whether
-// the stream was to end already.
+// drain makes the stream close once all open calls are answered. If err is not nil, new calls fail with it. drain
+// reports whether the stream was already draining.
 func (p *pipeline) drain(err error) (already bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -194,14 +191,14 @@ func (p *pipeline) drain(err error) (already bool) {
 	return already
 }
 
-// close lets go of all that is on its way: nobody hears of it any more.
+// close abandons all calls in flight. Their responses are never sent.
 func (p *pipeline) close() {
 	p.mu.Lock()
 	p.closed = true
 	p.space.Broadcast()
 	p.work.Broadcast()
-	waiting := p.lined
-	p.lined = nil
+	waiting := p.admitting
+	p.admitting = nil
 	p.s.metrics.InFlight.Sub(float64(p.open))
 	p.mu.Unlock()
 	for x := range waiting {
@@ -211,10 +208,9 @@ func (p *pipeline) close() {
 	p.giveUp(context.Canceled, time.Now())
 }
 
-// receive takes calls in while there is room in the window, and proposes those of a
-// message together.
+// receive reads calls while the window has space. It proposes the calls of each message together.
 func (p *pipeline) receive() error {
-	r := &pb.PipelineRequest{} // each is read into the same memory: its commands have copies
+	r := &pb.PipelineRequest{} // reused for every message, so commands must copy what they keep
 	for {
 		r.ResetVT()
 		err := p.stream.RecvMsg(r)
@@ -235,7 +231,7 @@ func (p *pipeline) receive() error {
 	}
 }
 
-// startCalls brings the calls of one message on their way; false: the stream is over.
+// startCalls starts the calls of one message. It returns false if the stream has closed.
 func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 	list := make([]piped, len(calls))
 	var b bundle
@@ -251,18 +247,19 @@ func (p *pipeline) startCalls(calls []*pb.PipelineCall, now time.Time) bool {
 		}
 		switch {
 		case x.err != nil:
-			b.known = append(b.known, x)
+			b.finished = append(b.finished, x)
 		case x.what == callCheckout:
 			p.seekAdmission(x, &b)
 		default:
-			b.keep = append(b.keep, x)
+			b.renewals = append(b.renewals, x)
 		}
 	}
 	p.flush(b)
 	return true
 }
 
-// enterWindow counts a call into the window, waiting for room if wait says so.
+// enterWindow adds a call to the stream's window and reports whether it succeeded. If the window is full and wait is
+// true, it blocks until there is space.
 func (p *pipeline) enterWindow(x *piped, wait bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -284,9 +281,9 @@ func (p *pipeline) enterWindow(x *piped, wait bool) bool {
 	return true
 }
 
-// answer sends what is known, all of it together, until nothing more can come.
+// answer sends the responses of finished calls, in batches, until the stream is drained or closed.
 func (p *pipeline) answer() error {
-	r := &pb.PipelineResponse{} // each is written from the same memory
+	r := &pb.PipelineResponse{} // reused for every message
 	for {
 		list, over := p.awaitFinished()
 		if list == nil {
@@ -310,7 +307,7 @@ func (p *pipeline) answer() error {
 	}
 }
 
-// awaitFinished waits for calls that can be answered; nil is the end.
+// awaitFinished waits for finished calls. It returns a nil list when the stream is drained or closed.
 func (p *pipeline) awaitFinished() ([]*piped, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -339,13 +336,13 @@ func (p *pipeline) answered(list []*piped) {
 	p.space.Signal()
 }
 
-// response fills an empty message from a list and says how many of it are in there. lost is
-// not nil when one of them tells that leadership is lost.
+// response fills the empty message r with responses to the first n calls in list. lost is not nil if one of those
+// responses says that this node is no longer the leader.
 func (p *pipeline) response(r *pb.PipelineResponse, list []*piped) (n int, lost error) {
 	r.Answers = slices.Grow(r.Answers, len(list))
 	for weight := 0; n < len(list) && weight < answerWeight; n++ {
 		var a *pb.PipelineAnswer
-		r.Answers, a = more(r.Answers)
+		r.Answers, a = appendReused(r.Answers)
 		x := list[n]
 		x.answer(p.s, a)
 		if a.NotLeader != nil {

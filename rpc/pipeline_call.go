@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// calls that a pipeline carries.
+// pipedCall is the kind of a call on a pipeline.
 type pipedCall uint8
 
 const (
@@ -26,7 +26,7 @@ const (
 	callCheckin
 )
 
-// pipedMethods are the calls they stand for: in metrics, and for who may do what.
+// pipedMethods maps each kind of call to the equivalent unary method, for metrics and authorization.
 var pipedMethods = [...]string{
 	callNone:       pb.Seats_Pipeline_FullMethodName,
 	callRenew:      pb.Seats_Renew_FullMethodName,
@@ -40,22 +40,22 @@ type piped struct {
 	number uint64
 	what   pipedCall
 	cmd    lease.Command
-	minted string // the secret of a session made for it
-	size   int    // sessions
+	minted string // secret of the session, if the server created one for this call
+	size   int    // number of sessions in the call
 	began  time.Time
-	asked  *proof.Request // nil: no proof
+	asked  *proof.Request // nil if no proof was requested
 
 	applied *cluster.Applied
 	err     error
 
-	// What it holds while it is worked on.
+	// These fields track the resources that the call holds while it is in flight.
 	ticket  admission.Ticket
-	attempt *admission.Attempt // to the ticket; nil for what needs none
-	counted bool               // among the connection's calls
-	turn    bool               // one of streamedAtOnce
+	attempt *admission.Attempt // nil unless the call had to wait for admission
+	counted bool               // included in the connection's in-flight count
+	permit  bool               // counts toward maxStreamedRenewals
 }
 
-// read takes in what a call asks for; x.err is why it cannot be asked.
+// read authorizes and decodes a call. If either step fails, it sets x.err.
 func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 	x.number, x.size, x.applied = c.GetNumber(), 1, &nothingApplied
 	var req any
@@ -112,13 +112,13 @@ func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller
 		return
 	}
 	x.cmd = cmd
-	x.ticket = p.s.admission.NewTicket(p.s.roomFor(cmd.Tenant, who), admission.Asking, admission.ClientOf(r, who.IP))
+	x.ticket = p.s.admission.NewTicket(p.s.bucketFor(cmd.Tenant, who), admission.Asking, admission.ClientOf(r, who.IP))
 }
 
-// nothingApplied stands for the outcome of what was never proposed.
+// nothingApplied is the placeholder result of a command that was never proposed.
 var nothingApplied = cluster.Applied{Reply: &lease.Reply{}}
 
-// answer says into a what the client gets, and notes it in the metrics.
+// answer writes the call's response into a and updates the metrics.
 func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	a.Number = x.number
 	err := x.err
@@ -150,7 +150,7 @@ func (x *piped) answer(s *Server, a *pb.PipelineAnswer) {
 	}
 }
 
-// problem is what statusOf says, without the status around it.
+// problem returns the details and code that errorStatus would produce. For a plain refusal it avoids building a status.
 func (s *Server) problem(err error) (*pb.Problem, *pb.NotLeader, codes.Code) {
 	if r, ok := err.(*lease.Refusal); ok {
 		p, code := apierror.ProblemPB(r)

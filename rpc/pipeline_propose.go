@@ -9,36 +9,37 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// bundle is what came together: what keeps or gives back, what asks and was let in, and
-// what is known already.
-type bundle struct{ keep, ask, known []*piped }
+// bundle groups calls that are handled together. renewals holds heartbeats and check-ins, checkouts holds admitted
+// checkouts, and finished holds calls that already have a result.
+type bundle struct{ renewals, checkouts, finished []*piped }
 
-// proposal is what was proposed together.
+// proposal tracks commands that were proposed together.
 type proposal struct {
-	giveUp func(error) // nil until it is known
+	giveUp func(error) // nil until ProposeAsync returns
 	at     time.Time
-	left   int // not known yet
+	left   int // commands that have no result yet
 }
 
-// seekAdmission lets a checkout through admission: into the bundle, into the line, or to its refusal.
+// seekAdmission passes a checkout through admission control. An admitted or refused checkout is added to b. Otherwise
+// the checkout waits, and resumeWoken continues it later.
 func (p *pipeline) seekAdmission(x *piped, b *bundle) {
 	t := &x.ticket
 	if p.conn != nil {
 		x.counted = true
 		if x.err = t.CheckConnection(p.conn.InFlight.Add(1)); x.err != nil {
-			b.known = append(b.known, x)
+			b.finished = append(b.finished, x)
 			return
 		}
 	}
 	if t.TryEnter() {
-		b.ask = append(b.ask, x)
+		b.checkouts = append(b.checkouts, x)
 		return
 	}
 	x.attempt = t.NewAttempt(func() { p.wake(x) })
 	p.mu.Lock()
 	closed := p.closed
 	if !closed {
-		p.lined[x] = struct{}{} // before the first step: its wake may come at once
+		p.admitting[x] = struct{}{} // register first, because the attempt may wake immediately
 	}
 	p.mu.Unlock()
 	if closed {
@@ -48,27 +49,27 @@ func (p *pipeline) seekAdmission(x *piped, b *bundle) {
 	p.stepAttempt(x, b, x.attempt.Begin)
 }
 
-// stepAttempt makes a step of a checkout's way.
+// stepAttempt advances a checkout's admission attempt, and adds the checkout to b once it is admitted or refused.
 func (p *pipeline) stepAttempt(x *piped, b *bundle, step func() (bool, error)) {
-	known, err := step()
-	if !known {
+	finished, err := step()
+	if !finished {
 		return
 	}
 	p.mu.Lock()
-	_, ours := p.lined[x] // or close's, which lets go of it
-	delete(p.lined, x)
+	_, ours := p.admitting[x] // false if close has taken over the call and will release it
+	delete(p.admitting, x)
 	p.mu.Unlock()
 	switch {
 	case !ours:
 	case err != nil:
 		x.err = err
-		b.known = append(b.known, x)
+		b.finished = append(b.finished, x)
 	default:
-		b.ask = append(b.ask, x)
+		b.checkouts = append(b.checkouts, x)
 	}
 }
 
-// wake notes that a waiting checkout can go on. It is called under the admission's lock.
+// wake marks a waiting checkout as ready for its next step. Admission control calls it while holding its lock.
 func (p *pipeline) wake(x *piped) {
 	p.mu.Lock()
 	p.awake = append(p.awake, x)
@@ -79,7 +80,7 @@ func (p *pipeline) wake(x *piped) {
 	}
 }
 
-// resumeWoken brings on their way what has waited.
+// resumeWoken advances the checkouts that have been woken, and proposes those that were admitted.
 func (p *pipeline) resumeWoken() {
 	p.mu.Lock()
 	list := p.awake
@@ -92,30 +93,30 @@ func (p *pipeline) resumeWoken() {
 	p.flush(b)
 }
 
-// flush proposes a bundle, what keeps first, and hands over what is known. It returns the
-// empty one.
+// flush proposes the bundle's commands, renewals first, and queues the responses of its finished calls. It returns an
+// empty bundle.
 func (p *pipeline) flush(b bundle) bundle {
-	if len(b.known) > 0 {
-		p.finishCalls(b.known)
+	if len(b.finished) > 0 {
+		p.finishCalls(b.finished)
 	}
-	if len(b.keep) > 0 {
-		n := int64(len(b.keep))
+	if len(b.renewals) > 0 {
+		n := int64(len(b.renewals))
 		if !p.s.streamed.TryAcquire(n) && p.s.streamed.Acquire(p.ctx, n) != nil {
-			p.finishCalls(b.ask) // the stream is over, and nobody hears of it
+			p.finishCalls(b.checkouts) // the stream has closed, so this only releases their tickets
 			return bundle{}
 		}
-		for _, x := range b.keep {
-			x.turn = true
+		for _, x := range b.renewals {
+			x.permit = true
 		}
 	}
-	err := p.submit(append(b.keep, b.ask...))
-	if errors.Is(err, cluster.ErrOverloaded) && len(b.keep) > 0 && len(b.ask) > 0 {
-		p.fail(b.ask, err) // keeping goes before asking
-		b.ask = nil
-		err = p.submit(b.keep)
+	err := p.submit(append(b.renewals, b.checkouts...))
+	if errors.Is(err, cluster.ErrOverloaded) && len(b.renewals) > 0 && len(b.checkouts) > 0 {
+		p.fail(b.checkouts, err) // renewals have priority over checkouts
+		b.checkouts = nil
+		err = p.submit(b.renewals)
 	}
 	if err != nil {
-		p.fail(append(b.keep, b.ask...), err)
+		p.fail(append(b.renewals, b.checkouts...), err)
 	}
 	return bundle{}
 }
@@ -156,7 +157,7 @@ func (p *pipeline) submit(list []*piped) error {
 	return nil
 }
 
-// takeAnswers takes in answers of the proposer.
+// takeAnswers finishes proposed calls whose results have arrived.
 func (p *pipeline) takeAnswers(sent *proposal, list []*piped) {
 	p.mu.Lock()
 	sent.left -= len(list)
@@ -171,18 +172,18 @@ func (p *pipeline) fail(list []*piped, err error) {
 	p.finishCalls(list)
 }
 
-// finishCalls lets go of what the calls hold and hands them over to be answered.
+// finishCalls releases the calls' resources and queues their responses.
 func (p *pipeline) finishCalls(list []*piped) {
-	turns := int64(0)
+	permits := int64(0)
 	for _, x := range list {
-		if x.turn {
-			x.turn = false
-			turns++
+		if x.permit {
+			x.permit = false
+			permits++
 		}
 		p.release(x)
 	}
-	if turns > 0 {
-		p.s.streamed.Release(turns)
+	if permits > 0 {
+		p.s.streamed.Release(permits)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -190,7 +191,7 @@ func (p *pipeline) finishCalls(list []*piped) {
 	p.work.Signal()
 }
 
-// giveUp waits no longer for what was proposed before then.
+// giveUp stops waiting for the results of proposals that began at or before the time then.
 func (p *pipeline) giveUp(cause error, then time.Time) {
 	var late []func(error)
 	p.mu.Lock()
@@ -205,7 +206,7 @@ func (p *pipeline) giveUp(cause error, then time.Time) {
 	}
 }
 
-// release gives back the places a call has in admission.
+// release returns a call's admission ticket and removes the call from its connection's in-flight count.
 func (p *pipeline) release(x *piped) {
 	if x.counted {
 		x.counted = false

@@ -53,10 +53,10 @@ func TestPipelinedCheckoutsKeepToTheLimitsOfTheirTenant(t *testing.T) {
 func (a *api) empty(t *testing.T) {
 	t.Helper()
 	eventually(t, "all places are free again", func() bool {
-		if a.admission.InFlight() > 0 || !a.streamed.TryAcquire(streamedAtOnce) {
+		if a.admission.InFlight() > 0 || !a.streamed.TryAcquire(maxStreamedRenewals) {
 			return false
 		}
-		a.streamed.Release(streamedAtOnce)
+		a.streamed.Release(maxStreamedRenewals)
 		return true
 	})
 }
@@ -166,7 +166,7 @@ func TestPipelineKeepsBeforeItAsks(t *testing.T) {
 func TestPipelineWaitsForItsTurnAmongTheStreams(t *testing.T) {
 	a := startAPI(t, newFakeNode(t), nil)
 	id, secret, _ := a.checkout(t, "cad", "ann")
-	if !a.streamed.TryAcquire(streamedAtOnce) {
+	if !a.streamed.TryAcquire(maxStreamedRenewals) {
 		t.Fatal("not all turns are free")
 	}
 	waits, cut := a.pipe(t), a.pipe(t)
@@ -175,7 +175,7 @@ func TestPipelineWaitsForItsTurnAmongTheStreams(t *testing.T) {
 	eventually(t, "one checkout has a place", func() bool { return a.admission.InFlight() == 1 })
 	cut.cancel()
 	eventually(t, "it has none", func() bool { return a.admission.InFlight() == 0 })
-	a.streamed.Release(streamedAtOnce)
+	a.streamed.Release(maxStreamedRenewals)
 	if r := waits.answer(); r.GetRenewed() == nil {
 		t.Error(r)
 	}

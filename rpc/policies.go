@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// policyService serves the rules of a tenant about who may use how much.
+// policyService implements the Policies service. A policy controls who may use a tenant's seats, and how many.
 type policyService struct {
 	pb.UnimplementedPoliciesServer
 	s *Server
@@ -61,7 +61,7 @@ func (h *policyService) PolicyApply(ctx context.Context, r *pb.PolicyApplyReques
 		RaftIndex: applied.Index, Term: applied.Term,
 	}
 	var view *lease.Frozen
-	h.s.cfg.Node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) }) // this node has just applied it
+	h.s.cfg.Node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) }) // this node has just applied the policy
 	for _, f := range view.ExplainPolicy(p) {
 		if f.Severity == lease.FindingWarning {
 			answer.Warnings = append(answer.Warnings, findingPB(f))
@@ -91,7 +91,7 @@ func (h *policyService) PolicyCheck(ctx context.Context, r *pb.PolicyCheckReques
 	return answer, nil
 }
 
-// checkText checks a policy that comes as YAML, and gives each finding its line.
+// checkText checks a policy written in YAML, and adds the line number to each finding.
 func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest) (*pb.PolicyCheckResponse, error) {
 	if r.Policy != nil {
 		return nil, apierror.Invalid("send policy or text, not both")
@@ -113,7 +113,8 @@ func (h *policyService) checkText(ctx context.Context, r *pb.PolicyCheckRequest)
 	return answer, nil
 }
 
-// policyOf reads a policy out of a request; the tenant of the request counts.
+// policyOf decodes the policy of a request. The policy belongs to the request's tenant, or to the tenant that the
+// policy names if the request has none.
 func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, err error) {
 	if x == nil {
 		return p, apierror.Invalid("policy is missing")
@@ -158,7 +159,7 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 	return p, nil
 }
 
-// duration reads milliseconds; what is more than a duration holds becomes the most it does.
+// duration converts milliseconds to a duration. Values that would overflow become the maximum duration.
 func duration(ms uint64) time.Duration {
 	if ms > math.MaxInt64/uint64(time.Millisecond) {
 		return math.MaxInt64

@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// errSamePolicy ends a change that needs no log entry.
+// errSamePolicy aborts a policy change that would have no effect, which saves a log entry.
 var errSamePolicy = errors.New("the policy says this already")
 
 func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRequest) (*pb.PolicyReserveResponse, error) {
@@ -37,8 +37,8 @@ func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRe
 	return &pb.PolicyReserveResponse{Seats: mirrors.Reserved(stored, r.GetMirror())}, nil
 }
 
-// change applies what edit makes of the stored policy, and begins again if another change came
-// between. It returns the policy that is stored afterwards.
+// change reads the stored policy, passes it to edit and applies the result. It retries if the policy was changed
+// concurrently. It returns the policy that is stored afterward.
 func (h *policyService) change(ctx context.Context, tenant string, edit func(lease.Policy) (lease.ApplyPolicy, error)) (applied cluster.Applied, stored lease.Policy, err error) {
 	for {
 		var view *lease.Frozen

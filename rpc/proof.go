@@ -13,7 +13,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// proofRequestOf reads what proof is asked for; nil: none.
+// proofRequestOf validates a request for a license proof. It returns nil if no proof is requested.
 func proofRequestOf(nonce string, known []string) (*proof.Request, error) {
 	switch {
 	case nonce == "" && len(known) == 0:
@@ -28,8 +28,8 @@ func proofRequestOf(nonce string, known []string) (*proof.Request, error) {
 	return &proof.Request{Nonce: nonce, Known: slices.Clone(known)}, decode.CheckName("nonce", nonce)
 }
 
-// prove signs for the leases of an answer, if that was asked for. This node has applied the entry, so
-// its own ledger serves and no other node is asked.
+// prove signs a license proof for the leases in a response, unless r is nil. This node has already applied the log
+// entry, so it reads its local state and contacts no other node.
 func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
 	if r == nil {
 		return nil
@@ -39,14 +39,14 @@ func (s *Server) prove(r *proof.Request, a cluster.Applied) *pb.Proof {
 	leases := a.Reply.Leases
 	st := s.cfg.Node.ReadStale(func(b *lease.Book) { evidence, generation = proof.Gather(b, leases), b.Generation() })
 	var at proof.Position
-	if st.Epoch.Index <= a.Index { // else the ledger is in a later leadership than the answer
+	if st.Epoch.Index <= a.Index { // otherwise leadership has changed since the command was applied
 		at = proof.Position{History: strconv.FormatUint(generation, 10) + "-" + st.Lineage, Epoch: st.Epoch.Index, Index: a.Index}
 	}
 	p := s.signer.Sign(*r, evidence, st.ClusterID, at)
 	return &pb.Proof{Statement: p.Statement, Licenses: p.Licences}
 }
 
-// proofWeight is for how many leases a proof counts in a message of answers, at about 100 bytes each.
+// proofWeight returns how much a proof counts toward answerWeight, where one lease is about 100 bytes.
 func proofWeight(p *pb.Proof) int {
 	size := len(p.GetStatement())
 	for _, file := range p.GetLicenses() {

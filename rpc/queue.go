@@ -10,13 +10,13 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// queueService serves schedulers, and whoever looks at who waits.
+// queueService implements the Queue service, which covers the wait queue and bookings.
 type queueService struct {
 	pb.UnimplementedQueueServer
 	s *Server
 }
 
-// pageOf reads how many entries an answer may have.
+// pageOf returns the page size for a requested limit. Zero or an oversized limit gives the maximum.
 func pageOf(limit uint32) int {
 	if limit == 0 || limit > decode.MaxPage {
 		return decode.MaxPage
@@ -24,8 +24,9 @@ func pageOf(limit uint32) int {
 	return int(limit)
 }
 
-// turnToken is the form of a page token of the queue: priority and ticket of the last place.
-const turnToken = "%d.%d"
+// queuePageToken is the format of a page token for the wait queue. It holds the priority and ticket of the page's last
+// entry.
+const queuePageToken = "%d.%d"
 
 func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*pb.QueueListResponse, error) {
 	if err := decode.CheckNames("feature", r.GetFeature()); err != nil {
@@ -33,7 +34,7 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	}
 	var after lease.Turn
 	if t := r.GetPageToken(); t != "" {
-		if n, _ := fmt.Sscanf(t, turnToken, &after.Priority, &after.Ticket); n != 2 {
+		if n, _ := fmt.Sscanf(t, queuePageToken, &after.Priority, &after.Ticket); n != 2 {
 			return nil, decode.ErrPageToken
 		}
 	}
@@ -48,7 +49,7 @@ func (h *queueService) QueueList(ctx context.Context, r *pb.QueueListRequest) (*
 	answer := &pb.QueueListResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if more {
 		last := places[len(places)-1]
-		answer.NextPageToken = fmt.Sprintf(turnToken, last.Priority, last.Ticket)
+		answer.NextPageToken = fmt.Sprintf(queuePageToken, last.Priority, last.Ticket)
 	}
 	for _, p := range places {
 		answer.Places = append(answer.Places, placePB(p))

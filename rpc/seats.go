@@ -15,14 +15,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// seats serves what clients need: take, keep and give back.
+// seats implements the Seats service, with which clients check out, renew and check in seats.
 type seats struct {
 	pb.UnimplementedSeatsServer
 	s *Server
 }
 
-// mint makes a session for a caller who brought none. crypto/rand does not fail.
-func mint() (id lease.SessionID, secret string) {
+// newSession generates a session ID and secret for a caller that sent none. crypto/rand never fails.
+func newSession() (id lease.SessionID, secret string) {
 	var s [16]byte
 	for id.IsZero() {
 		_, _ = crand.Read(id[:])
@@ -58,8 +58,7 @@ func checkoutPB(a cluster.Applied, minted string) *pb.CheckoutResponse {
 	return x
 }
 
-// checkoutOf reads the command out of a request; minted is the secret of a session
-// made for it.
+// checkoutOf converts a request into a Checkout command. If the server had to create the session, minted is its secret.
 func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout, minted string, err error) {
 	if cmd.Items, err = decode.Items(r, r.Count != nil); err != nil {
 		return cmd, "", err
@@ -87,13 +86,14 @@ func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout,
 	if r.GetSessionSecret() != "" || r.GetIncarnation() != 0 || r.GetSeq() != 0 {
 		return cmd, "", apierror.Invalid("session_id is missing beside session_secret, incarnation or seq")
 	}
-	id, secret := mint()
+	id, secret := newSession()
 	cmd.Session = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}
 	cmd.Ephemeral = true
 	return cmd, secret, nil
 }
 
-// replicate has the command replicated, and returns a refusal by the rules as an error.
+// replicate proposes a command and waits for its result. If the state machine refuses the command, the refusal is
+// returned as the error.
 func (s *Server) replicate(ctx context.Context, cmd lease.Command) (cluster.Applied, error) {
 	applied, err := s.cfg.Node.Propose(ctx, cmd)
 	if err != nil {
@@ -169,8 +169,8 @@ func (s *Server) checkinOf(r *pb.CheckinRequest) (lease.CheckIn, error) {
 // borrowed seat.
 const lastVersionWithoutIDCheck = 4
 
-// completeRefs fills in the missing fencing tokens of a session's leases while the cluster runs such a
-// log version, so that a borrowed seat is protected during a rolling upgrade too.
+// completeRefs fills in missing fencing tokens for a session's leases while the cluster's log version is at most
+// lastVersionWithoutIDCheck. That protects borrowed seats during a rolling upgrade.
 func (s *Server) completeRefs(session lease.SessionID, refs []lease.Ref) {
 	if len(refs) > lease.MaxLeasesPerSession || !slices.ContainsFunc(refs, func(r lease.Ref) bool { return r.Token == 0 }) {
 		return

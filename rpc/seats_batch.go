@@ -12,7 +12,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// RenewBatch renews many sessions by one command.
+// RenewBatch renews many sessions with one command.
 func (h *seats) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest) (*pb.RenewBatchResponse, error) {
 	cmd, err := renewManyOf(r)
 	if err != nil {

@@ -14,24 +14,24 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A checkout that waits has its place in the ledger's queue, which decides who gets what.
-// Here a request only sleeps until its place ends, speaks up for its session meanwhile,
-// as often as the ledger asks, and collects what was granted.
+// A waiting checkout has an entry in the replicated wait queue, which decides who gets the seats. The code in this file
+// only sleeps until the entry leaves the queue, keeps the session alive by repeating the checkout at the heartbeat
+// interval, and collects the granted seats.
 
-// queueOf is how long the place of a request is kept.
+// queueOf returns how long the request's queue entry is kept.
 func queueOf(r *pb.CheckoutRequest) time.Duration {
 	return min(max(time.Duration(r.GetQueueMs())*time.Millisecond, waitOf(r)), lease.MaxWait)
 }
 
-// checkoutOrWait proposes the command and, while it stands in the queue and time is left, waits
-// there. keep is how long its place is kept, at least wait.
+// checkoutOrWait proposes a checkout. If the checkout is queued, it waits for seats for up to wait. keep is the
+// lifetime of the queue entry, and is at least wait.
 func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, keep time.Duration) (cluster.Applied, error) {
 	if keep <= 0 {
 		return h.s.replicate(ctx, cmd)
 	}
 	now := time.Now()
-	x := &sleeper{cmd: cmd, until: now.Add(wait), kept: now.Add(keep)}
-	x.woken = h.s.watch.add(cmd.Session.ID) // before asking: no grant in between is missed
+	x := &waitingCheckout{cmd: cmd, until: now.Add(wait), kept: now.Add(keep)}
+	x.woken = h.s.watch.add(cmd.Session.ID) // subscribe first, so that no grant is missed
 	defer h.s.watch.remove(cmd.Session.ID, x.woken)
 	x.cmd.Wait = keep
 	applied, err := h.askOnce(ctx, x)
@@ -48,28 +48,30 @@ func (h *seats) checkoutOrWait(ctx context.Context, cmd lease.Checkout, wait, ke
 	return h.await(ctx, x, applied, err)
 }
 
-// askOnce proposes the checkout of a request that waits, whose own deadline includes the whole wait.
-func (h *seats) askOnce(ctx context.Context, x *sleeper) (cluster.Applied, error) {
+// askOnce proposes a waiting checkout once. It sets a timeout of its own, because the deadline of ctx covers the whole
+// wait.
+func (h *seats) askOnce(ctx context.Context, x *waitingCheckout) (cluster.Applied, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.s.cfg.RequestTimeout)
 	defer cancel()
 	return h.s.replicate(ctx, x.cmd)
 }
 
-// sleeper is a request that waits: until is when it answers, kept when its place ends.
-type sleeper struct {
+// waitingCheckout is a checkout request that waits for seats. It must respond by the time until, and its queue entry
+// expires at the time kept.
+type waitingCheckout struct {
 	cmd         lease.Checkout
 	until, kept time.Time
 	woken       chan struct{}
 }
 
-// await asks again when the place has ended, often enough to keep it, and a last time at
-// the end. While it sleeps it holds no ticket, so that sleepers do not keep others out.
-func (h *seats) await(ctx context.Context, x *sleeper, applied cluster.Applied, queued error) (cluster.Applied, error) {
+// await repeats a waiting checkout when its entry leaves the queue, often enough to keep the entry alive, and once more
+// at the deadline. It releases its admission ticket while it sleeps, so that waiting requests do not block others.
+func (h *seats) await(ctx context.Context, x *waitingCheckout, applied cluster.Applied, queued error) (cluster.Applied, error) {
 	ticket := ticketOf(ctx)
-	nap := napAfter(applied)
+	pause := pauseAfter(applied)
 	for {
 		ticket.Leave()
-		if err := h.s.sleep(ctx, x.woken, nap, x.until); err != nil {
+		if err := h.s.sleep(ctx, x.woken, pause, x.until); err != nil {
 			return applied, h.stillQueued(x, applied, err)
 		}
 		if ctx.Err() != nil {
@@ -80,13 +82,13 @@ func (h *seats) await(ctx context.Context, x *sleeper, applied cluster.Applied, 
 		last := !now.Before(x.until)
 		x.cmd.Wait = max(0, x.kept.Sub(now))
 		if last && !x.kept.After(x.until) {
-			x.cmd.Wait = 0 // the place ends with the request
+			x.cmd.Wait = 0 // remove the queue entry when the request returns
 		}
-		if ticket.Enter(ctx) != nil { // a crowd woke up with us
+		if ticket.Enter(ctx) != nil { // too many waiters woke up at once
 			if last {
 				return applied, queued
 			}
-			nap = crowdPause + rand.N(crowdPause)
+			pause = admitPause + rand.N(admitPause)
 			continue
 		}
 		if err := h.s.auth.Recheck(ctx); err != nil {
@@ -95,20 +97,20 @@ func (h *seats) await(ctx context.Context, x *sleeper, applied cluster.Applied, 
 		next, err := h.askOnce(ctx, x)
 		if last || !keepsWaiting(next, err) {
 			if moved := (*cluster.NotLeaderError)(nil); errors.As(err, &moved) && x.cmd.Ephemeral && isQueued(queued) {
-				return applied, queued // a redirect would lose the session that has the place
+				return applied, queued // a redirect would lose the session that owns the queue entry
 			}
-			if _, judged := err.(*lease.Refusal); err != nil && !judged {
+			if _, refused := err.(*lease.Refusal); err != nil && !refused {
 				err = h.stillQueued(x, applied, err)
 			}
 			return next, err
 		}
-		applied, queued, nap = next, err, napAfter(next)
+		applied, queued, pause = next, err, pauseAfter(next)
 	}
 }
 
-// waitRoom has the places of requests that wait for seats. One tenant gets three quarters of them
-// at most, so that it keeps nobody else from waiting.
-type waitRoom struct {
+// waiterLimit limits the requests that wait for seats on this node. One tenant may use at most three quarters of the
+// limit, so that other tenants can still wait.
+type waiterLimit struct {
 	most int
 
 	mu  sync.Mutex
@@ -120,9 +122,9 @@ func tooManyWaiters() error {
 	return apierror.Overloaded("too many requests wait for seats at this node already")
 }
 
-func newWaitRoom(most int) *waitRoom { return &waitRoom{most: most, of: map[string]int{}} }
+func newWaiterLimit(most int) *waiterLimit { return &waiterLimit{most: most, of: map[string]int{}} }
 
-func (w *waitRoom) enter(tenant string) bool {
+func (w *waiterLimit) enter(tenant string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.all >= w.most || w.of[tenant] >= (3*w.most+3)/4 {
@@ -133,7 +135,7 @@ func (w *waitRoom) enter(tenant string) bool {
 	return true
 }
 
-func (w *waitRoom) leave(tenant string) {
+func (w *waiterLimit) leave(tenant string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.all--
@@ -142,24 +144,24 @@ func (w *waitRoom) leave(tenant string) {
 	}
 }
 
-// abandon gives up the place of a caller who went away and cannot come back, because it
-// was never told its session. Others keep theirs until lifespan and grace are over.
-func (h *seats) abandon(x *sleeper) {
+// abandon removes the queue entry of a disconnected caller that never learned its session ID and so cannot return.
+// Other callers keep their entries until the TTL and grace period have passed.
+func (h *seats) abandon(x *waitingCheckout) {
 	if x.cmd.Ephemeral {
 		go h.closeSession(x)
 	}
 }
 
-func (h *seats) closeSession(x *sleeper) {
+func (h *seats) closeSession(x *waitingCheckout) {
 	ctx, cancel := context.WithTimeout(context.Background(), h.s.cfg.RequestTimeout)
 	defer cancel()
 	_, _ = h.s.replicate(ctx, lease.CheckIn{Session: x.cmd.Session, Close: true, Reason: lease.ReleasedClientExit})
 }
 
-// stillQueued is the answer to a request whose last try came to nothing. An earlier one has
-// a place in the queue, so a bare "not applied" would be wrong: who has a session is told
-// the ticket, and the place of who was never told one ends.
-func (h *seats) stillQueued(x *sleeper, applied cluster.Applied, err error) error {
+// stillQueued returns the error for a waiting checkout whose latest attempt failed. An earlier attempt created a queue
+// entry, so a plain "not applied" would be wrong. If the caller knows its session, the error carries the entry's
+// ticket. Otherwise the entry is removed.
+func (h *seats) stillQueued(x *waitingCheckout, applied cluster.Applied, err error) error {
 	if x.cmd.Ephemeral {
 		h.closeSession(x)
 		return err
@@ -170,10 +172,10 @@ func (h *seats) stillQueued(x *sleeper, applied cluster.Applied, err error) erro
 	return &apierror.PlacedError{Err: err, Ticket: applied.Reply.Place.Ticket}
 }
 
-// sleep waits until it is woken, for nap, or until the wait is over. It fails when the
-// server stops.
-func (s *Server) sleep(ctx context.Context, woken <-chan struct{}, nap time.Duration, until time.Time) error {
-	timer := time.NewTimer(min(nap, time.Until(until)))
+// sleep blocks until woken is signaled, pause has elapsed, the time until is reached or ctx is done. It returns an
+// error only if the server is stopping.
+func (s *Server) sleep(ctx context.Context, woken <-chan struct{}, pause time.Duration, until time.Time) error {
+	timer := time.NewTimer(min(pause, time.Until(until)))
 	defer timer.Stop()
 	select {
 	case <-woken:
@@ -190,24 +192,23 @@ func isQueued(err error) bool {
 	return ok && r.Reason == lease.InQueue
 }
 
-// keepsWaiting reports whether a request with time left waits after a response. A request that a cap holds
-// up gets no queue entry before log version 5, or when such requests fill half of the waitlist. It waits
-// anyway, and asks again.
+// keepsWaiting reports whether a checkout that has time left should keep waiting after this result. A checkout that is
+// blocked by a cap gets no queue entry before log version 5, or when such checkouts already fill half of the wait
+// queue. It still waits, by polling.
 func keepsWaiting(a cluster.Applied, err error) bool {
 	r, ok := err.(*lease.Refusal)
 	return ok && (r.Reason == lease.InQueue || r.Reason == lease.MaxReached && !r.Final && !a.Reply.Replayed)
 }
 
-// napAfter is the longest time for which a waiting request sleeps after a response.
-func napAfter(a cluster.Applied) time.Duration {
-	if a.Reply.Place == nil { // nothing will wake it
+// pauseAfter returns the longest time that a waiting checkout sleeps before its next attempt.
+func pauseAfter(a cluster.Applied) time.Duration {
+	if a.Reply.Place == nil { // without a queue entry, no event will wake the request
 		return capPause + rand.N(capPause)
 	}
 	return a.Reply.Session.Heartbeat
 }
 
-// queuedAnswer adds to the refusal of a request that is queued where it stands, and the
-// session with its secret.
+// queuedAnswer adds the queue position, the session and the session's secret to a "queued" refusal.
 func queuedAnswer(a cluster.Applied, secret string, err error) error {
 	if !isQueued(err) || a.Reply.Place == nil {
 		return err
@@ -217,21 +218,21 @@ func queuedAnswer(a cluster.Applied, secret string, err error) error {
 	return &apierror.QueuedError{Refusal: err.(*lease.Refusal), Place: a.Reply.Place, Session: session}
 }
 
-// watch wakes requests whose place in the queue has ended. One goroutine reads the node's
-// events for all, from a mark on, and only while somebody waits.
+// watch wakes waiting requests when their entries leave the wait queue. A single goroutine reads the node's events for
+// all of them, and it runs only while some request is waiting.
 type watch struct {
 	node Node
 
 	mu      sync.Mutex
 	waiting map[lease.SessionID][]chan struct{}
-	idle    chan struct{} // closed when nobody waits; nil while nobody reads
+	idle    chan struct{} // closed to stop the reading goroutine; nil while none is running
 }
 
 func newWatch(node Node) *watch {
 	return &watch{node: node, waiting: map[lease.SessionID][]chan struct{}{}}
 }
 
-// add gives a channel that is told when a place of the session ends.
+// add returns a channel that is signaled whenever one of the session's entries leaves the wait queue.
 func (w *watch) add(id lease.SessionID) chan struct{} {
 	woken := make(chan struct{}, 1)
 	w.mu.Lock()
@@ -263,7 +264,7 @@ func (w *watch) remove(id lease.SessionID, woken chan struct{}) {
 	}
 }
 
-// read follows the events until nobody waits.
+// read processes the node's events until no request is waiting.
 func (w *watch) read(at fsm.Mark, idle <-chan struct{}) {
 	for {
 		events, next, whole, more := w.node.DequeuedSince(at)
@@ -292,7 +293,7 @@ func wakeAll(list []chan struct{}) {
 	for _, c := range list {
 		select {
 		case c <- struct{}{}:
-		default: // it was told already
+		default: // a signal is already pending
 		}
 	}
 }

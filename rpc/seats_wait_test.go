@@ -128,7 +128,7 @@ func TestWaitersAreBounded(t *testing.T) {
 }
 
 func TestATenantLeavesPlacesToWaitForOthers(t *testing.T) {
-	w := newWaitRoom(8)
+	w := newWaiterLimit(8)
 	for i := range 7 {
 		if got := w.enter("greedy"); got != (i < 6) {
 			t.Errorf("place %d of one tenant: %v", i+1, got)
@@ -338,7 +338,7 @@ func TestAPartialCheckoutOverHTTP(t *testing.T) {
 	wantRefusal(t, a.post(t, "/v1/checkout", `{"feature":"cad","partial":true,"wait_ms":5}`), http.StatusBadRequest, lease.Invalid)
 }
 
-func (w *waitRoom) count() int {
+func (w *waiterLimit) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.all

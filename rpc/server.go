@@ -40,30 +40,30 @@ type Server struct {
 	auth      auth.Authenticator
 	known     knownTenants
 	peers     *peerConns
-	polled    *peerConns // for status alone, which closes those that are silent
-	waiters   *waitRoom
+	polled    *peerConns // separate connections for status requests, which close them on a timeout
+	waiters   *waiterLimit
 	watch     *watch
 	pipelines atomic.Int64
 	clusterID atomic.Pointer[clusterIDCopy]
-	streamed  *semaphore.Weighted // renewals and check-ins of pipelines
+	streamed  *semaphore.Weighted // limits the heartbeats and check-ins in flight on pipelines
 	pipes     pipeTimes
 	grpc      *grpc.Server
 	http      *http.Server
 	operator  *operatorService
 	diagnosis *diagnosis.Service
 	reports   *reports.Service
-	trusted   atomic.Pointer[[]string] // vendors' verifier keys
+	trusted   atomic.Pointer[[]string] // the vendors' public keys
 	signer    *proof.Signer
 
 	stopOnce sync.Once
-	stopping chan struct{} // closed by Shutdown: waiting requests go home
+	stopping chan struct{} // closed by Shutdown, which makes waiting requests return
 
 	mu       sync.Mutex
 	listener *listener.Listener // nil before Serve
 }
 
-// New makes a server; it listens to nothing before Serve. It returns an error if the
-// Config is wrong or its metrics are registered already.
+// New creates a server, which accepts no connections until Serve is called. New returns an error if cfg is invalid or
+// the metrics are already registered.
 func New(cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -91,9 +91,9 @@ func New(cfg Config) (*Server, error) {
 		known:     knownTenants{node: cfg.Node},
 		peers:     newPeerConns(cfg.PeerTLS),
 		polled:    newPeerConns(cfg.PeerTLS),
-		waiters:   newWaitRoom(cfg.Waiters),
+		waiters:   newWaiterLimit(cfg.Waiters),
 		watch:     newWatch(cfg.Node),
-		streamed:  semaphore.NewWeighted(streamedAtOnce),
+		streamed:  semaphore.NewWeighted(maxStreamedRenewals),
 		pipes:     defaultPipeTimes,
 		signer:    proof.NewSigner(),
 		stopping:  make(chan struct{}),
@@ -102,7 +102,7 @@ func New(cfg Config) (*Server, error) {
 	s.reports = reports.New(cfg.Node, policyOf)
 	s.grpc = s.newGRPC()
 	s.operator = newOperatorService(s)
-	pb.RegisterOperatorServer(s.grpc, s.operator) // its calls are streams
+	pb.RegisterOperatorServer(s.grpc, s.operator) // not on the JSON gateway, which has no streams
 	s.diagnosis = s.newDiagnosis()
 	if book := cfg.Diagnosis.Log; book != nil {
 		for _, c := range book.Metrics() {
@@ -142,12 +142,12 @@ func New(cfg Config) (*Server, error) {
 		Protocols:         new(http.Protocols),
 	}
 	s.http.Protocols.SetHTTP1(true)
-	s.http.Protocols.SetUnencryptedHTTP2(true) // the listener has taken TLS off
+	s.http.Protocols.SetUnencryptedHTTP2(true) // the listener has already terminated TLS
 	return s, nil
 }
 
 func (s *Server) newDiagnosis() *diagnosis.Service {
-	node, _ := s.cfg.Node.(diagnosis.Node) // every real one is
+	node, _ := s.cfg.Node.(diagnosis.Node) // only test doubles lack this interface
 	return diagnosis.New(node, s.cfg.Diagnosis, diagnosis.API{
 		Version: s.cfg.Version, Connections: s.cfg.Connections, TLS: s.cfg.TLS != nil, TokensRequired: s.cfg.TokensRequired,
 		TrustedKeys: func() []string { return *s.trusted.Load() }, Gatherer: s.cfg.Gatherer,
@@ -155,7 +155,8 @@ func (s *Server) newDiagnosis() *diagnosis.Service {
 	})
 }
 
-// httpLog keeps what net/http says of bad clients out of the log, and a panic in it.
+// httpLog receives the error log of net/http. It logs panics as errors, and complaints about bad clients only at debug
+// level.
 type httpLog struct{ logger hclog.Logger }
 
 func (l httpLog) Write(line []byte) (int, error) {
@@ -167,11 +168,11 @@ func (l httpLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// SetTrustedKeys replaces Config.TrustedKeys for all licences applied from now on.
+// SetTrustedKeys replaces Config.TrustedKeys. The new keys apply to licenses that are installed from now on.
 func (s *Server) SetTrustedKeys(keys []string) { s.trusted.Store(&keys) }
 
-// SetLimits replaces Config.Limits for all that comes from now on. It fails as Config.Validate does,
-// and changes nothing then.
+// SetLimits replaces Config.Limits for future requests. If the limits are invalid, it returns an error and changes
+// nothing.
 func (s *Server) SetLimits(l admission.Limits) error {
 	if err := l.Validate(); err != nil {
 		return err
@@ -191,12 +192,12 @@ func (s *Server) newGRPC() *grpc.Server {
 		grpc.MaxConcurrentStreams(MaxStreams),
 		grpc.ConnectionTimeout(listener.HandshakeTimeout),
 		grpc.ReadBufferSize(readBuffer),
-		// Windows that grow cost a ping for each request of a quiet connection, to measure the
-		// path, and one wake-up more for its answer.
+		// The flow-control windows are fixed. To size a dynamic window, gRPC sends a ping for each request on a quiet
+		// connection, and the reply costs an extra wake-up.
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(connWindow),
-		// A goroutine for each call begins with a small stack and copies it twice on the
-		// way down to the ledger; these keep theirs. Calls beyond them get one of their own.
+		// Reused workers keep their grown stacks. A new goroutine for each call would have to grow its stack twice
+		// before it reaches the state machine. When all workers are busy, a call gets its own goroutine.
 		grpc.NumStreamWorkers(streamWorkers),
 		grpc.KeepaliveParams(keepalive.ServerParameters{
 			MaxConnectionIdle: grpcIdleTimeout, Time: grpcPing, Timeout: grpcPingTimeout}),
@@ -208,8 +209,8 @@ func (s *Server) newGRPC() *grpc.Server {
 	return g
 }
 
-// Serve takes connections from l until Shutdown, then returns nil. It owns l and
-// may be called once.
+// Serve accepts connections from l until Shutdown is called, then returns nil. It takes ownership of l and may be
+// called only once.
 func (s *Server) Serve(l net.Listener) error {
 	capped := listener.New(l, s.cfg.Connections, s.cfg.TLS, s.metrics)
 	s.mu.Lock()
@@ -234,9 +235,8 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 }
 
-// Shutdown stops taking connections, sends waiting requests home with "not applied",
-// lets the others finish until ctx ends, and closes what is left. Its error is ctx's
-// when requests were cut off.
+// Shutdown stops accepting connections and fails waiting requests as "not applied". It lets other requests finish until
+// ctx is done, then closes the remaining connections. If requests were cut off, it returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stopOnce.Do(func() { close(s.stopping) })
 	s.mu.Lock()
@@ -257,7 +257,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		err = ctx.Err()
 	}
 	if l != nil {
-		l.CloseAll() // those that never said what they are, and those cut off
+		l.CloseAll() // includes connections that have not yet sent their first bytes
 	}
 	s.grpc.Stop()
 	_ = s.http.Close()

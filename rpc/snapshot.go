@@ -20,26 +20,24 @@ import (
 )
 
 const (
-	// maxSaves bounds the backups that are sent at once: each holds on to the pages of
-	// the ledger as they were when it began.
+	// maxSaves limits concurrent backup downloads. Each one keeps a frozen copy of the state's pages in memory.
 	maxSaves = 2
-	// snapshotChunk is the size of one message: large enough to keep a link busy, small
-	// beside what a connection may buffer.
+	// snapshotChunk is the size of one message. It is large enough to keep a link busy, but small compared with a
+	// connection's buffers.
 	snapshotChunk = 64 << 10
 )
 
-// backups is what the API needs of the node for backups.
+// backups is the part of the node that creates and restores backups.
 type backups interface {
-	// Backup freezes the state for writing, with every write acknowledged before.
-	// Elsewhere than on the leader: *cluster.NotLeaderError.
+	// Backup freezes the replicated state so that it can be written out. The backup includes every write acknowledged
+	// before the call. On a follower, Backup returns *cluster.NotLeaderError.
 	Backup(ctx context.Context) (*fsm.Backup, error)
-	// Restore makes a backup the state of the cluster. Its errors are those of Propose
-	// and cluster.ErrBadBackup, cluster.ErrRestoring; after all but cluster.ErrUnknown
-	// nothing has changed.
+	// Restore replaces the cluster's state with a backup. It returns the errors of Propose, cluster.ErrBadBackup or
+	// cluster.ErrRestoring. After any error except cluster.ErrUnknown, nothing has changed.
 	Restore(ctx context.Context, backup io.Reader, o cluster.RestoreOptions) (cluster.Restored, error)
 }
 
-// operatorService serves Operator.
+// operatorService implements the Operator service.
 type operatorService struct {
 	pb.UnimplementedOperatorServer
 	s     *Server
@@ -50,7 +48,7 @@ func newOperatorService(s *Server) *operatorService {
 	return &operatorService{s: s, saves: make(chan struct{}, maxSaves)}
 }
 
-// answer authenticates, lets work do the call, and turns its error into a status.
+// answer authenticates the caller, runs work, updates the metrics and converts any error to a gRPC status.
 func (o *operatorService) answer(ctx context.Context, method string, work func(ctx context.Context) error) error {
 	start := time.Now()
 	who, err := o.s.auth.Authenticate(ctx, method, nil)
@@ -72,7 +70,7 @@ func (o *operatorService) answer(ctx context.Context, method string, work func(c
 	return st.Err()
 }
 
-// save writes a backup in chunks; begin is called before the first.
+// save writes a backup to w in chunks. It calls begin before the first chunk.
 func (o *operatorService) save(ctx context.Context, begin func(fsm.BackupHeader), w io.Writer) error {
 	select {
 	case o.saves <- struct{}{}:
@@ -89,7 +87,7 @@ func (o *operatorService) save(ctx context.Context, begin func(fsm.BackupHeader)
 	return err
 }
 
-// chunked passes on at most snapshotChunk bytes at once.
+// chunked is a writer that splits its input into writes of at most snapshotChunk bytes.
 type chunked struct{ w io.Writer }
 
 func (c chunked) Write(p []byte) (n int, err error) {
@@ -108,10 +106,10 @@ func (o *operatorService) SnapshotSave(_ *pb.SnapshotSaveRequest, stream grpc.Se
 	})
 }
 
-// sender sends each write as one message. A reader that takes nothing is cut off.
+// sender returns a writer that sends each write as one message. A write fails if the client stops reading.
 func (o *operatorService) sender(stream grpc.ServerStreamingServer[pb.SnapshotSaveResponse]) io.Writer {
 	return writerFunc(func(p []byte) (int, error) {
-		m := &pb.SnapshotSaveResponse{Data: bytes.Clone(p)} // it may be in use when we have given up
+		m := &pb.SnapshotSaveResponse{Data: bytes.Clone(p)} // Send may still use the data after a timeout
 		if err := o.within(gateway.WriteTimeout, func() error { return stream.Send(m) }); err != nil {
 			return 0, err
 		}
@@ -123,11 +121,11 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-// errSlow is the other side's fault; what was to happen has not.
+// errSlow means that the client stalled a transfer, so the operation was not applied.
 var errSlow = fmt.Errorf("%w: the transfer stood still for too long", cluster.ErrNotApplied)
 
-// within bounds one step of a stream. A step that is given up ends with its stream, that
-// is when the handler returns.
+// within runs one send or receive on a stream with a timeout. A step that times out keeps running until the handler
+// returns and the stream closes.
 func (o *operatorService) within(limit time.Duration, step func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- step() }()
@@ -147,11 +145,11 @@ func (o *operatorService) within(limit time.Duration, step func() error) error {
 func (o *operatorService) SnapshotRestore(stream grpc.ClientStreamingServer[pb.SnapshotRestoreRequest, pb.SnapshotRestoreResponse]) error {
 	return o.answer(stream.Context(), pb.Operator_SnapshotRestore_FullMethodName, func(ctx context.Context) error {
 		if !o.s.cfg.Node.Leading() {
-			return &cluster.NotLeaderError{} // before anything is sent here in vain
+			return &cluster.NotLeaderError{} // refuse before the client uploads the backup
 		}
 		in := &receiver{o: o, stream: stream}
 		first, err := in.next()
-		if err != nil && !errors.Is(err, io.EOF) { // nothing at all is no backup either
+		if err != nil && !errors.Is(err, io.EOF) { // Restore rejects an empty upload
 			return err
 		}
 		in.left = first.GetData()
@@ -166,7 +164,7 @@ func (o *operatorService) SnapshotRestore(stream grpc.ClientStreamingServer[pb.S
 	})
 }
 
-// receiver reads the pieces of an upload.
+// receiver is an io.Reader over the chunks of an uploaded backup.
 type receiver struct {
 	o      *operatorService
 	stream grpc.ClientStreamingServer[pb.SnapshotRestoreRequest, pb.SnapshotRestoreResponse]
@@ -202,8 +200,8 @@ func (r *receiver) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// serveHTTP answers GET /v1/snapshot. A file that ends early is not a backup: its
-// checksum is its end.
+// serveHTTP serves GET /v1/snapshot. A truncated download cannot be mistaken for a backup, because a backup ends with
+// its checksum.
 func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	began := false
 	err := o.answer(r.Context(), pb.Operator_SnapshotSave_FullMethodName, func(ctx context.Context) error {
@@ -223,13 +221,13 @@ func (o *operatorService) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case err == nil:
 	case began:
-		panic(http.ErrAbortHandler) // the only way to tell that the end is missing
+		panic(http.ErrAbortHandler) // the only way to signal a truncated response
 	default:
 		gateway.WriteError(w, r, err)
 	}
 }
 
-// saveOnly keeps other methods and HEAD, which would make a backup for nothing, away.
+// saveOnly refuses all methods except GET. That includes HEAD, which would create a backup only to discard it.
 func saveOnly(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {

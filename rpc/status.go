@@ -16,13 +16,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// clusterService serves operators, dashboards and exporters.
+// clusterService implements the Cluster service, which operators, dashboards and exporters use.
 type clusterService struct {
 	pb.UnimplementedClusterServer
 	s *Server
 }
 
-// read answers from this node's own state, or consistently (on the leader only).
+// read calls fn with this node's local state if stale is true. Otherwise it performs a linearizable read, which only
+// the leader can serve.
 func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Book)) (fsm.Status, error) {
 	if stale {
 		return s.cfg.Node.ReadStale(fn), nil
@@ -33,7 +34,8 @@ func (s *Server) read(ctx context.Context, stale bool, fn func(*lease.Book)) (fs
 func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
 	if auth.Hopped(ctx) && r.GetStale() {
 		st := h.s.cfg.Node.ReadStale(func(*lease.Book) {})
-		return &pb.StatusResponse{ClusterId: st.ClusterID, Nodes: []*pb.NodeStatus{h.self(st)}}, nil // another node gathers
+		// Another node is collecting the status of all members, so report only this node.
+		return &pb.StatusResponse{ClusterId: st.ClusterID, Nodes: []*pb.NodeStatus{h.self(st)}}, nil
 	}
 	var pools []lease.PoolStatus
 	var alarms []lease.Alarm
@@ -67,12 +69,12 @@ func (h *clusterService) Status(ctx context.Context, r *pb.StatusRequest) (*pb.S
 	}
 	if epoch, ok := h.s.cfg.Node.Leader(); ok {
 		answer.Leader = epoch.Node
-		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 while its first entry is on the way
+		answer.Epoch = max(answer.Epoch, epoch.Index) // 0 until the leader's first entry is applied
 	}
 	return answer, nil
 }
 
-// nodeAlarms are those of disks, clocks and versions: what the ledger cannot know.
+// nodeAlarms returns the node's alarms about disks, clocks and versions, which are not part of the replicated state.
 func nodeAlarms(n Node) []lease.Alarm {
 	if n, ok := n.(interface{ Raised() []lease.Alarm }); ok {
 		return n.Raised()
@@ -80,7 +82,7 @@ func nodeAlarms(n Node) []lease.Alarm {
 	return nil
 }
 
-// self is this node as it sees itself.
+// self returns this node's own status.
 func (h *clusterService) self(st fsm.Status) *pb.NodeStatus {
 	id := h.s.cfg.Node.ID()
 	n := &pb.NodeStatus{
@@ -89,7 +91,7 @@ func (h *clusterService) self(st fsm.Status) *pb.NodeStatus {
 		AppliedIndex: st.AppliedIndex,
 		StateHash:    hex.EncodeToString(st.StateHash[:]),
 		Version:      h.s.cfg.Version,
-		LogVersion:   understood(h.s.cfg.Node),
+		LogVersion:   maxLogVersion(h.s.cfg.Node),
 	}
 	for _, p := range h.s.cfg.Node.Peers() {
 		if p.ID == id {
@@ -103,8 +105,8 @@ func (h *clusterService) self(st fsm.Status) *pb.NodeStatus {
 	return n
 }
 
-// understood is the highest log version that a node's build knows.
-func understood(n Node) uint32 {
+// maxLogVersion returns the highest log version that the node's build supports.
+func maxLogVersion(n Node) uint32 {
 	if u, ok := n.(interface{ Understands() uint32 }); ok {
 		return u.Understands()
 	}
@@ -121,7 +123,7 @@ func roleOf(p cluster.Peer) string {
 	return "learner"
 }
 
-// nodes lists every member in the order of Peers, each by its own word.
+// nodes returns the status that each member reports for itself, in the order of Peers.
 func (h *clusterService) nodes(ctx context.Context, st fsm.Status) []*pb.NodeStatus {
 	peers := h.s.cfg.Node.Peers()
 	found := h.s.statusOfPeers(ctx, peers)
@@ -141,7 +143,7 @@ func (h *clusterService) nodes(ctx context.Context, st fsm.Status) []*pb.NodeSta
 	return out
 }
 
-// StatusLeader answers on any node, as Consul's does.
+// StatusLeader returns the current leader. Any node can serve it, as in Consul.
 func (h *clusterService) StatusLeader(context.Context, *pb.StatusLeaderRequest) (*pb.StatusLeaderResponse, error) {
 	epoch, ok := h.s.cfg.Node.Leader()
 	if !ok {
@@ -150,12 +152,12 @@ func (h *clusterService) StatusLeader(context.Context, *pb.StatusLeaderRequest) 
 	return &pb.StatusLeaderResponse{Id: epoch.Node, Address: epoch.APIAddress, Epoch: epoch.Index, Term: epoch.Term}, nil
 }
 
-// StatusPeers answers on any node, as Consul's does.
+// StatusPeers lists the cluster's members. Any node can serve it, as in Consul.
 func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersRequest) (*pb.StatusPeersResponse, error) {
-	said := make(map[string]*pb.NodeStatus)
+	reported := make(map[string]*pb.NodeStatus)
 	st := h.s.cfg.Node.ReadStale(func(*lease.Book) {})
 	for _, n := range h.nodes(ctx, st) {
-		said[n.GetId()] = n
+		reported[n.GetId()] = n
 	}
 	answer := &pb.StatusPeersResponse{}
 	for _, p := range h.s.cfg.Node.Peers() {
@@ -164,8 +166,8 @@ func (h *clusterService) StatusPeers(ctx context.Context, _ *pb.StatusPeersReque
 			state = "leader"
 		}
 		answer.Peers = append(answer.Peers, &pb.Peer{Id: p.ID, Name: p.Name, Address: p.Address, ApiAddress: p.APIAddress,
-			State: state, Voter: p.Voter, AppliedIndex: said[p.ID].GetAppliedIndex(), Health: p.Health,
-			Version: said[p.ID].GetVersion(), LogVersion: said[p.ID].GetLogVersion()})
+			State: state, Voter: p.Voter, AppliedIndex: reported[p.ID].GetAppliedIndex(), Health: p.Health,
+			Version: reported[p.ID].GetVersion(), LogVersion: reported[p.ID].GetLogVersion()})
 	}
 	return answer, nil
 }
@@ -193,8 +195,8 @@ func (h *clusterService) TransferLeadership(ctx context.Context, r *pb.TransferL
 	return answer, nil
 }
 
-// RemovePeer is for a node that will not come back: a dead voter is never removed by
-// itself, because a cluster that forgets voters can forget its majority.
+// RemovePeer removes a member that is permanently down. Dead voters are never removed automatically, because that would
+// shrink the quorum and could let a minority of the cluster take over.
 func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest) (*pb.RemovePeerResponse, error) {
 	node := h.s.cfg.Node
 	if !node.Leading() {
@@ -210,7 +212,7 @@ func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest
 	return &pb.RemovePeerResponse{Id: p.ID}, nil
 }
 
-// removable finds the member that is to be removed, by id or by a name that is its alone.
+// removable finds a member by ID or unique name, and checks that it may be removed.
 func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	if id == "" {
 		return found, apierror.Invalid("id is missing: say which member to remove")
@@ -242,7 +244,7 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	return found, err
 }
 
-// successor finds the member that leadership may go to, by id or name.
+// successor finds a member by ID or name, and checks that leadership may be transferred to it.
 func (h *clusterService) successor(to string) (cluster.Peer, error) {
 	for _, p := range h.s.cfg.Node.Peers() {
 		if p.ID != to && p.Name != to {

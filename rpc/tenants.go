@@ -16,23 +16,22 @@ import (
 
 const (
 
-	// knownFor is how long a tenant is taken for known without looking again: its licence may
-	// be gone.
+	// knownFor is how long a tenant stays cached as known. It is then checked again, because its license may have been
+	// removed.
 	knownFor = 5 * time.Second
-	// refreshEvery is how often the ledger is looked at because of an unknown name, at most: a
-	// tenant that was just licensed is known a moment later, and a flood of names costs no more
-	// than five looks a second.
+	// refreshEvery is the minimum interval between cache refreshes that unknown tenant names trigger. A newly licensed
+	// tenant becomes known within this time, and a flood of unknown names causes at most five reads per second.
 	refreshEvery = 200 * time.Millisecond
 )
 
-// roomFor is the room of admission in which a call for a tenant belongs: its own, if it has
-// a licence, seats in use or a token, else that of all strangers. Whoever may ask at all can
-// invent a tenant, so a name alone gets nothing that others would miss. An operator's token
-// is trusted with names: the first licence of a tenant comes by it.
-func (s *Server) roomFor(tenant string, who auth.Caller) string {
+// bucketFor returns the admission bucket for a call on behalf of tenant. A tenant has its own bucket if it has a
+// license, seats in use or an access token. All other tenants share one bucket, because any client can invent a tenant
+// name and must not gain capacity by doing so. Access tokens with a role other than client may name any tenant, because
+// they are used to install a tenant's first license.
+func (s *Server) bucketFor(tenant string, who auth.Caller) string {
 	switch {
 	case who.Token != nil && (who.Token.Tenant == tenant || who.Token.Role != access.Client):
-	case tenant == lease.DefaultTenant: // everybody's who names none
+	case tenant == lease.DefaultTenant: // used by every request that names no tenant
 	case s.known.has(tenant):
 	default:
 		s.metrics.Strangers.Inc()
@@ -41,10 +40,10 @@ func (s *Server) roomFor(tenant string, who auth.Caller) string {
 	return tenant
 }
 
-// knownTenants remembers for a moment which tenants are more than a name.
+// knownTenants caches the names of tenants that have a license, seats in use or an access token.
 type knownTenants struct {
 	node  Node
-	mu    sync.Mutex // held by who looks
+	mu    sync.Mutex // held during a refresh
 	found atomic.Pointer[tenantsFound]
 }
 
@@ -79,8 +78,7 @@ func (f *tenantsFound) has(tenant string) (known, fresh bool) {
 	return known, time.Since(f.at) < limit
 }
 
-// refresh asks this node's own ledger and tokens; a follower that is behind makes strangers of
-// new tenants for a moment.
+// refresh reloads the cache from this node's local state. A lagging follower briefly treats new tenants as unknown.
 func (k *knownTenants) refresh() {
 	names := make(map[string]struct{})
 	k.node.ReadStale(func(b *lease.Book) {
@@ -94,7 +92,7 @@ func (k *knownTenants) refresh() {
 	k.found.Store(&tenantsFound{names: names, at: time.Now()})
 }
 
-// tokensByTenant counts the tokens that are bound to a tenant and still accepted.
+// tokensByTenant counts the unexpired access tokens that are scoped to each tenant.
 func tokensByTenant(table *access.Table, today lease.Calendar) map[string]int {
 	n := map[string]int{}
 	for _, x := range table.List() {
@@ -105,7 +103,7 @@ func tokensByTenant(table *access.Table, today lease.Calendar) map[string]int {
 	return n
 }
 
-// tenantsService serves Tenants.
+// tenantsService implements the Tenants service.
 type tenantsService struct {
 	pb.UnimplementedTenantsServer
 	s *Server

@@ -44,7 +44,7 @@ func TestOnlyKnownTenantsHaveARoomOfTheirOwn(t *testing.T) {
 		anybody := auth.Caller{}
 		room := func(want, tenant string, who auth.Caller) {
 			t.Helper()
-			if got := s.roomFor(tenant, who); got != want {
+			if got := s.bucketFor(tenant, who); got != want {
 				t.Errorf("tenant %q has the room %q, want %q", tenant, got, want)
 			}
 		}

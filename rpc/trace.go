@@ -17,15 +17,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// A traced call is a span here with its admission, and what the cluster makes of it, below
-// it. The caller's trace is taken up by the W3C's traceparent, whichever door it came
-// through, and handed on where the call is forwarded. Attributes name methods, nodes and
-// reasons: no user, no host, and nothing that opens a door.
+// Each traced call gets a span, with child spans for admission control and for the cluster's work. The span joins the
+// caller's trace through the W3C traceparent header, for both gRPC and JSON, and a forwarded call passes the header on.
+// Attributes contain only methods, nodes and reasons, never users, client hosts or credentials.
 
-// w3c reads and writes traceparent and tracestate.
+// w3c reads and writes the traceparent and tracestate headers.
 var w3c propagation.TraceContext
 
-// carrier is gRPC metadata as the propagator sees it.
+// carrier adapts gRPC metadata to the propagation.TextMapCarrier interface.
 type carrier metadata.MD
 
 func (c carrier) Get(key string) string {
@@ -43,12 +42,12 @@ func (c carrier) Keys() []string {
 	return keys
 }
 
-// tracing says whether calls of a method may be spans.
+// tracing reports whether calls to method are traced.
 func (s *Server) tracing(method string) bool {
 	return s.cfg.Tracer != nil && strings.HasPrefix(method, ownServices)
 }
 
-// beginSpan begins the span of a call that came in.
+// beginSpan starts the span of an incoming call.
 func (s *Server) beginSpan(ctx context.Context, method string) (context.Context, trace.Span) {
 	if in, ok := metadata.FromIncomingContext(ctx); ok {
 		ctx = w3c.Extract(ctx, carrier(in))
@@ -59,7 +58,7 @@ func (s *Server) beginSpan(ctx context.Context, method string) (context.Context,
 		attribute.String("seatkeeper.node", s.cfg.Node.ID())))
 }
 
-// endSpan says how a call was answered; nil means well.
+// endSpan records a call's status and ends its span. A nil status means success.
 func endSpan(span trace.Span, st *status.Status) {
 	span.SetAttributes(attribute.Int("rpc.grpc.status_code", int(st.Code())))
 	if st.Code() != grpccodes.OK {
@@ -67,14 +66,14 @@ func endSpan(span trace.Span, st *status.Status) {
 		if reason := problem.GetReason(); reason != "" {
 			span.SetAttributes(attribute.String("seatkeeper.reason", reason))
 		}
-		if elsewhere == nil { // to be redirected is no error
+		if elsewhere == nil { // a redirect is not an error
 			span.SetStatus(codes.Error, apierror.CodeName(st.Code()))
 		}
 	}
 	span.End()
 }
 
-// admit is ticket.enter as a span of a traced call.
+// admit calls t.Enter. If the call is traced, it records the wait as a span.
 func (s *Server) admit(ctx context.Context, t *admission.Ticket) error {
 	if s.cfg.Tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
 		return t.Enter(ctx)
@@ -88,7 +87,7 @@ func (s *Server) admit(ctx context.Context, t *admission.Ticket) error {
 	return err
 }
 
-// forwarding begins the span of a forwarded call and puts its trace into what goes out.
+// forwarding starts the span of a forwarded call and adds the trace context to the outgoing metadata.
 func (s *Server) forwarding(ctx context.Context, to string, out metadata.MD) (context.Context, trace.Span) {
 	if s.cfg.Tracer == nil {
 		return ctx, noop.Span{}

@@ -12,8 +12,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// handleNext adds POST /v1/note, for tests of an upgrade: it puts a command into the log that
-// builds without the tag do not know. It asks for the role of a leadership transfer.
+// handleNext adds POST /v1/note for upgrade tests. The endpoint appends a command to the log that builds without the
+// nextversion tag cannot decode. It requires the same role as a leadership transfer.
 func (s *Server) handleNext(mux *http.ServeMux) {
 	mux.Handle("/v1/note", withBearer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := s.operator.answer(r.Context(), pb.Cluster_TransferLeadership_FullMethodName, func(ctx context.Context) error {

@@ -4,5 +4,5 @@ package rpc
 
 import "net/http"
 
-// handleNext adds what the next version serves: nothing in this build.
+// handleNext does nothing in a normal build. With the nextversion tag, it adds an endpoint for upgrade tests.
 func (s *Server) handleNext(*http.ServeMux) {}

@@ -3,54 +3,54 @@ package admission
 import "time"
 
 const (
-	// activeFor is how long a tenant, or a client of one, counts as active after its last request, and
-	// up to once more after that. Nobody says goodbye, and whoever is still counted costs the others
-	// their places; one that asks more often than that is there without a break.
+	// activeFor is the length of one activity span. A tenant or client counts as active for one to two spans after its
+	// last request. The span is short because clients do not announce that they are done, and an active tenant reduces
+	// the concurrency slots of all others.
 	activeFor = 50 * time.Millisecond
-	// busySpans is for how many spans of activeFor one that asked for much is not quiet while it stays:
-	// a busy tenant has lulls, and each would cost the others their places.
+	// busySpans is the number of spans for which an active tenant or client still counts as busy after a burst.
+	// Otherwise each short lull would make it count as quiet, which takes slots away from the others.
 	busySpans = 20
-	// maxActive bounds the tenants that are remembered as active, and the clients of one; for "is
-	// there another" two would do.
+	// maxActive limits how many active tenants are tracked, and how many active clients per tenant. Two would be enough
+	// to detect contention.
 	maxActive = 256
-	// maxQuietAsks is what a quiet tenant or client asks for at once, at most: half of what one of
-	// many tenants that are active may have.
-	maxQuietAsks = DefaultInFlightShared / 2
+	// maxQuietRequests is the most concurrent checkouts and reads that a tenant or client can have and still count as
+	// quiet. It is half of a tenant's default slots under contention.
+	maxQuietRequests = DefaultInFlightShared / 2
 )
 
-// activity knows which tenants (or which clients of one tenant) asked for something lately, and
-// whether one of them is quiet: it asks for little, so it is the one whom the others' haste would
-// make wait. It belongs to admission's lock. All is O(1) but the turn of a span, which looks at
-// maxActive at most.
+// activity tracks which tenants (or which clients of one tenant) have sent requests recently, and which of those are
+// quiet. A quiet tenant sends few requests, so it suffers most from the load of others. Gate.mu guards the struct. All
+// operations are O(1), except that starting a new span visits up to maxActive entries.
 type activity[K comparable] struct {
 	of    map[K]*presence
-	since time.Time // when this span of activeFor began
-	quiet int       // of them are
+	since time.Time // start of the current span
+	quiet int       // number of entries that are quiet
 }
 
-// presence is what is known of one that is active.
+// presence is the recent activity of one tenant or client.
 type presence struct {
-	here bool // seen in this span
-	now  int  // asking or reading at this moment, inside and waiting
-	// asked and busy are for how many more spans it counts as asking, and as asking for much.
+	here bool // seen in the current span
+	now  int  // checkouts and reads that are running or queued now
+	// asked is the number of further spans for which the entry counts as sending checkouts or reads. busy is the number
+	// for which it counts as sending many.
 	asked, busy int
 }
 
-// quiet says that it asks, and for little. One that only keeps what it has does not mind
-// milliseconds.
+// quiet reports whether the tenant or client sends checkouts or reads, but only a few. One that sends only heartbeats
+// is not quiet, because a few milliseconds of delay do not matter to it.
 func (p *presence) quiet() bool { return p.asked > 0 && p.busy == 0 }
 
-// record notes that n of its requests ask or read at this moment.
+// record notes that n checkouts and reads are in flight now.
 func (p *presence) record(n int) {
 	if p.now = n; n > 0 {
 		p.asked = 2 // this span and the next
 	}
-	if n > maxQuietAsks {
+	if n > maxQuietRequests {
 		p.busy = busySpans
 	}
 }
 
-// markActive notes that one is active.
+// markActive records that who has sent a request.
 func (v *activity[K]) markActive(now time.Time, who K) {
 	v.advance(now)
 	p := v.of[who]
@@ -67,7 +67,7 @@ func (v *activity[K]) markActive(now time.Time, who K) {
 	p.here = true
 }
 
-// advance lets time pass: after two spans without a request one is gone.
+// advance starts a new span if one is due. An entry is dropped after two spans without a request.
 func (v *activity[K]) advance(now time.Time) {
 	for range min(2, now.Sub(v.since)/activeFor) {
 		v.nextSpan(now)
@@ -89,7 +89,7 @@ func (v *activity[K]) nextSpan(now time.Time) {
 	}
 }
 
-// asking notes how many requests of one ask or read at this moment.
+// asking records that who has n checkouts and reads in flight.
 func (v *activity[K]) asking(who K, n int) {
 	p := v.of[who]
 	if p == nil {
@@ -105,10 +105,10 @@ func (v *activity[K]) asking(who K, n int) {
 	}
 }
 
-// shared says that more than one is active.
+// shared reports whether more than one tenant or client is active.
 func (v *activity[K]) shared() bool { return len(v.of) > 1 }
 
-// besideQuiet reports whether any other one is quiet.
+// besideQuiet reports whether a tenant or client other than who is quiet.
 func (v *activity[K]) besideQuiet(who K) bool {
 	others := v.quiet
 	if others > 0 && v.isQuiet(who) {
@@ -117,7 +117,7 @@ func (v *activity[K]) besideQuiet(who K) bool {
 	return others > 0
 }
 
-// isQuiet reports whether this one is quiet.
+// isQuiet reports whether who is quiet.
 func (v *activity[K]) isQuiet(who K) bool {
 	p := v.of[who]
 	return p != nil && p.quiet()

@@ -5,25 +5,26 @@ import (
 	"time"
 )
 
-// Attempt is the way of a request that may have to wait: held back, then in the line. It needs no
-// goroutine, so a stream can have hundreds.
+// Attempt is the state of a request that may have to wait for admission. The request may first be held back until its
+// Retry-After time, and then wait in the admission queue. An Attempt needs no goroutine, so a stream can have hundreds
+// of them.
 type Attempt struct {
 	t *Ticket
-	// wake says that step is to be called; it is called under the admission's lock and by
-	// timers, so it must neither block nor call the admission.
+	// wake signals that Step should be called. It runs under the gate's lock or from a timer, so it must not block or
+	// call the gate.
 	wake func()
 
-	mu    sync.Mutex // a wake may come while the step before is still being made
+	mu    sync.Mutex // a wake-up can arrive while the previous step is still running
 	timer *time.Timer
-	held  bool    // until its client may come back
-	w     *waiter // its place in the line
+	held  bool    // the request is held back until its client may retry
+	w     *waiter // the request's entry in the admission queue
 	over  bool
 }
 
-// NewAttempt prepares an attempt. wake asks for the next Step; it must not block.
+// NewAttempt prepares an admission attempt. The attempt calls wake when Step should be called. wake must not block.
 func (t *Ticket) NewAttempt(wake func()) *Attempt { return &Attempt{t: t, wake: wake} }
 
-// Begin makes the first step.
+// Begin starts the attempt. Its results have the same meaning as those of Step.
 func (a *Attempt) Begin() (known bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -31,9 +32,9 @@ func (a *Attempt) Begin() (known bool, err error) {
 		return false, nil
 	}
 	adm := a.t.gate
-	if a.t.Class != Keeping && !a.t.again {
+	if a.t.Class != Keeping && !a.t.ranBefore {
 		if wait := adm.holdTime(a.t); wait > 0 {
-			if !adm.holdMore(a.t, 1) {
+			if !adm.addHeld(a.t, 1) {
 				return a.end(adm.refuse(a.t, "held"))
 			}
 			a.held = true
@@ -41,10 +42,10 @@ func (a *Attempt) Begin() (known bool, err error) {
 			return false, nil
 		}
 	}
-	return a.joinLine()
+	return a.enqueue()
 }
 
-func (a *Attempt) joinLine() (known bool, err error) {
+func (a *Attempt) enqueue() (known bool, err error) {
 	adm := a.t.gate
 	w, limit := adm.enterOrQueue(a.t, a.wake)
 	switch {
@@ -58,24 +59,25 @@ func (a *Attempt) joinLine() (known bool, err error) {
 	return false, nil
 }
 
-// Step goes on after a wake. known is true when err is the answer: nil is inside.
+// Step continues the attempt after a wake-up. If known is true, the attempt is over, and a nil err means that the
+// request was admitted.
 func (a *Attempt) Step() (known bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	adm := a.t.gate
 	switch {
 	case a.over:
-		return false, nil // the other cause of waking was faster
+		return false, nil // an earlier wake-up already finished the attempt
 	case a.held:
 		a.held = false
-		adm.holdMore(a.t, -1)
-		return a.joinLine()
+		adm.addHeld(a.t, -1)
+		return a.enqueue()
 	}
 	a.timer.Stop()
 	switch adm.outcome(a.t, a.w) {
 	case admitted:
 		return a.end(nil)
-	case pushedOut:
+	case evicted:
 		return a.end(adm.refuse(a.t, "client"))
 	}
 	return a.end(adm.refuse(a.t, "wait"))
@@ -86,7 +88,7 @@ func (a *Attempt) end(err error) (bool, error) {
 	return true, err
 }
 
-// Abandon ends the way of a request that nobody waits for any more.
+// Abandon cancels the attempt and releases anything that it holds.
 func (a *Attempt) Abandon() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -95,11 +97,11 @@ func (a *Attempt) Abandon() {
 	}
 	a.over = true
 	if a.timer == nil {
-		return // it has not begun
+		return // Begin has not been called
 	}
 	a.timer.Stop()
 	if a.held {
-		a.t.gate.holdMore(a.t, -1)
+		a.t.gate.addHeld(a.t, -1)
 		return
 	}
 	if a.t.gate.outcome(a.t, a.w) == admitted {

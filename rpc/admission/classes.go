@@ -2,35 +2,35 @@ package admission
 
 import pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 
-// Class says what a method is worth under load; a higher one goes first.
+// Class is a method's priority under load. Higher classes are served first.
 type Class uint8
 
 const (
-	// Reading methods look at more than one lease: previews and lists.
+	// Reading is the class of read requests that examine many leases, such as previews and listings.
 	Reading Class = iota
-	// Asking methods want something new.
+	// Asking is the class of requests for new seats, such as checkouts and bookings.
 	Asking
-	// Keeping methods hold or free what was given before, or let an operator see and
-	// act: refusing a heartbeat costs a lease, refusing a check-in costs a seat.
+	// Keeping is the class of renewals, check-ins and operator actions. It has the highest priority, because a refused
+	// heartbeat can lose a lease and a refused check-in leaves a seat in use.
 	Keeping
 	classes
 )
 
 var classNames = [classes]string{"read", "ask", "keep"}
 
-// String names the class in metrics and traces.
+// String returns the name of the class in metrics and traces.
 func (c Class) String() string { return classNames[c] }
 
-// side is where a class is counted: what keeps has room of its own, so that checkouts
-// that hang hold up no heartbeat.
-func (c Class) side() int {
+// slotGroup returns the index of the concurrency slots that the class uses. Checkouts and reads share group 0. Renewals
+// have group 1 to themselves, so that slow checkouts cannot delay heartbeats.
+func (c Class) slotGroup() int {
 	if c == Keeping {
 		return 1
 	}
 	return 0
 }
 
-// MethodClasses has every method of the API; TestEveryMethodHasARule names one that is missing.
+// MethodClasses maps every API method to its class. TestEveryMethodHasARule fails if a method is missing.
 var MethodClasses = map[string]Class{
 	pb.Seats_Checkout_FullMethodName:      Asking,
 	pb.Borrowing_Borrow_FullMethodName:    Asking,

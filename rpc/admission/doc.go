@@ -1,9 +1,9 @@
-// Package admission decides which requests are worked on now, which wait, and which are refused.
+// Package admission implements admission control. It decides which requests run now, which wait and which are refused.
 //
-// A request takes a Ticket from the Gate, enters, and leaves. Its Class says what it is worth
-// under load. Each tenant has a room with a number of places and a line, in which its clients
-// take turns. The one rule: other tenants can make a tenant wait, and never have it refused
-// below its threshold. ../DESIGN.md has the reasons.
+// A request gets a Ticket from the Gate, calls Enter before it runs and calls Leave afterward. Its Class sets its
+// priority under load. Each tenant has a bucket, which consists of concurrency slots and a queue that serves the
+// tenant's clients round-robin. The main invariant is that other tenants can delay a tenant's requests, but cannot
+// cause them to be refused while the tenant is below its own limit. See ../DESIGN.md for the reasons.
 //
-// The process clock bounds waiting here; it never reaches a lease.
+// The process clock is used only to limit waiting. It never affects when a lease expires.
 package admission

@@ -12,75 +12,74 @@ import (
 )
 
 const (
-	// askingShare is the part of the room for all tenants that asking and reading may
-	// fill; the rest stays free for keeping.
+	// askingShare is the fraction of the node's in-flight limit that checkouts and reads may use. The rest is reserved
+	// for renewals.
 	askingShare = 0.75
-	// queueFactor is how many requests of a tenant may wait for each that it may have in flight: two
-	// rounds pass well within the wait. Keeping ones may be four rounds: a fleet's heartbeats come
-	// in bursts, and to be late is better than to be lost.
+	// queueFactor is the length of a tenant's admission queue, as a multiple of its in-flight limit. A queue of that
+	// length drains well within the wait timeout. keepQueueFactor is the same for renewals. It is larger because
+	// heartbeats arrive in bursts, and a late heartbeat is better than a refused one.
 	queueFactor     = 2
 	keepQueueFactor = 4
-	// readTurn lets one waiting read go before the checkouts every so many turns, so that
-	// it does not wait for ever.
-	readTurn = 8
-	// usualEntry is what a log entry takes where all nodes are near, at most. Where it takes longer,
-	// because nodes are far apart or their disks are slow, as many more requests are let in beside a
-	// quiet tenant, up to in_flight_shared: they wait for those and for no processor, and no more of
-	// them is done in a second.
-	usualEntry = 2 * time.Millisecond
-	// UnknownTenants is the room of all tenants that nobody knows; no tenant is called so.
+	// readInterval prevents reads from starving. In one of this many admissions, a queued read goes ahead of checkouts.
+	readInterval = 8
+	// localCommitTime is the longest commit time to expect when all nodes are close together. If distant nodes or slow
+	// disks make commits take longer, the slots next to a quiet tenant grow in proportion, up to in_flight_shared. The
+	// extra requests wait for I/O, so they do not increase the CPU load.
+	localCommitTime = 2 * time.Millisecond
+	// UnknownTenants is the name of the bucket that all unknown tenants share. No real tenant has this name.
 	UnknownTenants = ""
-	// maxTurnedAway bounds the tenants whose turned-away requests are counted one by one: some MiB.
-	maxTurnedAway = 4096
+	// maxRefusalCounters limits how many tenants have a counter of refused requests. The counters use a few MiB at
+	// most.
+	maxRefusalCounters = 4096
 )
 
-// Gate bounds the requests in flight: per tenant, per client in it, and altogether.
-// What finds no room waits in a line, where the clients of a tenant take turns. Work per
-// request is O(1) but for a full line, which is looked through; memory is O(requests in
-// flight).
+// Gate limits the requests in flight per tenant, per client and in total. A request that finds no free slot waits in
+// its tenant's queue, which serves clients round-robin. Each request costs O(1) time, except that a full queue is
+// scanned. Memory use is proportional to the requests in flight.
 type Gate struct {
-	limits  atomic.Pointer[Limits] // changed by set
-	wait    time.Duration          // how long somebody stands in the line
+	limits  atomic.Pointer[Limits] // replaced by SetLimits
+	wait    time.Duration          // maximum time in the admission queue
 	metrics *metrics.API
 	queued  [classes]prometheus.Gauge
-	// entryTime is how long the quickest of the last log entries took; 0: not known.
+	// entryTime returns the shortest commit time among recent log entries, or 0 if that is unknown.
 	entryTime func() time.Duration
 
 	mu      sync.Mutex
-	all     int // inside and waiting
-	tenants map[string]*room
+	all     int // running and queued requests of all tenants
+	tenants map[string]*bucket
 	active  activity[string]
-	// penalties are those of tenants, strange those of strangers: what these fill, others do
-	// not miss.
+	// Known and unknown tenants have separate penalty tables, so that unknown tenants cannot fill the table of known
+	// ones.
 	penalties, unknownPenalties penalties
-	// refusals counts what was refused, by tenant.
+	// refusals counts the refused requests of each tenant.
 	refusals map[string]uint64
 }
 
-// room is what one tenant has. It lives while somebody is in it.
-type room struct {
-	tenant string
-	users  int // inside and waiting
-	asks   int // of these ask or read
-	inside [2]int
-	lines  [classes]line
-	turns  int // given to asking or reading
-	// by client; keeping ones are not counted
-	of      map[Client]share
+// bucket is the admission state of one tenant. It exists only while the tenant has running or queued requests.
+type bucket struct {
+	tenant   string
+	requests int // running and queued requests
+	asks     int // running and queued checkouts and reads
+	running  [2]int
+	queues   [classes]fairQueue
+	turns    int // admissions from the checkout and read queues; see readInterval
+	// of counts each client's checkouts and reads. Renewals are not counted.
+	of      map[Client]clientUsage
 	clients activity[Client]
-	// resting are places that stay empty for a while, by the client that had them; see rest.
-	resting []Client
+	// throttled has one element for each slot that is temporarily kept empty, naming the client that last used it. See
+	// throttle.
+	throttled []Client
 }
 
-// share is what one client has of a room.
-type share struct{ users, inside int }
+// clientUsage counts one client's checkouts and reads. requests includes both running and queued ones.
+type clientUsage struct{ requests, running int }
 
-// New makes a gate in whose lines requests stand for wait at most.
+// New creates a gate. A request stays in its admission queue for at most wait.
 func New(limits Limits, wait time.Duration, entryTime func() time.Duration, m *metrics.API) *Gate {
-	a := &Gate{wait: wait, entryTime: entryTime, metrics: m, tenants: make(map[string]*room),
+	a := &Gate{wait: wait, entryTime: entryTime, metrics: m, tenants: make(map[string]*bucket),
 		refusals:         make(map[string]uint64),
 		penalties:        penalties{maxHeld: maxHeld, max: maxPenalties},
-		unknownPenalties: penalties{maxHeld: maxHeld / strangersPart, max: maxPenalties / strangersPart}}
+		unknownPenalties: penalties{maxHeld: maxHeld / unknownTenantDivisor, max: maxPenalties / unknownTenantDivisor}}
 	a.limits.Store(&limits)
 	for c, name := range classNames {
 		a.queued[c] = m.Queued.WithLabelValues(name)
@@ -88,7 +87,7 @@ func New(limits Limits, wait time.Duration, entryTime func() time.Duration, m *m
 	return a
 }
 
-// SetLimits changes the limits. Lower ones end nothing that is inside or waits.
+// SetLimits changes the limits. Lowering them does not cancel requests that are running or queued.
 func (a *Gate) SetLimits(limits Limits) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -98,7 +97,7 @@ func (a *Gate) SetLimits(limits Limits) {
 	}
 }
 
-// nodeLimit is how many requests of all tenants leave room for one more of a class.
+// nodeLimit returns the number of requests in flight on the node at which requests of class c are refused.
 func (a *Gate) nodeLimit(c Class) int {
 	all := a.limits.Load().MaxInFlight
 	if c == Keeping {
@@ -107,65 +106,66 @@ func (a *Gate) nodeLimit(c Class) int {
 	return int(float64(all) * askingShare)
 }
 
-// clientIsFull says that a client has as much as it may in a room. Where its tenant has room to spare
-// nobody misses it.
-func (a *Gate) clientIsFull(r *room, c Client) bool {
-	return r.of[c].users >= a.limits.Load().ClientInFlight && r.asks >= a.threshold(r)
+// clientIsFull reports whether a client has reached its in-flight limit. The limit applies only while the client's
+// tenant is at its own limit, because otherwise the client takes nothing from others.
+func (a *Gate) clientIsFull(r *bucket, c Client) bool {
+	return r.of[c].requests >= a.limits.Load().ClientInFlight && r.asks >= a.threshold(r)
 }
 
-// enterOrQueue gives room at once (nil, ""), a place in the line, or the limit that is reached. wake is
-// called, under the lock, when the place in the line ends.
+// enterOrQueue admits a request, queues it or refuses it. It returns a waiter if the request was queued, the name of a
+// limit if it was refused, and neither if it was admitted. wake is called with the lock held when the request leaves
+// the queue.
 func (a *Gate) enterOrQueue(t *Ticket, wake func()) (w *waiter, limit string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.all >= a.nodeLimit(t.Class) {
 		return nil, "node"
 	}
-	r := a.roomOf(t.Tenant)
+	r := a.bucketOf(t.Tenant)
 	if t.Class != Keeping && a.clientIsFull(r, t.client) {
 		a.dropIfEmpty(r)
 		return nil, "client"
 	}
 	r.markActive(t)
-	side := t.Class.side()
+	slotGroup := t.Class.slotGroup()
 	if a.fits(r, t) {
 		a.countPresent(r, t, 1)
-		a.countInside(r, t, 1)
-		a.forgive(t)
-		t.room = r
+		a.countRunning(r, t, 1)
+		a.clearPenalty(t)
+		t.bucket = r
 		return nil, ""
 	}
 	most := queueFactor * a.threshold(r)
-	if side == 1 {
+	if slotGroup == 1 {
 		most = keepQueueFactor * a.threshold(r)
 	}
-	if r.waiting(side) >= most && !a.makePlace(r, t) {
+	if r.waiting(slotGroup) >= most && !a.evictFor(r, t) {
 		a.dropIfEmpty(r)
 		return nil, "tenant"
 	}
 	w = &waiter{ticket: t, wake: wake}
-	r.lines[t.Class].push(t.client, w)
+	r.queues[t.Class].push(t.client, w)
 	a.queued[t.Class].Inc()
 	a.countPresent(r, t, 1)
 	a.letWaitersIn(r)
 	return w, ""
 }
 
-func (r *room) waiting(side int) int {
-	if side == 1 {
-		return r.lines[Keeping].n
+func (r *bucket) waiting(slotGroup int) int {
+	if slotGroup == 1 {
+		return r.queues[Keeping].n
 	}
-	return r.lines[Asking].n + r.lines[Reading].n
+	return r.queues[Asking].n + r.queues[Reading].n
 }
 
-// makePlace lets a newcomer into a full line in the place of somebody who can better do
-// without: the newest request of the client that has most there, a read, or a client that
-// was refused less often. So nobody is refused for ever while others come and go.
-func (a *Gate) makePlace(r *room, t *Ticket) bool {
-	l := &r.lines[t.Class]
+// evictFor makes space for t in a full queue and reports whether it succeeded. It evicts the newest request of the
+// client with the most queued requests. Failing that, it evicts a read in favor of a checkout, or a request of a client
+// that has been refused less often. As a result, no client is refused forever.
+func (a *Gate) evictFor(r *bucket, t *Ticket) bool {
+	l := &r.queues[t.Class]
 	w := l.lastOfLongest(len(l.waiters(t.client)) + 2)
 	if w == nil && t.Class == Asking {
-		w = r.lines[Reading].lastOfLongest(1)
+		w = r.queues[Reading].lastOfLongest(1)
 	}
 	if w == nil {
 		w = l.leastRefused(t.refused)
@@ -173,185 +173,185 @@ func (a *Gate) makePlace(r *room, t *Ticket) bool {
 	if w == nil {
 		return false
 	}
-	w.state = pushedOut
+	w.state = evicted
 	a.drop(r, w)
 	w.wake()
 	return true
 }
 
-// threshold is how many of a side a tenant may have in flight, whoever else is there: all of them are
-// served, at once or in turn.
-func (a *Gate) threshold(r *room) int {
+// threshold returns a tenant's in-flight limit for each slot group. Requests within the limit are always served,
+// immediately or after queuing, whatever other tenants do.
+func (a *Gate) threshold(r *bucket) int {
 	if r.tenant == UnknownTenants {
 		return a.limits.Load().InFlightStrangers
 	}
 	return a.limits.Load().of(r.tenant)
 }
 
-// allowed is how many of a side a tenant may have inside now.
-func (a *Gate) allowed(r *room, side int) int {
+// allowed returns how many of a tenant's requests in a slot group may run at once under the current contention.
+func (a *Gate) allowed(r *bucket, slotGroup int) int {
 	most := a.threshold(r)
 	switch {
 	case r.tenant == UnknownTenants, !a.active.shared():
 		return most
-	case side == Asking.side() && a.active.besideQuiet(r.tenant):
-		return min(most, a.besideQuiet()-len(r.resting))
+	case slotGroup == Asking.slotGroup() && a.active.besideQuiet(r.tenant):
+		return min(most, a.besideQuiet()-len(r.throttled))
 	}
 	return min(most, a.limits.Load().InFlightShared)
 }
 
-// besideQuiet is how many may ask or read at once beside somebody quiet.
+// besideQuiet returns how many checkouts and reads may run at once while another tenant or client is quiet.
 func (a *Gate) besideQuiet() int {
 	limits := a.limits.Load()
-	longer := max(1, int(a.entryTime()/usualEntry))
+	longer := max(1, int(a.entryTime()/localCommitTime))
 	return min(limits.InFlightBesideQuiet*longer, limits.InFlightShared)
 }
 
-// fits says that there is a place inside for a newcomer, and nobody who was there before it.
-func (a *Gate) fits(r *room, t *Ticket) bool {
-	side := t.Class.side()
-	return r.inside[side] < a.allowed(r, side) && r.waiting(side) == 0 && (side != Asking.side() || a.mayEnter(r, t.client))
+// fits reports whether a new request can run immediately, which requires a free slot and an empty queue.
+func (a *Gate) fits(r *bucket, t *Ticket) bool {
+	slotGroup := t.Class.slotGroup()
+	return r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) == 0 && (slotGroup != Asking.slotGroup() || a.mayEnter(r, t.client))
 }
 
-// mayEnter says that a client may have one more that asks or reads inside: beside a quiet client
-// of its tenant, one that is not has no more than a tenant beside a quiet tenant.
-func (a *Gate) mayEnter(r *room, c Client) bool {
-	return r.clients.isQuiet(c) || !r.clients.besideQuiet(c) || r.of[c].inside+r.rests(c) < a.besideQuiet()
+// mayEnter reports whether a client may run one more checkout or read. While another client of the tenant is quiet, a
+// busy client has the same limit as a tenant next to a quiet tenant.
+func (a *Gate) mayEnter(r *bucket, c Client) bool {
+	return r.clients.isQuiet(c) || !r.clients.besideQuiet(c) || r.of[c].running+r.throttledSlots(c) < a.besideQuiet()
 }
 
-// markActive notes that a client of the room asks.
-func (r *room) markActive(t *Ticket) {
+// markActive records that the ticket's client has sent a checkout or read.
+func (r *bucket) markActive(t *Ticket) {
 	if t.Class != Keeping {
 		r.clients.markActive(time.Now(), t.client)
 	}
 }
 
-// countPresent adds n requests of the ticket's client to the room and the node.
-func (a *Gate) countPresent(r *room, t *Ticket, n int) {
+// countPresent adds n to the counts of running and queued requests for the ticket's client, its tenant and the node.
+func (a *Gate) countPresent(r *bucket, t *Ticket, n int) {
 	a.all += n
-	r.users += n
+	r.requests += n
 	if t.Class != Keeping {
 		of := r.of[t.client]
-		if of.users += n; of.users == 0 {
+		if of.requests += n; of.requests == 0 {
 			delete(r.of, t.client)
 		} else {
 			r.of[t.client] = of
 		}
 		r.asks += n
 		a.active.asking(r.tenant, r.asks)
-		r.clients.asking(t.client, of.users)
+		r.clients.asking(t.client, of.requests)
 	}
 	a.dropIfEmpty(r)
 }
 
-// countInside notes that n of those that are counted go in.
-func (a *Gate) countInside(r *room, t *Ticket, n int) {
-	r.inside[t.Class.side()] += n
+// countRunning adds n to the counts of running requests for the ticket's client and tenant.
+func (a *Gate) countRunning(r *bucket, t *Ticket, n int) {
+	r.running[t.Class.slotGroup()] += n
 	if t.Class == Keeping {
 		return
 	}
 	if n > 0 {
-		t.came = time.Now()
+		t.admittedAt = time.Now()
 	}
 	if of, here := r.of[t.client]; here {
-		of.inside += n
+		of.running += n
 		r.of[t.client] = of
 	}
 }
 
-// dropIfEmpty forgets a room that nobody is in.
-func (a *Gate) dropIfEmpty(r *room) {
-	if r.users == 0 {
+// dropIfEmpty deletes a bucket that has no running or queued requests.
+func (a *Gate) dropIfEmpty(r *bucket) {
+	if r.requests == 0 {
 		delete(a.tenants, r.tenant)
 	}
 }
 
-// letWaitersIn lets in who is next while there is room.
-func (a *Gate) letWaitersIn(r *room) {
+// letWaitersIn admits queued requests while the bucket has free slots.
+func (a *Gate) letWaitersIn(r *bucket) {
 	now := time.Now()
 	a.active.advance(now)
 	r.clients.advance(now)
-	for side := range r.inside {
-		for r.inside[side] < a.allowed(r, side) && r.waiting(side) > 0 {
-			w := a.nextWaiter(r, side)
+	for slotGroup := range r.running {
+		for r.running[slotGroup] < a.allowed(r, slotGroup) && r.waiting(slotGroup) > 0 {
+			w := a.nextWaiter(r, slotGroup)
 			if w == nil {
-				break // who waits has to wait for its own
+				break // every queued client is at its own limit
 			}
 			a.queued[w.ticket.Class].Dec()
-			a.countInside(r, w.ticket, 1)
+			a.countRunning(r, w.ticket, 1)
 			w.state = admitted
-			w.ticket.room = r
-			a.forgive(w.ticket)
+			w.ticket.bucket = r
+			a.clearPenalty(w.ticket)
 			w.wake()
 		}
 	}
 }
 
-// nextWaiter takes the one whose turn it is out of the lines of a side, nil if none of those who
-// wait may go in.
-func (a *Gate) nextWaiter(r *room, side int) *waiter {
-	if side == Keeping.side() {
-		return r.lines[Keeping].pop(func(Client) bool { return true })
+// nextWaiter removes and returns the next request from a slot group's queues. It returns nil if no queued request may
+// run.
+func (a *Gate) nextWaiter(r *bucket, slotGroup int) *waiter {
+	if slotGroup == Keeping.slotGroup() {
+		return r.queues[Keeping].pop(func(Client) bool { return true })
 	}
 	r.turns++
 	first, second := Asking, Reading
-	if r.turns%readTurn == 0 {
+	if r.turns%readInterval == 0 {
 		first, second = Reading, Asking
 	}
 	may := func(c Client) bool { return a.mayEnter(r, c) }
-	if w := r.lines[first].pop(may); w != nil {
+	if w := r.queues[first].pop(may); w != nil {
 		return w
 	}
-	return r.lines[second].pop(may)
+	return r.queues[second].pop(may)
 }
 
-// outcome says how the wait ended, and takes out who still waits.
+// outcome returns how a request's wait ended. If the request is still queued, outcome removes it from the queue.
 func (a *Gate) outcome(t *Ticket, w *waiter) waitState {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if w.state == inLine {
+	if w.state == inQueue {
 		a.drop(a.tenants[t.Tenant], w)
 	}
 	return w.state
 }
 
-// drop takes a waiter out of its line.
-func (a *Gate) drop(r *room, w *waiter) {
+// drop removes a waiter from its queue.
+func (a *Gate) drop(r *bucket, w *waiter) {
 	t := w.ticket
-	r.lines[t.Class].remove(t.client, w)
+	r.queues[t.Class].remove(t.client, w)
 	a.queued[t.Class].Dec()
 	a.countPresent(r, t, -1)
 }
 
-// roomOf finds or opens the room of a tenant, and notes that the tenant is active. Unknown tenants
-// never are: an invented name takes nothing from others.
-func (a *Gate) roomOf(tenant string) *room {
+// bucketOf returns a tenant's bucket, creating it if necessary, and marks the tenant as active. Unknown tenants never
+// count as active, so an invented name cannot reduce the slots of other tenants.
+func (a *Gate) bucketOf(tenant string) *bucket {
 	if tenant != UnknownTenants {
 		a.active.markActive(time.Now(), tenant)
 		a.metrics.Tenants.Set(float64(len(a.active.of)))
 	}
 	r := a.tenants[tenant]
 	if r == nil {
-		r = &room{tenant: tenant, of: make(map[Client]share)}
+		r = &bucket{tenant: tenant, of: make(map[Client]clientUsage)}
 		a.tenants[tenant] = r
 	}
 	return r
 }
 
-// InFlight is how many requests are inside, wait in a line or are held back.
+// InFlight returns the number of requests that are running, queued or held back.
 func (a *Gate) InFlight() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.all + a.penalties.held + a.unknownPenalties.held
 }
 
-// Traffic is what a tenant has in admission now, and was refused.
+// Traffic returns a tenant's current requests in admission control and its total of refused requests.
 func (a *Gate) Traffic(tenant string) *pb.TenantTraffic {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t := &pb.TenantTraffic{Overloaded: a.refusals[tenant]}
 	if r := a.tenants[tenant]; r != nil {
-		t.InFlight, t.InFlightKeep = uint32(r.inside[0]), uint32(r.inside[1])
+		t.InFlight, t.InFlightKeep = uint32(r.running[0]), uint32(r.running[1])
 		t.Waiting = uint32(r.waiting(0) + r.waiting(1))
 	}
 	return t

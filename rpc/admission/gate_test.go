@@ -156,7 +156,7 @@ func TestWhoGoesFirst(t *testing.T) {
 				reads++
 			}
 		}
-		if len(order) != 40 || reads != 20/readTurn {
+		if len(order) != 40 || reads != 20/readInterval {
 			t.Errorf("%d reads among the first 20 of %d: %v", reads, len(order), order)
 		}
 		leaveAll(in)
@@ -243,7 +243,7 @@ func TestAFullLineMakesPlaceForAClientThatHasLess(t *testing.T) {
 func TestTenantsThatAreActiveTogetherHaveLessEach(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
 		in := d.inside("a", Asking, 60)
-		leaveAll(d.together("b", maxQuietAsks+1)) // are let in at once, whatever a does
+		leaveAll(d.together("b", maxQuietRequests+1)) // are let in at once, whatever a does
 		leaveAll(in[10:])
 		more := d.inside("a", Asking, someLimits.InFlightShared-10)
 		late := d.queued(d.ticket("a", Asking, "late"))
@@ -274,7 +274,7 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 				})
 			}
 			synctest.Wait()
-			if got := d.tenants["a"].inside[c.side()]; got != want {
+			if got := d.tenants["a"].running[c.slotGroup()]; got != want {
 				t.Errorf("%s: a has %d in flight, want %d", why, got, want)
 			}
 			cancel()
@@ -288,12 +288,12 @@ func TestBesideAQuietTenantOthersHaveFewCheckoutsInFlight(t *testing.T) {
 		ask("b", 1)
 		has(4, Asking, "beside one that asks for little")
 		has(4, Reading, "beside one that asks for little, reading")
-		for took, want := range map[time.Duration]int{2*usualEntry - 1: 4, 3 * usualEntry: 12, time.Second: 16} {
+		for took, want := range map[time.Duration]int{2*localCommitTime - 1: 4, 3 * localCommitTime: 12, time.Second: 16} {
 			d.entryTime = func() time.Duration { return took }
 			has(want, Asking, fmt.Sprint("the same, with entries that take ", took))
 		}
 		d.entryTime = nearby
-		ask("b", maxQuietAsks+1)
+		ask("b", maxQuietRequests+1)
 		has(16, Asking, "beside one that asks for much")
 		// What it asked for counts for a while.
 		time.Sleep(activeFor)
@@ -351,7 +351,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 		for in.Load() > 0 {
 			most := someLimits.InFlightBesideQuiet
 			if time.Since(begun) <= work {
-				most = maxQuietAsks + 1 // by the ninth it is known
+				most = maxQuietRequests + 1 // by the ninth it is known
 			}
 			if got := int(in.Load()); got > most {
 				t.Errorf("%d of the greedy one's are in flight beside quiet clients, want %d at most", got, most)
@@ -367,7 +367,7 @@ func TestBesideAQuietClientAGreedyOneHasFewCheckoutsInFlight(t *testing.T) {
 		}
 		served(asked)
 		var few []*Ticket
-		for range maxQuietAsks {
+		for range maxQuietRequests {
 			few = append(few, d.ticket("a", Asking, "busy"))
 			begin := time.Now()
 			if err := few[len(few)-1].Enter(d.t.Context()); err != nil || time.Since(begin) > 0 {
@@ -397,11 +397,11 @@ func TestPlacesRestBesideSomebodyQuiet(t *testing.T) {
 		change     func(d door) // may be nil
 	}{
 		"a tenant that is kept waiting":          {"another", 1, 3 * entry, 8 * entry, someLimits.InFlightBesideQuiet, nil},
-		"a tenant that is kept waiting for long": {"another", 1, 30 * entry, maxRest, someLimits.InFlightBesideQuiet, nil},
+		"a tenant that is kept waiting for long": {"another", 1, 30 * entry, maxThrottle, someLimits.InFlightBesideQuiet, nil},
 		"a tenant whose requests are quick":      {"another", 1, 2 * entry, 0, someLimits.InFlightBesideQuiet, nil},
-		"a tenant beside one that asks for much": {"another", maxQuietAsks + 1, 3 * entry, 0, someLimits.InFlightShared, nil},
+		"a tenant beside one that asks for much": {"another", maxQuietRequests + 1, 3 * entry, 0, someLimits.InFlightShared, nil},
 		"a tenant where nodes are far apart": {"another", 1, 20 * entry, 0, 3 * someLimits.InFlightBesideQuiet,
-			func(d door) { d.entryTime = func() time.Duration { return 3 * usualEntry } }},
+			func(d door) { d.entryTime = func() time.Duration { return 3 * localCommitTime } }},
 		"a tenant that may have as many places": {"another", 1, 3 * entry, 0, someLimits.InFlightShared, func(d door) {
 			limits := someLimits
 			limits.InFlightBesideQuiet = limits.InFlightShared
@@ -535,7 +535,7 @@ func TestRequestsOfOneClientDoNotComeBackTogether(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if told := refusal.RetryAfter; first < told-early || last > told+heldApart {
+		if told := refusal.RetryAfter; first < told-retryTolerance || last > told+holdJitter {
 			t.Errorf("came back after %v to %v, was asked to wait %v", first, last, told)
 		}
 		for tenth, got := range perTenth {

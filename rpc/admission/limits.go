@@ -9,55 +9,55 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Defaults of Limits.
+// Default values of Limits.
 const (
-	// DefaultInFlight requests a tenant may have in flight: so many are served, whoever else is there.
+	// DefaultInFlight is how many requests a tenant may have in flight. That many are always served, whatever other
+	// tenants do.
 	DefaultInFlight = 60
-	// DefaultInFlightShared of them are worked on at once while another tenant is active too; the
-	// others wait for their turn. One that fills all its places keeps everybody's batches long and
-	// the processors busy; with fewer it still fills them, and another's request waits a third as
-	// long.
+	// DefaultInFlightShared is how many of a tenant's requests run at once while another tenant is active. The rest are
+	// queued. A tenant that uses all its slots makes every log entry large and keeps the CPUs busy. With this limit it
+	// still fills its batches, but other tenants wait only a third as long.
 	DefaultInFlightShared = 16
-	// DefaultInFlightBesideQuiet is the same for checkouts and reads while one of the active
-	// tenants asks for little (8 at once at most): that one is served as if it were nearly alone,
-	// and these places stay empty for a while between requests where processors are busy (see
-	// rest). A client that asks for more beside one of its own tenant that does not has no more
-	// either. Where nodes are far apart there are more; see usualEntry.
+	// DefaultInFlightBesideQuiet is how many of a tenant's checkouts and reads run at once while another tenant is
+	// quiet, which means that it has at most 8 in flight. The quiet tenant then gets almost the latency of an idle
+	// node. The same limit applies to a busy client next to a quiet client of the same tenant. These slots are
+	// throttled when the CPUs are busy (see throttle), and there are more of them when commits are slow (see
+	// localCommitTime).
 	DefaultInFlightBesideQuiet = 4
-	// DefaultClientInFlight requests one client (session, principal or address) may have in flight
-	// when its tenant has all it may: half of that, so that others are left something.
+	// DefaultClientInFlight is how many requests one client may have in flight while its tenant is at its limit. It is
+	// half of DefaultInFlight, which leaves the other half for the tenant's other clients.
 	DefaultClientInFlight = 30
-	// DefaultConnInFlight requests that ask or read are in flight on one connection, those
-	// that wait for seats too. The rest of its streams stays free for renewals.
+	// DefaultConnInFlight is how many checkouts and reads may be in flight on one connection, including those that wait
+	// for seats. The connection's remaining streams stay free for renewals.
 	DefaultConnInFlight = 1024
-	// DefaultMaxInFlight bounds all tenants together, so that many invented tenant
-	// names do not get round the limit per tenant.
+	// DefaultMaxInFlight limits the requests of all tenants together, so that using many tenant names cannot bypass the
+	// per-tenant limit.
 	DefaultMaxInFlight = 4096
-	// DefaultWait is how long a request stands in the line before it is refused: long enough for
-	// all that a tenant may have in flight, and shorter than the two seconds for which the SDK waits
-	// for an answer, so that nobody takes the node for dead.
+	// DefaultWait is how long a request stays in the admission queue before it is refused. That is long enough to serve
+	// everything that a tenant may have in flight. It is shorter than the SDK's two-second timeout, so that clients do
+	// not conclude that the node is down.
 	DefaultWait = 1500 * time.Millisecond
-	// DefaultInFlightStrangers requests of all tenants that nobody has licensed are worked on
-	// at once. They can only be refused; a few places answer them as fast as anybody can read,
-	// and half of what one of two active tenants has cannot slow that one down.
+	// DefaultInFlightStrangers is how many requests of all unknown tenants together run at once. These tenants have no
+	// license, so their requests can only be refused, and a few slots are enough for that. The value is half of
+	// DefaultInFlightShared, so that they cannot slow down a real tenant.
 	DefaultInFlightStrangers = 8
 )
 
-// Limits are how many requests are in flight at once. Gate.SetLimits changes them.
+// Limits sets how many requests may be in flight at once. Gate.SetLimits changes them at run time.
 type Limits struct {
-	InFlight   int            // of a tenant: worked on, or waiting for their turn while others are there
-	InFlightOf map[string]int // the same of the tenants that have a number of their own
-	// InFlightShared of them are worked on while another tenant is active, InFlightBesideQuiet
-	// checkouts and reads while one of these asks for little.
+	InFlight   int            // per tenant, including requests that are queued because of contention
+	InFlightOf map[string]int // overrides InFlight for individual tenants
+	// InFlightShared limits a tenant's running requests while another tenant is active. InFlightBesideQuiet limits its
+	// running checkouts and reads while another tenant is quiet (sends few requests).
 	InFlightShared, InFlightBesideQuiet int
-	// InFlightStrangers are those of all tenants together that nobody has licensed.
+	// InFlightStrangers is the shared limit of all tenants that have no license or access token.
 	InFlightStrangers int
-	ClientInFlight    int // of one client, once its tenant has all it may
-	ConnInFlight      int // of one connection
-	MaxInFlight       int // of all tenants
+	ClientInFlight    int // per client, while its tenant is at its limit
+	ConnInFlight      int // per connection
+	MaxInFlight       int // for all tenants together
 }
 
-// of is how many a tenant may have.
+// of returns a tenant's in-flight limit.
 func (l *Limits) of(tenant string) int {
 	if n, own := l.InFlightOf[tenant]; own {
 		return n
@@ -65,7 +65,7 @@ func (l *Limits) of(tenant string) int {
 	return l.InFlight
 }
 
-// Validate fills in the defaults and returns an error that names the wrong field.
+// Validate fills in the defaults. If a field is invalid, the error names it.
 func (l *Limits) Validate() error {
 	for tenant, n := range l.InFlightOf {
 		if n < 1 {
@@ -83,7 +83,7 @@ func (l *Limits) Validate() error {
 	)
 }
 
-// FillDefault gives a limit that was left out its default, and refuses a negative one.
+// FillDefault sets a zero limit to fallback. It returns an error if the limit is negative.
 func FillDefault[T int | time.Duration](name string, limit *T, fallback T) error {
 	if *limit < 0 {
 		return fmt.Errorf("rpc: %s is %v, want more than 0", name, *limit)
@@ -92,7 +92,7 @@ func FillDefault[T int | time.Duration](name string, limit *T, fallback T) error
 	return nil
 }
 
-// LimitsOf is what a tenant may have; "": one without a number of its own.
+// LimitsOf returns the limits that apply to a tenant. For "" it returns those of a tenant without an override.
 func (a *Gate) LimitsOf(tenant string) *pb.TenantLimits {
 	l := a.limits.Load()
 	most := l.of(tenant)

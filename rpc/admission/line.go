@@ -2,46 +2,46 @@ package admission
 
 import "slices"
 
-// waiter is a request in a line. Its state is guarded by admission.mu.
+// waiter is a request in an admission queue. Gate.mu guards its state.
 type waiter struct {
 	ticket *Ticket
-	wake   func() // called when it is let in or pushed out
+	wake   func() // called when the request is admitted or evicted
 	state  waitState
 }
 
 type waitState uint8
 
 const (
-	inLine waitState = iota
+	inQueue waitState = iota
 	admitted
-	pushedOut
+	evicted
 )
 
-// line is a queue in which clients take turns, each with its own requests in order.
-type line struct {
+// fairQueue serves clients round-robin, and each client's requests in arrival order.
+type fairQueue struct {
 	n     int
-	order []*clientLine // the next one first
-	by    map[Client]*clientLine
+	order []*clientQueue // the next client to be served comes first
+	by    map[Client]*clientQueue
 }
 
-type clientLine struct {
+type clientQueue struct {
 	client  Client
 	waiters []*waiter
 }
 
-func (l *line) waiters(c Client) []*waiter {
+func (l *fairQueue) waiters(c Client) []*waiter {
 	if q := l.by[c]; q != nil {
 		return q.waiters
 	}
 	return nil
 }
 
-func (l *line) push(c Client, w *waiter) {
+func (l *fairQueue) push(c Client, w *waiter) {
 	q := l.by[c]
 	if q == nil {
-		q = &clientLine{client: c}
+		q = &clientQueue{client: c}
 		if l.by == nil {
-			l.by = make(map[Client]*clientLine)
+			l.by = make(map[Client]*clientQueue)
 		}
 		l.by[c] = q
 		l.order = append(l.order, q)
@@ -50,9 +50,10 @@ func (l *line) push(c Client, w *waiter) {
 	l.n++
 }
 
-// pop takes the oldest request of the client whose turn it is, of those that may; nil if none may.
-func (l *line) pop(may func(Client) bool) *waiter {
-	at := slices.IndexFunc(l.order, func(q *clientLine) bool { return may(q.client) })
+// pop removes and returns the oldest request of the next client for which may returns true. It returns nil if there is
+// no such client.
+func (l *fairQueue) pop(may func(Client) bool) *waiter {
+	at := slices.IndexFunc(l.order, func(q *clientQueue) bool { return may(q.client) })
 	if at < 0 {
 		return nil
 	}
@@ -60,7 +61,7 @@ func (l *line) pop(may func(Client) bool) *waiter {
 	w := q.waiters[0]
 	q.waiters = q.waiters[1:]
 	if at == 0 {
-		l.order = l.order[1:] // without moving the others
+		l.order = l.order[1:] // avoids copying the other elements
 	} else {
 		l.order = slices.Delete(l.order, at, at+1)
 	}
@@ -73,8 +74,8 @@ func (l *line) pop(may func(Client) bool) *waiter {
 	return w
 }
 
-// remove takes one request out, wherever it stands.
-func (l *line) remove(c Client, w *waiter) {
+// remove removes a request from any position in the queue.
+func (l *fairQueue) remove(c Client, w *waiter) {
 	q := l.by[c]
 	at := slices.Index(q.waiters, w)
 	q.waiters = slices.Delete(q.waiters, at, at+1)
@@ -86,9 +87,9 @@ func (l *line) remove(c Client, w *waiter) {
 	l.n--
 }
 
-// lastOfLongest is the newest request of the client that has most in the line, nil if
-// that is fewer than least.
-func (l *line) lastOfLongest(least int) *waiter {
+// lastOfLongest returns the newest request of the client with the most queued requests. It returns nil if that client's
+// count is below least.
+func (l *fairQueue) lastOfLongest(least int) *waiter {
 	var most []*waiter
 	for _, q := range l.order {
 		if len(q.waiters) > len(most) {
@@ -101,12 +102,12 @@ func (l *line) lastOfLongest(least int) *waiter {
 	return most[len(most)-1]
 }
 
-// leastRefused is the newest request of the client that was refused least, nil if every
-// client was refused at least limit times.
-func (l *line) leastRefused(limit int) (least *waiter) {
+// leastRefused returns the newest request of the client that has been refused least often. It returns nil if every
+// client has been refused at least limit times.
+func (l *fairQueue) leastRefused(limit int) (least *waiter) {
 	for _, q := range l.order {
 		if w := q.waiters[len(q.waiters)-1]; w.ticket.refused < limit {
-			least, limit = w, w.ticket.refused+1 // the last of equals
+			least, limit = w, w.ticket.refused+1 // on a tie, the later client is chosen
 		}
 	}
 	return least

@@ -6,37 +6,34 @@ import (
 )
 
 const (
-	// maxHeld bounds the requests that are held back on this node; each is a stream and a
-	// goroutine, some 10 KiB.
+	// maxHeld limits the requests that this node holds back. Each one uses a stream and a goroutine, about 10 KiB.
 	maxHeld = 2048
-	// maxPenalties bounds the clients that are remembered as refused: some MiB.
+	// maxPenalties limits how many refused clients are remembered. They use a few MiB at most.
 	maxPenalties = 8192
-	// early is how much sooner than asked a client may come back without being held: its
-	// timer may be a little fast.
-	early = 20 * time.Millisecond
-	// heldApart is the time over which requests of one client that are held together come back:
-	// as long as refusals spread those of many clients.
-	heldApart = time.Second
-	// remembered is how long after its time a refused client is known.
-	remembered = 10 * time.Second
-	// strangersPart is the part of these that all strangers have together, beside the others.
-	strangersPart = 8
+	// retryTolerance is how early a client may retry without being held back, because its timer may run slightly fast.
+	retryTolerance = 20 * time.Millisecond
+	// holdJitter spreads out the release of one client's held requests. It equals the jitter of Retry-After.
+	holdJitter = time.Second
+	// penaltyMemory is how long a refused client is remembered after its Retry-After time.
+	penaltyMemory = 10 * time.Second
+	// unknownTenantDivisor sizes the separate penalty table of unknown tenants. Its limits are maxHeld and maxPenalties
+	// divided by this number.
+	unknownTenantDivisor = 8
 )
 
-// penalties remembers who was refused, how often, and when it may come back. Refusing is
-// what costs under a surge: a client that comes back at once is refused thousands of times
-// in a second. It is held instead until the time it was given, so that ignoring Retry-After
-// brings no more than heeding it. Who was refused goes before those who were not: see
-// makePlace.
+// penalties records which clients were refused, how often, and when they may retry. Refusals are the main cost during a
+// surge, because a client that retries immediately is refused thousands of times per second. So an early retry is held
+// back until its Retry-After time, and ignoring that header gains the client nothing. Refused clients also get priority
+// in a full queue (see evictFor).
 type penalties struct {
 	of    map[penalized]penalty
 	held  int
 	swept time.Time
-	// what there may be of both
+	// maxHeld limits held, and max limits the size of the map.
 	maxHeld, max int
 }
 
-// penaltiesOf are those that a ticket is about.
+// penaltiesOf returns the penalty table for the ticket's tenant.
 func (a *Gate) penaltiesOf(t *Ticket) *penalties {
 	if t.Tenant == UnknownTenants {
 		return &a.unknownPenalties
@@ -51,12 +48,12 @@ type penalized struct {
 
 type penalty struct {
 	until time.Time
-	times int // refused since it was last let in
-	held  int // of its requests
+	times int // refusals since the client was last admitted
+	held  int // the client's requests that are being held back
 }
 
-// punish notes when a refused client may come back.
-func (a *Gate) punish(t *Ticket, after time.Duration) {
+// recordRefusal records that the ticket's client was refused, and how long it must wait before it retries.
+func (a *Gate) recordRefusal(t *Ticket, after time.Duration) {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -64,7 +61,7 @@ func (a *Gate) punish(t *Ticket, after time.Duration) {
 	if p.of == nil {
 		p.of = make(map[penalized]penalty)
 	}
-	if len(p.of) >= p.max || now.Sub(p.swept) > remembered {
+	if len(p.of) >= p.max || now.Sub(p.swept) > penaltyMemory {
 		p.sweep(now)
 	}
 	who := penalized{t.Tenant, t.client}
@@ -76,39 +73,39 @@ func (a *Gate) punish(t *Ticket, after time.Duration) {
 func (p *penalties) sweep(now time.Time) {
 	p.swept = now
 	for who, x := range p.of {
-		if now.Sub(x.until) > remembered {
+		if now.Sub(x.until) > penaltyMemory {
 			delete(p.of, who)
 		}
 	}
 }
 
-// holdTime is how long a request of a client has to be held; the ticket learns how often the
-// client was refused. Where others of its requests are held already, this one is held longer, by
-// chance: hundreds that came in together are not to be refused together again.
+// holdTime returns how long to hold back a request, and stores the client's refusal count in the ticket. If the client
+// already has held requests, holdTime adds a random delay. Otherwise hundreds of requests that arrived together would
+// be released and refused together again.
 func (a *Gate) holdTime(t *Ticket) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	x := a.penaltiesOf(t).of[penalized{t.Tenant, t.client}]
 	t.refused = x.times
 	wait := time.Until(x.until)
-	if x.times == 0 || wait <= early {
+	if x.times == 0 || wait <= retryTolerance {
 		return 0
 	}
 	if x.held > 0 {
-		wait += rand.N(heldApart)
+		wait += rand.N(holdJitter)
 	}
 	return wait
 }
 
-// forgive forgets that a client was refused: it is inside now.
-func (a *Gate) forgive(t *Ticket) {
+// clearPenalty forgets a client's refusals once one of its requests is admitted.
+func (a *Gate) clearPenalty(t *Ticket) {
 	if t.refused > 0 {
 		delete(a.penaltiesOf(t).of, penalized{t.Tenant, t.client})
 		t.refused = 0
 	}
 }
 
-func (a *Gate) holdMore(t *Ticket, n int) bool {
+func (a *Gate) addHeld(t *Ticket, n int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := a.penaltiesOf(t)
@@ -117,7 +114,7 @@ func (a *Gate) holdMore(t *Ticket, n int) bool {
 	}
 	p.held += n
 	who := penalized{t.Tenant, t.client}
-	if x, found := p.of[who]; found { // else it was let in or forgotten meanwhile
+	if x, found := p.of[who]; found { // not found if the client was admitted or its entry expired meanwhile
 		x.held = max(0, x.held+n)
 		p.of[who] = x
 	}

@@ -3,50 +3,50 @@ package admission
 import "time"
 
 const (
-	// restFactor is how many times as long as its request was kept waiting a place stays empty. With
-	// less a quiet tenant waits on processors that are busy otherwise too; more takes places from the
-	// others without need.
-	restFactor = 8
-	// minRest is too short for a timer. maxRest lets a line of sixty pass well within the time that
-	// they wait, however long each of them takes.
-	minRest = 200 * time.Microsecond
-	maxRest = 50 * time.Millisecond
+	// throttleFactor is how long a throttled slot stays empty, as a multiple of the time that its last request waited
+	// for a CPU. A smaller factor leaves the CPUs too busy for a quiet tenant. A larger one slows busy tenants
+	// needlessly.
+	throttleFactor = 8
+	// A pause below minThrottle is too short for a timer and is skipped. maxThrottle ensures that a queue of 60
+	// requests drains well within the wait timeout, however long each request takes.
+	minThrottle = 200 * time.Microsecond
+	maxThrottle = 50 * time.Millisecond
 )
 
-// rest keeps the place of a request that is over empty for a while, if it is of somebody who asks
-// hard beside somebody quiet. Clients that come again as soon as they are answered keep the
-// processors busy however few of them are let in, and the quiet one waits for them, and for the
-// garbage collector that they bring. How busy the processors are is said by how long the request
-// took, beyond two log entries at their quickest: its own and the one that it found on its way. So
-// nobody rests where there are processors to spare, nor where nodes are far apart, nor where the
-// operator gives others as many places beside a quiet tenant as beside any. All places of a room
-// open again together, so that those who come next share a log entry.
-func (a *Gate) rest(r *room, t *Ticket) {
-	places, limits := a.besideQuiet(), a.limits.Load()
-	if t.Class == Keeping || places > limits.InFlightBesideQuiet || places == limits.InFlightShared || !a.asksHard(r, t.client) {
+// throttle keeps the slot of a finished request empty for a short time, if the request came from a busy tenant or
+// client while another one is quiet. Clients that send their next request immediately keep the CPUs and the garbage
+// collector busy, however few slots they have, and that delays the quiet one.
+//
+// The pause depends on the CPU load, which is estimated as the request's duration minus two minimum commit times (its
+// own log entry and the one that was already in flight). There is no pause if the CPUs are idle, if commits are slow,
+// or if InFlightBesideQuiet equals InFlightShared. All throttled slots of a bucket reopen together, so that the next
+// requests share a log entry.
+func (a *Gate) throttle(r *bucket, t *Ticket) {
+	slots, limits := a.besideQuiet(), a.limits.Load()
+	if t.Class == Keeping || slots > limits.InFlightBesideQuiet || slots == limits.InFlightShared || !a.shouldThrottle(r, t.client) {
 		return
 	}
-	d := min(restFactor*(time.Since(t.came)-2*a.entryTime()), maxRest)
-	if d < minRest && len(r.resting) == 0 {
+	d := min(throttleFactor*(time.Since(t.admittedAt)-2*a.entryTime()), maxThrottle)
+	if d < minThrottle && len(r.throttled) == 0 {
 		return
 	}
-	if r.resting = append(r.resting, t.client); len(r.resting) == 1 {
+	if r.throttled = append(r.throttled, t.client); len(r.throttled) == 1 {
 		time.AfterFunc(d, func() { a.reopen(r) })
 	}
 	a.metrics.Rests.Inc()
 }
 
-// reopen ends the rest of a room's places.
-func (a *Gate) reopen(r *room) {
+// reopen makes a bucket's throttled slots available again.
+func (a *Gate) reopen(r *bucket) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	r.resting = r.resting[:0]
+	r.throttled = r.throttled[:0]
 	a.letWaitersIn(r)
 }
 
-// rests is how many places of a client do.
-func (r *room) rests(c Client) (n int) {
-	for _, who := range r.resting {
+// throttledSlots returns how many of the throttled slots were last used by client c.
+func (r *bucket) throttledSlots(c Client) (n int) {
+	for _, who := range r.throttled {
 		if who == c {
 			n++
 		}
@@ -54,11 +54,11 @@ func (r *room) rests(c Client) (n int) {
 	return n
 }
 
-// asksHard says that a tenant does so beside a quiet one, or a client beside a quiet one of its
-// tenant.
-func (a *Gate) asksHard(r *room, c Client) bool {
+// shouldThrottle reports whether the tenant is busy while another tenant is quiet, or the client is busy while another
+// client of the same tenant is quiet.
+func (a *Gate) shouldThrottle(r *bucket, c Client) bool {
 	if r.tenant == UnknownTenants {
-		return false // they have few places in any case
+		return false // unknown tenants have few slots anyway
 	}
 	return a.active.besideQuiet(r.tenant) && !a.active.isQuiet(r.tenant) ||
 		r.clients.besideQuiet(c) && !r.clients.isQuiet(c)

@@ -212,7 +212,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 						continue
 					}
 					d.mu.Lock()
-					most = max(most, d.tenants[UnknownTenants].inside[0])
+					most = max(most, d.tenants[UnknownTenants].running[0])
 					d.mu.Unlock()
 					time.Sleep(5 * time.Millisecond)
 					tk.Leave()
@@ -238,7 +238,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 		if len(d.active.of) > 1 || len(d.refusals) != 1 || d.refusals[UnknownTenants] == 0 {
 			t.Errorf("%d tenants are active, %v were turned away", len(d.active.of), d.refusals)
 		}
-		if len(d.penalties.of) > 0 || len(d.unknownPenalties.of) > maxPenalties/strangersPart {
+		if len(d.penalties.of) > 0 || len(d.unknownPenalties.of) > maxPenalties/unknownTenantDivisor {
 			t.Errorf("%d penalties of tenants, %d of strangers", len(d.penalties.of), len(d.unknownPenalties.of))
 		}
 		d.unknownPenalties.of = nil
@@ -249,7 +249,7 @@ func TestInventedTenantsDoNotSlowAKnownOne(t *testing.T) {
 // made their tenant quiet, all others would be held to a few places that rest.
 func TestALullDoesNotMakeABusyTenantQuiet(t *testing.T) {
 	atDoor(t, someLimits, func(d door) {
-		leaveAll(d.together("busy", 2*maxQuietAsks))
+		leaveAll(d.together("busy", 2*maxQuietRequests))
 		asksLittleFor := func(span time.Duration) {
 			for end := time.Now().Add(span); time.Now().Before(end); d.pass(10 * time.Millisecond) {
 				leaveAll(d.together("busy", 1))

@@ -8,10 +8,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// Client is who within a tenant asks: the session, else the principal, else the address.
+// Client identifies a caller within a tenant: by session if there is one, otherwise by user and host, otherwise by IP
+// address.
 type Client struct{ name, host string }
 
-// ClientOf says who within the tenant asks.
+// ClientOf returns the Client that sent req from the address ip.
 func ClientOf(req any, ip string) Client {
 	if r, ok := req.(interface{ GetSessionId() string }); ok && r.GetSessionId() != "" {
 		return Client{name: r.GetSessionId()}
@@ -25,25 +26,25 @@ func ClientOf(req any, ip string) Client {
 	return Client{host: ip}
 }
 
-// Ticket is the right to be worked on. It may be given back and asked for again.
+// Ticket is a request's claim to a concurrency slot. A request may release its slot and enter again later.
 type Ticket struct {
 	gate   *Gate
-	Tenant string // whose room: strangers for all that nobody has licensed
+	Tenant string // name of the bucket; UnknownTenants if the tenant has none of its own
 	Class  Class
 	client Client
-	// refused is how often this client was refused since it was last let in.
-	refused int
-	again   bool      // was inside before: it waits for seats, and is neither held nor punished
-	room    *room     // nil: not inside
-	came    time.Time // inside; not known of keeping ones
+	// refused counts the client's refusals since it was last admitted.
+	refused    int
+	ranBefore  bool      // the request ran before and is waiting for seats, so penalties do not apply
+	bucket     *bucket   // nil unless the request holds a slot
+	admittedAt time.Time // not set for renewals
 }
 
-// NewTicket makes the ticket of one request, which is not inside yet.
+// NewTicket returns the ticket for one request, which is not yet admitted.
 func (a *Gate) NewTicket(tenant string, c Class, who Client) Ticket {
 	return Ticket{gate: a, Tenant: tenant, Class: c, client: who}
 }
 
-// CheckConnection refuses a request that asks or reads if its connection has too many in flight.
+// CheckConnection refuses a checkout or read if its connection has too many requests in flight.
 func (t *Ticket) CheckConnection(inFlight int64) error {
 	if t.Class != Keeping && inFlight > int64(t.gate.limits.Load().ConnInFlight) {
 		return t.gate.refuse(t, "connection")
@@ -51,7 +52,7 @@ func (t *Ticket) CheckConnection(inFlight int64) error {
 	return nil
 }
 
-// TryEnter lets a request in that has no reason to wait. All others need an Attempt.
+// TryEnter admits the request if it can run immediately, and reports whether it did. Other requests need an Attempt.
 func (t *Ticket) TryEnter() bool {
 	a := t.gate
 	a.mu.Lock()
@@ -59,20 +60,20 @@ func (t *Ticket) TryEnter() bool {
 	if _, refused := a.penaltiesOf(t).of[penalized{t.Tenant, t.client}]; refused || a.all >= a.nodeLimit(t.Class) {
 		return false
 	}
-	r := a.roomOf(t.Tenant)
+	r := a.bucketOf(t.Tenant)
 	r.markActive(t)
 	if a.clientIsFull(r, t.client) || !a.fits(r, t) {
 		a.dropIfEmpty(r)
 		return false
 	}
 	a.countPresent(r, t, 1)
-	a.countInside(r, t, 1)
-	t.room = r
+	a.countRunning(r, t, 1)
+	t.bucket = r
 	return true
 }
 
-// Enter waits a moment for room, and fails with "overloaded" or the error of ctx. A client that
-// was refused and comes back sooner than it was asked to is held until then.
+// Enter waits briefly for a slot. It fails with an "overloaded" refusal or with ctx's error. If the client was refused
+// earlier and retries too soon, Enter first holds the request until the Retry-After time.
 func (t *Ticket) Enter(ctx context.Context) error {
 	if t.TryEnter() {
 		return nil
@@ -97,22 +98,22 @@ func (t *Ticket) Enter(ctx context.Context) error {
 	return err
 }
 
-// Leave gives the ticket back; a second call does nothing.
+// Leave releases the ticket's slot. Calling it again has no effect.
 func (t *Ticket) Leave() {
-	if t.room == nil {
+	if t.bucket == nil {
 		return
 	}
-	a, r := t.gate, t.room
-	t.room, t.again = nil, true
+	a, r := t.gate, t.bucket
+	t.bucket, t.ranBefore = nil, true
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.countInside(r, t, -1)
-	a.rest(r, t)
+	a.countRunning(r, t, -1)
+	a.throttle(r, t)
 	a.letWaitersIn(r)
 	a.countPresent(r, t, -1)
 }
 
-// refuse is the answer to a ticket that found no room.
+// refuse records that a request hit the named limit, and returns the refusal.
 func (a *Gate) refuse(t *Ticket, limit string) error {
 	if t.Tenant == UnknownTenants && (limit == "tenant" || limit == "wait") {
 		limit = "strangers"
@@ -120,22 +121,22 @@ func (a *Gate) refuse(t *Ticket, limit string) error {
 	err := overloadedBy(limit, t.Tenant)
 	a.countRefusal(t.Tenant)
 	a.metrics.Overloaded.WithLabelValues(classNames[t.Class], limit).Inc()
-	if t.Class != Keeping && !t.again {
-		a.punish(t, err.RetryAfter)
+	if t.Class != Keeping && !t.ranBefore {
+		a.recordRefusal(t, err.RetryAfter)
 	}
 	return err
 }
 
-// countRefusal counts a refusal for people.
+// countRefusal increments the tenant's count of refused requests, which Traffic reports.
 func (a *Gate) countRefusal(tenant string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if _, counted := a.refusals[tenant]; counted || len(a.refusals) < maxTurnedAway {
+	if _, counted := a.refusals[tenant]; counted || len(a.refusals) < maxRefusalCounters {
 		a.refusals[tenant]++
 	}
 }
 
-// overloadedBy says which limit was reached.
+// overloadedBy returns a refusal that explains which limit was reached.
 func overloadedBy(limit, tenant string) *lease.Refusal {
 	switch limit {
 	case "node":

@@ -1,5 +1,5 @@
-// Package apierror says how each refusal looks in gRPC and HTTP, and keeps the outcomes
-// apart: refused, not applied (safe to send again), and unknown (send again with the same seq).
+// Package apierror maps errors to gRPC and HTTP responses. It preserves the difference between three kinds of failure:
+// refused, not applied (safe to retry) and unknown outcome (retry with the same seq).
 package apierror
 
 import (
@@ -22,23 +22,22 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Reasons of the API that the rules do not give (yet). Each is returned when the
-// words beside it hold.
+// Refusal reasons that come from the API layer instead of the state machine.
 const (
-	NotLeader       lease.Reason = "not_leader"      // not applied here: ask the leader, or again
-	UnknownOutcome  lease.Reason = "unknown_outcome" // may have happened: same seq again
-	Unauthenticated lease.Reason = "unauthenticated" // no valid token
+	NotLeader       lease.Reason = "not_leader"      // not applied; retry on the leader, or later
+	UnknownOutcome  lease.Reason = "unknown_outcome" // may have been applied; retry with the same seq
+	Unauthenticated lease.Reason = "unauthenticated" // no valid access token
 	NotUpgraded     lease.Reason = "not_upgraded"    // a member must be upgraded first
 )
 
-// Form is how a reason looks from outside.
+// Form describes how a refusal reason appears to clients.
 type Form struct {
-	HTTP int        // status of the JSON answer (not_leader: 307 while a leader is known)
-	Code codes.Code // gRPC code; its name is "code" in the JSON answer
-	Text string     // used where the refusal brings no message of its own
+	HTTP int        // HTTP status; not_leader uses 307 instead while a leader is known
+	Code codes.Code // gRPC code; the JSON field "code" holds its name
+	Text string     // default message, for refusals that have none
 }
 
-// Forms is the table from reason to what a caller sees; FlexNet's numbers are those of
+// Forms maps each reason to its HTTP status, gRPC code and default message. For FlexNet error numbers, see
 // lease.Reason.FlexNetNumber.
 var Forms = map[lease.Reason]Form{
 	lease.NoSeats:           {409, codes.ResourceExhausted, "no seat is free"},
@@ -70,29 +69,30 @@ var Forms = map[lease.Reason]Form{
 	lease.Invalid:           {400, codes.InvalidArgument, "the request is not valid"},
 }
 
-// retryNoLeader is the hint while no leader is known: an election takes less.
+// retryNoLeader is the retry delay that clients are given while no leader is known. An election takes less time.
 const retryNoLeader = time.Second
 
-// retryOverload returns a hint between half a second and a second and a half, so
-// that refused clients do not come back together.
+// retryOverload returns a random retry delay between 0.5 and 1.5 seconds, so that refused clients do not all retry at
+// once.
 func retryOverload() time.Duration {
 	return 500*time.Millisecond + rand.N(time.Second)
 }
 
-// Invalid refuses a request that is malformed.
+// Invalid returns the refusal for a malformed request.
 func Invalid(message string) error {
 	return &lease.Refusal{Reason: lease.Invalid, Message: message, Final: true}
 }
 
-// Overloaded refuses a request for the moment.
+// Overloaded returns a temporary refusal with a random retry delay.
 func Overloaded(message string) error { return OverloadedFor(message) }
 
-// OverloadedFor is the refusal of Overloaded, with a random time to come back.
+// OverloadedFor is like Overloaded, but returns the concrete type.
 func OverloadedFor(message string) *lease.Refusal {
 	return &lease.Refusal{Reason: lease.Overloaded, Message: message, RetryAfter: retryOverload()}
 }
 
-// notUpgraded is final while somebody is to be upgraded: nothing that a client does helps.
+// notUpgraded converts a version error to a refusal. The refusal is final if a node needs an upgrade, because retrying
+// cannot help.
 func notUpgraded(e *cluster.VersionError) *lease.Refusal {
 	r := &lease.Refusal{Reason: NotUpgraded, Message: e.Error(), Final: len(e.Behind) > 0}
 	if !r.Final {
@@ -101,9 +101,8 @@ func notUpgraded(e *cluster.VersionError) *lease.Refusal {
 	return r
 }
 
-// StatusOf turns any error of a handler into the status that leaves the node.
-// Leader is asked for the redirect address, self is this node's id: a node never
-// sends a caller to itself.
+// StatusOf converts a handler's error to the status that the client receives. leader supplies the address for
+// redirects. self is this node's ID, so that a node never redirects to itself.
 func StatusOf(err error, self string, leader func() (fsm.Epoch, bool)) *status.Status {
 	var refusal *lease.Refusal
 	var notLeader *cluster.NotLeaderError
@@ -130,42 +129,42 @@ func StatusOf(err error, self string, leader func() (fsm.Epoch, bool)) *status.S
 	case errors.Is(err, cluster.ErrUnknown):
 		return Refused(&lease.Refusal{Reason: UnknownOutcome, Message: err.Error()})
 	case errors.Is(err, context.DeadlineExceeded):
-		// Propose never says so; a read that no majority confirmed in time does.
+		// Propose never returns this error. It comes from a read that no quorum confirmed in time.
 		return Refused(&lease.Refusal{Reason: NotLeader, Message: "no answer from a majority in time: try again",
 			RetryAfter: retryNoLeader})
 	case errors.Is(err, context.Canceled):
 		return status.New(codes.Canceled, "the caller went away")
 	}
 	if st, ok := status.FromError(err); ok {
-		return st // a forwarded answer, or one made by grpc itself
+		return st // forwarded from the leader, or created by gRPC itself
 	}
 	return Refused(&lease.Refusal{Reason: UnknownOutcome, Message: err.Error()})
 }
 
-// ProblemPB is a refusal as its caller reads it, with its gRPC code.
+// ProblemPB converts a refusal to its API message and gRPC code.
 func ProblemPB(r *lease.Refusal) (*pb.Problem, codes.Code) {
-	look, ok := Forms[r.Reason]
+	form, ok := Forms[r.Reason]
 	if !ok {
-		look = Form{HTTP: http.StatusInternalServerError, Code: codes.Unknown}
+		form = Form{HTTP: http.StatusInternalServerError, Code: codes.Unknown}
 	}
 	message := r.Message
 	if message == "" {
-		message = look.Text
+		message = form.Text
 	}
 	return &pb.Problem{
 		Reason:       string(r.Reason),
 		Final:        r.Final,
 		RetryAfterMs: MillisUp(r.RetryAfter),
 		Message:      message,
-	}, look.Code
+	}, form.Code
 }
 
-// Refused is the status of a refusal, with further details.
+// Refused converts a refusal to a gRPC status and attaches any further details.
 func Refused(r *lease.Refusal, more ...protoadapt.MessageV1) *status.Status {
 	return refusedAt(r, nil, more...)
 }
 
-// refusedAt also tells where a request stands in the queue.
+// refusedAt is like Refused, but adds the request's position in the wait queue if at is not nil.
 func refusedAt(r *lease.Refusal, at *QueuedError, more ...protoadapt.MessageV1) *status.Status {
 	problem, code := ProblemPB(r)
 	if at != nil {
@@ -179,7 +178,7 @@ func refusedAt(r *lease.Refusal, at *QueuedError, more ...protoadapt.MessageV1) 
 	return with
 }
 
-// withTicket adds to a status which place in the queue there is.
+// withTicket adds the ticket of the request's queue entry to a status.
 func withTicket(st *status.Status, ticket uint64) *status.Status {
 	p := st.Proto()
 	for i, d := range st.Details() {
@@ -203,7 +202,7 @@ func redirect(self string, leader func() (fsm.Epoch, bool)) *status.Status {
 		&pb.NotLeader{LeaderAddress: epoch.APIAddress, Epoch: epoch.Index, Leader: epoch.Node})
 }
 
-// Details finds the typed details of a status; either may be nil.
+// Details extracts the typed details of a status. Either result may be nil.
 func Details(st *status.Status) (problem *pb.Problem, notLeader *pb.NotLeader) {
 	for _, d := range st.Details() {
 		switch d := d.(type) {
@@ -216,8 +215,8 @@ func Details(st *status.Status) (problem *pb.Problem, notLeader *pb.NotLeader) {
 	return problem, notLeader
 }
 
-// ProblemOf gives the problem of a status, also of one that grpc or the JSON
-// decoder made and that has no details.
+// ProblemOf returns the Problem detail of a status. If the status has none, as with errors from gRPC or the JSON
+// decoder, ProblemOf derives one from the status code.
 func ProblemOf(st *status.Status) *pb.Problem {
 	if p, _ := Details(st); p != nil {
 		return p
@@ -240,27 +239,27 @@ func ProblemOf(st *status.Status) *pb.Problem {
 	return p
 }
 
-// Face gives the HTTP status of a reason and the name of its gRPC code, as the JSON API
-// shows them; 500 and UNKNOWN for a reason that it does not know.
+// Face returns the HTTP status and the gRPC code name that the JSON API uses for a reason. For an unknown reason it
+// returns 500 and UNKNOWN.
 func Face(r lease.Reason) (status int, code string) {
-	look, ok := Forms[r]
+	form, ok := Forms[r]
 	if !ok {
-		look = Form{HTTP: http.StatusInternalServerError, Code: codes.Unknown}
+		form = Form{HTTP: http.StatusInternalServerError, Code: codes.Unknown}
 	}
-	return look.HTTP, CodeName(look.Code)
+	return form.HTTP, CodeName(form.Code)
 }
 
-// BadToken refuses a caller without a valid token.
+// BadToken returns the refusal for a caller without a valid access token.
 func BadToken(message string) error {
 	return &lease.Refusal{Reason: Unauthenticated, Message: message, Final: true}
 }
 
-// Forbidden refuses a caller whose token does not allow the call.
+// Forbidden returns the refusal for a caller that is not authorized to make the call.
 func Forbidden(message string) error {
 	return &lease.Refusal{Reason: lease.Forbidden, Message: message, Final: true}
 }
 
-// PlacedError is the error of a request that keeps its place in the queue.
+// PlacedError wraps the error of a failed request whose entry remains in the wait queue.
 type PlacedError struct {
 	Err    error
 	Ticket uint64
@@ -269,7 +268,7 @@ type PlacedError struct {
 func (e *PlacedError) Unwrap() error { return e.Err }
 func (e *PlacedError) Error() string { return e.Err.Error() }
 
-// QueuedError is the answer to a request that stands in the queue.
+// QueuedError is the refusal for a request that has been added to the wait queue.
 type QueuedError struct {
 	*lease.Refusal
 	Place   *lease.Place
@@ -278,15 +277,15 @@ type QueuedError struct {
 
 func (e *QueuedError) Unwrap() error { return e.Refusal }
 
-// MillisUp rounds up, for hints not to come too early.
+// MillisUp converts d to milliseconds. It rounds up, so that clients do not retry too early.
 func MillisUp(d time.Duration) uint32 {
 	return uint32(min(max((d+time.Millisecond-1).Milliseconds(), 0), math.MaxUint32))
 }
 
-// InvalidProblem is Invalid as a message of the API.
+// InvalidProblem is like Invalid, but returns the API message.
 func InvalidProblem(message string) *pb.Problem {
 	return &pb.Problem{Reason: string(lease.Invalid), Final: true, Message: message}
 }
 
-// CodeName is the gRPC code in the spelling of its specification.
+// CodeName returns the name of a gRPC code as the specification spells it, such as NOT_FOUND.
 func CodeName(c codes.Code) string { return code.Code(c).String() }

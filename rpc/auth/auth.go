@@ -1,5 +1,5 @@
-// Package auth decides who calls and whether the call is allowed: by token, certificate and
-// the table of roles. Every call passes Authenticator.Authenticate before anything else.
+// Package auth authenticates callers by access token and client certificate, and authorizes their calls by role (RBAC).
+// Every call passes through Authenticator.Authenticate first.
 package auth
 
 import (
@@ -21,7 +21,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/listener"
 )
 
-// Node is what authentication needs of a cluster node.
+// Node is the part of a cluster node that authentication uses.
 type Node interface {
 	Access() (*access.Table, lease.Calendar)
 	Leader() (fsm.Epoch, bool)
@@ -31,7 +31,7 @@ type Node interface {
 	ID() string
 }
 
-// Authenticator judges the callers of one node. Its settings are those of rpc.Config.
+// Authenticator authenticates and authorizes the callers of one node. rpc.Config documents its settings.
 type Authenticator struct {
 	Node           Node
 	TokensRequired bool
@@ -39,20 +39,20 @@ type Authenticator struct {
 	PeerName       string
 }
 
-// Caller is who a request comes from, as far as the node knows it.
+// Caller identifies the sender of a request.
 type Caller struct {
-	// Name is written into audit trails.
+	// Name identifies the caller in the audit log.
 	Name string
-	// IP is the address at the other end of the connection. Forwarding headers are
-	// never believed: anybody can write one.
+	// IP is the connection's remote address. Headers such as X-Forwarded-For are ignored, because anyone can set them.
 	IP string
-	// Token is what was shown and accepted; nil while the cluster is open.
+	// Token is the caller's validated access token. It is nil while authentication is disabled.
 	Token *access.Token
-	// User is whom the caller is held to, by its token or its certificate; "": anybody.
+	// User is the user that the caller's access token or certificate is restricted to. If it is empty, the caller may
+	// act as any user.
 	User string
 }
 
-// Tenant is whom the caller acts for; "" means anybody.
+// Tenant returns the tenant that the caller is scoped to, or "" if the caller may act for any tenant.
 func (c Caller) Tenant() string {
 	if c.Token == nil {
 		return ""
@@ -60,9 +60,8 @@ func (c Caller) Tenant() string {
 	return c.Token.Tenant
 }
 
-// Authenticate is the one place that decides who calls and whether the method is
-// allowed. Every call of either kind passes it before anything else happens. A request
-// that leaves its tenant or user open is given that of the caller.
+// Authenticate identifies the caller and checks that it may call method. Every gRPC and JSON call passes through it
+// first. If the caller is scoped to a tenant or user and req leaves that field empty, Authenticate fills it in.
 func (a *Authenticator) Authenticate(ctx context.Context, method string, req any) (Caller, error) {
 	who := a.CallerAt(ctx)
 	table, today := a.Node.Access()
@@ -71,10 +70,10 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	case r.Open:
 		return who, nil
 	case !known:
-		r = Rule{Wide: true} // an admin's
+		r = Rule{Wide: true} // only admins may call a method that has no rule
 	case !table.Enforced() && a.TokensRequired:
 		if _, live := a.Node.Leader(); !live {
-			return who, &cluster.NotLeaderError{} // only a leader knows that there is none
+			return who, &cluster.NotLeaderError{} // without a leader, this node cannot be sure that no token exists
 		}
 		const none = "no token was made yet, and this node serves nobody without one: make the first with seatkeeper acl bootstrap"
 		if text, err := bearer(ctx); err == nil {
@@ -83,12 +82,12 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		return who, apierror.BadToken(none)
 	}
 	if table.Enforced() {
-		token, err := a.judgeToken(ctx, table, today)
+		token, err := a.validateToken(ctx, table, today)
 		if err != nil {
 			return who, err
 		}
 		who.Token, who.Name = token, "token:"+token.ID
-		if err := r.judge(token); err != nil {
+		if err := r.authorize(token); err != nil {
 			return who, err
 		}
 		if who.User = token.User; who.User != "" {
@@ -104,8 +103,8 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 	return who, who.Bind(r, req)
 }
 
-// judgeToken returns the token that a call shows.
-func (a *Authenticator) judgeToken(ctx context.Context, table *access.Table, today lease.Calendar) (*access.Token, error) {
+// validateToken checks the access token of a call and returns its record.
+func (a *Authenticator) validateToken(ctx context.Context, table *access.Table, today lease.Calendar) (*access.Token, error) {
 	text, err := bearer(ctx)
 	if err != nil {
 		return nil, err
@@ -117,19 +116,19 @@ func (a *Authenticator) judgeToken(ctx context.Context, table *access.Table, tod
 	return token, nil
 }
 
-// Recheck says whether the token of a call that lasts is still good: it may have been revoked since
-// the call began.
+// Recheck validates the access token of a long-running call again, because it may have been revoked since the call
+// began.
 func (a *Authenticator) Recheck(ctx context.Context) error {
 	table, today := a.Node.Access()
 	if !table.Enforced() {
 		return nil
 	}
-	_, err := a.judgeToken(ctx, table, today)
+	_, err := a.validateToken(ctx, table, today)
 	return err
 }
 
-// CallerAt names a caller by its certificate or else by its address. Of a call that another node
-// passes on it is the one who called there.
+// CallerAt identifies a caller by its certificate, or by its address if it has none. For a call that another node
+// forwarded, it returns the original caller.
 func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	conn := listener.PeerOf(ctx)
 	if conn == nil {
@@ -147,9 +146,9 @@ func (a *Authenticator) CallerAt(ctx context.Context) Caller {
 	return who
 }
 
-// isMember says whether a connection comes from another node: by its certificate or, where nodes
-// show none, from the address of one. On a machine that runs a node others could say the same, as
-// they could speak for it anyhow.
+// isMember reports whether a connection comes from another cluster node. With TLS it checks the certificate. Without
+// TLS it checks the source address, so any process on a node's host passes, but such a process could impersonate the
+// node anyway.
 func (a *Authenticator) isMember(conn *listener.Peer) bool {
 	if a.PeerName != "" {
 		return conn.Cert != nil && a.isNode(conn.Cert)
@@ -157,8 +156,8 @@ func (a *Authenticator) isMember(conn *listener.Peer) bool {
 	return slices.ContainsFunc(a.Node.Peers(), func(p cluster.Peer) bool { return p.IP != "" && p.IP == conn.IP })
 }
 
-// judge says whether a token may make the call.
-func (r Rule) judge(t *access.Token) error {
+// authorize returns an error unless the access token's role and scope permit the call.
+func (r Rule) authorize(t *access.Token) error {
 	switch {
 	case !r.Allows(t.Role):
 		return apierror.Forbidden(fmt.Sprintf("a token with the role %s may not do this", t.Role))
@@ -168,8 +167,8 @@ func (r Rule) judge(t *access.Token) error {
 	return nil
 }
 
-// HoldToCertificate holds a client to the user that its certificate names, where the node
-// is told to. A request that another node passes on was judged there.
+// HoldToCertificate restricts a client to the user named in its certificate, if BindUser is set. It skips forwarded
+// requests, because the forwarding node has already checked them.
 func (a *Authenticator) HoldToCertificate(ctx context.Context, who *Caller) error {
 	conn := listener.PeerOf(ctx)
 	if !a.BindUser || conn == nil || conn.Cert == nil || a.isNode(conn.Cert) {
@@ -183,12 +182,12 @@ func (a *Authenticator) HoldToCertificate(ctx context.Context, who *Caller) erro
 	return nil
 }
 
-// isNode says whether a verified certificate is that of a node of this cluster.
+// isNode reports whether a verified certificate belongs to a node of this cluster.
 func (a *Authenticator) isNode(c *x509.Certificate) bool {
 	return a.PeerName != "" && c.VerifyHostname(a.PeerName) == nil
 }
 
-// Bind holds a request to the tenant and the user of the caller.
+// Bind restricts a request to the tenant and user that the caller is scoped to.
 func (c Caller) Bind(r Rule, req any) error {
 	tenant, user := c.Tenant(), c.User
 	if tenant == "" && (user == "" || !r.Acts) {
@@ -207,7 +206,7 @@ func (c Caller) Bind(r Rule, req any) error {
 	return nil
 }
 
-// bindField gives a field of a request its only allowed value.
+// bindField sets the named field of a request to its only permitted value if it is empty, and refuses any other value.
 func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	msg := m.ProtoReflect()
 	f := msg.Descriptor().Fields().ByName(name)
@@ -224,11 +223,11 @@ func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	return nil
 }
 
-// unknownToken is the answer to a token that this node does not accept. A node that does
-// not lead may not have heard of it yet, so the leader has the last word.
+// unknownToken returns the error for an access token that this node rejects. A follower may not have received a new
+// token yet, so it redirects to the leader instead.
 func (a *Authenticator) unknownToken(text, problem string) error {
 	if _, _, ok := access.Parse(text); !ok {
-		return apierror.BadToken(problem) // nor will the leader
+		return apierror.BadToken(problem) // the leader would reject a malformed token too
 	}
 	if epoch, ok := a.Node.Leader(); ok && !a.Node.Leading() && epoch.Node != a.Node.ID() {
 		return &cluster.NotLeaderError{Leader: epoch}
@@ -236,7 +235,7 @@ func (a *Authenticator) unknownToken(text, problem string) error {
 	return apierror.BadToken(problem)
 }
 
-// bearer is the token of a call. No error ever shows what was sent.
+// bearer returns the bearer token of a call. Its errors never include the header's value.
 func bearer(ctx context.Context) (string, error) {
 	values := metadata.ValueFromIncomingContext(ctx, "authorization")
 	switch len(values) {
@@ -253,27 +252,27 @@ func bearer(ctx context.Context) (string, error) {
 	return strings.TrimSpace(text), nil
 }
 
-// Headers and metadata keys by which callers and nodes talk about forwarding.
+// Header and metadata keys that control forwarding.
 const (
-	ForwardKey = "x-seatkeeper-forward" // "1": forward instead of redirecting
-	HopKey     = "x-seatkeeper-hop"     // set between nodes: never forward or gather again
-	// Who called the node that forwards: address and name, believed from nodes only.
+	ForwardKey = "x-seatkeeper-forward" // "1" asks a follower to forward instead of redirecting
+	HopKey     = "x-seatkeeper-hop"     // marks a call between nodes, which must not be passed on again
+	// These keys carry the original caller's address and name. They are trusted only from cluster nodes.
 	CallerIPKey   = "x-seatkeeper-caller-ip"
-	CallerNameKey = "x-seatkeeper-caller-bin" // -bin: a name may be of any letters
+	CallerNameKey = "x-seatkeeper-caller-bin" // the -bin suffix allows non-ASCII names
 )
 
-// AsksForward reports whether the caller wants to be forwarded, and was not already.
+// AsksForward reports whether the caller requested forwarding and the call has not been forwarded already.
 func AsksForward(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, ForwardKey), "1") && !Hopped(ctx)
 }
 
-// Hopped reports whether the call says that it comes from another node.
+// Hopped reports whether the call claims to come from another node.
 func Hopped(ctx context.Context) bool {
 	return slices.Contains(metadata.ValueFromIncomingContext(ctx, HopKey), "1")
 }
 
-// HopMetadata is the metadata of a call to another node on behalf of this call: its token, and the
-// mark that ends forwarding.
+// HopMetadata returns the metadata for calling another node on the caller's behalf. It holds the caller's access token
+// and the marker that prevents further forwarding.
 func HopMetadata(ctx context.Context) metadata.MD {
 	out := metadata.Pairs(HopKey, "1")
 	if token := metadata.ValueFromIncomingContext(ctx, "authorization"); len(token) > 0 {
@@ -282,7 +281,7 @@ func HopMetadata(ctx context.Context) metadata.MD {
 	return out
 }
 
-// metadataOf is the only value of a key; "" if there is none, or another one.
+// metadataOf returns the value of a metadata key, or "" unless the key has exactly one value.
 func metadataOf(ctx context.Context, key string) string {
 	if values := metadata.ValueFromIncomingContext(ctx, key); len(values) == 1 {
 		return values[0]

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/access"
 )
 
-// Mint gives a token a new id and digest, and returns its text.
+// Mint generates a new access token. It stores the ID and digest in t and returns the secret text.
 func Mint(t *access.Token) string {
 	var id [access.IDBytes]byte
 	var secret [access.SecretBytes]byte

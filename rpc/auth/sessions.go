@@ -9,8 +9,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// CheckSessions refuses a request of one tenant's token that acts for another tenant's session: a
-// secret that has leaked does not cross that line.
+// CheckSessions refuses a request if the caller is scoped to one tenant and the request acts on another tenant's
+// session. A leaked session secret is therefore useless to other tenants.
 func (a *Authenticator) CheckSessions(who Caller, req any) error {
 	if who.Tenant() == "" {
 		return nil
@@ -32,12 +32,12 @@ func (a *Authenticator) CheckSessions(who Caller, req any) error {
 	return nil
 }
 
-// NotOwn is the refusal of what belongs to another tenant, which it does not name.
+// NotOwn returns the refusal for an object that belongs to another tenant. The message does not reveal that tenant.
 func (c Caller) NotOwn(what string) error {
 	return apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this %s is another tenant's", c.Tenant(), what))
 }
 
-// sessionsOf lists the sessions that a request acts for. Its handler refuses ids that are malformed.
+// sessionsOf returns the sessions that a request acts on. It skips malformed IDs, which the request's handler refuses.
 func sessionsOf(req any) (ids []lease.SessionID) {
 	switch r := req.(type) {
 	case *pb.RenewBatchRequest:

@@ -8,13 +8,13 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// bookingAsk makes a booking request readable by Items and Principal.
+// bookingAsk adapts a booking request to the interface that Items and Principal accept.
 type bookingAsk struct{ *pb.BookingCreateRequest }
 
 func (bookingAsk) GetDisplay() string       { return "" }
 func (bookingAsk) GetVendorDefined() string { return "" }
 
-// MakeBooking reads a request to create a booking.
+// MakeBooking decodes a request to create a booking.
 func MakeBooking(r *pb.BookingCreateRequest) (lease.MakeBooking, error) {
 	items, err := Items(bookingAsk{r}, r.Count != nil)
 	if err != nil {
@@ -23,7 +23,7 @@ func MakeBooking(r *pb.BookingCreateRequest) (lease.MakeBooking, error) {
 	return bookingOf(r, items)
 }
 
-// HoldBooking reads a request to hold a booking, which need not name items.
+// HoldBooking decodes a request to hold a booking. The request's items are optional.
 func HoldBooking(r *pb.BookingHoldRequest) (cmd lease.HoldBooking, err error) {
 	create := &pb.BookingCreateRequest{Id: r.Id, Items: r.Items, ForMs: r.ForMs, User: r.User, Host: r.Host, Project: r.Project, Tenant: r.Tenant}
 	if len(r.Items) > 0 {

@@ -1,6 +1,5 @@
-// Package decode turns fields of requests into the words of package lease. It checks their
-// form, so that nothing oversized or unprintable reaches the log; what a request may have is
-// for package lease to say.
+// Package decode converts request fields to the types of package lease. It validates their syntax and size, so that
+// nothing oversized or unprintable reaches the Raft log. Package lease decides whether a request is granted.
 package decode
 
 import (
@@ -16,8 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// ChecksUTF8 says that the handler of a message looks whether its strings are UTF-8, so that decoding need
-// not: see package wire.
+// ChecksUTF8 reports whether the handler of a message validates UTF-8 itself. Only those messages may use the fast
+// decoder of package wire, which skips that check.
 func ChecksUTF8(m wire.Fast) bool {
 	switch m.(type) {
 	case *pb.PipelineRequest, *pb.CheckoutRequest, *pb.CheckinRequest, *pb.RenewRequest, *pb.RenewBatchRequest:
@@ -26,7 +25,7 @@ func ChecksUTF8(m wire.Fast) bool {
 	return false
 }
 
-// SecretBytes bounds a session secret, in bytes; only its digest is kept.
+// SecretBytes is the maximum length of a session secret. Only the secret's digest is stored.
 const SecretBytes = 256
 
 // CheckName refuses a name that is too long or not printable.
@@ -43,7 +42,7 @@ func CheckName(field, value string) error {
 	return nil
 }
 
-// CheckNames is CheckName for pairs of field and value.
+// CheckNames calls CheckName for each pair of field name and value.
 func CheckNames(pairs ...string) error {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if err := CheckName(pairs[i], pairs[i+1]); err != nil {
@@ -53,8 +52,8 @@ func CheckNames(pairs ...string) error {
 	return nil
 }
 
-// asked is what checkout and preview requests have in common.
-type asked interface {
+// seatRequest has the fields that checkout and preview requests share.
+type seatRequest interface {
 	GetFeature() string
 	GetVersion() string
 	GetCount() int32
@@ -66,9 +65,9 @@ type asked interface {
 	GetProject() string
 }
 
-// Items reads one feature or a list. counted says whether the request names a
-// count: left out it is 1, but a 0 that somebody wrote is an error.
-func Items(r asked, counted bool) ([]lease.Item, error) {
+// Items decodes the items of a request, which has either a single feature or a list. counted is true if the request
+// sets count. An omitted count means 1, but an explicit 0 is an error.
+func Items(r seatRequest, counted bool) ([]lease.Item, error) {
 	switch {
 	case len(r.GetItems()) > 0 && (r.GetFeature() != "" || r.GetVersion() != "" || counted):
 		return nil, apierror.Invalid("give feature, version and count, or items, not both")
@@ -89,7 +88,7 @@ func Items(r asked, counted bool) ([]lease.Item, error) {
 	for i, it := range r.GetItems() {
 		count := it.GetCount()
 		if count == 0 {
-			count = 1 // here proto cannot tell 0 from nothing
+			count = 1 // Item.count is not optional, so 0 cannot be distinguished from unset
 		}
 		if it.GetFeature() == "" {
 			return nil, apierror.Invalid(fmt.Sprintf("items[%d]: feature is missing", i))
@@ -103,6 +102,7 @@ func Items(r asked, counted bool) ([]lease.Item, error) {
 	return items, nil
 }
 
+// ItemOf validates one requested feature, version and seat count.
 func ItemOf(feature, version string, count int32) (lease.Item, error) {
 	if err := CheckNames("feature", feature, "version", version); err != nil {
 		return lease.Item{}, err
@@ -113,15 +113,15 @@ func ItemOf(feature, version string, count int32) (lease.Item, error) {
 	return lease.Item{Feature: feature, Version: version, Count: int(count)}, nil
 }
 
-// Principal reads in whose name a request is made.
-func Principal(r asked, ip string) (lease.Principal, error) {
+// Principal decodes the user, host and other names on whose behalf a request is made.
+func Principal(r seatRequest, ip string) (lease.Principal, error) {
 	err := CheckNames("user", r.GetUser(), "host", r.GetHost(), "display", r.GetDisplay(),
 		"vendor_defined", r.GetVendorDefined(), "project", r.GetProject())
 	return lease.Principal{User: r.GetUser(), Host: r.GetHost(), IP: ip, Display: r.GetDisplay(),
 		VendorDefined: r.GetVendorDefined(), Project: r.GetProject()}, err
 }
 
-// SessionID reads the id of a session.
+// SessionID parses a session ID.
 func SessionID(id string) (lease.SessionID, error) {
 	sid, err := lease.ParseSessionID(id)
 	if err != nil {
@@ -130,7 +130,7 @@ func SessionID(id string) (lease.SessionID, error) {
 	return sid, nil
 }
 
-// SessionRef reads the session of a request and the proof that the caller owns it.
+// SessionRef decodes a request's session ID and the secret that proves that the caller owns the session.
 func SessionRef(id, secret string, incarnation, seq uint64) (lease.SessionRef, error) {
 	if id == "" {
 		return lease.SessionRef{}, apierror.Invalid("session_id is missing")
@@ -151,7 +151,7 @@ func SessionRef(id, secret string, incarnation, seq uint64) (lease.SessionRef, e
 	return lease.SessionRef{ID: sid, Digest: SecretDigest(secret), Incarnation: incarnation, Seq: seq}, nil
 }
 
-// Refs reads leases that are named by id, or by id and fencing token.
+// Refs decodes references to leases, given either by ID alone or by ID and fencing token.
 func Refs(ids []uint64, refs []*pb.LeaseRef) ([]lease.Ref, error) {
 	if n := len(ids) + len(refs); n > lease.MaxLeasesPerSession {
 		return nil, apierror.Invalid(fmt.Sprintf("%d leases named, at most %d are allowed", n, lease.MaxLeasesPerSession))
@@ -171,7 +171,7 @@ func Refs(ids []uint64, refs []*pb.LeaseRef) ([]lease.Ref, error) {
 	return out, nil
 }
 
-// Tenant is the tenant that a request names, or the default one.
+// Tenant returns the tenant that a request names, or the default tenant if it names none.
 func Tenant(req any) (string, error) {
 	r, ok := req.(interface{ GetTenant() string })
 	if !ok || r.GetTenant() == "" {
@@ -183,7 +183,7 @@ func Tenant(req any) (string, error) {
 	return r.GetTenant(), nil
 }
 
-// SecretDigest is what is kept of a session's secret.
+// SecretDigest returns the digest that is stored in place of a session's secret.
 func SecretDigest[T string | []byte](secret T) lease.SecretDigest {
 	sum := sha256.Sum256([]byte(secret))
 	return lease.SecretDigest(sum[:16])

@@ -8,14 +8,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/apierror"
 )
 
-// MaxPage is the most entries of one page of a listing: each is looked up under the lock of the
-// ledger.
+// MaxPage is the maximum number of entries on one page of a listing. A page is read while holding the state machine's
+// lock.
 const MaxPage = 1000
 
-// ErrPageToken is returned for a page token that no answer gave.
+// ErrPageToken is returned for a malformed page token.
 var ErrPageToken = apierror.Invalid("page_token is not one of an earlier answer")
 
-// PageSize reads a page_size, of which 0 means the largest.
+// PageSize validates a page_size field. Zero means MaxPage.
 func PageSize(n uint32) (int, error) {
 	if n > MaxPage {
 		return 0, apierror.Invalid(fmt.Sprintf("page_size is %d, at most %d is allowed", n, MaxPage))
@@ -26,7 +26,7 @@ func PageSize(n uint32) (int, error) {
 	return int(n), nil
 }
 
-// Date reads what FormatDate prints.
+// Date parses an RFC 3339 timestamp. An empty string gives the zero date.
 func Date(field, s string) (lease.Calendar, error) {
 	if s == "" {
 		return 0, nil
@@ -38,7 +38,7 @@ func Date(field, s string) (lease.Calendar, error) {
 	return lease.CalendarOf(t), nil
 }
 
-// FormatDate prints a calendar date in RFC 3339, "" for none.
+// FormatDate formats a date as RFC 3339. The zero date gives an empty string.
 func FormatDate(c lease.Calendar) string {
 	if c == 0 {
 		return ""

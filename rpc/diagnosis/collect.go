@@ -20,20 +20,20 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Limits of what is sent of a node's inside.
+// Limits of the diagnostic data that Collect sends.
 const (
-	// maxCollects are sent at once: a profile slows the node that makes it.
+	// maxCollects limits concurrent Collect calls, because profiling slows the node down.
 	maxCollects = 2
-	// maxCollectSeconds is the longest CPU profile: it slows the node.
+	// maxCollectSeconds limits the length of a CPU profile, because profiling slows the node down.
 	maxCollectSeconds = 60
-	// maxCollected bounds one part, which is held in memory.
+	// maxCollected limits the size of one part, such as a profile, because it is held in memory.
 	maxCollected = 16 << 20
 	// collectChunk is the size of one message.
 	collectChunk = 64 << 10
 )
 
-// profiles are the parts that are profiles of the Go runtime, and how each is written:
-// 0 is for go tool pprof, 1 is text with equal stacks counted.
+// profiles maps part names to Go runtime profiles. debug selects the format, where 0 is the binary format of go tool
+// pprof and 1 is text with identical stacks grouped.
 var profiles = map[string]struct {
 	name  string
 	debug int
@@ -95,7 +95,7 @@ func (d *Service) profileCPU(ctx context.Context, w io.Writer, seconds uint32) e
 	case <-ctx.Done():
 	case <-d.api.Stopping:
 	}
-	pprof.StopCPUProfile() // writes it
+	pprof.StopCPUProfile() // writes the profile to w
 	return ctx.Err()
 }
 
@@ -113,7 +113,7 @@ func (d *Service) writeMetrics(w io.Writer) error {
 	return nil
 }
 
-// boundedWriter passes on so many bytes in pieces and refuses more.
+// boundedWriter writes in chunks of collectChunk bytes, and fails once the total would exceed its limit.
 type boundedWriter struct {
 	write func([]byte) (int, error)
 	left  int
@@ -163,7 +163,7 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 		return err
 	}
 	if lost := logs.Leave(w); lost > 0 {
-		// What is still queued for it came before the gap.
+		// follow has already sent the lines that were buffered before the gap.
 		message := fmt.Sprintf("%d lines were dropped: this reader was too slow and is cut; ask for a higher level, or read the log file", lost)
 		if err == nil {
 			_ = send(&pb.MonitorResponse{Line: message, Dropped: lost})
@@ -173,15 +173,15 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 	return err
 }
 
-// standingEvery is how often a log that is followed asks whether its reader still may.
-const standingEvery = 5 * time.Second
+// recheckInterval is how often the access token of a client that follows the log is validated again.
+const recheckInterval = 5 * time.Second
 
-// follow sends lines until the reader leaves, is cut, or the node stops.
+// follow sends new log lines until the client disconnects or falls too far behind, or the node stops.
 func (d *Service) follow(ctx context.Context, w *logbuffer.Watcher, send func(*pb.MonitorResponse) error) error {
 	if w == nil {
 		return nil
 	}
-	again := time.NewTicker(standingEvery)
+	again := time.NewTicker(recheckInterval)
 	defer again.Stop()
 	for {
 		select {
@@ -212,11 +212,11 @@ func (d *Service) follow(ctx context.Context, w *logbuffer.Watcher, send func(*p
 	}
 }
 
-// ProfilePath is where go tool pprof finds the profiles, for who may Collect.
+// ProfilePath is the URL prefix of the profiles for go tool pprof. They require the same role as Collect.
 const ProfilePath = "/debug/pprof/"
 
-// ServeProfile answers GET /debug/pprof/NAME as net/http/pprof does, without the parts that
-// show the command line or run for as long as anybody likes.
+// ServeProfile serves GET /debug/pprof/NAME like net/http/pprof. It omits the endpoints that reveal the command line or
+// can run for an unlimited time.
 func (d *Service) ServeProfile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	req := &pb.CollectRequest{Part: name, Seconds: 10}
@@ -226,7 +226,7 @@ func (d *Service) ServeProfile(w http.ResponseWriter, r *http.Request) {
 		if s := r.URL.Query().Get("seconds"); s != "" {
 			n, err := strconv.ParseUint(s, 10, 16)
 			if err != nil {
-				n = 0 // refused below
+				n = 0 // collect refuses 0
 			}
 			req.Seconds = uint32(n)
 		}

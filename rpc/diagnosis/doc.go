@@ -1,4 +1,4 @@
-// Package diagnosis serves the calls that look for what is wrong with one node: what it knows of
-// itself and whom it reaches, its clocks, its log and its profiles. Every node answers for itself,
-// with or without a leader. The answers are facts; seatkeeper doctor judges them.
+// Package diagnosis implements the calls for troubleshooting one node. They report its state, its connectivity, its
+// clocks, its log and its profiles. Each node responds for itself, even if there is no leader. The responses contain
+// only facts, which "seatkeeper doctor" evaluates.
 package diagnosis

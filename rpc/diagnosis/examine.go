@@ -23,7 +23,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// apiProbeBound bounds trying the API of one other node: a person waits for the answer.
+// apiProbeBound is the timeout for probing another node's API. It is short because a person is waiting for the result.
 const apiProbeBound = 2 * time.Second
 
 // Clock implements pb.DiagnosisServer.
@@ -60,7 +60,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 		GossipKeyId: f.GossipKeyID, GossipMembers: f.GossipMembers, HistoryTrouble: f.HistoryTrouble,
 		Alarms: lease.AlarmTexts(alarms), Raised: AlarmMessages(alarms), Faults: f.Faults, TrustedKeys: d.api.TrustedKeys(),
 		UptimeMs: uint64(mono.Milliseconds()), Tls: d.api.TLS, TokensRequired: d.api.TokensRequired,
-		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: tokensEnding(node.Access()),
+		LogVersion: st.LogVersion, LogVersionUnderstood: node.Understands(), TokensEnding: expiringTokens(node.Access()),
 	}
 	peers := node.Peers()
 	for _, p := range peers {
@@ -76,7 +76,7 @@ func (d *Service) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.Examin
 	return answer, nil
 }
 
-// probe tries everything at once; each try has its own bound.
+// probe tests the other members' ports and the local disk concurrently. Each test has its own timeout.
 func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.ExamineResponse) {
 	var wg sync.WaitGroup
 	var reached []transport.Reached
@@ -103,7 +103,7 @@ func (d *Service) probe(ctx context.Context, peers []cluster.Peer, answer *pb.Ex
 	}
 }
 
-// tryAPI connects to the API of another node as a forwarded call would, and asks who it is.
+// tryAPI connects to another node's API in the same way as a forwarded call, and asks for the node's identity.
 func (d *Service) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
 	out := auth.HopMetadata(ctx)
 	ctx, cancel := context.WithTimeout(metadata.NewOutgoingContext(ctx, out), apiProbeBound)
@@ -120,7 +120,7 @@ func (d *Service) tryAPI(ctx context.Context, p cluster.Peer) *pb.PeerProbe {
 				return err
 			}
 		}
-		conn, err := d.api.Dial(ctx, p.APIAddress) // says why it fails, which grpc does not
+		conn, err := d.api.Dial(ctx, p.APIAddress) // unlike gRPC, a direct dial reports why it failed
 		if err != nil {
 			return err
 		}
@@ -186,28 +186,28 @@ func certificatesPB(read func() []*x509.Certificate) (list []*pb.Certificate) {
 	return list
 }
 
-// Of the ends of tokens: time enough to bring out new ones, and a list that a person reads.
+// These constants select the expiring access tokens that Examine reports. The lookahead leaves time to distribute new
+// tokens, and the maximum keeps the list readable.
 const (
-	tokenEndsSoon = 30 * 24 * time.Hour
-	tokenEnded    = 7 * 24 * time.Hour
-	maxTokenEnds  = 20
+	expiryLookahead   = 30 * 24 * time.Hour
+	expiryLookback    = 7 * 24 * time.Hour
+	maxExpiringTokens = 20
 )
 
-// tokensEnding are the tokens whose end is near, or was just now: some program may still
-// use them.
-func tokensEnding(table *access.Table, today lease.Calendar) (list []*pb.TokenEnd) {
+// expiringTokens lists the access tokens that expire soon or have expired recently. Clients may still be using them.
+func expiringTokens(table *access.Table, today lease.Calendar) (list []*pb.TokenEnd) {
 	near := slices.DeleteFunc(table.List(), func(x access.Token) bool {
 		left := x.Expires.Time().Sub(today.Time())
-		return x.Expires == 0 || left > tokenEndsSoon || left < -tokenEnded
+		return x.Expires == 0 || left > expiryLookahead || left < -expiryLookback
 	})
 	slices.SortFunc(near, func(a, b access.Token) int { return cmp.Compare(a.Expires, b.Expires) })
-	for _, x := range near[:min(len(near), maxTokenEnds)] {
+	for _, x := range near[:min(len(near), maxExpiringTokens)] {
 		list = append(list, &pb.TokenEnd{Id: x.ID, Role: x.Role.String(), Expires: x.Expires.Time().Format(time.RFC3339)})
 	}
 	return list
 }
 
-// AlarmMessages encodes alarms.
+// AlarmMessages converts alarms to their API messages.
 func AlarmMessages(alarms []lease.Alarm) (list []*pb.Alarm) {
 	for _, a := range alarms {
 		list = append(list, &pb.Alarm{Kind: a.Kind, Subject: a.Subject, Text: a.Text})

@@ -32,7 +32,7 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 		give(x)
 	}
 	var got []string
-	for _, x := range tokensEnding(table, lease.CalendarOf(now)) {
+	for _, x := range expiringTokens(table, lease.CalendarOf(now)) {
 		got = append(got, x.Role+" "+x.Expires)
 		if text := x.String(); len(x.Id) != 2*access.IDBytes || strings.Contains(text, "farm") || strings.Contains(text, "ann") {
 			t.Errorf("it tells %s", text)
@@ -41,13 +41,13 @@ func TestExamineTellsOfTokensThatEnd(t *testing.T) {
 	if want := []string{"client 2030-05-31T00:00:00Z", "client 2030-06-03T00:00:00Z", "client 2030-06-30T00:00:00Z"}; !slices.Equal(got, want) {
 		t.Errorf("tokens that end: %v, want %v", got, want)
 	}
-	for range 2 * maxTokenEnds {
+	for range 2 * maxExpiringTokens {
 		give(access.Token{Role: access.Viewer, Expires: in(day)})
 	}
-	if n := len(tokensEnding(table, lease.CalendarOf(now))); n != maxTokenEnds {
-		t.Errorf("%d are told of, want at most %d", n, maxTokenEnds)
+	if n := len(expiringTokens(table, lease.CalendarOf(now))); n != maxExpiringTokens {
+		t.Errorf("%d are told of, want at most %d", n, maxExpiringTokens)
 	}
-	if tokensEnding(nil, 0) != nil {
+	if expiringTokens(nil, 0) != nil {
 		t.Error("a cluster without tokens has some that end")
 	}
 }

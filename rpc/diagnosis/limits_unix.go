@@ -4,8 +4,7 @@ package diagnosis
 
 import "golang.org/x/sys/unix"
 
-// openFileLimits are how many files and connections this process may have open, now and
-// at most.
+// openFileLimits returns the soft and hard limits on this process's open files, which include connections.
 func openFileLimits() (soft, hard uint64) {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) != nil {

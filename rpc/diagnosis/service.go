@@ -20,7 +20,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Node is what an examination needs of a cluster.Node.
+// Node is the part of a cluster.Node that the Diagnosis service uses.
 type Node interface {
 	ID() string
 	Name() string
@@ -36,42 +36,42 @@ type Node interface {
 	TryDisk(ctx context.Context) cluster.DiskTried
 }
 
-// Process is what only the program around a node knows of it. Every field may be left empty.
+// Process supplies information that the server program has but the cluster node does not. All fields are optional.
 type Process struct {
-	// APIBind is where the API listens.
+	// APIBind is the address that the API listens on.
 	APIBind string
-	// Settings are the effective settings, without secrets.
+	// Settings returns the effective settings, without secrets.
 	Settings func() []Setting
-	// Certificates are the node's own, first, and those of its CA.
+	// Certificates returns the node's own certificate, followed by the CA certificates.
 	Certificates func() []*x509.Certificate
-	// CheckFiles brings the node's alarms about its files up to date, in bounded time.
+	// CheckFiles refreshes the alarms about the node's files. It must return within a bounded time.
 	CheckFiles func()
-	// Log is what Monitor reads.
+	// Log is the buffer that Monitor reads.
 	Log *logbuffer.Buffer
 }
 
-// Setting is one value of a node's config, and where it comes from.
+// Setting is one configuration value and its source.
 type Setting struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
 	Source string `json:"source"`
 }
 
-// API is the server that the service is a part of.
+// API gives the service access to the API server that hosts it.
 type API struct {
 	Version             string
 	Connections         int
 	TLS, TokensRequired bool
 	TrustedKeys         func() []string
 	Gatherer            prometheus.Gatherer
-	// Dial makes a new connection to the API of another node; Peer returns the one that is kept.
+	// Dial opens a new connection to another node's API. Peer returns the cached connection.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	Peer func(address string) (*grpc.ClientConn, error)
-	// Within bounds one step of a stream.
+	// Within runs one send or receive on a stream with a timeout.
 	Within func(limit time.Duration, step func() error) error
-	// Recheck fails once the caller of a stream has lost the right to it.
+	// Recheck returns an error if the caller's access token is no longer valid.
 	Recheck func(ctx context.Context) error
-	// Status words an error for the caller.
+	// Status converts an error to the status that the client receives.
 	Status   func(error) *status.Status
 	Stopping <-chan struct{}
 }
@@ -82,10 +82,10 @@ type Service struct {
 	node       Node
 	process    Process
 	api        API
-	collecting chan struct{} // one slot per part that is being sent
+	collecting chan struct{} // semaphore that limits concurrent Collect calls
 }
 
-// New makes the service. Without a node it serves logs and profiles only.
+// New creates the service. If node is nil, the service provides only logs and profiles.
 func New(node Node, process Process, api API) *Service {
 	return &Service{node: node, process: process, api: api, collecting: make(chan struct{}, maxCollects)}
 }

@@ -14,24 +14,24 @@ import (
 )
 
 const (
-	// MaxBody bounds a request: a licence file of 2000 lines as base64 fits.
+	// MaxBody is the maximum size of a request body. A base64-encoded license file with 2,000 lines fits.
 	MaxBody = 1 << 20
-	// A peer that is silent or slow holds a connection and a goroutine for no longer than these.
-	BodyTimeout  = 30 * time.Second // body of a JSON request
-	WriteTimeout = 30 * time.Second // a reader that takes nothing of its answer
-	// writePiece is how much of an answer a reader must take within WriteTimeout.
+	// These timeouts limit how long a silent or slow client can occupy a connection and a goroutine.
+	BodyTimeout  = 30 * time.Second // time to read the body of a request
+	WriteTimeout = 30 * time.Second // time to write one piece of a response
+	// writePiece is how much of a response the client must read within WriteTimeout.
 	writePiece = 64 << 10
 )
 
-// Bounded reads the body of each request within its size and time before anything
-// else sees it, and bounds the writing of the answer.
+// Bounded reads each request body, with a size limit and a timeout, before it calls next. It also applies a timeout to
+// writing the response.
 func Bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := http.NewResponseController(w)
-		// A time-out of the whole request in http.Server would cut off those that
-		// wait for seats, so reading and writing are bounded each by itself.
+		// Reading and writing have separate deadlines, because a timeout on the whole request would cut off checkouts
+		// that wait for seats.
 		_ = conn.SetReadDeadline(time.Now().Add(BodyTimeout))
-		_ = conn.SetWriteDeadline(time.Now().Add(BodyTimeout + WriteTimeout)) // also "100 Continue"
+		_ = conn.SetWriteDeadline(time.Now().Add(BodyTimeout + WriteTimeout)) // covers writing "100 Continue"
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBody))
 		if err != nil {
 			refuseBody(w, err)
@@ -54,8 +54,8 @@ func refuseBody(w http.ResponseWriter, err error) {
 	WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem("the body ended early or came too slowly"))
 }
 
-// deadlineWriter bounds how long a reader takes for a piece of the answer. The whole of it may take
-// as long as its size does over the reader's line.
+// deadlineWriter applies a timeout to each piece of a response instead of the whole, so that a large response can still
+// be sent over a slow link.
 type deadlineWriter struct {
 	http.ResponseWriter
 	conn *http.ResponseController

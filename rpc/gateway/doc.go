@@ -1,3 +1,3 @@
-// Package gateway is the JSON spelling of the API. It turns an HTTP request into the message
-// that gRPC carries and calls the same handler, so no check depends on the protocol.
+// Package gateway serves the API as JSON over HTTP. It converts each HTTP request to the equivalent gRPC message and
+// calls the same handler, so both protocols get the same checks.
 package gateway

@@ -17,25 +17,25 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// problemBody is the one shape of errors. Code is the name of the gRPC code.
+// problemBody is the JSON body of every error response. Code is the name of the gRPC code.
 type problemBody struct {
 	Code         string `json:"code"`
 	Message      string `json:"message"`
 	Reason       string `json:"reason"`
 	Final        bool   `json:"final"`
 	RetryAfterMs uint32 `json:"retry_after_ms"`
-	// Of a request that is queued: where it stands, and the session that has the place.
-	Position uint32         `json:"position,omitempty"`
-	Session  *problemHolder `json:"session,omitempty"`
+	// Position and Session are set for a queued request. Session owns the queue entry.
+	Position uint32          `json:"position,omitempty"`
+	Session  *problemSession `json:"session,omitempty"`
 }
 
-type problemHolder struct {
+type problemSession struct {
 	ID          string `json:"id"`
 	Secret      string `json:"secret,omitempty"`
 	HeartbeatMs uint32 `json:"heartbeat_ms"`
 }
 
-// WriteProblem answers with an error in JSON.
+// WriteProblem writes an error response in JSON.
 func WriteProblem(w http.ResponseWriter, httpStatus int, code codes.Code, p *pb.Problem) {
 	h := w.Header()
 	h.Set("Content-Type", "application/json")
@@ -48,36 +48,36 @@ func WriteProblem(w http.ResponseWriter, httpStatus int, code codes.Code, p *pb.
 	body := problemBody{Code: apierror.CodeName(code), Message: p.GetMessage(), Reason: p.GetReason(),
 		Final: p.GetFinal(), RetryAfterMs: p.GetRetryAfterMs(), Position: p.GetPosition()}
 	if s := p.GetSession(); s != nil {
-		body.Session = &problemHolder{s.GetId(), s.GetSecret(), s.GetHeartbeatMs()}
+		body.Session = &problemSession{s.GetId(), s.GetSecret(), s.GetHeartbeatMs()}
 	}
 	text, _ := JsonCodec{}.Marshal(body)
 	w.WriteHeader(httpStatus)
 	_, _ = w.Write(text)
 }
 
-// WriteError writes the error of a call, or the redirect it means.
+// WriteError writes a call's error as JSON. If the error names the leader, it writes a redirect.
 func WriteError(w http.ResponseWriter, r *http.Request, err error) {
 	st := status.Convert(err)
 	problem := apierror.ProblemOf(st)
 	httpStatus := runtime.HTTPStatusFromCode(st.Code())
-	if look, ok := apierror.Forms[lease.Reason(problem.GetReason())]; ok && st.Code() != codes.Canceled {
-		httpStatus = look.HTTP
+	if form, ok := apierror.Forms[lease.Reason(problem.GetReason())]; ok && st.Code() != codes.Canceled {
+		httpStatus = form.HTTP
 	}
 	if _, to := apierror.Details(st); to.GetLeaderAddress() != "" {
 		scheme := "http"
 		if conn := listener.PeerOf(r.Context()); conn != nil && conn.Secure {
 			scheme = "https"
 		}
-		httpStatus = http.StatusTemporaryRedirect // keeps method and body
+		httpStatus = http.StatusTemporaryRedirect // 307 makes the client repeat the method and body
 		w.Header().Set("Location", scheme+"://"+to.GetLeaderAddress()+r.URL.RequestURI())
 		w.Header().Set("X-Seatkeeper-Leader", to.GetLeader())
 	}
 	WriteProblem(w, httpStatus, st.Code(), problem)
 }
 
-// RoutingError answers for paths and methods that do not exist.
+// RoutingError responds to a request with an unknown path or an unsupported method.
 func RoutingError(_ context.Context, mux *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, httpStatus int) {
-	if r.Context().Value(askedKey{}) != nil {
+	if r.Context().Value(methodProbeKey{}) != nil {
 		return
 	}
 	switch httpStatus {

@@ -7,9 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/auth"
 )
 
-// forwardByDefault asks for forwarding on behalf of callers that do not say what they want. Most
-// HTTP libraries follow no 307 with a body, or drop the token on the way. Changes from curl and Go,
-// which can follow, keep the redirect: it saves the follower's work.
+// forwardByDefault enables forwarding to the leader for requests without an X-Seatkeeper-Forward header. Most HTTP
+// libraries either do not follow a 307 for a request with a body, or drop the access token when they do. curl and Go
+// can follow it, so their non-GET requests are still redirected, which saves the follower work.
 func forwardByDefault(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		product, _, _ := strings.Cut(r.UserAgent(), "/")

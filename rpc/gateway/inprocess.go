@@ -12,10 +12,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// InProcess is the connection between the JSON side and the services: it calls the
-// same handlers through the same interceptor as the gRPC server does. It is not a
-// socket, so the caller's address stays in the context, where nobody can forge it,
-// and calls that wait for seats use up no stream.
+// InProcess connects the JSON gateway to the services without a socket. It calls the same handlers through the same
+// interceptor as the gRPC server. The caller's address stays in the context, where it cannot be forged, and calls that
+// wait for seats do not occupy a gRPC stream.
 type InProcess struct {
 	intercept grpc.UnaryServerInterceptor
 	methods   map[string]inProcessMethod
@@ -26,7 +25,7 @@ type inProcessMethod struct {
 	desc    grpc.MethodDesc
 }
 
-// NewInProcess makes a connection without services; each call will pass intercept.
+// NewInProcess creates a connection that has no services yet. Every call on it passes through intercept.
 func NewInProcess(intercept grpc.UnaryServerInterceptor) *InProcess {
 	return &InProcess{intercept: intercept, methods: make(map[string]inProcessMethod)}
 }
@@ -60,8 +59,8 @@ func (c *InProcess) Invoke(ctx context.Context, method string, args, reply any, 
 	return nil
 }
 
-// repeatSecret shows a caller of the JSON API the secret that its request carried, and that
-// was right: a script that keeps the session of the newest answer must not lose its seat.
+// repeatSecret copies the session secret from a successful JSON request into its response. Without it, a script that
+// always saves the session from the latest response would lose the secret, and then its seat.
 func repeatSecret(request, reply any) {
 	asked, ok := request.(interface{ GetSessionSecret() string })
 	if !ok {
@@ -76,7 +75,7 @@ func repeatSecret(request, reply any) {
 	}
 }
 
-// NewStream implements grpc.ClientConnInterface. No JSON path streams.
+// NewStream implements grpc.ClientConnInterface. It always fails, because the JSON API has no streams.
 func (c *InProcess) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, status.Error(codes.Unimplemented, "streams are served by gRPC only")
 }

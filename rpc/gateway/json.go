@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// JsonCodec reads and writes the JSON of the API: snake_case names, fields at zero
-// shown too, 64-bit numbers as strings, unknown fields refused. Whatever
-// Content-Type a request names, its body is JSON: curl --data says it is a form.
+// JsonCodec encodes and decodes the API's JSON. It uses snake_case names, includes fields with zero values, writes
+// 64-bit numbers as strings and refuses unknown fields. It ignores a request's Content-Type, because curl --data labels
+// its body as a form.
 type JsonCodec struct{}
 
 var (
@@ -30,8 +30,8 @@ var (
 // ContentType implements runtime.Marshaler.
 func (JsonCodec) ContentType(any) string { return "application/json" }
 
-// Marshal implements runtime.Marshaler. The text ends with a newline, for terminals,
-// and has no blanks: protojson adds some at random.
+// Marshal implements runtime.Marshaler. It removes the whitespace that protojson adds at random, and appends a newline
+// for terminals.
 func (JsonCodec) Marshal(v any) ([]byte, error) {
 	m, ok := v.(proto.Message)
 	if !ok {
@@ -51,7 +51,7 @@ func (JsonCodec) Marshal(v any) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// Unmarshal implements runtime.Marshaler; its errors are one clear line.
+// Unmarshal implements runtime.Marshaler. Its errors are single lines that are meant for the client.
 func (JsonCodec) Unmarshal(data []byte, v any) error {
 	m, ok := v.(proto.Message)
 	if !ok {
@@ -66,8 +66,8 @@ func (JsonCodec) Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// plainJSONError takes protojson's prefix (with its unbreakable blank) away, and names
-// fields as the API does: wait_ms, not waitMs.
+// plainJSONError removes protojson's prefix and non-breaking spaces from an error. It also spells field names as the
+// API does, such as wait_ms instead of waitMs.
 func plainJSONError(err error) string {
 	text := strings.ReplaceAll(err.Error(), "\u00a0", " ")
 	text = fieldOfError.ReplaceAllStringFunc(text, func(name string) string {
@@ -79,11 +79,11 @@ func plainJSONError(err error) string {
 var (
 	fieldOfError = regexp.MustCompile(` field [a-z]\w*: `)
 	capital      = regexp.MustCompile(`[A-Z]`)
-	// valueOfError is what the gateway says of a parameter, in the words of strconv.
+	// valueOfError matches the strconv error that grpc-gateway returns for a malformed query parameter.
 	valueOfError = regexp.MustCompile(`^parsing field "(\w+)": strconv\.Parse(\w+): parsing (".*"): .*`)
 )
 
-// plainQueryError says what a parameter should have been.
+// plainQueryError rewrites an error about a malformed query parameter to say what value is expected.
 func plainQueryError(err error) error {
 	m := valueOfError.FindStringSubmatch(fmt.Sprint(err))
 	switch {
@@ -95,7 +95,7 @@ func plainQueryError(err error) error {
 	return fmt.Errorf("%s is %s, want a whole number in its range", m[1], m[3])
 }
 
-// NewDecoder implements runtime.Marshaler. The body has been read and bounded before.
+// NewDecoder implements runtime.Marshaler. Bounded has already read the body and limited its size.
 func (c JsonCodec) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		data, err := io.ReadAll(r)
@@ -118,8 +118,8 @@ func (c JsonCodec) NewEncoder(w io.Writer) runtime.Encoder {
 	})
 }
 
-// queryParser reads ?a=b into a request as strictly as a body is read: a parameter
-// the request does not have is refused, not ignored. A bare ?stale means true.
+// queryParser decodes a query string as strictly as a body, so it refuses unknown parameters. A boolean parameter
+// without a value, such as ?stale, means true.
 type queryParser struct{ plain runtime.DefaultQueryParser }
 
 // Parse implements runtime.QueryParameterParser.

@@ -17,7 +17,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// NewRoutes serves the routes of proto/gateway.yaml by calls to conn.
+// NewRoutes returns a handler for the routes in proto/gateway.yaml. The handler sends its calls to conn.
 func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 	api := runtime.NewServeMux(
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, JsonCodec{}),
@@ -26,10 +26,10 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 			WriteError(w, r, err)
 		}),
 		runtime.WithRoutingErrorHandler(RoutingError),
-		runtime.WithMiddlewares(onlyAsked, onlyBody),
+		runtime.WithMiddlewares(answerMethodProbe, rejectQueryOnWrite),
 		runtime.WithIncomingHeaderMatcher(passedHeader),
 		runtime.WithOutgoingHeaderMatcher(func(string) (string, bool) { return "", false }),
-		runtime.WithDisablePathLengthFallback(), // a form to a GET path is a mistake here
+		runtime.WithDisablePathLengthFallback(), // do not treat a form POST as a GET
 		runtime.WithDisableHTTPMethodOverride(),
 		runtime.WithWriteContentLength(),
 	)
@@ -50,8 +50,8 @@ func NewRoutes(conn grpc.ClientConnInterface) (http.Handler, error) {
 	)
 }
 
-// OneSlash takes "//v1/status", which an address that ends in a slash makes, for what is meant.
-// ServeMux would answer with a redirect and a page of HTML, which curl takes for the answer.
+// OneSlash collapses leading slashes, as in "//v1/status", which results from a base URL that ends in a slash. ServeMux
+// would respond with a redirect and an HTML page, which curl prints as if it were the result.
 func OneSlash(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "//") && r.URL.RawPath == "" {
@@ -62,8 +62,7 @@ func OneSlash(next http.Handler) http.Handler {
 	})
 }
 
-// passedHeader names the HTTP headers that mean something to a call. Addresses in
-// X-Forwarded-For are not among them.
+// passedHeader selects the HTTP headers that become gRPC metadata. X-Forwarded-For is deliberately not one of them.
 func passedHeader(name string) (string, bool) {
 	for _, known := range []string{auth.ForwardKey, "traceparent", "tracestate"} {
 		if strings.EqualFold(name, known) {
@@ -73,13 +72,13 @@ func passedHeader(name string) (string, bool) {
 	return "", false
 }
 
-// askedKey marks a request that only asks whether its method is allowed.
-type askedKey struct{}
+// methodProbeKey marks an internal request that only tests whether a path supports an HTTP method. See allowed.
+type methodProbeKey struct{}
 
-// onlyAsked says yes to those, in place of the call.
-func onlyAsked(next runtime.HandlerFunc) runtime.HandlerFunc {
+// answerMethodProbe marks a method probe as successful instead of running the handler.
+func answerMethodProbe(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
-		if yes, ok := r.Context().Value(askedKey{}).(*bool); ok {
+		if yes, ok := r.Context().Value(methodProbeKey{}).(*bool); ok {
 			*yes = true
 			return
 		}
@@ -87,9 +86,9 @@ func onlyAsked(next runtime.HandlerFunc) runtime.HandlerFunc {
 	}
 }
 
-// onlyBody refuses what stands behind the ? of a request whose parameters are its body: dropped in
-// silence, "kill?dry_run=true" would kill.
-func onlyBody(next runtime.HandlerFunc) runtime.HandlerFunc {
+// rejectQueryOnWrite refuses POST and PUT requests that have a query string, because they take their fields from the
+// body. If the query were ignored, "kill?dry_run=true" would revoke leases.
+func rejectQueryOnWrite(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		if r.URL.RawQuery != "" && (r.Method == http.MethodPost || r.Method == http.MethodPut) {
 			name, _, _ := strings.Cut(r.URL.RawQuery, "=")
@@ -100,12 +99,12 @@ func onlyBody(next runtime.HandlerFunc) runtime.HandlerFunc {
 	}
 }
 
-// allowed lists the methods of a path, which the mux tells nobody.
+// allowed returns the Allow header for a path. The mux does not expose its routes, so allowed probes each method.
 func allowed(mux *runtime.ServeMux, r *http.Request) string {
 	var list []string
 	for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 		yes := false
-		ask := r.Clone(context.WithValue(r.Context(), askedKey{}, &yes))
+		ask := r.Clone(context.WithValue(r.Context(), methodProbeKey{}, &yes))
 		ask.Method = method
 		if mux.ServeHTTP(nil, ask); yes {
 			list = append(list, method)
@@ -117,8 +116,8 @@ func allowed(mux *runtime.ServeMux, r *http.Request) string {
 	return strings.Join(list, ", ")
 }
 
-// headAsGet answers HEAD wherever GET is answered, as HTTP wants it; net/http leaves out the
-// body by the request that it has read itself.
+// headAsGet serves HEAD wherever GET is served, as HTTP requires. net/http still omits the body, because it checks the
+// original request.
 func headAsGet(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodHead {
@@ -129,7 +128,7 @@ func headAsGet(next http.Handler) http.Handler {
 	})
 }
 
-// ReadOnly refuses all methods but GET and HEAD.
+// ReadOnly refuses all methods except GET and HEAD.
 func ReadOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {

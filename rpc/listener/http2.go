@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// peekBytes is more than a client may send before a server has widened its window.
+	// peekBytes limits how much is read to find the first request. It exceeds HTTP/2's initial flow-control window.
 	peekBytes = 256 << 10
-	// These hold in HTTP/2 until a server announces others.
+	// These HTTP/2 defaults apply until the server announces other values.
 	initialFrameBytes = 16 << 10
 	initialTableBytes = 4 << 10
 )
 
-// firstCallIsGRPC reads an HTTP/2 connection up to its first request, and leaves what it read to
-// be read again. gRPC clients send no request before the server's settings, so empty ones go ahead;
-// their acknowledgement is dropped, since the server that takes over has not asked for it.
-func (c *capConn) firstCallIsGRPC() (grpc bool, err error) {
+// firstCallIsGRPC reports whether the first request on an HTTP/2 connection is a gRPC call. It saves the bytes that it
+// reads, so that the real server can read them again. gRPC clients wait for the server's SETTINGS frame before they
+// send a request, so it sends an empty one. It drops the client's acknowledgment of that frame, which the real server
+// would not expect.
+func (c *trackedConn) firstCallIsGRPC() (grpc bool, err error) {
 	read := bytes.NewBuffer(c.unread)
 	from := io.TeeReader(io.LimitReader(c.Conn, peekBytes), read)
 	if _, err := io.CopyN(io.Discard, from, int64(len(http2.ClientPreface)-read.Len())); err != nil {

@@ -1,5 +1,5 @@
-// Package listener is the one port of the API: it bounds connections, completes TLS, and hands
-// each connection to gRPC or HTTP by its TLS hello and its first bytes.
+// Package listener serves the API's single port. It limits the number of connections, terminates TLS, and routes each
+// connection to the gRPC or HTTP server based on its TLS ClientHello and first bytes.
 package listener
 
 import (
@@ -13,34 +13,32 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/metrics"
 )
 
-// acceptPause is the rest after a failed accept (no file descriptor left), so that
-// the accept loop does not burn a core until one is free.
+// acceptPause is the delay after a failed Accept. It keeps the accept loop from spinning while the process has no file
+// descriptors left.
 const acceptPause = 50 * time.Millisecond
 
-// Listener holds at most max connections open. For one more the oldest on which no call was
-// accepted yet is closed, so that strangers who hold connections keep nobody out; if there is
-// none, the new one is closed at once: that costs nothing, where leaving it in the backlog would
-// let it wait in silence.
+// Listener keeps at most max connections open. At the limit, it closes the oldest connection that has had no
+// authenticated call, so that unauthenticated clients cannot lock others out. If there is no such connection, it closes
+// the new one immediately, instead of leaving the client waiting in the accept backlog.
 type Listener struct {
 	socket  net.Listener
 	max     int
-	tls     *tls.Config // nil: plain text
+	tls     *tls.Config // nil for plain text
 	metrics *metrics.API
 
 	mu     sync.Mutex
-	open   map[*capConn]struct{}
-	fresh  list.List // of those in open, oldest first: where no call was accepted when last looked at
+	open   map[*trackedConn]struct{}
+	unused list.List // open connections that had no authenticated call when last checked, oldest first
 	closed bool
 }
 
-// New takes over l; tls may be nil.
+// New creates a Listener that takes ownership of l. If tls is nil, connections use plain text.
 func New(l net.Listener, max int, tls *tls.Config, m *metrics.API) *Listener {
-	return &Listener{socket: l, max: max, tls: notingOffers(tls), metrics: m, open: make(map[*capConn]struct{})}
+	return &Listener{socket: l, max: max, tls: recordALPN(tls), metrics: m, open: make(map[*trackedConn]struct{})}
 }
 
-// accept returns the next connection within the cap. It only fails when the
-// listener is closed.
-func (l *Listener) accept() (*capConn, error) {
+// accept returns the next connection that fits within the limit. It fails only when the listener is closed.
+func (l *Listener) accept() (*trackedConn, error) {
 	for {
 		c, err := l.socket.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -65,55 +63,55 @@ func (l *Listener) accept() (*capConn, error) {
 	}
 }
 
-// oldestUnused finds the oldest connection on which no call was accepted. Each is looked at once
-// after its first call.
-func (l *Listener) oldestUnused() *capConn {
+// oldestUnused returns the oldest connection that has had no authenticated call, or nil. It removes the connections
+// that it skips from l.unused, so none is examined twice.
+func (l *Listener) oldestUnused() *trackedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		first := l.fresh.Front()
+		first := l.unused.Front()
 		if first == nil {
 			return nil
 		}
-		c := l.fresh.Remove(first).(*capConn)
-		if c.place = nil; !c.addr.Accepted.Load() {
+		c := l.unused.Remove(first).(*trackedConn)
+		if c.unusedEntry = nil; !c.addr.Accepted.Load() {
 			return c
 		}
 	}
 }
 
-func (l *Listener) track(c net.Conn) *capConn {
+func (l *Listener) track(c net.Conn) *trackedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed || len(l.open) >= l.max {
 		return nil
 	}
-	conn := &capConn{Conn: c, l: l, addr: &Peer{Addr: c.RemoteAddr(), IP: ipOf(c.RemoteAddr())}}
+	conn := &trackedConn{Conn: c, l: l, addr: &Peer{Addr: c.RemoteAddr(), IP: ipOf(c.RemoteAddr())}}
 	if l.tls != nil {
 		conn.secure = tls.Server(c, l.tls)
 		conn.Conn = conn.secure
 	}
 	l.open[conn] = struct{}{}
-	conn.place = l.fresh.PushBack(conn)
+	conn.unusedEntry = l.unused.PushBack(conn)
 	l.metrics.Connections.Set(float64(len(l.open)))
 	return conn
 }
 
-// Close stops accepting; open connections stay.
+// Close stops accepting connections. Open connections are not affected.
 func (l *Listener) Close() error { return l.socket.Close() }
 
-// Connections is how many are open.
+// Connections returns the number of open connections.
 func (l *Listener) Connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.open)
 }
 
-// CloseAll closes every connection that is still open and takes no more.
+// CloseAll closes all open connections and rejects any new ones.
 func (l *Listener) CloseAll() {
 	l.mu.Lock()
 	l.closed = true
-	left := make([]*capConn, 0, len(l.open))
+	left := make([]*trackedConn, 0, len(l.open))
 	for c := range l.open {
 		left = append(left, c)
 	}
@@ -123,18 +121,19 @@ func (l *Listener) CloseAll() {
 	}
 }
 
-type capConn struct {
+type trackedConn struct {
 	net.Conn
-	l      *Listener
-	addr   *Peer
-	place  *list.Element // in fresh; nil: it left
-	secure *tls.Conn     // nil: plain text
-	unread []byte        // the first bytes, which were read to learn the protocol
-	// offersHTTP1: its TLS hello offered HTTP/1.1, as those of browsers and curl do and those of gRPC seldom.
+	l           *Listener
+	addr        *Peer
+	unusedEntry *list.Element // element of Listener.unused, or nil
+	secure      *tls.Conn     // nil for plain text
+	unread      []byte        // bytes that were read to detect the protocol and must be replayed
+	// offersHTTP1 is true if the TLS ClientHello offered HTTP/1.1. Browsers and curl offer it, but gRPC clients rarely
+	// do.
 	offersHTTP1 bool
 }
 
-func (c *capConn) Read(p []byte) (int, error) {
+func (c *trackedConn) Read(p []byte) (int, error) {
 	if len(c.unread) == 0 {
 		return c.Conn.Read(p)
 	}
@@ -143,25 +142,25 @@ func (c *capConn) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// CloseWrite lets a client that is still sending read its refusal. Without it net/http closes the
-// connection on the unread rest of an oversized request, and the client sees a reset.
-func (c *capConn) CloseWrite() error {
+// CloseWrite half-closes the connection, so that a client that is still sending can read the error response. Without
+// it, net/http closes the connection while an oversized request is still unread, and the client sees a reset.
+func (c *trackedConn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()
 	}
 	return nil
 }
 
-// RemoteAddr is how what is known of a connection reaches the calls on it: both doors
-// pass it on.
-func (c *capConn) RemoteAddr() net.Addr { return c.addr }
+// RemoteAddr returns the connection's *Peer. Both the gRPC and the HTTP server pass this address to their handlers,
+// which is how PeerOf finds it.
+func (c *trackedConn) RemoteAddr() net.Addr { return c.addr }
 
-func (c *capConn) Close() error {
+func (c *trackedConn) Close() error {
 	c.l.mu.Lock()
 	delete(c.l.open, c)
-	if c.place != nil {
-		c.l.fresh.Remove(c.place)
-		c.place = nil
+	if c.unusedEntry != nil {
+		c.l.unused.Remove(c.unusedEntry)
+		c.unusedEntry = nil
 	}
 	c.l.metrics.Connections.Set(float64(len(c.l.open)))
 	c.l.mu.Unlock()

@@ -10,24 +10,24 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// Peer is the address at the other end, and what is in flight from there.
+// Peer describes the remote end of a connection and counts its requests in flight.
 type Peer struct {
 	net.Addr
-	IP        string // "" where it is none
+	IP        string // empty if the address is not an IP address
 	InFlight  atomic.Int64
 	Pipelines atomic.Int64
-	Accepted  atomic.Bool // a call from there passed authenticate
-	// What follows is set before the first request.
-	Secure bool              // by TLS
-	Cert   *x509.Certificate // that the other end has shown and that was verified; may be nil
+	Accepted  atomic.Bool // true once a call on the connection has been authenticated
+	// These fields are set before the first request.
+	Secure bool              // the connection uses TLS
+	Cert   *x509.Certificate // the verified client certificate, or nil
 }
 
-// WithPeer gives the calls of an HTTP connection its address.
+// WithPeer adds an HTTP connection's Peer to the context of its requests.
 func WithPeer(ctx context.Context, c net.Conn) context.Context {
 	return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr()})
 }
 
-// PeerOf is the other end of the connection that a call came on; nil if there is none.
+// PeerOf returns the remote end of the connection that a call arrived on, or nil if there is none.
 func PeerOf(ctx context.Context) *Peer {
 	if p, ok := peer.FromContext(ctx); ok {
 		conn, _ := p.Addr.(*Peer)

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// sniffTimeout is how long a connection may stay silent before its first bytes.
+	// sniffTimeout is how long a new connection may take to send its first bytes.
 	sniffTimeout = 10 * time.Second
-	// sniffBytes tell the HTTP/2 preface from every method of HTTP/1. The headers after them do not
-	// matter, so a client that connects early and calls late is not cut off.
+	// sniffBytes is enough bytes to distinguish the HTTP/2 preface from every HTTP/1 method. No request headers are
+	// needed, so a client can connect long before its first call.
 	sniffBytes   = 4
 	http2Preface = "PRI "
 )
 
-// Serve hands connections that speak gRPC to serveGRPC and those that speak other HTTP to serveHTTP,
-// and closes all others. It returns when the listener is closed and both have returned.
+// Serve passes gRPC connections to serveGRPC and other HTTP connections to serveHTTP, and closes all others. It returns
+// when the listener is closed and both functions have returned.
 func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listener) error) error {
 	closed := make(chan struct{})
 	grpc, http := &branch{l, make(chan net.Conn), closed}, &branch{l, make(chan net.Conn), closed}
@@ -34,7 +34,7 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 		if err != nil {
 			return err
 		}
-		go func() { // a slow client holds nobody up
+		go func() { // a slow client must not block the accept loop
 			switch isGRPC, err := c.sniff(); {
 			case err == nil && isGRPC:
 				grpc.handOver(c)
@@ -48,8 +48,8 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 	}
 }
 
-// sniff completes the TLS handshake, if there is one, and reads the first bytes.
-func (c *capConn) sniff() (isGRPC bool, err error) {
+// sniff completes the TLS handshake, if any, and detects the protocol from the first bytes.
+func (c *trackedConn) sniff() (isGRPC bool, err error) {
 	_ = c.SetReadDeadline(time.Now().Add(sniffTimeout))
 	if c.secure != nil {
 		if err := c.handshake(); err != nil {
@@ -73,7 +73,7 @@ func looksLikeHTTP(head []byte) bool {
 	return slices.Contains([]string{"GET ", "HEAD", "POST", "PUT ", "PATC", "DELE", "OPTI", "TRAC", "CONN"}, string(head[:sniffBytes]))
 }
 
-// branch is the net.Listener of one protocol. Closing it closes the port.
+// branch is the net.Listener for one protocol. Closing it closes the shared port.
 type branch struct {
 	port   *Listener
 	conns  chan net.Conn

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// connKey finds the connection in the context of its handshake.
+// connKey is the context key for the connection during its TLS handshake.
 type connKey struct{}
 
-// notingOffers returns settings that also note which protocols a client offers. One that
-// offers HTTP/2 alone is gRPC, and none of its frames has to be looked at.
-func notingOffers(settings *tls.Config) *tls.Config {
+// recordALPN returns a copy of settings that records which protocols each client offers. A client that offers only
+// HTTP/2 is a gRPC client, so its frames need not be inspected.
+func recordALPN(settings *tls.Config) *tls.Config {
 	if settings == nil {
 		return nil
 	}
-	noting := settings.Clone()
-	noting.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if c, ok := hello.Context().Value(connKey{}).(*capConn); ok {
+	recording := settings.Clone()
+	recording.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if c, ok := hello.Context().Value(connKey{}).(*trackedConn); ok {
 			c.offersHTTP1 = slices.Contains(hello.SupportedProtos, "http/1.1")
 		}
 		if settings.GetConfigForClient == nil {
@@ -30,13 +30,12 @@ func notingOffers(settings *tls.Config) *tls.Config {
 		}
 		return settings.GetConfigForClient(hello)
 	}
-	return noting
+	return recording
 }
 
-// handshake agrees on TLS within handshakeTimeout, whichever way the client is slow. It
-// runs before the first byte is looked at, so that everything behind it sees plain text
-// and knows of TLS by the address of the connection only.
-func (c *capConn) handshake() error {
+// handshake completes the TLS handshake within HandshakeTimeout, whether the client is slow to read or to write. It
+// runs before protocol detection, so the servers see only plain text and learn about TLS from the connection's Peer.
+func (c *trackedConn) handshake() error {
 	ctx, cancel := context.WithTimeout(context.Background(), HandshakeTimeout)
 	defer cancel()
 	err := c.secure.HandshakeContext(context.WithValue(ctx, connKey{}, c))
@@ -50,23 +49,23 @@ func (c *capConn) handshake() error {
 	c.l.metrics.HandshakesFailed.Inc()
 	var plain tls.RecordHeaderError
 	if errors.As(err, &plain) && plain.Conn != nil && looksLikeHTTP(plain.RecordHeader[:]) {
-		answerPlain(plain.Conn)
+		rejectPlainHTTP(plain.Conn)
 	}
 	c.linger()
 	return fmt.Errorf("TLS: %w", err)
 }
 
 const (
-	// HandshakeTimeout is how long a slow peer holds a connection before TLS is agreed on.
+	// HandshakeTimeout is the time limit for a TLS handshake.
 	HandshakeTimeout = 10 * time.Second
-	// lingerTime and lingerBytes bound what is still read from a client whose handshake
-	// failed. It believes that the handshake succeeded and is sending its first request; were the
-	// connection closed on that, it would lose the alert that says why.
+	// lingerTime and lingerBytes limit how much is read from a client after its handshake has failed. The client may
+	// believe that the handshake succeeded and already be sending a request. Closing immediately would reset the
+	// connection, and the client would miss the TLS alert that explains the failure.
 	lingerTime  = 500 * time.Millisecond
 	lingerBytes = 16 << 10
 )
 
-func (c *capConn) linger() {
+func (c *trackedConn) linger() {
 	tcp, ok := c.secure.NetConn().(interface{ CloseWrite() error })
 	if !ok || tcp.CloseWrite() != nil {
 		return
@@ -76,8 +75,8 @@ func (c *capConn) linger() {
 	_, _ = io.CopyN(io.Discard, raw, lingerBytes)
 }
 
-// answerPlain says to a client that speaks HTTP in plain text what it did wrong.
-func answerPlain(c net.Conn) {
+// rejectPlainHTTP tells a client that sent plain HTTP to a TLS port to use https.
+func rejectPlainHTTP(c net.Conn) {
 	const body = `{"code":"INVALID_ARGUMENT","message":"this port speaks TLS: write https://","reason":"invalid","final":true,"retry_after_ms":0}` + "\n"
 	_ = c.SetWriteDeadline(time.Now().Add(time.Second))
 	_, _ = fmt.Fprintf(c, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)

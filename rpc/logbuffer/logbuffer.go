@@ -1,4 +1,4 @@
-// Package logbuffer keeps the newest lines of a node's log for "seatkeeper monitor".
+// Package logbuffer keeps the most recent lines of a node's log for "seatkeeper monitor".
 package logbuffer
 
 import (
@@ -12,31 +12,30 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Limits of the log that is kept for those who ask.
+// Limits of the log buffer.
 const (
-	// Lines and logBytes bound what is kept: an hour or more of a node that has trouble.
+	// Lines and logBytes limit the buffer's size. It holds at least an hour of the log of a node that has problems.
 	Lines    = 10_000
 	logBytes = 4 << 20
-	// LogLineBytes cuts a line; a stack trace is longer, and is in the log file.
+	// LogLineBytes is the length at which a line is truncated. Complete stack traces are only in the log file.
 	LogLineBytes = 8 << 10
-	// Readers is the most readers at once: each costs formatting and a connection.
+	// Readers limits the concurrent readers, because each one costs formatting time and a connection.
 	Readers = 8
-	// Backlog is how many lines a reader may be behind before it is cut.
+	// Backlog is how many lines a reader may fall behind before it is disconnected.
 	Backlog = 1024
 )
 
-// Buffer keeps the newest lines of a node's log and passes those to come to readers, who
-// may want more detail than the log file. It is a sink of an hclog.InterceptLogger. The
-// one who logs never waits for a reader: one that is too slow is cut, and told how much it
-// missed.
+// Buffer keeps the most recent lines of a node's log and streams new lines to readers, which may ask for a more verbose
+// level than the log file has. It is a sink for an hclog.InterceptLogger. Logging never waits for a reader. A reader
+// that is too slow is disconnected and told how many lines it missed.
 type Buffer struct {
-	least atomic.Int32 // the lowest level that anybody wants
+	least atomic.Int32 // the lowest level that the buffer or any reader needs
 
 	mu       sync.Mutex
-	keep     hclog.Level // what is kept
+	keep     hclog.Level // the lowest level that is stored
 	format   hclog.SinkAdapter
 	buf      bytes.Buffer
-	lines    []logLine // a ring
+	lines    []logLine // ring buffer
 	first, n int
 	bytes    int
 	watchers map[*Watcher]struct{}
@@ -50,15 +49,15 @@ type logLine struct {
 	text  string
 }
 
-// Watcher is one reader.
+// Watcher is one reader that follows the log.
 type Watcher struct {
 	level hclog.Level
 	Lines chan string
-	Cut   chan struct{} // closed when the reader was too slow
-	lost  uint64        // lines it was not given; read after cut is closed and it has left
+	Cut   chan struct{} // closed when the reader has fallen too far behind
+	lost  uint64        // number of dropped lines; Leave returns it
 }
 
-// New keeps lines of the given level and above.
+// New creates a buffer that stores lines of level keep and above.
 func New(keep hclog.Level) *Buffer {
 	b := &Buffer{keep: keep, lines: make([]logLine, Lines), watchers: map[*Watcher]struct{}{},
 		reading: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "watchers",
@@ -70,7 +69,7 @@ func New(keep hclog.Level) *Buffer {
 	return b
 }
 
-// SetLevel changes what is kept from now on.
+// SetLevel changes the lowest level that is stored from now on.
 func (b *Buffer) SetLevel(keep hclog.Level) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -78,7 +77,7 @@ func (b *Buffer) SetLevel(keep hclog.Level) {
 	b.updateLeastLevel()
 }
 
-// updateLeastLevel works out which lines may be dropped unread.
+// updateLeastLevel recomputes the level below which Accept can discard lines without formatting them.
 func (b *Buffer) updateLeastLevel() {
 	least := b.keep
 	for w := range b.watchers {
@@ -97,7 +96,7 @@ func (b *Buffer) Accept(name string, level hclog.Level, msg string, args ...any)
 	defer b.mu.Unlock()
 	b.buf.Reset()
 	b.format.Accept(name, level, msg, args...)
-	// A line that is cut within a letter, or that quotes what is no text, could not be sent.
+	// gRPC can send only valid UTF-8. A line may be truncated in the middle of a character, or quote binary data.
 	text := strings.ToValidUTF8(string(bytes.TrimRight(b.buf.Bytes()[:min(b.buf.Len(), LogLineBytes)], "\n")), "\uFFFD")
 	if level >= b.keep {
 		b.remember(logLine{level, text})
@@ -109,8 +108,8 @@ func (b *Buffer) Accept(name string, level hclog.Level, msg string, args ...any)
 	}
 }
 
-// pass gives a line to a reader that has room. From the first that has none on it gets no
-// more, so that what it was sent is without holes.
+// pass sends a line to a reader without blocking. After the first dropped line, the reader gets no more, so the lines
+// that it did receive have no gaps.
 func (b *Buffer) pass(w *Watcher, text string) {
 	if w.lost == 0 {
 		select {
@@ -136,8 +135,8 @@ func (b *Buffer) remember(l logLine) {
 	b.bytes += len(l.text)
 }
 
-// Recent returns the newest lines of a level and above, oldest first, and, if follow is
-// set, a watcher of those that come after them; nil where there are too many watchers.
+// Recent returns the most recent lines at or above level, oldest first. If follow is true, it also returns a Watcher
+// for later lines. If there are too many watchers already, it returns only full = true.
 func (b *Buffer) Recent(level hclog.Level, most int, follow bool) (lines []string, w *Watcher, full bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -158,7 +157,7 @@ func (b *Buffer) Recent(level hclog.Level, most int, follow bool) (lines []strin
 	return lines, w, false
 }
 
-// Leave ends a watcher and returns how many lines it was not given.
+// Leave removes a watcher and returns the number of lines that it missed.
 func (b *Buffer) Leave(w *Watcher) uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -167,12 +166,12 @@ func (b *Buffer) Leave(w *Watcher) uint64 {
 	return w.lost
 }
 
-// Metrics are to be registered by the node.
+// Metrics returns the buffer's collectors, which the caller must register.
 func (b *Buffer) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{b.reading, b.dropped}
 }
 
-// Watchers is how many readers follow the log.
+// Watchers returns the number of readers that follow the log.
 func (b *Buffer) Watchers() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

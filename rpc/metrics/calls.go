@@ -12,9 +12,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// API are the metrics of calls, connections and admission.
+// API holds the metrics for calls, connections and admission control.
 type API struct {
-	methods            sync.Map // of *methodMetrics by name
+	methods            sync.Map // method name to *Method
 	requests           *prometheus.CounterVec
 	refused            *prometheus.CounterVec
 	seconds            *prometheus.HistogramVec
@@ -35,7 +35,7 @@ type API struct {
 	Strangers          prometheus.Counter
 }
 
-// NewAPI makes and registers them.
+// NewAPI creates the API metrics and registers them with r.
 func NewAPI(r prometheus.Registerer) (*API, error) {
 	const ns, sub = "seatkeeper", "rpc"
 	m := &API{
@@ -87,14 +87,13 @@ func NewAPI(r prometheus.Registerer) (*API, error) {
 	return m, nil
 }
 
-// Method are the metrics of one method that are looked up once: by name it costs
-// more than the rest of the interceptor.
+// Method caches the metrics of one method. Looking them up by label would cost more than the rest of the interceptor.
 type Method struct {
 	Done    prometheus.Counter
 	Seconds prometheus.Observer
 }
 
-// Of finds the metrics of a method. There are as many as the API has methods.
+// Of returns the metrics of a method. The cache has at most one entry for each API method.
 func (m *API) Of(method string) *Method {
 	if x, ok := m.methods.Load(method); ok {
 		return x.(*Method)
@@ -104,14 +103,14 @@ func (m *API) Of(method string) *Method {
 	return x.(*Method)
 }
 
-// Answered notes one call; st is nil when it succeeded. method is one of the served
-// methods and a reason one of the table, so the labels are bounded.
+// Answered records the duration and result of one call. st is nil if the call succeeded. The label values are bounded,
+// because methods and reasons both come from fixed sets.
 func (m *API) Answered(method string, st *status.Status, took time.Duration) {
 	m.Of(method).Seconds.Observe(took.Seconds())
 	m.Ended(method, st)
 }
 
-// Ended notes how a call or a stream ended.
+// Ended records the result of a call or stream.
 func (m *API) Ended(method string, st *status.Status) {
 	if st == nil {
 		m.Of(method).Done.Inc()
@@ -121,7 +120,7 @@ func (m *API) Ended(method string, st *status.Status) {
 	m.Failed(method, st.Code(), p)
 }
 
-// Failed counts a call that was refused; p may be nil.
+// Failed counts a call that failed. p may be nil.
 func (m *API) Failed(method string, code codes.Code, p *pb.Problem) {
 	m.requests.WithLabelValues(method, apierror.CodeName(code)).Inc()
 	if p != nil {

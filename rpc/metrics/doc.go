@@ -1,2 +1,2 @@
-// Package metrics has what the API shows on /metrics: calls, pools and certificates.
+// Package metrics defines the API's Prometheus metrics, which cover calls, pools, mirrors and certificates.
 package metrics

@@ -12,13 +12,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
-// maxPoolSeries bounds the pools that /metrics shows one by one: ten series each are what
-// a scraper takes in without complaint. What is beyond is counted, not hidden.
+// maxPoolSeries limits how many pools have their own series in /metrics. At about ten series per pool, a scraper
+// handles that many easily. seatkeeper_pools_unlisted counts the remaining pools.
 const maxPoolSeries = 1000
 
-// poolMetrics tells the ledger's state as this node has applied it. All nodes tell the
-// same but for what a follower is behind, so a graph takes the maximum over the nodes, not
-// the sum.
+// poolMetrics exports the replicated state as this node has applied it. All nodes export the same values, apart from
+// follower lag, so a graph should take the maximum over the nodes instead of the sum.
 type poolMetrics struct {
 	read                               func(func(*lease.Book)) fsm.Status
 	nodeAlarms                         func() []lease.Alarm
@@ -28,7 +27,7 @@ type poolMetrics struct {
 	unleased, applied, raised, info    *prometheus.Desc
 }
 
-// NewLedger collects pools, sessions and alarms at each scrape.
+// NewLedger returns a collector that reads pools, sessions and alarms at each scrape.
 func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []lease.Alarm) prometheus.Collector {
 	pool := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("seatkeeper_pool_"+name, help, []string{"tenant", "vendor", "feature", "version"}, nil)
@@ -56,7 +55,7 @@ func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []leas
 	}
 }
 
-// Describe tells the series there may be.
+// Describe implements prometheus.Collector.
 func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.total, m.inUse, m.reserved, m.queued, m.expiring, m.expiry, m.ending,
 		m.raised, m.info, m.sessions, m.unleased, m.leases, m.alarms, m.unlisted, m.applied} {
@@ -64,7 +63,7 @@ func (m *poolMetrics) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect reads the node's own state: a scrape costs no leader check.
+// Collect implements prometheus.Collector. It reads the node's local state, so a scrape does not involve the leader.
 func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 	var pools []lease.PoolStatus
 	var sessions, unleased, leases int
@@ -95,7 +94,7 @@ func (m *poolMetrics) Collect(to chan<- prometheus.Metric) {
 		gauge(m.info, 1, status.ClusterID)
 	}
 	gauge(m.unlisted, float64(max(0, len(pools)-maxPoolSeries)))
-	// Pools that differ in what is no label are told together: a series may come once.
+	// Pools that have the same labels are summed, because Prometheus rejects duplicate series.
 	type key struct{ tenant, vendor, feature, version string }
 	sums := map[key]*lease.PoolStatus{}
 	var order []key
@@ -138,22 +137,22 @@ func firstEnd(ends []lease.End) (at lease.Calendar, seats int) {
 	return at, seats
 }
 
-// certificateEnds tells when the certificates that this node uses now end.
+// certificateEnds exports the expiry times of the certificates that this node currently uses.
 type certificateEnds struct {
-	read func() []*x509.Certificate // the node's own first, then its CA's
+	read func() []*x509.Certificate // the node's certificate, then the CA certificates
 	end  *prometheus.Desc
 }
 
-// NewCertificateEnds collects when the certificates in use end.
+// NewCertificateEnds returns a collector for the expiry times of the certificates in use.
 func NewCertificateEnds(read func() []*x509.Certificate) prometheus.Collector {
 	return &certificateEnds{read, prometheus.NewDesc("seatkeeper_tls_certificate_expiry_timestamp_seconds",
 		"When the certificate that this node uses ends, in Unix time: its own, and the first of its CA's to end.", []string{"use"}, nil)}
 }
 
-// Describe tells the series there may be.
+// Describe implements prometheus.Collector.
 func (c *certificateEnds) Describe(to chan<- *prometheus.Desc) { to <- c.end }
 
-// Collect reads them.
+// Collect implements prometheus.Collector.
 func (c *certificateEnds) Collect(to chan<- prometheus.Metric) {
 	var ca *x509.Certificate
 	for i, x := range c.read() {

@@ -13,7 +13,8 @@ type mirrorAges struct {
 	age  *prometheus.Desc
 }
 
-// NewMirrors collects the age of each mirror's report. It grows also while no mirror runs.
+// NewMirrors returns a collector for the age of each mirror's last report. The age keeps growing even if no mirror
+// process is running.
 func NewMirrors(read func(func(*lease.Book)) fsm.Status) prometheus.Collector {
 	return &mirrorAges{read, prometheus.NewDesc("seatkeeper_mirror_report_age_seconds",
 		"Time since the foreign server last answered its mirror.", []string{"tenant", "mirror"}, nil)}

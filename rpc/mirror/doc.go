@@ -1,11 +1,12 @@
-// Package mirror makes a pool show the seats that a foreign licence server hands out, so that jobs can
-// wait for them here. It is a client, and keeps no state of its own.
+// Package mirror keeps a Seatkeeper pool in sync with the seats in use on a third-party license server, so that jobs
+// can queue for those seats in Seatkeeper. A mirror is an API client and stores no state of its own.
 //
-// Each report of the server is compared with our grants: the leases and bookings of jobs. A holder that
-// no grant explains is an outsider. The mirror first reserves the outsiders' seats (see package mirrors),
-// which is what keeps the count right, and then takes a lease in each name, which is what people see.
-// Without a fresh report it reserves all seats.
+// The mirror compares each usage report from the server with the leases and bookings that Seatkeeper has granted. A
+// holder that matches no grant is an external checkout. The mirror first reserves the seats of external checkouts (see
+// package mirrors), which keeps the count of free seats correct. It then checks out a lease for each one, which makes
+// them visible to users. If there is no recent report, it reserves all seats.
 //
-// Of several processes, the one that the pulse names is active. That is no lock and need not be: the
-// session of an outsider follows from its line in the report, so two processes take the same lease.
+// If several processes run the same mirror, the one named in the mirror's status note (mirrors.Pulse) is active. No
+// lock is needed. The session ID of an external checkout is derived from its line in the report, so two active
+// processes would check out the same lease.
 package mirror

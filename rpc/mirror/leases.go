@@ -16,16 +16,17 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// letGo returns the leases of outsiders that have left, and all that is kept of features which are no
-// longer mirrored. Sessions are not closed, because a closed one could not be opened again.
-func (m *Mirror) letGo(ctx context.Context, v *view) error {
+// releaseDeparted checks in the leases of external checkouts that have ended. It also releases the leases and
+// reservations of features that are no longer mirrored. Sessions stay open, because a closed session cannot be
+// reopened.
+func (m *Mirror) releaseDeparted(ctx context.Context, v *view) error {
 	mirrored, wanted := m.mirrored(v), m.sessions()
 	for session, l := range v.held {
 		if f := mirrored[l.Feature]; f != nil && (f.listed == nil || wanted[session]) {
 			continue
 		}
 		_, err := m.cfg.Client.Seats().Checkin(ctx, &pb.CheckinRequest{Tenant: m.tenant, SessionId: session, SessionSecret: m.sessionSecret()})
-		if client.ReasonOf(err) == lease.Forbidden { // of a process with another secret
+		if client.ReasonOf(err) == lease.Forbidden { // a process with a different secret created the session
 			_, err = m.cfg.Client.Cluster().Kill(ctx, &pb.KillRequest{Tenant: m.tenant, LeaseIds: []uint64{l.Id}})
 		}
 		if reason := client.ReasonOf(err); err != nil && reason != lease.SessionUnknown && reason != lease.TooSoon {
@@ -42,7 +43,8 @@ func (m *Mirror) letGo(ctx context.Context, v *view) error {
 	return m.reserve(ctx, v, ended)
 }
 
-// renew ignores the single results: a lease that is lost is missing from the next view.
+// renew sends a heartbeat for all the mirror's leases. It ignores the per-session results, because the next sync
+// notices any lease that was lost.
 func (m *Mirror) renew(ctx context.Context, v *view) error {
 	for sessions := range slices.Chunk(slices.Collect(maps.Keys(v.held)), lease.MaxRenewMany) {
 		ids, err := hex.DecodeString(strings.Join(sessions, ""))
@@ -57,14 +59,14 @@ func (m *Mirror) renew(ctx context.Context, v *view) error {
 	return nil
 }
 
-// admit takes the leases that are missing. What it cannot do in one beat is left to the next, so that
-// the pulse goes on; the seats are reserved meanwhile.
-func (m *Mirror) admit(ctx context.Context, v *view, problems map[string]string) error {
+// checkOutMissing checks out a lease for each external checkout that has none. It stops after syncInterval and leaves
+// the rest to the next sync, so that the status note is written on time. The seats are reserved in the meantime.
+func (m *Mirror) checkOutMissing(ctx context.Context, v *view, problems map[string]string) error {
 	begun := time.Now()
 	for name, f := range m.mirrored(v) {
 		var seatless []string
-		for _, o := range f.outsiders {
-			if v.held[o.session] != nil || v.total[name] == 0 || time.Since(begun) > beat {
+		for _, o := range f.external {
+			if v.held[o.session] != nil || v.total[name] == 0 || time.Since(begun) > syncInterval {
 				continue
 			}
 			err := m.checkout(ctx, name, o)
@@ -87,8 +89,9 @@ func (m *Mirror) admit(ctx context.Context, v *view, problems map[string]string)
 	return nil
 }
 
-// checkout asks for a preview first: an outsider has its seat, and must not show up among the denials.
-func (m *Mirror) checkout(ctx context.Context, feature string, o outsider) error {
+// checkout checks out the lease for an external checkout. It runs a preview first, because a refused checkout would be
+// recorded as a denial even though the user has a seat on the third-party server.
+func (m *Mirror) checkout(ctx context.Context, feature string, o externalHolder) error {
 	items, project := []*pb.Item{{Feature: feature, Count: int32(o.Count)}}, mirrors.Project(m.cfg.Name)
 	preview, err := m.cfg.Client.Seats().Preview(ctx, &pb.PreviewRequest{Tenant: m.tenant, Items: items,
 		User: o.User, Host: o.Host, Display: o.Display, Project: project})

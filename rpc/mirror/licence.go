@@ -14,13 +14,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// anyVersion covers what programs ask for. Versions are the foreign server's to judge: lmstat does not
-// even name those of an unused feature.
+// anyVersion is a license version high enough for any request. Only the third-party server can enforce versions,
+// because lmstat does not list the versions of an unused feature.
 const anyVersion = "9999.0"
 
 func (m *Mirror) licenceID() string { return "mirror-" + m.cfg.Name }
 
-// document writes a licence whose seats are not shared: the foreign server may count each program.
+// document builds the text of the mirror's license. Its seats are not shared, because the third-party server may count
+// each process separately.
 func document(id, vendor, tenant string, counts map[string]int) []byte {
 	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: lease.CalendarOf(time.Now())}
 	for i, name := range slices.Sorted(maps.Keys(counts)) {
@@ -44,7 +45,7 @@ func (m *Mirror) sign(counts map[string]int) ([]byte, error) {
 	return license.Sign(document(m.licenceID(), vendor, m.tenant, counts), m.cfg.SignerKey)
 }
 
-// licences returns the seats of the mirror's licence, and the features that other licences serve now.
+// licences returns the seat counts in the mirror's license, and the features that other licenses currently provide.
 func (m *Mirror) licences(ctx context.Context) (own map[string]int, others map[string]bool, err error) {
 	list, err := m.cfg.Client.Cluster().LicenseList(ctx, &pb.LicenseListRequest{Tenant: m.tenant})
 	own, others = map[string]int{}, map[string]bool{}
@@ -63,7 +64,7 @@ func (m *Mirror) licences(ctx context.Context) (own map[string]int, others map[s
 	return own, others, err
 }
 
-// license installs the mirror's licence with these counts, or removes it if there are none.
+// license installs the mirror's license with the given seat counts, or removes it if counts is empty.
 func (m *Mirror) license(ctx context.Context, v *view, counts map[string]int) (err error) {
 	installed := len(v.licensed) > 0
 	if len(counts) > 0 {

@@ -19,35 +19,37 @@ import (
 )
 
 const (
-	// beat is the time between two pulses and heartbeats: half the lifespan of the shortest profile.
-	beat = 10 * time.Second
-	// takeover is the age of a pulse at which another process goes on.
-	takeover = 3 * beat
-	// stopTimeout bounds the last pulse; supervisors lose patience after ten seconds.
+	// syncInterval is the time between heartbeats and between updates of the status note. It is half the TTL of the
+	// shortest built-in profile.
+	syncInterval = 10 * time.Second
+	// takeoverAge is the age of the status note at which a standby process takes over.
+	takeoverAge = 3 * syncInterval
+	// stopTimeout limits the final update of the status note. Process supervisors typically kill after ten seconds.
 	stopTimeout = 5 * time.Second
 )
 
-// Config describes one foreign server.
+// Config configures the mirror of one third-party license server.
 type Config struct {
 	Client *client.Client
 	Logger *slog.Logger
 	Name   string
-	// Read asks the server.
+	// Read fetches a usage report from the server.
 	Read   func(context.Context) ([]byte, error)
 	Format report.Format
-	// Every is the time between two reports; after Stale without one nothing more is granted.
+	// Every is the interval between reports. If there is no report for the time Stale, no new seats are granted.
 	Every, Stale time.Duration
-	// SignerKey signs a licence that follows the server's counts. Without one, Features must name pools
-	// that exist.
+	// SignerKey is the private key that signs a license with the server's seat counts. Without it, Features must name
+	// existing pools.
 	SignerKey string
-	// Features are the server's names of what is mirrored; none means all. Prefix is put before them here.
+	// Features lists the features to mirror, by their names on the third-party server. An empty list means all. Prefix
+	// is prepended to their names in Seatkeeper.
 	Features []string
 	Prefix   string
-	// AnyHost recognises a job by its user alone.
+	// AnyHost matches holders to jobs by user only, ignoring the host.
 	AnyHost bool
-	// Headroom is the percentage of each feature that is left free for outsiders.
+	// Headroom is the percentage of each feature's seats that is kept free for external checkouts.
 	Headroom int
-	// Secret protects the sessions. All processes of the mirror should have the same.
+	// Secret is the key from which session IDs and secrets are derived. All processes of a mirror should share it.
 	Secret string
 }
 
@@ -58,13 +60,13 @@ type Mirror struct {
 
 	active     bool
 	wantReport bool
-	reported   time.Time // when the server last answered this process or the one before it
-	failure    error     // of the last attempt
+	reported   time.Time // time of the last report, whichever process received it
+	failure    error     // error of the last attempt to get a report
 	features   map[string]*feature
 	problems   map[string]string
 }
 
-// New returns an error if the key cannot sign.
+// New creates a mirror process. It returns an error if cfg.SignerKey is set but cannot sign a license.
 func New(cfg Config) (*Mirror, error) {
 	m := &Mirror{cfg: cfg, tenant: cmp.Or(cfg.Client.Tenant(), lease.DefaultTenant), self: rand.Text(), features: map[string]*feature{}}
 	if cfg.SignerKey != "" {
@@ -75,15 +77,15 @@ func New(cfg Config) (*Mirror, error) {
 	return m, nil
 }
 
-// Run mirrors until ctx ends, or until the cluster refuses its token. Leases and reservations stay for
-// the next process.
+// Run keeps the pools in sync until ctx is done or the cluster rejects the access token. Leases and reservations remain
+// in place for the next process.
 func (m *Mirror) Run(ctx context.Context) error {
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	beats, polls := time.NewTicker(beat), time.NewTicker(m.cfg.Every)
-	defer beats.Stop()
+	syncs, polls := time.NewTicker(syncInterval), time.NewTicker(m.cfg.Every)
+	defer syncs.Stop()
 	defer polls.Stop()
 	observed := make(chan *observation, 1)
 	due, reading := true, false
@@ -105,7 +107,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 			return nil
 		case <-polls.C:
 			due, err = true, nil
-		case <-beats.C:
+		case <-syncs.C:
 			err = m.step(ctx, nil)
 		case o := <-observed:
 			reading, err = false, m.step(ctx, o)
@@ -113,7 +115,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	}
 }
 
-// step brings the cluster up to date if this process is the active one. o is a new observation, or nil.
+// step syncs the cluster if this process is the active one. o is a new observation, or nil.
 func (m *Mirror) step(ctx context.Context, o *observation) error {
 	if o != nil {
 		if m.failure = o.err; o.err != nil {
@@ -138,8 +140,8 @@ func (m *Mirror) step(ctx context.Context, o *observation) error {
 	return cmp.Or(err, m.writePulse(ctx, m.self))
 }
 
-// elect decides whether this process is active. It takes over from one that is gone, and from one that
-// gets no reports if it has just got one itself.
+// elect decides whether this process is active. It takes over if the active process has stopped. It also takes over if
+// the active process gets no reports and this one has just received one.
 func (m *Mirror) elect(ctx context.Context, hasReport bool) error {
 	p, err := m.readPulse(ctx)
 	if err != nil {
@@ -160,9 +162,9 @@ func (m *Mirror) elect(ctx context.Context, hasReport bool) error {
 	return nil
 }
 
-func running(p mirrors.Pulse) bool { return p.Active != "" && p.Age < takeover }
+func running(p mirrors.Pulse) bool { return p.Active != "" && p.Age < takeoverAge }
 
-// readPulse returns the zero pulse before the first start.
+// readPulse reads the mirror's status note. It returns the zero Pulse if the mirror has never run.
 func (m *Mirror) readPulse(ctx context.Context) (p mirrors.Pulse, err error) {
 	list, err := pb.NewNotesClient(m.cfg.Client).NoteList(ctx, &pb.NoteListRequest{Tenant: m.tenant})
 	for _, n := range list.GetNotes() {
@@ -183,32 +185,32 @@ func (m *Mirror) setNote(ctx context.Context, text string, keep time.Duration) e
 	return err
 }
 
-// resign spares the next process the wait.
+// resign clears the active process in the status note, so that a standby can take over without waiting.
 func (m *Mirror) resign(ctx context.Context) {
 	if m.active {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		defer cancel()
-		delete(m.problems, "cluster") // the stop itself may have cut a step off
-		_ = m.writePulse(ctx, "")     // else it waits
+		delete(m.problems, "cluster") // the shutdown itself may have interrupted a sync
+		_ = m.writePulse(ctx, "")     // if this fails, the standby waits for takeoverAge
 	}
 }
 
 // ErrRunning is returned by Remove while a process of the mirror is active.
 var ErrRunning = errors.New("the mirror is running: stop all its processes first, and wait 30 s if one was killed")
 
-// Remove takes away the mirror's licence, leases, reservations and alarms. Running jobs keep their seats.
+// Remove deletes the mirror's license, leases, reservations and alarms. Running jobs keep their seats.
 func (m *Mirror) Remove(ctx context.Context) error {
 	if p, err := m.readPulse(ctx); err != nil || running(p) {
 		return cmp.Or(err, ErrRunning)
 	}
-	v, err := m.look(ctx)
+	v, err := m.readView(ctx)
 	if err != nil {
 		return err
 	}
 	if err := m.license(ctx, v, nil); err != nil {
 		return err
 	}
-	if err := m.letGo(ctx, v); err != nil {
+	if err := m.releaseDeparted(ctx, v); err != nil {
 		return err
 	}
 	return m.setNote(ctx, "", 0)

@@ -11,16 +11,16 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// observation is a report, and the grants that may explain its holders. Both are by our name of the
-// feature.
+// observation is a usage report together with the grants that its holders may match. Both maps are keyed by the
+// feature's name in Seatkeeper.
 type observation struct {
 	features map[string]*report.Feature
 	grants   map[string]map[grant]int
 	err      error
 }
 
-// observe lists the grants before and after it asks the server: a job that ends or begins meanwhile
-// is no outsider. It uses nothing of m that changes.
+// observe fetches a usage report. It lists the grants both before and after, so that a job that starts or finishes
+// meanwhile is not mistaken for an external checkout. It reads no mutable fields of m, so it can run concurrently.
 func (m *Mirror) observe(ctx context.Context, known []string) *observation {
 	o := &observation{grants: map[string]map[grant]int{}}
 	if o.err = m.addGrants(ctx, o, known); o.err != nil {
@@ -44,7 +44,7 @@ func (m *Mirror) read(ctx context.Context) (map[string]*report.Feature, error) {
 		return nil, err
 	}
 	features := map[string]*report.Feature{}
-	if m.cfg.Format == report.List && m.cfg.SignerKey == "" { // a list need not name what nobody uses
+	if m.cfg.Format == report.List && m.cfg.SignerKey == "" { // a list may omit unused features
 		for _, name := range m.cfg.Features {
 			features[m.cfg.Prefix+name] = &report.Feature{Total: report.NoTotal}
 		}
@@ -99,7 +99,7 @@ func (m *Mirror) addGrants(ctx context.Context, o *observation, features []strin
 	return nil
 }
 
-// pools adds up the seats of each counted feature.
+// pools returns the total seats and the seats in use of each counted feature.
 func (m *Mirror) pools(ctx context.Context) (total, inUse map[string]int, err error) {
 	status, err := m.cfg.Client.Cluster().Status(ctx, &pb.StatusRequest{Tenant: m.tenant})
 	total, inUse = map[string]int{}, map[string]int{}

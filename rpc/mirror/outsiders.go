@@ -12,19 +12,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
 )
 
-// grant is seats that this cluster has given out. An empty user or host stands for any.
+// grant identifies a lease or booking that this cluster has granted. An empty user or host matches any.
 type grant struct{ id, user, host string }
 
-// outsider is a holder that no grant explains.
-type outsider struct {
+// externalHolder is a holder on the third-party server that matches no grant.
+type externalHolder struct {
 	report.Holder
 	session string
 }
 
-// owner is a user on a host, spelled so that both servers agree.
+// owner is a user and host, normalized so that names from both servers can be compared.
 type owner struct{ user, host string }
 
-// match is a holder, and the owner of grants that explain it.
+// match pairs a holder with the owner of the grants that it matched.
 type match struct {
 	holder report.Holder
 	owner  owner
@@ -40,17 +40,17 @@ func (m *Mirror) ownerOf(user, host string) owner {
 	return owner{strings.ToLower(user[strings.LastIndex(user, `\`)+1:]), strings.ToLower(host)}
 }
 
-// explain takes from the holders what the grants explain, the most exact grants first, and returns
-// the outsiders. A use that was an outsider's before stays one: else a job that has yet to fetch its
-// seat would hide it. A use that a kind of grant explained before has the first claim to that kind.
-func (m *Mirror) explain(name string, f *feature, grants map[grant]int, known func(session string) bool) (list []outsider) {
+// findExternal matches a feature's holders against the grants, most specific grants first, and returns the holders that
+// are left over. A checkout that was external before stays external. Otherwise a job that has not yet checked out its
+// seat would hide it. A holder that matched an owner's grants in the previous report has priority for the same grants.
+func (m *Mirror) findExternal(name string, f *feature, grants map[grant]int, known func(session string) bool) (list []externalHolder) {
 	seats := map[owner]int{}
 	for g, n := range grants {
 		seats[m.ownerOf(g.user, g.host)] += n
 	}
 	listed := f.listed.Holders
 	var candidates []int
-	for i, h := range slices.Backward(listed) { // the oldest line is the likeliest to have outlived its job
+	for i, h := range slices.Backward(listed) { // newest first, because an old checkout may have outlived its job
 		if h.Host != "" && (h.Handle == "" || !known(m.session(name, h, 0))) {
 			candidates = append(candidates, i)
 		}
@@ -72,14 +72,14 @@ func (m *Mirror) explain(name string, f *feature, grants map[grant]int, known fu
 	alike := map[report.Holder]int{}
 	for _, h := range holders {
 		if h.Count > 0 {
-			list = append(list, outsider{h, m.session(name, h, alike[h])})
+			list = append(list, externalHolder{h, m.session(name, h, alike[h])})
 			alike[h]++
 		}
 	}
 	return list
 }
 
-// session is the id of the session for the nth of equal holders.
+// session derives the session ID for an external checkout. nth distinguishes holders that are otherwise identical.
 func (m *Mirror) session(feature string, h report.Holder, nth int) string {
 	return m.derive(fmt.Sprintf("%q %d %d", []string{feature, h.User, h.Host, h.Display, h.Handle}, h.Count, nth))
 }

@@ -15,30 +15,30 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// forgetAfter is how long a feature that the server no longer lists keeps its pool, and so its queue:
-// a vendor's daemon may be down for a night.
+// forgetAfter is how long a feature keeps its pool and wait queue after the server stops listing it. It is long because
+// a vendor daemon may be down overnight.
 const forgetAfter = 24 * time.Hour
 
-// feature is what is known of one mirrored feature.
+// feature is the state of one mirrored feature.
 type feature struct {
 	seen time.Time
-	// listed is nil until this process has seen it in a report. So long, what the process before it
-	// left in the cluster stays.
+	// listed is nil until this process has seen the feature in a report. Until then, the leases and reservations of the
+	// previous process are left alone.
 	listed    *report.Feature
-	outsiders []outsider
+	external  []externalHolder
 	explained map[match]bool
 }
 
-// view is what the cluster holds. All but held is by feature.
+// view is the mirror's copy of the cluster's state. All maps except held are keyed by feature.
 type view struct {
 	total    map[string]int
-	licensed map[string]int  // by the mirror's licence
-	native   map[string]bool // by another one
+	licensed map[string]int  // seats in the mirror's license
+	native   map[string]bool // features that another license provides
 	reserved map[string]int32
-	held     map[string]*pb.LeaseEntry // the mirror's leases, by session
+	held     map[string]*pb.LeaseEntry // the mirror's leases, by session ID
 }
 
-func (m *Mirror) look(ctx context.Context) (v *view, err error) {
+func (m *Mirror) readView(ctx context.Context) (v *view, err error) {
 	v = &view{held: map[string]*pb.LeaseEntry{}}
 	if v.total, _, err = m.pools(ctx); err != nil {
 		return nil, err
@@ -58,14 +58,14 @@ func (m *Mirror) look(ctx context.Context) (v *view, err error) {
 	return v, err
 }
 
-// reconcile makes the cluster agree with the last report. Seats are reserved before they come into
-// being or are returned, so that a job never gets one between two calls.
+// reconcile updates the cluster to match the latest report. It reserves seats before it licenses or releases them, so
+// that no job can get one between two calls.
 func (m *Mirror) reconcile(ctx context.Context, o *observation, problems map[string]string) error {
-	v, err := m.look(ctx)
+	v, err := m.readView(ctx)
 	if err != nil {
 		return err
 	}
-	m.learn(v, o)
+	m.updateFeatures(v, o)
 	m.diagnose(v, problems)
 	if err := m.reserve(ctx, v, m.reservations(v)); err != nil {
 		return err
@@ -77,13 +77,13 @@ func (m *Mirror) reconcile(ctx context.Context, o *observation, problems map[str
 			return err
 		}
 	}
-	if err := m.letGo(ctx, v); err != nil {
+	if err := m.releaseDeparted(ctx, v); err != nil {
 		return err
 	}
 	if err := m.renew(ctx, v); err != nil {
 		return err
 	}
-	return m.admit(ctx, v, problems)
+	return m.checkOutMissing(ctx, v, problems)
 }
 
 func (m *Mirror) selects(name string) bool {
@@ -91,8 +91,9 @@ func (m *Mirror) selects(name string) bool {
 	return ok && (len(m.cfg.Features) == 0 || slices.Contains(m.cfg.Features, foreign))
 }
 
-// learn updates the features from the cluster, the config and an observation, if there is one.
-func (m *Mirror) learn(v *view, o *observation) {
+// updateFeatures updates the set of mirrored features from the cluster, the configuration and the observation o, which
+// may be nil.
+func (m *Mirror) updateFeatures(v *view, o *observation) {
 	expected := slices.Collect(maps.Keys(v.licensed))
 	for _, name := range m.cfg.Features {
 		expected = append(expected, m.cfg.Prefix+name)
@@ -111,25 +112,25 @@ func (m *Mirror) learn(v *view, o *observation) {
 	for name, listed := range o.features {
 		f := cmp.Or(m.features[name], &feature{})
 		m.features[name], f.seen, f.listed = f, m.reported, listed
-		f.outsiders = m.explain(name, f, o.grants[name], known)
+		f.external = m.findExternal(name, f, o.grants[name], known)
 	}
 	if len(m.cfg.Features) == 0 {
 		maps.DeleteFunc(m.features, func(_ string, f *feature) bool { return time.Since(f.seen) > forgetAfter })
 	}
 }
 
-// sessions are those of all outsiders.
+// sessions returns the session IDs of all external checkouts.
 func (m *Mirror) sessions() map[string]bool {
 	all := map[string]bool{}
 	for _, f := range m.features {
-		for _, o := range f.outsiders {
+		for _, o := range f.external {
 			all[o.session] = true
 		}
 	}
 	return all
 }
 
-// obstacle says why a feature cannot be mirrored, and what to do; "" if it can.
+// obstacle explains why a feature cannot be mirrored and how to fix that. It returns "" if the feature can be mirrored.
 func (m *Mirror) obstacle(v *view, name string) string {
 	f := m.features[name]
 	_, _, _, keyed := lease.SplitSelector(name)
@@ -148,7 +149,7 @@ func (m *Mirror) obstacle(v *view, name string) string {
 	return ""
 }
 
-// mirrored returns the features without an obstacle.
+// mirrored returns the features that can be mirrored.
 func (m *Mirror) mirrored(v *view) map[string]*feature {
 	all := maps.Clone(m.features)
 	maps.DeleteFunc(all, func(name string, _ *feature) bool { return m.obstacle(v, name) != "" })
@@ -174,7 +175,8 @@ func (m *Mirror) diagnose(v *view, problems map[string]string) {
 	}
 }
 
-// capacity is how many seats the server has, those that it overdraws included, or else ours.
+// capacity returns the feature's seats on the third-party server, including any overdraft in use. If the server has
+// reported no total, it returns ours.
 func (f *feature) capacity(ours int) int {
 	if f.listed == nil || f.listed.Total == report.NoTotal {
 		return ours
@@ -182,7 +184,7 @@ func (f *feature) capacity(ours int) int {
 	return max(f.listed.Total, f.listed.InUse)
 }
 
-// counts are the seats that the mirror's licence should have.
+// counts returns the seat counts that the mirror's license should have.
 func (m *Mirror) counts(v *view) map[string]int {
 	counts := map[string]int{}
 	for name, f := range m.mirrored(v) {
@@ -193,7 +195,7 @@ func (m *Mirror) counts(v *view) map[string]int {
 	return counts
 }
 
-// reservations are the seats that jobs must not have.
+// reservations returns how many seats of each feature must be withheld from jobs.
 func (m *Mirror) reservations(v *view) map[string]int32 {
 	seats := map[string]int32{}
 	for name, f := range m.mirrored(v) {
@@ -204,7 +206,7 @@ func (m *Mirror) reservations(v *view) map[string]int32 {
 			seats[name] = int32(all)
 		} else if f.listed != nil {
 			n := max(0, ours-theirs) + f.listed.Reserved + theirs*m.cfg.Headroom/100
-			for _, o := range f.outsiders {
+			for _, o := range f.external {
 				n += o.Count
 			}
 			seats[name] = int32(min(n, all))
@@ -213,7 +215,8 @@ func (m *Mirror) reservations(v *view) map[string]int32 {
 	return seats
 }
 
-// reserve sends the reservations that differ from the view; with nil it only asks for them.
+// reserve sends the reservations that differ from those in v, and stores the result in v. If seats is nil, it only
+// fetches the current reservations.
 func (m *Mirror) reserve(ctx context.Context, v *view, seats map[string]int32) error {
 	maps.DeleteFunc(seats, func(name string, n int32) bool { return v.reserved[name] == n })
 	if seats != nil && len(seats) == 0 {

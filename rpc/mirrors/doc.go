@@ -1,9 +1,9 @@
-// Package mirrors is what mirrors leave in the ledger, as nodes and mirrors read it. The ledger knows
-// nothing of mirrors, so they use two things that it has:
+// Package mirrors defines the data that mirrors store in the replicated state. Both nodes and mirror processes use it.
+// The state machine has no concept of a mirror, so mirrors build on two existing features:
 //
-//   - Reservations in the tenant's policy keep seats for the holders of the foreign server. They pass
-//     the queue, take seats as these come back, and outlive the mirror. They change all day, so
-//     administrators see and replace the policy without them: the site's policy.
-//   - A note, the pulse, says which process is active, how old its report is and what is wrong. Its age
-//     is in cluster time, so nodes can raise the alarm when no mirror is left to do it.
+//   - Reservations in the tenant's policy withhold the seats that are in use on the third-party server. They
+//     take precedence over the wait queue, claim seats as those are released, and persist if the mirror stops.
+//     They change constantly, so they are hidden from the site policy, which administrators read and replace.
+//   - A status note, the Pulse, records the active process, the age of its last report and any problems.
+//     The note's age is measured in cluster time, so nodes can raise an alarm when no mirror process is left.
 package mirrors

@@ -14,14 +14,14 @@ import (
 
 const (
 	projectPrefix = lease.MirrorProjectPrefix
-	// versionGroup begins the name of an empty group that follows those of the site, and ends with the
-	// version of the site's policy. Stored there, it changes in one entry with the rules.
+	// versionGroup is the name prefix of an empty marker group that follows the site's own groups. The rest of the name
+	// is the version of the site policy. Storing the version there updates it atomically with the rules.
 	versionGroup = "mirror:site-version-"
 )
 
 var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
 
-// CheckName refuses a name that cannot be part of a project, a licence id and a label.
+// CheckName returns an error unless a mirror's name is valid in a project name, a license ID and a metric label.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
 		return fmt.Errorf("%.60q: use 1 to 40 small letters, digits, _ and -", name)
@@ -29,10 +29,10 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Project is the project and the instance id of a mirror's leases.
+// Project returns the project name of a mirror's leases, which is also their instance ID.
 func Project(mirror string) string { return projectPrefix + mirror }
 
-// split takes a stored policy apart.
+// split separates a stored policy into the site policy and the mirrors' reservations.
 func split(stored lease.Policy) (site lease.Policy, reservations []lease.Rule) {
 	last := len(stored.Groups) - 1
 	if last < 0 {
@@ -55,20 +55,21 @@ func split(stored lease.Policy) (site lease.Policy, reservations []lease.Rule) {
 	return site, reservations
 }
 
-// join undoes split.
+// join is the inverse of split.
 func join(site lease.Policy, reservations []lease.Rule) lease.Policy {
 	site.Groups = append(slices.Clip(site.Groups), lease.PolicyGroup{Name: versionGroup + strconv.FormatUint(site.Version, 10)})
 	site.Rules = slices.Concat(site.Rules, reservations)
 	return site
 }
 
-// SitePolicy is a stored policy as an administrator applied it, with the version that it got then.
+// SitePolicy returns a stored policy as the administrator applied it, with its version at that time and without the
+// mirrors' reservations.
 func SitePolicy(stored lease.Policy) lease.Policy {
 	site, _ := split(stored)
 	return site
 }
 
-// ReplaceSitePolicy turns an administrator's command into one that keeps the reservations of mirrors.
+// ReplaceSitePolicy rewrites an administrator's ApplyPolicy command so that it preserves the mirrors' reservations.
 func ReplaceSitePolicy(stored lease.Policy, cmd lease.ApplyPolicy) (lease.ApplyPolicy, error) {
 	site, reservations := split(stored)
 	if cmd.Expected != lease.AnyVersion && cmd.Expected != site.Version {
@@ -86,7 +87,7 @@ func ReplaceSitePolicy(stored lease.Policy, cmd lease.ApplyPolicy) (lease.ApplyP
 	return cmd, nil
 }
 
-// Reserved lists the seats that a mirror has reserved, by feature.
+// Reserved returns the number of seats that a mirror has reserved for each feature.
 func Reserved(stored lease.Policy, mirror string) map[string]int32 {
 	seats := map[string]int32{}
 	_, reservations := split(stored)
@@ -98,7 +99,8 @@ func Reserved(stored lease.Policy, mirror string) map[string]int32 {
 	return seats
 }
 
-// Reserve sets a mirror's reservations of the features in seats.
+// Reserve returns the policy with a mirror's reservations updated for the features in seats. A count of 0 removes a
+// reservation.
 func Reserve(stored lease.Policy, mirror string, seats map[string]int32) (next lease.Policy, changed bool) {
 	before := Reserved(stored, mirror)
 	after := maps.Clone(before)

@@ -13,30 +13,33 @@ import (
 
 const (
 	keyPrefix = "mirror/"
-	// KeepPulse is the time for which every pulse is stored: what is left of it gives its age.
+	// KeepPulse is the lifetime of a mirror's status note. It is constant, so the note's remaining time reveals its
+	// age.
 	KeepPulse = lease.MaxNoteTime
-	// Abandoned is the age of a pulse by which a second mirror would have taken over.
+	// Abandoned is the age of a status note at which the mirror counts as stopped. A standby would have taken over by
+	// then.
 	Abandoned = time.Minute
-	// maxProblem bounds the characters of one problem, so that several fit into a note.
+	// maxProblem limits the characters of one problem message, so that several fit into a note.
 	maxProblem = 320
 )
 
-// Pulse is what the active process of a mirror last said.
+// Pulse is the status that a mirror's active process writes periodically, as a note.
 type Pulse struct {
-	// Active names the process; it is empty after an orderly stop.
+	// Active identifies the active process. It is empty after a clean shutdown.
 	Active string `json:"active"`
-	// ReportAge is the time since the foreign server last answered, or else since the first start.
+	// ReportAge is the time since the third-party server last responded, or since the mirror first started if it never
+	// has.
 	ReportAge time.Duration `json:"report_age_ns"`
-	// Problems are sentences, by a key that stays the same while the problem lasts.
+	// Problems holds a message for each current problem. A problem keeps the same key for as long as it lasts.
 	Problems map[string]string `json:"problems,omitempty"`
-	// Age is the time since it was written.
+	// Age is the time since the status was written.
 	Age time.Duration `json:"-"`
 }
 
-// PulseKey is the key of a mirror's note.
+// PulseKey returns the key of a mirror's status note.
 func PulseKey(mirror string) string { return keyPrefix + mirror }
 
-// Text is the pulse as a note, with as many problems as fit, in the order of their keys.
+// Text encodes the status as the text of a note. It includes as many problems as fit, in key order.
 func (p Pulse) Text() string {
 	all := p.Problems
 	keys := slices.Sorted(maps.Keys(all))
@@ -48,14 +51,14 @@ func (p Pulse) Text() string {
 		if n < len(keys) {
 			p.Problems["~more"] = fmt.Sprintf("%d more problems are in its log", len(keys)-n)
 		}
-		text, _ := json.Marshal(p) // strings and numbers
+		text, _ := json.Marshal(p) // cannot fail for strings and numbers
 		if len(text) <= lease.MaxNoteText || n == 0 {
 			return string(text)
 		}
 	}
 }
 
-// ParsePulse reads a note that has the given time left. The ages are those of now.
+// ParsePulse decodes a status note whose remaining lifetime is left. The ages in the result are relative to now.
 func ParsePulse(text string, left time.Duration) (p Pulse, ok bool) {
 	if json.Unmarshal([]byte(text), &p) != nil {
 		return Pulse{}, false
@@ -65,13 +68,13 @@ func ParsePulse(text string, left time.Duration) (p Pulse, ok bool) {
 	return p, true
 }
 
-// Mirror is one mirror as a node knows it.
+// Mirror is a mirror's name and last status, as stored in the replicated state.
 type Mirror struct {
 	Tenant, Name string
 	Pulse
 }
 
-// List returns the mirrors of a tenant ("" = all).
+// List returns the mirrors of a tenant, or of all tenants if tenant is empty.
 func List(b *lease.Book, tenant string) (list []Mirror) {
 	tenants := []string{tenant}
 	if tenant == "" {
@@ -90,10 +93,10 @@ func List(b *lease.Book, tenant string) (list []Mirror) {
 	return list
 }
 
-// AlarmKind is the kind of all alarms of mirrors.
+// AlarmKind is the kind of every mirror alarm.
 const AlarmKind = "mirror"
 
-// Alarms returns what is wrong with the mirrors of a tenant ("" = all).
+// Alarms returns the alarms of a tenant's mirrors, or of all mirrors if tenant is empty.
 func Alarms(b *lease.Book, tenant string) (list []lease.Alarm) {
 	for _, m := range List(b, tenant) {
 		if m.Age > Abandoned {

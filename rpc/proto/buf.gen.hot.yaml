@@ -5,7 +5,7 @@ plugins:
     opt:
       - module=github.com/seatkeeper/seatkeeper
       - features=marshal_strict+unmarshal+size+pool
-      # What a pipeline reads its calls into and writes its answers from is used again.
+      # These messages are pooled, because a pipeline reuses them for every call and response.
       - pool=github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1.PipelineRequest
       - pool=github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1.PipelineCall
       - pool=github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1.CheckoutRequest

@@ -1,4 +1,5 @@
-# JSON paths of the API. Kept here, not as annotations, so that no third-party .proto is needed.
+# HTTP routes of the JSON API. They are defined here instead of in .proto annotations, so that no third-party .proto
+# file is needed.
 type: google.api.Service
 config_version: 3
 http:

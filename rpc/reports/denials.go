@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxCounted bounds each list of the totals: clients choose the names.
+// maxCounted limits each breakdown in the denial totals, because clients can use any number of names.
 const maxCounted = 100
 
 func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.DenialsResponse, error) {
@@ -42,10 +42,10 @@ func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.Denial
 	if err != nil {
 		return nil, err
 	}
-	if err := s.historyTurns.take(ctx); err != nil {
+	if err := s.historySlots.take(ctx); err != nil {
 		return nil, err
 	}
-	defer s.historyTurns.release()
+	defer s.historySlots.release()
 	page := s.node.Denials(paged)
 	answer := &pb.DenialsResponse{NextPageToken: pageToken(page.Next)}
 	answer.Truncated = !page.Complete || !current || answer.NextPageToken != ""
@@ -59,7 +59,7 @@ func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.Denial
 	return answer, nil
 }
 
-// eachDenial visits the denials that match without keeping them.
+// eachDenial calls visit for each matching denial, without collecting the denials in memory.
 func (s *Service) eachDenial(q records.Query, visit func(*usage.Denial)) (complete bool) {
 	accept := q.Accept
 	q.Accept = func(d *usage.Denial) bool {

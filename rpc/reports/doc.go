@@ -1,5 +1,5 @@
-// Package reports answers the calls that read many records: usage, denials, plans, and leases that
-// are searched, sorted or counted. Each node answers from its own files and its own ledger.
+// Package reports serves the calls that read many records. These are usage and denial reports, capacity plans, and
+// lease listings that search, sort or count. Each node serves them from its own history files and local state.
 //
-// Reports must not slow checkouts down, so few run at once and each has a limit on what it reads.
+// Reports must not slow down checkouts, so only a few run at once and each reads a limited number of records.
 package reports

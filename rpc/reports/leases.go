@@ -17,18 +17,18 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxOffset bounds the leases that are held to find one page. Page tokens go further.
+// maxOffset limits a listing's offset, because all skipped leases are held in memory. Page tokens have no such limit.
 const maxOffset = 100_000
 
-// LeasePage is one page of all leases that match.
+// LeasePage is one page of the leases that match a request.
 type LeasePage struct {
 	Leases []lease.Lease
 	Next   string
-	Totals *pb.LeaseTotals // nil unless asked for
+	Totals *pb.LeaseTotals // nil unless requested
 }
 
-// rank is where a lease stands in an order. A page token is the rank of the last lease, so the next
-// page neither skips nor repeats when leases come and go.
+// rank is a lease's sort key. A page token encodes the rank of the page's last lease, so the next page neither skips
+// nor repeats leases when others are granted or released in between.
 type rank struct {
 	Text    string   `json:"t,omitempty"`
 	Version string   `json:"v,omitempty"`
@@ -55,12 +55,12 @@ type rankedLease struct {
 	lease *lease.Lease
 }
 
-// ranking keeps the first leases of an order.
+// ranking collects the first leases in a sort order, up to the number keep.
 type ranking struct {
 	rankOf     func(*lease.Lease) rank
 	descending bool
-	after      *rank // of the page before
-	beyond     *rank // from here on no lease can be among the first
+	after      *rank // rank of the last lease on the previous page
+	beyond     *rank // leases at or after this rank cannot be on the page
 	keep       int
 	first      []rankedLease
 }
@@ -149,12 +149,13 @@ func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filte
 	return page, nil
 }
 
-// eachLease reads the ledger a page at a time, so that entries are applied in between.
+// eachLease calls visit for each lease that matches f. It releases the state machine's lock after each page, so that
+// log entries can be applied in between.
 func (s *Service) eachLease(ctx context.Context, f lease.Filter, visit func(*lease.Lease)) error {
-	if err := s.leaseTurns.take(ctx); err != nil {
+	if err := s.leaseSlots.take(ctx); err != nil {
 		return err
 	}
-	defer s.leaseTurns.release()
+	defer s.leaseSlots.release()
 	for cursor := uint64(0); ctx.Err() == nil; {
 		var page []lease.Lease
 		s.node.ReadStale(func(b *lease.Book) { page, cursor = b.Leases(f, cursor, decode.MaxPage) })

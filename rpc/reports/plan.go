@@ -15,7 +15,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxPrice keeps costs finite.
+// maxPrice limits the price of a seat, so that computed costs cannot overflow.
 const maxPrice = 1e12
 
 func (s *Service) Plan(_ context.Context, r *pb.PlanRequest) (*pb.PlanResponse, error) {

@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// planWait is how long one call waits for a plan: clients give a node only a few seconds.
+	// planWait is how long one call waits for a plan to finish. It is short because clients time out after a few
+	// seconds.
 	planWait = time.Second
-	// planIdleTimeout ends a plan for which nobody has asked again.
+	// planIdleTimeout cancels a plan if its client stops polling.
 	planIdleTimeout = 5 * time.Second
-	// planTimeout keeps one plan from locking others out.
+	// planTimeout limits the run time of a plan, because other plans cannot start until it finishes.
 	planTimeout = 2 * time.Minute
 )
 
-// planner makes one plan at a time, and keeps it until it is collected.
+// planner computes one capacity plan at a time, and keeps the result until the client fetches it.
 type planner struct {
 	mu  sync.Mutex
 	job *planJob
@@ -37,10 +38,10 @@ type planJob struct {
 	err      error
 }
 
-// planFunc makes a plan, and calls progress after each replay.
+// planFunc computes a plan. It calls progress after each seat count that it has simulated.
 type planFunc func(ctx context.Context, r *pb.PlanRequest, progress func()) (*pb.PlanResponse, error)
 
-// poll starts the plan unless it runs already, and waits a moment for it.
+// poll starts the plan unless it is already running, and waits up to planWait for the result.
 func (p *planner) poll(r *pb.PlanRequest, work planFunc) (*pb.PlanResponse, error) {
 	job, err := p.join(r, work)
 	if err != nil {
@@ -79,7 +80,7 @@ func (p *planner) join(r *pb.PlanRequest, work planFunc) (*planJob, error) {
 
 func (j *planJob) run(ctx context.Context, work planFunc) {
 	defer close(j.done)
-	defer func() { // as in any request, a bug must not end the node
+	defer func() { // a panic in one plan must not crash the node
 		if bug := recover(); bug != nil {
 			j.err = fmt.Errorf("the plan met a bug: %v", bug)
 		}

@@ -11,18 +11,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
-// search is the folded words that must all be found.
+// search is a list of words, without case and accents, that must all match.
 type search []string
 
 func parseSearch(text string) (search, error) {
-	text = strings.Join(strings.Fields(text), " ") // pasted cells bring tabs and line ends
+	text = strings.Join(strings.Fields(text), " ") // text pasted from a table contains tabs and newlines
 	if err := decode.CheckName("search", text); err != nil {
 		return nil, err
 	}
 	return strings.Fields(fold(text)), nil
 }
 
-// matches reports whether each word is the handle, if there is one, or part of a name.
+// matches reports whether each word either equals the handle or occurs in one of the names. A zero handle matches
+// nothing.
 func (s search) matches(handle lease.Handle, who lease.Principal, names ...string) bool {
 	if len(s) == 0 {
 		return true
@@ -36,10 +37,10 @@ func (s search) matches(handle lease.Handle, who lease.Principal, names ...strin
 	return true
 }
 
-// plainLetters spells the letters that Unicode does not decompose.
+// plainLetters replaces the letters that Unicode normalization does not decompose.
 var plainLetters = strings.NewReplacer("ß", "ss", "æ", "ae", "œ", "oe", "ø", "o", "ł", "l", "đ", "d", "ð", "d", "þ", "th", "ı", "i", "ς", "σ")
 
-// fold takes case and accents off a text. The marks of other scripts, such as vowel signs, stay.
+// fold lowercases text and removes accents. It keeps the combining marks of other scripts, such as vowel signs.
 func fold(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return strings.ToLower(text)

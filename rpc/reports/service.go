@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// maxRecords bounds what one report holds in memory, some 500 MB.
+	// maxRecords limits the records that one report holds in memory, to about 500 MB.
 	maxRecords = 1_000_000
-	// maxAtOnce leaves processors and memory to checkouts, however many reports are asked for.
+	// maxAtOnce limits concurrent reports, to leave CPU time and memory for checkouts.
 	maxAtOnce = 2
 )
 
 var errTooManyRecords = apierror.Invalid(fmt.Sprintf("more than %d records match: take a shorter span, or name a feature", maxRecords))
 
-// Node is what reports need of a cluster node; see rpc.Node.
+// Node is the part of a cluster node that reports use. rpc.Node documents its methods.
 type Node interface {
 	ID() string
 	Peers() []cluster.Peer
@@ -36,30 +36,30 @@ type Node interface {
 	Denials(q records.Query) records.DenialPage
 }
 
-// PolicyDecoder reads the policy that comes with a request.
+// PolicyDecoder decodes the policy that a request contains.
 type PolicyDecoder func(request interface{ GetTenant() string }, policy *pb.Policy) (lease.Policy, error)
 
-// Service serves History, and the lists of Cluster that read many records.
+// Service implements the History service, and the listings of the Cluster service that read many records.
 type Service struct {
 	pb.UnimplementedHistoryServer
 	node         Node
 	decodePolicy PolicyDecoder
-	// Lists of leases have turns of their own, so that they do not wait for the disk.
-	historyTurns, leaseTurns turns
+	// Lease listings have their own semaphore, so that they do not wait behind reports that read the disk.
+	historySlots, leaseSlots semaphore
 	plans                    planner
 }
 
-// New makes the reports of a node.
+// New creates the report service for a node.
 func New(node Node, decodePolicy PolicyDecoder) *Service {
-	return &Service{node: node, decodePolicy: decodePolicy, historyTurns: make(turns, maxAtOnce), leaseTurns: make(turns, maxAtOnce)}
+	return &Service{node: node, decodePolicy: decodePolicy, historySlots: make(semaphore, maxAtOnce), leaseSlots: make(semaphore, maxAtOnce)}
 }
 
-// turns is a semaphore.
-type turns chan struct{}
+// semaphore limits how many reports run at once.
+type semaphore chan struct{}
 
 var errBusy = apierror.Overloaded("this node is busy with other reports: try again, or ask another node")
 
-func (t turns) take(ctx context.Context) error {
+func (t semaphore) take(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -68,10 +68,10 @@ func (t turns) take(ctx context.Context) error {
 	}
 }
 
-func (t turns) release() { <-t }
+func (t semaphore) release() { <-t }
 
-// current says whether this node's files can be expected to have all up to now: not while it knows no
-// leader. Its error is for a node that is in no cluster (yet), whose files say nothing.
+// current reports whether this node's history is likely to be up to date, which requires a known leader. It returns an
+// error if the node is not a cluster member, because its history is then meaningless.
 func (s *Service) current() (bool, error) {
 	if !slices.ContainsFunc(s.node.Peers(), func(p cluster.Peer) bool { return p.ID == s.node.ID() }) {
 		return false, &cluster.NotLeaderError{}
@@ -80,7 +80,7 @@ func (s *Service) current() (bool, error) {
 	return live, nil
 }
 
-// historyRequest is what the requests have in common.
+// historyRequest has the filter fields that all history requests share.
 type historyRequest interface {
 	GetTenant() string
 	GetFeature() string
@@ -105,7 +105,7 @@ func historyQuery(r historyRequest) (q records.Query, err error) {
 	return q, nil
 }
 
-// pageToken names the place in the history that a listing goes on from.
+// pageToken encodes the position in the history at which a listing continues.
 func pageToken(id usage.DenialID) string {
 	if id == (usage.DenialID{}) {
 		return ""
@@ -113,7 +113,7 @@ func pageToken(id usage.DenialID) string {
 	return strconv.FormatUint(id.Index, 36) + "." + strconv.FormatUint(uint64(id.Place), 36)
 }
 
-// denialID reads what pageToken writes.
+// denialID parses a token that pageToken produced.
 func denialID(token string) (id usage.DenialID, err error) {
 	if token == "" {
 		return id, nil
@@ -127,7 +127,7 @@ func denialID(token string) (id usage.DenialID, err error) {
 	return id, nil
 }
 
-// onePage narrows a query to the page that a request names.
+// onePage restricts a query to the requested page.
 func onePage(q records.Query, size uint32, token string) (_ records.Query, err error) {
 	if q.Limit, err = decode.PageSize(size); err == nil {
 		q.Before, err = denialID(token)

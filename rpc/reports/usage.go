@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-	_ "time/tzdata" // the image has no zone files
+	_ "time/tzdata" // the container image has no time zone files
 
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 	"github.com/seatkeeper/seatkeeper/fsm"
@@ -17,14 +17,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Limits of what is told of usage over time.
+// Defaults and limits of concurrency reports.
 const (
 	defaultStep = 15 * time.Minute
-	// maxPoints bounds an answer: a day in steps of five minutes of 300 features.
+	// maxPoints limits the size of a response. It allows one day of 300 features in five-minute steps.
 	maxPoints = 100_000
 )
 
-// Usage lists ended leases.
+// Usage lists the records of leases that have ended.
 func (s *Service) Usage(r *pb.UsageRequest) (*pb.UsageResponse, error) {
 	current, err := s.current()
 	if err != nil {
@@ -55,13 +55,13 @@ func usagePB(rs []lease.UsageRecord) []*pb.UsageRecord {
 	return out
 }
 
-// records are what ended and what goes on, and the calendar date of now.
+// records returns the usage records of the past and active leases that match q, and the current date.
 func (s *Service) records(q records.Query) (records []lease.UsageRecord, now lease.Calendar, complete bool, err error) {
 	current, err := s.current()
 	if err != nil {
 		return nil, 0, false, err
 	}
-	// What goes on is read first: a lease that ends in between is in both, and taken once.
+	// Read the active leases first. A lease that ends between the two reads then appears in both, and is counted once.
 	var view *lease.Frozen
 	st := s.node.ReadStale(func(b *lease.Book) { view = fsm.Freeze(b) })
 	live := view.LiveUsage(q.Tenant)
@@ -70,17 +70,17 @@ func (s *Service) records(q records.Query) (records []lease.UsageRecord, now lea
 	if page.Next != (usage.DenialID{}) {
 		return nil, 0, false, errTooManyRecords
 	}
-	goesOn := make(map[lease.ID]bool, len(live))
+	stillActive := make(map[lease.ID]bool, len(live))
 	for i := range live {
-		goesOn[live[i].Lease] = true
+		stillActive[live[i].Lease] = true
 	}
 	for i := range page.Records {
-		delete(goesOn, page.Records[i].Lease)
+		delete(stillActive, page.Records[i].Lease)
 	}
 	records = page.Records
 	for _, r := range live {
 		p := r.Principal
-		if goesOn[r.Lease] && (q.Feature == "" || q.Feature == r.Feature) && (q.User == "" || q.User == p.User) &&
+		if stillActive[r.Lease] && (q.Feature == "" || q.Feature == r.Feature) && (q.User == "" || q.User == p.User) &&
 			(q.Host == "" || q.Host == p.Host) && (q.Project == "" || q.Project == p.Project) {
 			records = append(records, r)
 		}
@@ -97,10 +97,10 @@ func (s *Service) UsageSums(ctx context.Context, r *pb.UsageSumsRequest) (*pb.Us
 	if err != nil {
 		return nil, err
 	}
-	if err := s.historyTurns.take(ctx); err != nil {
+	if err := s.historySlots.take(ctx); err != nil {
 		return nil, err
 	}
-	defer s.historyTurns.release()
+	defer s.historySlots.release()
 	list, _, complete, err := s.records(q)
 	if err != nil {
 		return nil, err
@@ -134,14 +134,14 @@ func (s *Service) UsageSums(ctx context.Context, r *pb.UsageSumsRequest) (*pb.Us
 			row(rowKey{d.Tenant, d.Feature, key}).Denials++
 		}
 	})
-	slices.Reverse(answer.Sums[used:]) // those that got nothing at all came newest first
+	slices.Reverse(answer.Sums[used:]) // rows that have only denials were added newest first
 	answer.Truncated = !complete || !allDenials
 	return answer, nil
 }
 
 type rowKey struct{ tenant, feature, key string }
 
-// grouping is what sums are made by: the groups of a policy, or else a field.
+// grouping defines how usage is summed, either by the policy's groups or by a field of the records.
 type grouping struct {
 	groups *lease.UsageGroups
 	field  usage.By
@@ -193,10 +193,10 @@ func (s *Service) Concurrency(ctx context.Context, r *pb.ConcurrencyRequest) (*p
 	if ms := r.GetStepMs(); ms > 0 {
 		step = time.Duration(min(ms, uint64(365*24*time.Hour/time.Millisecond))) * time.Millisecond
 	}
-	if err := s.historyTurns.take(ctx); err != nil {
+	if err := s.historySlots.take(ctx); err != nil {
 		return nil, err
 	}
-	defer s.historyTurns.release()
+	defer s.historySlots.release()
 	records, now, complete, err := s.records(q)
 	if err != nil {
 		return nil, err
@@ -232,16 +232,16 @@ func (s *Service) Heatmap(ctx context.Context, r *pb.HeatmapRequest) (*pb.Heatma
 	if err != nil || zone == time.Local {
 		return nil, apierror.Invalid(fmt.Sprintf("zone %.40q: want a name such as Europe/Berlin or UTC", r.GetZone()))
 	}
-	if err := s.historyTurns.take(ctx); err != nil {
+	if err := s.historySlots.take(ctx); err != nil {
 		return nil, err
 	}
-	defer s.historyTurns.release()
+	defer s.historySlots.release()
 	list, now, complete, err := s.records(q)
 	if err != nil {
 		return nil, err
 	}
 	for i := range list {
-		list[i].Tenant, list[i].Feature = "", "" // the peak is that of all together
+		list[i].Tenant, list[i].Feature = "", "" // compute one peak over all tenants and features
 	}
 	week := usage.FoldWeek(list, q.From, min(cmp.Or(q.To, now), now), zone)
 	answer := &pb.HeatmapResponse{}

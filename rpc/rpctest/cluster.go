@@ -19,9 +19,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Cluster is one node that always leads. It takes no streams and lets no request wait.
+// Cluster is a single node that is always the leader. It does not support pipelines or waiting checkouts.
 type Cluster struct {
-	// SignerKey is trusted.
+	// SignerKey is a private signing key whose licenses the node accepts.
 	SignerKey string
 	Metrics   *prometheus.Registry
 
@@ -30,13 +30,13 @@ type Cluster struct {
 	listener *bufconn.Listener
 }
 
-// Start serves until the test ends.
+// Start starts a cluster that runs until the test ends.
 func Start(t *testing.T) *Cluster {
 	signer, verifier, err := license.GenerateKey("site")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &Cluster{signer, prometheus.NewRegistry(), t, &node{founded: time.Now(), book: lease.NewBook()}, bufconn.Listen(1 << 16)}
+	c := &Cluster{signer, prometheus.NewRegistry(), t, &node{started: time.Now(), book: lease.NewBook()}, bufconn.Listen(1 << 16)}
 	server, err := rpc.New(rpc.Config{Node: c.node, TrustedKeys: []string{verifier}, Registerer: c.Metrics, Gatherer: c.Metrics})
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func Start(t *testing.T) *Cluster {
 	return c
 }
 
-// port ends as a real one does; after any other error the server would try again.
+// port makes Accept fail with net.ErrClosed, like a real closed listener. The server would retry after any other error.
 type port struct{ net.Listener }
 
 func (p port) Accept() (net.Conn, error) {
@@ -69,16 +69,16 @@ func (c *Cluster) Client() *client.Client {
 	return sdk
 }
 
-// Apply gives a command to the ledger.
+// Apply applies a command directly to the state machine.
 func (c *Cluster) Apply(cmd lease.Command) *lease.Reply {
 	applied, _ := c.node.Propose(c.t.Context(), cmd)
 	return applied.Reply
 }
 
-// Read shows the ledger to fn.
+// Read calls fn with the replicated state.
 func (c *Cluster) Read(fn func(*lease.Book)) { c.node.ReadStale(fn) }
 
-// License installs seats of a feature that are not shared.
+// License installs a license for count unshared seats of a feature.
 func (c *Cluster) License(feature string, count int) {
 	if r := c.Apply(lease.InstallLicence{Licence: lease.Licence{ID: feature, Vendor: "acme", Tenant: lease.DefaultTenant,
 		Entitlements: []lease.Entitlement{{Feature: feature, Version: "1.0", Count: count, Serial: feature, Profile: lease.DefaultProfile}}}}); r.Refusal != nil {
@@ -87,8 +87,8 @@ func (c *Cluster) License(feature string, count int) {
 }
 
 type node struct {
-	rpc.Node // nil: what is not written out below is not served
-	founded  time.Time
+	rpc.Node // nil, so calling a method that is not defined below panics
+	started  time.Time
 
 	mu    sync.Mutex
 	book  *lease.Book
@@ -102,11 +102,11 @@ func (n *node) apply(cmd lease.Command) cluster.Applied {
 	return cluster.Applied{Index: n.index, Term: 1, Now: n.book.Now(), Reply: &reply}
 }
 
-// ReadStale first does what a leader would have done since the last call.
+// ReadStale advances cluster time and applies the expirations that are due, as a leader would, and then calls fn.
 func (n *node) ReadStale(fn func(*lease.Book)) fsm.Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.book.Advance(lease.Time(time.Since(n.founded)), lease.CalendarOf(time.Now()))
+	n.book.Advance(lease.Time(time.Since(n.started)), lease.CalendarOf(time.Now()))
 	n.apply(lease.Tick{})
 	for due := n.book.Due(1); len(due) > 0; due = n.book.Due(1) {
 		n.apply(due[0])

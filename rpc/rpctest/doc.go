@@ -1,3 +1,3 @@
-// Package rpctest serves the real API from a real ledger, without Raft and without ports, so that
-// clients which make an operator's calls can be tested on the virtual time of testing/synctest.
+// Package rpctest serves the real API from a real state machine, without Raft or network ports. It lets clients that
+// make operator calls be tested with the virtual clock of testing/synctest.
 package rpctest

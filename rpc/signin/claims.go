@@ -9,24 +9,25 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/decode"
 )
 
-// Rules say what the claims of a person come to. The zero value lets nobody in.
+// Rules map a user's OpenID Connect claims to a name, role and tenant. The zero value denies everyone.
 type Rules struct {
 	NameClaim, RolesClaim string
-	// The values of RolesClaim that give each role. Of several the first in this order counts.
+	// Each list holds the values of RolesClaim that grant a role. If several lists match, the first one wins.
 	Admins, Operators, Viewers, Vendors []string
-	// TenantClaim, if set, names the one tenant that a person acts for, unless RolesClaim has a
-	// value of AllTenants.
+	// TenantClaim, if set, is the claim that names the only tenant that a user may act for. It does not apply to users
+	// whose RolesClaim has a value in AllTenants.
 	TenantClaim string
 	AllTenants  []string
 }
 
-// maxName leaves space for the token's id where the name stands in records of 128 bytes.
+// maxName limits a user name, so that it fits together with the access token's ID into a 128-byte audit field.
 const maxName = 100
 
-// claims are what a provider says of a person.
+// claims are the identity provider's statements about a user.
 type claims map[string]any
 
-// readClaims drops an address that the provider has not verified: its user may have typed any.
+// readClaims decodes claims. It drops an email address that the provider has not verified, because the user could have
+// entered any address.
 func readClaims(source interface{ Claims(any) error }) (c claims, err error) {
 	err = source.Claims(&c)
 	if verified := c["email_verified"]; verified != true && verified != "true" {
@@ -35,7 +36,8 @@ func readClaims(source interface{ Claims(any) error }) (c claims, err error) {
 	return c, err
 }
 
-// values are the texts of a claim. Dots lead into objects, unless a claim has them in its name.
+// values returns the string values of a claim. Dots in name select nested objects, unless a claim has exactly that
+// name.
 func (c claims) values(name string) (texts []string) {
 	value, found := c[name]
 	if outer, inner, nested := strings.Cut(name, "."); !found && nested {
@@ -58,8 +60,9 @@ func (r *Rules) lacksAny(c claims) bool {
 	return slices.ContainsFunc([]string{r.NameClaim, r.RolesClaim, r.TenantClaim}, func(name string) bool { return name != "" && c.values(name) == nil })
 }
 
-// judge returns the user, role and tenant of a person, or says why there are none.
-func (r *Rules) judge(c claims) (t access.Token, err error) {
+// mapClaims returns a token with the user, role and tenant that the claims grant, or an error that explains why access
+// is denied.
+func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	names := slices.Concat(c.values(r.NameClaim), c.values("email"), c.values("sub"))
 	usable := slices.IndexFunc(names, func(name string) bool { return len(name) <= maxName && decode.CheckName("name", name) == nil })
 	if usable < 0 {

@@ -22,38 +22,39 @@ import (
 )
 
 const (
-	// providerTimeout leaves a request time to make the token afterwards.
+	// providerTimeout is shorter than the request timeout, which leaves time to create the access token.
 	providerTimeout = 7 * time.Second
-	// maxAtOnce bounds the calls that wait for the provider: anybody may begin one.
+	// maxAtOnce limits concurrent calls to the identity provider, because anyone can start a sign-in.
 	maxAtOnce = 4
-	// maxAnswer bounds an answer of the provider; thousands of groups fit.
+	// maxAnswer limits the size of a response from the provider. It is enough for thousands of groups.
 	maxAnswer = 1 << 20
 )
 
-// Config is how this cluster is registered with a provider. Without an Issuer there is none.
+// Config describes this cluster's registration with an identity provider. If Issuer is empty, SSO is disabled.
 type Config struct {
 	Issuer, ClientID, ClientSecret string
-	// Roots sign the provider's certificate; nil: those of the system.
+	// Roots are the CAs that verify the provider's certificate. If it is nil, the system's CAs are used.
 	Roots *x509.CertPool
-	// Scopes are asked for in addition to openid.
+	// Scopes are requested in addition to openid.
 	Scopes []string
 	// ValidFor is how long a sign-in lasts.
 	ValidFor time.Duration
 	Rules
 }
 
-// provider is looked up at the first sign-in, so that a node starts while it is down.
+// provider is the client for the identity provider. Discovery runs at the first sign-in, so that a node can start while
+// the provider is down.
 type provider struct {
 	Config
 	client     *http.Client
-	turns      chan struct{}
+	slots      chan struct{}
 	discovered atomic.Pointer[oidc.Provider]
 }
 
 func newProvider(cfg Config) *provider {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.TLSClientConfig = &tls.Config{RootCAs: cfg.Roots}
-	return &provider{Config: cfg, turns: make(chan struct{}, maxAtOnce),
+	return &provider{Config: cfg, slots: make(chan struct{}, maxAtOnce),
 		client: &http.Client{Transport: boundedAnswers{transport}, Timeout: providerTimeout}}
 }
 
@@ -67,7 +68,7 @@ func (b boundedAnswers) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, err
 }
 
-// use calls fn with the settings of a flow that returns to redirect.
+// use calls fn with the OAuth 2.0 configuration for a sign-in that returns to the URL redirect.
 func (p *provider) use(ctx context.Context, redirect string, fn func(context.Context, *oauth2.Config) error) error {
 	if p.Issuer == "" {
 		return apierror.Invalid("there is no provider: set oidc.issuer on all nodes, or use a token")
@@ -76,8 +77,8 @@ func (p *provider) use(ctx context.Context, redirect string, fn func(context.Con
 		return apierror.Invalid("redirect_uri: want the address of the dashboard, such as https://node-1:7800/ui/")
 	}
 	select {
-	case p.turns <- struct{}{}:
-		defer func() { <-p.turns }()
+	case p.slots <- struct{}{}:
+		defer func() { <-p.slots }()
 	default:
 		return apierror.Overloaded("too many sign-ins at once: try again")
 	}
@@ -94,13 +95,14 @@ func (p *provider) use(ctx context.Context, redirect string, fn func(context.Con
 	return fn(ctx, &oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: p.discovered.Load().Endpoint(), RedirectURL: redirect, Scopes: scopes})
 }
 
-// nonceOf ties an ID token to the browser that knows the verifier, also where a provider ignores PKCE.
+// nonceOf derives the nonce from the PKCE verifier. That binds the ID token to the browser that holds the verifier,
+// even if the provider ignores PKCE.
 func nonceOf(verifier string) string {
 	sum := sha256.Sum256([]byte("nonce " + verifier))
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// redeem trades a code for verified claims.
+// redeem exchanges an authorization code for verified claims.
 func (p *provider) redeem(ctx context.Context, flow *oauth2.Config, code, verifier string) (claims, error) {
 	granted, err := flow.Exchange(ctx, code, oauth2.VerifierOption(verifier))
 	if err != nil {

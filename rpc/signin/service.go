@@ -21,26 +21,27 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// description marks the tokens that a sign-in made. It is stored, and never changes.
+// description marks the access tokens that a sign-in created. It is stored with each token, so it must never change.
 const description = "signed in by OpenID Connect"
 
 const (
-	// maxPerPerson is enough for a few browsers on each node; one more sign-in ends the oldest.
+	// maxPerPerson limits one user's sign-ins. It allows a few browsers per node. A further sign-in revokes the oldest.
 	maxPerPerson = 16
-	// maxSignedIn leaves half of the table to the tokens that admins make.
+	// maxSignedIn limits all sign-ins to half of the token table, which leaves the rest for tokens that admins create.
 	maxSignedIn = 5000
-	// maxSwept bounds the log entries of one sign-in. It removes more tokens than it adds.
-	maxSwept = 4
+	// maxRevocations limits how many old tokens one sign-in revokes, because each takes a log entry. It exceeds one, so
+	// that expired tokens are removed faster than new ones are added.
+	maxRevocations = 4
 )
 
-// Node is what signing in needs of a cluster node; see rpc.Node.
+// Node is the part of a cluster node that sign-in uses. rpc.Node documents its methods.
 type Node interface {
 	Access() (*access.Table, lease.Calendar)
 	Read(ctx context.Context, fn func(*lease.Book)) (fsm.Status, error)
 	Propose(ctx context.Context, cmd lease.Command) (cluster.Applied, error)
 }
 
-// Service serves SignIn.
+// Service implements the SignIn service.
 type Service struct {
 	pb.UnimplementedSignInServer
 	provider *provider
@@ -49,7 +50,7 @@ type Service struct {
 	log      hclog.Logger
 }
 
-// New makes the service; callerOf says who makes a call.
+// New creates the service. callerOf returns the caller of a request.
 func New(cfg Config, node Node, callerOf func(context.Context) auth.Caller, log hclog.Logger) *Service {
 	return &Service{provider: newProvider(cfg), node: node, callerOf: callerOf, log: log}
 }
@@ -78,7 +79,7 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 	if r.GetCode() == "" || r.GetVerifier() == "" {
 		return nil, apierror.Invalid("code or verifier is missing: begin with /v1/signin/start")
 	}
-	// A code works once, so only the node that can make the token may spend it.
+	// An authorization code works only once, so redeem it only on the leader, which can create the access token.
 	if _, err := s.node.Read(ctx, func(*lease.Book) {}); err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 	if err != nil {
 		return nil, s.failure(ctx, err)
 	}
-	token, err := s.provider.judge(person)
+	token, err := s.provider.mapClaims(person)
 	if err != nil {
 		s.log.Warn("a person was not let in", "error", err, "roles_claim", person.values(s.provider.RolesClaim))
 		return nil, apierror.Forbidden(err.Error())
@@ -102,7 +103,7 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 	return &pb.SignInFinishResponse{Secret: secret}, nil
 }
 
-// failure keeps what the provider said in the log: the caller may be anybody.
+// failure logs an error from the provider and returns a generic refusal, because the caller is not authenticated.
 func (s *Service) failure(ctx context.Context, err error) error {
 	if _, ours := errors.AsType[*lease.Refusal](err); ours {
 		return err
@@ -111,16 +112,16 @@ func (s *Service) failure(ctx context.Context, err error) error {
 	return apierror.BadToken("the provider was not reached or did not confirm the sign-in: try again; the node's log has the cause")
 }
 
-// issue makes the token of a person, and removes some that are no longer needed.
+// issue creates the access token for a signed-in user, and revokes a few tokens that are no longer needed.
 func (s *Service) issue(ctx context.Context, token access.Token, by string) (secret string, err error) {
 	table, now := s.node.Access()
 	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return t.Description != description })
-	spent := spentTokens(signedIn, token, now)
-	if len(signedIn)-len(spent) >= maxSignedIn {
+	obsolete := tokensToRevoke(signedIn, token, now)
+	if len(signedIn)-len(obsolete) >= maxSignedIn {
 		return "", apierror.Overloaded(fmt.Sprintf("there are %d sign-ins, the most that a cluster keeps: try again later", maxSignedIn))
 	}
-	for _, id := range spent {
-		// A refusal means that another sign-in was quicker.
+	for _, id := range obsolete {
+		// A refusal is ignored. It means that a concurrent sign-in has already revoked the token.
 		if _, err := s.node.Propose(ctx, fsm.RevokeToken{ID: id, By: "oidc"}); err != nil {
 			return "", err
 		}
@@ -130,8 +131,9 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 	return secret, s.replicate(ctx, fsm.CreateToken{Token: token, By: by})
 }
 
-// spentTokens picks, of sign-ins listed oldest first, those that next displaces and expired ones.
-func spentTokens(signedIn []access.Token, next access.Token, now lease.Calendar) []string {
+// tokensToRevoke selects the user's oldest tokens that next would push over maxPerPerson, followed by expired tokens.
+// signedIn must be ordered oldest first.
+func tokensToRevoke(signedIn []access.Token, next access.Token, now lease.Calendar) []string {
 	var own, expired []string
 	for _, t := range signedIn {
 		if t.Expired(now) {
@@ -140,8 +142,8 @@ func spentTokens(signedIn []access.Token, next access.Token, now lease.Calendar)
 			own = append(own, t.ID)
 		}
 	}
-	spent := append(own[:max(0, len(own)+1-maxPerPerson)], expired...)
-	return spent[:min(len(spent), maxSwept)]
+	obsolete := append(own[:max(0, len(own)+1-maxPerPerson)], expired...)
+	return obsolete[:min(len(obsolete), maxRevocations)]
 }
 
 func (s *Service) SignOut(ctx context.Context, _ *pb.SignOutRequest) (*pb.SignOutResponse, error) {

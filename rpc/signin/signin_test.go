@@ -154,7 +154,7 @@ func TestSignInsDoNotPileUp(t *testing.T) {
 	}
 	r.node.now += lease.Calendar(time.Hour.Milliseconds())
 	must(r.signIn(claims{"name": "kim"}))
-	if got, want := len(r.node.table.List()), 2+maxPerPerson-maxSwept; got != want {
+	if got, want := len(r.node.table.List()), 2+maxPerPerson-maxRevocations; got != want {
 		t.Errorf("%d tokens after all have expired, want %d", got, want)
 	}
 }

@@ -1,4 +1,4 @@
-// Package report reads what a foreign licence server lists: the output of lmstat or rlmstat, or a
-// plain list. Its one rule: the holders of a feature add up to the number in use that the server
-// itself states, whichever lines were understood.
+// Package report parses the usage report of a third-party license server, which is the output of lmstat or rlmstat, or
+// a plain list. The holders of a feature always add up to the in-use count that the server states, even if some lines
+// could not be parsed.
 package report

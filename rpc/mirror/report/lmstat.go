@@ -20,13 +20,13 @@ var (
 	lmOtherPart   = regexp.MustCompile(`^(-{5}|NOTE:|Vendor daemon status|Feature usage info|Users of features served|lm(util|stat) - )`)
 )
 
-// lmstat reads the output of FlexNet's lmstat -a.
+// lmstat parses the output of FlexNet's lmstat -a.
 type lmstat struct {
 	*Report
 	repeats
 	server  string
 	current string // the counted feature whose lines follow
-	// byPool holds the features of this report that have a header for each pool, as with --no-user-info.
+	// byPool records the features that have one header for each pool, as in the output of --no-user-info.
 	byPool map[string]bool
 }
 
@@ -58,7 +58,7 @@ func (p *lmstat) read(line string) (Fate, string) {
 	if m := lmReservation.FindStringSubmatch(line); m != nil {
 		return p.addHolder(p.current, Holder{User: "reserved:" + m[3], Count: number(m[1])})
 	}
-	if m := lmReserved.FindStringSubmatch(line); m != nil { // the second line of a header that leaves them out
+	if m := lmReserved.FindStringSubmatch(line); m != nil { // this header line has the reserved seats, which the first one omits
 		p.feature(p.current).InUse += number(m[1])
 		return Counted, p.current + ": " + m[1] + " more in use"
 	}
@@ -71,8 +71,8 @@ func (p *lmstat) read(line string) (Fate, string) {
 	return NotUnderstood, "if it holds seats, they count for the user " + Unlisted
 }
 
-// splitNames takes two or more words apart. User and display may both hold blanks. Windows, where
-// users have them, gives the host as the display, so a repeated word marks the host.
+// splitNames splits two or more words into user, host and display. Both the user and the display may contain spaces.
+// User names with spaces occur on Windows, which reports the host as the display, so a repeated word marks the host.
 func splitNames(words []string) (user, host, display string) {
 	at := 1
 	for i := 1; i+1 < len(words) && !strings.ContainsAny(words[i], "/:"); i++ {

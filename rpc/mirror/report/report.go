@@ -16,20 +16,20 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// MaxBytes bounds a report: some 150,000 holders.
+// MaxBytes is the maximum size of a report, enough for about 150,000 holders.
 const MaxBytes = 16 << 20
 
-// Format is the form of a report.
+// Format is the format of a report.
 type Format string
 
-// The formats.
+// The supported report formats.
 const (
 	Lmstat  Format = "lmstat"
 	Rlmstat Format = "rlmstat"
 	List    Format = "list"
 )
 
-// Check refuses an unknown format.
+// Check returns an error if the format is unknown.
 func (f Format) Check() error {
 	if f != Lmstat && f != Rlmstat && f != List {
 		return fmt.Errorf("%q: use lmstat, rlmstat or list", string(f))
@@ -37,51 +37,51 @@ func (f Format) Check() error {
 	return nil
 }
 
-// NoTotal is the Total of a feature whose list states none.
+// NoTotal is the Total of a feature for which a plain list gives no total.
 const NoTotal = -1
 
-// Unlisted is the user of seats that the server counts and no line accounts for.
+// Unlisted is the user name for seats that the server counts as in use but lists no holder for.
 const Unlisted = "unlisted"
 
-// Report is one answer of a server.
+// Report is one parsed usage report.
 type Report struct {
-	// Features are the counted ones, by name.
+	// Features holds the counted features by name. Uncounted features are omitted.
 	Features map[string]*Feature `json:"features"`
-	// Lines are all that are not empty.
+	// Lines describes how each non-empty line was interpreted.
 	Lines []Line `json:"lines"`
 }
 
-// Feature is the sum over all versions and servers.
+// Feature holds a feature's seat counts, summed over all versions and servers.
 type Feature struct {
 	Total int `json:"total"`
 	InUse int `json:"in_use"`
-	// Reserved seats are kept for somebody and are no part of InUse.
+	// Reserved counts the unused seats that the server has reserved. InUse does not include them.
 	Reserved int      `json:"reserved"`
 	Holders  []Holder `json:"holders"`
 }
 
-// Holder is one use of seats.
+// Holder is one checkout on the third-party server.
 type Holder struct {
 	User string `json:"user"`
-	// Host is empty for seats of no program: reserved and unlisted ones.
+	// Host is empty for reserved and unlisted seats, which belong to no process.
 	Host    string `json:"host"`
 	Display string `json:"display"`
 	Count   int    `json:"count"`
-	// Handle sets this use apart from earlier and later ones; a list has none.
+	// Handle distinguishes this checkout from earlier and later ones. It is empty in the list format.
 	Handle string `json:"handle"`
 }
 
-// Fate is what became of a line.
+// Fate is the result of parsing a line.
 type Fate string
 
-// The fates.
+// The possible results of parsing a line.
 const (
 	Counted       Fate = "counted"
 	Skipped       Fate = "skipped"
 	NotUnderstood Fate = "not understood"
 )
 
-// Line is the account of one line.
+// Line describes how one line of a report was interpreted.
 type Line struct {
 	Number  int    `json:"line"`
 	Text    string `json:"text"`
@@ -89,7 +89,7 @@ type Line struct {
 	Becomes string `json:"becomes"`
 }
 
-// Parse reads a report. With an error it must not be used, but its Lines are there.
+// Parse parses a report. If it returns an error, only the report's Lines are valid.
 func Parse(format Format, data []byte) (*Report, error) {
 	r := &Report{Features: map[string]*Feature{}}
 	if err := format.Check(); err != nil {
@@ -110,7 +110,7 @@ func Parse(format Format, data []byte) (*Report, error) {
 }
 
 func (r *Report) usable(format Format) error {
-	if format == List { // it has no sum that would make up for a lost line
+	if format == List { // a list has no in-use total that could make up for a skipped line
 		if i := slices.IndexFunc(r.Lines, func(l Line) bool { return l.Fate == NotUnderstood }); i >= 0 {
 			return fmt.Errorf("line %d: %s", r.Lines[i].Number, r.Lines[i].Becomes)
 		}
@@ -125,8 +125,8 @@ func (r *Report) usable(format Format) error {
 	return fmt.Errorf("no counted feature as %s -a lists them; the last line is %.120q", format, r.Lines[len(r.Lines)-1].Text)
 }
 
-// Guess names the format of a saved report. A running mirror is told its format: the empty output
-// of a broken command would pass for a list of nobody.
+// Guess detects the format of a saved report. A running mirror must be configured with its format instead, because the
+// empty output of a broken command would look like a valid list without holders.
 func Guess(data []byte) Format {
 	for _, l := range lines(data) {
 		switch {
@@ -139,13 +139,14 @@ func Guess(data []byte) Format {
 	return List
 }
 
-// lines decodes each line on its own, because a server passes on names as its clients sent them.
+// lines splits a report into lines and decodes each one separately, because a server prints names in whatever encoding
+// its clients used.
 func lines(data []byte) []string {
-	data, _, _ = transform.Bytes(textunicode.BOMOverride(transform.Nop), data) // replaces what it cannot read
+	data, _, _ = transform.Bytes(textunicode.BOMOverride(transform.Nop), data) // invalid input is replaced, so this cannot fail
 	all := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data)), "\n")
 	for i, l := range all {
 		if !utf8.ValidString(l) {
-			l, _ = charmap.Windows1252.NewDecoder().String(l) // has a character for each byte
+			l, _ = charmap.Windows1252.NewDecoder().String(l) // every byte decodes, so this cannot fail
 		}
 		all[i] = strings.Map(func(c rune) rune {
 			if unicode.IsControl(c) {
@@ -179,11 +180,12 @@ func (r *Report) addHolder(name string, h Holder) (Fate, string) {
 	return Counted, fmt.Sprintf("%s: %d for %s", name, h.Count, h.Name())
 }
 
-// Name is user@host, or the user of seats without a host.
+// Name returns user@host, or only the user if there is no host.
 func (h Holder) Name() string { return strings.TrimSuffix(h.User+"@"+h.Host, "@") }
 
-// balance makes the holders add up to InUse. Programs that share seats have a line each, so repeated
-// lines of a user on a host give way first, then those of a host, of a user, and the last ones.
+// balance adjusts the holders so that their seats add up to InUse. Missing seats go to the user Unlisted. A surplus
+// arises because processes that share a seat each have their own line. It is removed first from lines with the same
+// user and host, then the same host, then the same user, and finally from the last lines.
 func (f *Feature) balance() {
 	excess := -f.InUse
 	for _, h := range f.Holders {
@@ -208,13 +210,14 @@ func (f *Feature) balance() {
 	f.Holders = slices.DeleteFunc(f.Holders, func(h Holder) bool { return h.Count == 0 })
 }
 
-// number reads digits that a pattern has matched; none are 0.
+// number parses digits that a pattern has matched. An empty string gives 0.
 func number(digits string) int {
-	n, _ := strconv.Atoi(digits) // too many give the largest int
+	n, _ := strconv.Atoi(digits) // on overflow, Atoi returns the largest int
 	return min(n, lease.MaxCount)
 }
 
-// repeats finds what was listed before: a search path that leads to a server twice prints it twice.
+// repeats detects sections that were already listed. If a license search path reaches the same server twice, the report
+// lists that server twice.
 type repeats map[string]bool
 
 func (r *repeats) again(key string) bool {

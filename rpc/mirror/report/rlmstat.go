@@ -13,12 +13,12 @@ var (
 	rlmOtherPart = regexp.MustCompile(`^(-{5}|rlm status on |Setting license file path|rlmutil v)`)
 )
 
-// rlmstat reads the output of RLM's rlmstat -a: the pools of each vendor, then their holders.
-// Reserved seats are no part of a pool's count or inuse. A holder has UNRESERVED/RESERVED seats.
+// rlmstat parses the output of RLM's rlmstat -a, which lists each vendor's pools and then their holders. A pool's count
+// and inuse exclude reserved seats. A holder's seats are written as UNRESERVED/RESERVED.
 type rlmstat struct {
 	*Report
 	repeats
-	section string // pool, usage, repeated, or none
+	section string // "pool", "usage", "repeated" or empty
 	pool    string // the product whose count follows
 }
 

@@ -1,48 +1,48 @@
-// Package wire turns the API's messages into bytes and back, for nodes and for the SDK. Messages that
-// many calls carry have generated code for it (github.com/planetscale/vtprotobuf), which writes in a
-// quarter of the time of google.golang.org/protobuf and reads in half; all others go through that library.
+// Package wire encodes and decodes API messages for nodes and the Go SDK. The most frequent messages use code generated
+// by github.com/planetscale/vtprotobuf, which encodes four times and decodes twice as fast as
+// google.golang.org/protobuf. All other messages use that library.
 package wire
 
 import (
 	"google.golang.org/grpc/encoding"
-	_ "google.golang.org/grpc/encoding/gzip"  // nodes compress large answers for who says that it has it
-	_ "google.golang.org/grpc/encoding/proto" // registers what Codec falls back to
+	_ "google.golang.org/grpc/encoding/gzip"  // lets nodes compress large responses
+	_ "google.golang.org/grpc/encoding/proto" // registers the codec that Codec falls back to
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 )
 
-// name is that of gRPC's own codec: on the wire nothing tells one from the other.
+// name is the name of gRPC's default codec. Both codecs produce the same wire format.
 const name = "proto"
 
-// MaxAnswer bounds an answer, for programs and for nodes that ask others: all licences and all pools
-// of half a million features. gRPC's own bound is 4 MiB, which forty licence files of two thousand
-// lines go beyond.
+// MaxAnswer is the largest response that clients and forwarding nodes accept. It fits all licenses and pools of half a
+// million features. gRPC's default of 4 MiB is too small for forty license files of 2,000 lines each.
 const MaxAnswer = 64 << 20
 
-// Fast is a message with generated code.
+// Fast is a message that has vtprotobuf's generated encoding methods.
 type Fast interface {
 	SizeVT() int
 	MarshalToSizedBufferVTStrict(buf []byte) (int, error)
 	UnmarshalVT(data []byte) error
 }
 
-// Codec is gRPC's codec for protobuf.
+// Codec is a gRPC codec for protobuf that uses the generated encoding methods where they exist.
 type Codec struct {
 	reads   func(Fast) bool
 	library encoding.CodecV2
 }
 
-// NewCodec returns a codec, for grpc.ForceServerCodecV2 and grpc.ForceCodecV2. The generated code
-// reads strings without a look whether they are UTF-8, so whoever reads what strangers wrote says by
-// reads which messages are looked through afterwards, and the library reads the others; nil: all.
+// NewCodec returns a codec for grpc.ForceServerCodecV2 and grpc.ForceCodecV2. The generated decoder does not check that
+// strings are valid UTF-8. For untrusted input, pass a function reads that returns true only for messages whose strings
+// are validated later. Other messages then use the standard decoder. If reads is nil, the generated decoder is used
+// wherever it exists.
 func NewCodec(reads func(Fast) bool) *Codec {
 	return &Codec{reads: reads, library: encoding.GetCodecV2(name)}
 }
 
-// Name is "proto".
+// Name returns "proto".
 func (c *Codec) Name() string { return name }
 
-// Marshal encodes a message. Its buffer comes from gRPC's pool when it is large enough for that.
+// Marshal encodes a message. Large messages use a buffer from gRPC's pool.
 func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	m, ok := v.(Fast)
 	if !ok {
@@ -65,7 +65,7 @@ func (c *Codec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.NewBuffer(buf, pool)}, nil
 }
 
-// Unmarshal decodes into a message that nothing was read into before. Nothing of data is kept.
+// Unmarshal decodes data into v, which must be empty. v keeps no reference to data.
 func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(Fast)
 	if !ok || c.reads != nil && !c.reads(m) {
@@ -76,7 +76,7 @@ func (c *Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	return m.UnmarshalVT(buf.ReadOnlyData())
 }
 
-// Size is how many bytes a message has on the wire.
+// Size returns the encoded size of a message in bytes.
 func Size(m proto.Message) int {
 	if f, ok := m.(Fast); ok {
 		return f.SizeVT()
