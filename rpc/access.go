@@ -53,16 +53,16 @@ func (h *accessService) confirmReset(ctx context.Context, r *pb.AclBootstrapRequ
 	}) {
 		return nil // this is a retry: the token exists, and the reset file was consumed
 	}
-	err := errors.New("this node allows none")
+	err := errors.New("resets are disabled on this node")
 	if h.s.cfg.ConfirmReset != nil {
 		err = h.s.cfg.ConfirmReset(r.GetTokenId(), r.GetTokenDigest())
 	}
 	log := h.s.cfg.Logger.With("from", callerOf(ctx).Name)
 	if err != nil {
-		log.Warn("an admin token was asked for by reset and refused", "error", err)
-		return apierror.Forbidden(fmt.Sprintf("no reset on %s, which leads: %v", h.s.cfg.Node.ID(), err))
+		log.Warn("refused a request to reset the admin token", "error", err)
+		return apierror.Forbidden(fmt.Sprintf("the leader %s refused to reset the admin token: %v", h.s.cfg.Node.ID(), err))
 	}
-	log.Warn("an admin token is made by reset: whoever asks has this node's data directory", "token", r.GetTokenId())
+	log.Warn("creating an admin token by reset; the caller has access to this node's data directory", "token", r.GetTokenId())
 	return nil
 }
 
@@ -104,7 +104,7 @@ func (h *accessService) create(ctx context.Context, by minted, ask fsm.CreateTok
 	case id == "" && len(digest) == 0:
 		text = auth.Mint(&x)
 	case !hexID.MatchString(id) || len(digest) != len(x.Digest):
-		return nil, "", apierror.Invalid("token_id has 16 hexadecimal digits, token_digest the 32 bytes of a SHA-256")
+		return nil, "", apierror.Invalid("token_id must be 16 hexadecimal digits, and token_digest must be a 32-byte SHA-256 digest")
 	default:
 		x.ID = id
 		copy(x.Digest[:], digest)
@@ -152,11 +152,11 @@ func (h *accessService) TokenList(ctx context.Context, _ *pb.TokenListRequest) (
 
 func (h *accessService) TokenRevoke(ctx context.Context, r *pb.TokenRevokeRequest) (*pb.TokenRevokeResponse, error) {
 	if r.GetId() == "" {
-		return nil, apierror.Invalid("id is missing: seatkeeper token list shows them")
+		return nil, apierror.Invalid("id is missing; run `seatkeeper token list` to see the token IDs")
 	}
 	if len(r.GetId()) > 2*access.IDBytes {
 		// The caller may have sent the secret by mistake, and a secret must not reach the Raft log.
-		return nil, apierror.Invalid("id is the token's short id, never the token itself")
+		return nil, apierror.Invalid("id is too long; send the access token's short ID, not the token itself")
 	}
 	if _, err := h.s.replicate(ctx, fsm.RevokeToken{ID: r.GetId(), By: callerOf(ctx).Name}); err != nil {
 		return nil, err

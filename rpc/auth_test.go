@@ -128,7 +128,7 @@ func TestRolesMayDoWhatTheTableSays(t *testing.T) {
 				t.Fatal(err)
 			}
 			err = conn.Invoke(withToken(t.Context(), text), name, newRequest(t, m), reply)
-			refused := status.Code(err) == codes.PermissionDenied && strings.Contains(status.Convert(err).Message(), "a token with the role")
+			refused := status.Code(err) == codes.PermissionDenied && strings.Contains(status.Convert(err).Message(), "an access token with the role")
 			if refused == auth.Rules[name].Allows(role) || status.Code(err) == codes.Unauthenticated {
 				t.Errorf("%s as %s: %v, want it allowed: %v", name, role, err, auth.Rules[name].Allows(role))
 			}
@@ -237,22 +237,22 @@ func TestTokensOverJSON(t *testing.T) {
 		status                    int
 		want                      string
 	}{
-		{"GET", "/v1/status", "", "", 401, "this cluster wants a token"},
+		{"GET", "/v1/status", "", "", 401, "this cluster requires an access token"},
 		{"GET", "/v1/status", "", "Basic eDp5", 401, "not of the form"},
 		{"GET", "/v1/status", "", client, 200, ""},
-		{"GET", "/metrics", "", "", 401, "this cluster wants a token"},
+		{"GET", "/metrics", "", "", 401, "this cluster requires an access token"},
 		{"GET", "/metrics", "", client, 403, "the role client"},
 		{"GET", "/metrics", "", admin, 200, ""},
 		{"GET", "/v1/snapshot", "", client, 403, "the role client"},
 		{"GET", "/livez", "", "", 200, ""},
 		{"GET", "/readyz", "", "", 200, ""},
 		{"GET", "/v1/sys/health", "", "", 200, ""},
-		{"GET", "/v1/leases", "", client, 403, "the role client may not do this"},
+		{"GET", "/v1/leases", "", client, 403, "the role client may not make this call"},
 		{"POST", "/v1/checkout", `{"feature":"cad"}`, client, 200, `"`},
 		{"POST", "/v1/checkout", `{"feature":"cad","user":"ann"}`, client, 200, ""},
-		{"POST", "/v1/checkout", `{"feature":"cad","user":"bob"}`, client, 403, `you act for user \"ann\" only, not for \"bob\"`},
-		{"POST", "/v1/preview", `{"feature":"cad","user":"bob"}`, client, 403, `you act for user`},
-		{"POST", "/v1/checkout", `{"feature":"cad","tenant":"other"}`, client, 403, `you act for tenant \"default\" only`},
+		{"POST", "/v1/checkout", `{"feature":"cad","user":"bob"}`, client, 403, `scoped to user \"ann\", so you cannot act for \"bob\"`},
+		{"POST", "/v1/preview", `{"feature":"cad","user":"bob"}`, client, 403, `credentials are scoped to user`},
+		{"POST", "/v1/checkout", `{"feature":"cad","tenant":"other"}`, client, 403, `credentials are scoped to tenant \"default\"`},
 		{"GET", "/v1/tokens", "", client, 403, "the role client"},
 		{"GET", "/v1/tokens", "", admin, 200, `"user":"ann"`},
 		{"GET", "/v1/whoami", "", client, 200, `"tenant":"default"`},

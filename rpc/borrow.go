@@ -86,7 +86,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 		return cmd, err
 	}
 	if r.GetSessionSecret() != "" || r.GetIncarnation() != 0 || r.GetSeq() != 0 {
-		return cmd, apierror.Invalid("session_id is missing beside session_secret, incarnation or seq")
+		return cmd, apierror.Invalid("session_id is missing; it is required with session_secret, incarnation or seq")
 	}
 	id, secret := newSession() // the session is used only once, because later calls present the borrow token
 	cmd.Session, cmd.Ephemeral = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}, true
@@ -97,7 +97,7 @@ func borrowOf(ctx context.Context, r *pb.BorrowRequest) (cmd lease.Borrow, err e
 func termOf(ms uint64) (time.Duration, error) {
 	const most = 10 * 366 * 24 * time.Hour // longer than any license allows, and too short to overflow
 	if ms == 0 {
-		return 0, apierror.Invalid("term_ms is missing: say for how long, in milliseconds")
+		return 0, apierror.Invalid("term_ms is missing; set it to the borrow period in milliseconds")
 	}
 	return time.Duration(min(ms, uint64(most.Milliseconds()))) * time.Millisecond, nil
 }
@@ -115,7 +115,7 @@ type issued struct {
 // token signs a borrow token for the lease that was granted.
 func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 	if len(a.Reply.Leases) != 1 || a.Reply.Lent == nil {
-		return issued{}, &lease.Refusal{Reason: lease.Fenced, Message: "what this request borrowed has ended meanwhile; borrow again with a new number", Final: true}
+		return issued{}, &lease.Refusal{Reason: lease.Fenced, Message: "the lease that this request borrowed no longer exists; borrow again with a higher seq", Final: true}
 	}
 	l, lent := a.Reply.Leases[0], a.Reply.Lent
 	var seed [32]byte
@@ -126,7 +126,7 @@ func (h *borrowing) token(a cluster.Applied, prove bool) (issued, error) {
 		keys = b.BorrowKeys()
 	})
 	if !known { // the key was rotated after the command was applied
-		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the key was rotated meanwhile; send it again with the same seq"}
+		return issued{}, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the signing key was rotated during this request; retry with the same seq"}
 	}
 	c := offline.Claims{
 		Issuer: offline.Issuer, Cluster: st.ClusterID, Tenant: l.Tenant, Vendor: lent.Vendor, Licence: lent.Licence,
@@ -245,7 +245,7 @@ func (h *borrowing) RevokeBorrow(ctx context.Context, r *pb.RevokeBorrowRequest)
 		return nil, err
 	}
 	if (r.GetLeaseId() == 0) == (r.GetHandle() == 0) {
-		return nil, apierror.Invalid("say which lease: lease_id or handle")
+		return nil, apierror.Invalid("set exactly one of lease_id and handle")
 	}
 	id := lease.ID(r.GetLeaseId())
 	// Resolve the handle to a lease ID first. IDs are never reused, but a handle could belong to another lease by the

@@ -141,7 +141,7 @@ func TestRevokedBorrowIsQuarantinedOrOverdrawn(t *testing.T) {
 		t.Fatal(got.status, got.text)
 	}
 	wantRefusal(t, a.post(t, "/v1/borrow/revoke", `{"handle":`+handle+`,"now":true}`), 400, lease.Invalid)
-	wantRefusal(t, a.post(t, "/v1/borrow/revoke", `{}`), 400, lease.Invalid, "which lease")
+	wantRefusal(t, a.post(t, "/v1/borrow/revoke", `{}`), 400, lease.Invalid, "exactly one of lease_id and handle")
 	got = a.get(t, "/v1/status")
 	if !strings.Contains(fmt.Sprint(dig(got.body, "alarms")), "taken from their borrower") {
 		t.Error("no alarm in", got.text)

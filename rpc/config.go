@@ -116,10 +116,10 @@ func (c *Config) Validate() error {
 		return errors.New("rpc: Node is missing")
 	}
 	if (c.Registerer == nil) != (c.Gatherer == nil) {
-		return errors.New("rpc: give both Registerer and Gatherer, or neither")
+		return errors.New("rpc: set both Registerer and Gatherer, or neither")
 	}
 	if (c.TLS == nil) != (c.PeerTLS == nil) || (c.TLS == nil) != (c.PeerName == "") {
-		return errors.New("rpc: give TLS, PeerTLS and PeerName, or none")
+		return errors.New("rpc: set all of TLS, PeerTLS and PeerName, or none of them")
 	}
 	for _, k := range c.TrustedKeys {
 		if _, err := license.VendorOf(k); err != nil {

@@ -86,7 +86,7 @@ func TestMonitorShowsThePastAndWhatComes(t *testing.T) {
 	if stream, err = pb.NewDiagnosisClient(a.dial(t)).Monitor(t.Context(), &pb.MonitorRequest{Level: "loud"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err = stream.Recv(); err == nil || !strings.Contains(err.Error(), "want trace") {
+	if _, err = stream.Recv(); err == nil || !strings.Contains(err.Error(), "use trace") {
 		t.Errorf("a level that is none: %v", err)
 	}
 }
@@ -143,7 +143,7 @@ func TestSlowReaderOfTheLogIsCutAndToldWhatItMissed(t *testing.T) {
 		}
 		if m.GetDropped() > 0 {
 			said = m.GetDropped()
-			if !strings.Contains(m.GetLine(), fmt.Sprint(said, " lines were dropped")) {
+			if !strings.Contains(m.GetLine(), fmt.Sprintf("(dropped lines: %d)", said)) {
 				t.Errorf("last line %q", m.GetLine())
 			}
 			continue
@@ -187,8 +187,9 @@ func TestCollectSendsProfilesAndRefusesTheRest(t *testing.T) {
 			t.Errorf("%s: %v, %.100q", part, err, got)
 		}
 	}
-	for part, seconds := range map[string]uint32{"cmdline": 1, "": 1, "cpu": 61} {
-		if _, err := collect(part, seconds); err == nil || !strings.Contains(err.Error(), "want") {
+	for part, want := range map[string]string{"cmdline": "use goroutines", "": "use goroutines", "cpu": "must be 1 to 60"} {
+		const seconds = 61
+		if _, err := collect(part, seconds); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q for %d s: %v", part, seconds, err)
 		}
 	}

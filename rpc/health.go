@@ -39,7 +39,7 @@ func (s *Server) notReady() error {
 		return errors.New("no leader is known")
 	}
 	if s.cfg.Node.ReadStale(func(*lease.Book) {}).AppliedIndex == 0 {
-		return errors.New("nothing of the log has been applied yet")
+		return errors.New("the node has not applied any log entries yet")
 	}
 	return nil
 }

@@ -86,8 +86,8 @@ func compress(ctx context.Context, method string, answer any) {
 // reportPanic logs and counts a panic, and returns the error for the request that caused it.
 func (s *Server) reportPanic(method string, bug any, stack []byte) error {
 	s.metrics.Bugs.Inc()
-	s.cfg.Logger.Error("a request met a bug", "method", method, "error", bug, "stack", string(stack))
-	return apierror.Refused(&lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the node met a bug in this request; its log has the details"}).Err()
+	s.cfg.Logger.Error("panic while serving a request", "method", method, "error", bug, "stack", string(stack))
+	return apierror.Refused(&lease.Refusal{Reason: apierror.UnknownOutcome, Message: "internal error while serving this request; see the node's log for details"}).Err()
 }
 
 // interceptStream is the interceptor for all streams. Operator streams do their own authentication and metrics, because
@@ -131,7 +131,7 @@ func (s *Server) unknownMethod(_ any, stream grpc.ServerStream) error {
 	if !ours {
 		return status.Errorf(codes.Unimplemented, "no such method: %.200s", method)
 	}
-	message := fmt.Sprintf("%s runs version %s, which does not know %.100s: upgrade it, or use a program of its version", s.cfg.Node.ID(), s.cfg.Version, name)
+	message := fmt.Sprintf("%s runs version %s, which does not support %.100s; upgrade the node, or use a client of the same version", s.cfg.Node.ID(), s.cfg.Version, name)
 	st, err := status.New(codes.Unimplemented, message).WithDetails(&pb.Problem{Reason: string(apierror.NotUpgraded), Final: true, Message: message})
 	if err != nil {
 		return err // cannot happen: the detail is a plain message

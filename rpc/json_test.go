@@ -154,8 +154,8 @@ func TestBadRequestsAreRefusedInOneLine(t *testing.T) {
 		{"seq alone", "/v1/checkout", `{"feature":"cad","seq":"1"}`, 400, lease.Invalid, []string{"session_id"}},
 		{"bad session", "/v1/renew", `{"session_id":"xyz","session_secret":"s"}`, 400, lease.Invalid, []string{"session id"}},
 		{"unknown session", "/v1/renew", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s"}`, 404, lease.SessionUnknown, nil},
-		{"lease id zero", "/v1/checkin", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s","lease_ids":[0]}`, 400, lease.Invalid, []string{"lease id"}},
-		{"kill everybody", "/v1/kill", `{}`, 400, lease.Invalid, []string{"which leases"}},
+		{"lease id zero", "/v1/checkin", `{"session_id":"` + strings.Repeat("ab", 16) + `","session_secret":"s","lease_ids":[0]}`, 400, lease.Invalid, []string{"lease ID"}},
+		{"kill everybody", "/v1/kill", `{}`, 400, lease.Invalid, []string{"no leases selected"}},
 		{"verify nothing", "/v1/verify", `{}`, 400, lease.Invalid, []string{"lease_id"}},
 		{"unsigned licence", "/v1/licenses", `{"file":"` + base64.StdEncoding.EncodeToString([]byte("free seats")) + `"}`, 403, lease.Forbidden, nil},
 		{"no licence", "/v1/licenses", `{}`, 400, lease.Invalid, []string{"file"}},
@@ -185,8 +185,8 @@ func TestUnknownPathsMethodsAndParameters(t *testing.T) {
 	wantRefusal(t, a.get(t, "/v1/leases?usr=ann"), 400, lease.Invalid, "usr")
 	wantRefusal(t, a.get(t, "/v1/leases?search="+strings.Repeat("x", 129)), 400, lease.Invalid, "search")
 	wantRefusal(t, a.get(t, "/v1/leases?page_size=1001"), 400, lease.Invalid, "page_size")
-	wantRefusal(t, a.get(t, "/v1/leases?page_size=-1"), 400, lease.Invalid, `page_size is "-1", want a whole number`)
-	wantRefusal(t, a.get(t, "/v1/status?stale=maybe"), 400, lease.Invalid, `stale is "maybe", want true or false`)
+	wantRefusal(t, a.get(t, "/v1/leases?page_size=-1"), 400, lease.Invalid, `page_size is "-1"; it must be an integer`)
+	wantRefusal(t, a.get(t, "/v1/status?stale=maybe"), 400, lease.Invalid, `stale is "maybe"; it must be true or false`)
 	wantRefusal(t, a.get(t, "/v1/leases?page_token=%21"), 400, lease.Invalid, "page_token")
 	wantRefusal(t, a.get(t, "/v1/leases?state=gone"), 400, lease.Invalid, "state")
 	wantRefusal(t, a.get(t, "/v1/usage?from=yesterday"), 400, lease.Invalid, "from")
@@ -371,8 +371,8 @@ func TestAHandleOfAPlaceInTheQueueTakesNothingBack(t *testing.T) {
 	if waits == nil || waits == holds {
 		t.Fatalf("ann holds %v, bob waits at %v", holds, waits)
 	}
-	wantRefusal(t, a.post(t, "/v1/kill", fmt.Sprintf(`{"handles":[%v,%v]}`, holds, waits)), 400, lease.Invalid, "place in the queue for mesh")
-	wantRefusal(t, a.post(t, "/v1/borrow/revoke", fmt.Sprintf(`{"handle":%v}`, waits)), 400, lease.Invalid, "place in the queue for mesh")
+	wantRefusal(t, a.post(t, "/v1/kill", fmt.Sprintf(`{"handles":[%v,%v]}`, holds, waits)), 400, lease.Invalid, "queue entry for mesh")
+	wantRefusal(t, a.post(t, "/v1/borrow/revoke", fmt.Sprintf(`{"handle":%v}`, waits)), 400, lease.Invalid, "queue entry for mesh")
 	if left := a.get(t, "/v1/leases").body["leases"].([]any); len(left) != 1 {
 		t.Errorf("%d leases left, want that of ann", len(left))
 	}

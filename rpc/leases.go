@@ -109,7 +109,7 @@ func (h *clusterService) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillR
 		return nil, err
 	}
 	if !whole {
-		return nil, apierror.Invalid(fmt.Sprintf("more than %d leases are meant: narrow it", MaxKill))
+		return nil, apierror.Invalid(fmt.Sprintf("more than %d leases match; narrow the selection", MaxKill))
 	}
 	answer := &pb.KillResponse{RaftIndex: st.AppliedIndex, Term: st.AppliedTerm}
 	if r.GetDryRun() {
@@ -161,7 +161,7 @@ func stillInUsePB(l lease.Lease) *pb.LeaseEntry {
 func rejectQueueHandles(b *lease.Book, tenant string, handles ...lease.Handle) error {
 	for _, h := range handles {
 		if p, ok := b.PlaceNamed(tenant, h); ok {
-			return apierror.Invalid(fmt.Sprintf("handle %d is a place in the queue for %s, which holds no seat; nothing was taken back; `seatkeeper queue cancel %[1]d` removes it from the queue", h, p.Items[0].Feature))
+			return apierror.Invalid(fmt.Sprintf("nothing was revoked: handle %d is a queue entry for %s and holds no seat; run `seatkeeper queue cancel %[1]d` to remove it from the queue", h, p.Items[0].Feature))
 		}
 	}
 	return nil
@@ -179,17 +179,17 @@ type selection struct {
 func selectionOf(r *pb.KillRequest) (selection, error) {
 	var s selection
 	if len(r.GetLeaseIds())+len(r.GetHandles()) > decode.MaxPage {
-		return s, apierror.Invalid(fmt.Sprintf("more than %d lease ids and handles", decode.MaxPage))
+		return s, apierror.Invalid(fmt.Sprintf("too many lease IDs and handles; at most %d are allowed", decode.MaxPage))
 	}
 	for _, id := range r.GetLeaseIds() {
 		if id == 0 {
-			return s, apierror.Invalid("lease id is 0")
+			return s, apierror.Invalid("lease ID must not be 0")
 		}
 		s.ids = append(s.ids, lease.ID(id))
 	}
 	for _, n := range r.GetHandles() {
 		if n == 0 {
-			return s, apierror.Invalid("handle is 0")
+			return s, apierror.Invalid("handle must not be 0")
 		}
 		s.handles = append(s.handles, lease.Handle(n))
 	}
@@ -199,7 +199,7 @@ func selectionOf(r *pb.KillRequest) (selection, error) {
 		return s, err
 	}
 	if len(s.ids) == 0 && len(s.handles) == 0 && f == (lease.Filter{}) {
-		return s, apierror.Invalid("say which leases: lease_ids, handles, user, host, session_id or feature")
+		return s, apierror.Invalid("no leases selected; set lease_ids, handles, user, host, session_id or feature")
 	}
 	if f.Tenant, err = decode.Tenant(r); err != nil {
 		return s, err

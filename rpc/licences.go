@@ -16,17 +16,17 @@ import (
 // installable verifies a license file and checks that the caller may install it on this cluster now.
 func (h *clusterService) installable(ctx context.Context, file []byte) (l lease.Licence, now lease.Calendar, err error) {
 	if len(file) == 0 {
-		return l, 0, apierror.Invalid("file is missing: send the signed licence file")
+		return l, 0, apierror.Invalid("file is missing; send the signed license file")
 	}
 	l, err = license.Verify(file, *h.s.trusted.Load())
 	if license.CodeOf(err) == license.UntrustedKey {
-		err = fmt.Errorf("%w (in the config of %s, and of every other node)", err, h.s.cfg.Node.ID())
+		err = fmt.Errorf("%w (in the configuration of %s and of every other node)", err, h.s.cfg.Node.ID())
 	}
 	if err != nil {
 		return l, 0, licenceRefusal(err)
 	}
 	if mine := callerOf(ctx).Tenant(); mine != "" && l.Tenant != mine {
-		return l, 0, apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this licence is for %.80q", mine, l.Tenant))
+		return l, 0, apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this license is for tenant %.80q", mine, l.Tenant))
 	}
 	var current []lease.Standing
 	var key string
@@ -117,7 +117,7 @@ func (h *clusterService) LicenseList(ctx context.Context, r *pb.LicenseListReque
 
 func (h *clusterService) LicenseRemove(ctx context.Context, r *pb.LicenseRemoveRequest) (*pb.LicenseRemoveResponse, error) {
 	if r.GetId() == "" {
-		return nil, apierror.Invalid("id is missing: say which licence to remove")
+		return nil, apierror.Invalid("id is missing; specify the license to remove")
 	}
 	if err := decode.CheckNames("id", r.GetId(), "vendor", r.GetVendor()); err != nil {
 		return nil, err

@@ -56,7 +56,7 @@ func (h *membershipService) AutopilotState(context.Context, *pb.AutopilotStateRe
 // AddPeer implements pb.MembershipServer.
 func (h *membershipService) AddPeer(ctx context.Context, r *pb.AddPeerRequest) (*pb.AddPeerResponse, error) {
 	if r.GetId() == "" {
-		return nil, apierror.Invalid("id is missing: say which server to add")
+		return nil, apierror.Invalid("id is missing; specify the server to add")
 	}
 	id, err := h.s.cfg.Node.AddPeer(ctx, r.GetId(), r.GetAddress())
 	if err != nil {
@@ -69,9 +69,9 @@ func (h *membershipService) AddPeer(ctx context.Context, r *pb.AddPeerRequest) (
 func (h *membershipService) ReplacePeer(ctx context.Context, r *pb.ReplacePeerRequest) (*pb.ReplacePeerResponse, error) {
 	switch {
 	case r.GetOld() == "":
-		return nil, apierror.Invalid("old is missing: say which dead member is replaced")
+		return nil, apierror.Invalid("old is missing; specify the dead member to replace")
 	case r.GetNew() == "":
-		return nil, apierror.Invalid("new is missing: say which live node takes its place")
+		return nil, apierror.Invalid("new is missing; specify the live node that replaces the dead member")
 	}
 	x, err := h.s.cfg.Node.ReplacePeer(ctx, r.GetOld(), r.GetNew(), r.GetBegun())
 	if err != nil {

@@ -63,12 +63,12 @@ func (h *seats) Pipeline(stream grpc.BidiStreamingServer[pb.PipelineRequest, pb.
 	if conn != nil {
 		defer conn.Pipelines.Add(-1)
 		if conn.Pipelines.Add(1) > connPipelines {
-			return apierror.Overloaded("this connection has all the streams that it may have")
+			return apierror.Overloaded("this connection has reached its limit of pipeline streams")
 		}
 	}
 	defer s.pipelines.Add(-1)
 	if s.pipelines.Add(1) > int64(s.cfg.Pipelines) {
-		return apierror.Overloaded("this node has all the streams that it takes")
+		return apierror.Overloaded("this node has reached its limit of pipeline streams (limits.pipelines)")
 	}
 	s.metrics.Streams.Inc()
 	defer s.metrics.Streams.Dec()
@@ -120,7 +120,7 @@ type pipeline struct {
 }
 
 // errClientDone means that the client closed its side of the stream. It stops only the receiving goroutine.
-var errClientDone = errors.New("the client has said all")
+var errClientDone = errors.New("the client has closed its side of the stream")
 
 // runRecovering runs one of the stream's goroutines. It recovers from a panic, so that a bug cannot crash the node.
 func (p *pipeline) runRecovering(run func() error) {
@@ -164,7 +164,7 @@ func (p *pipeline) checkTimeouts(now time.Time) (end bool, err error) {
 	switch {
 	case since != 0 && now.Sub(time.Unix(0, since)) > p.s.pipes.unread:
 		p.s.metrics.SlowStreams.Inc()
-		return true, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the answers of this stream are not read"}
+		return true, &lease.Refusal{Reason: apierror.UnknownOutcome, Message: "the stream was closed because the client stopped reading responses"}
 	case now.Sub(time.Unix(0, p.touched.Load())) > p.s.pipes.idle:
 		p.drain(nil)
 	case p.cluster != p.s.clusterIDFor(p.ctx): // a restore changed the cluster ID; a new stream will report it
@@ -223,7 +223,7 @@ func (p *pipeline) receive() error {
 		now := time.Now()
 		p.touched.Store(now.UnixNano())
 		if n := len(r.GetCalls()); n == 0 || n > pipeWindow {
-			return apierror.Invalid("a message has 1 to 256 calls")
+			return apierror.Invalid("a message must contain 1 to 256 calls")
 		}
 		if !p.startCalls(r.GetCalls(), now) {
 			return nil

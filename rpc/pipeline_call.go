@@ -69,7 +69,7 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 	case *pb.PipelineCall_Checkin:
 		x.what, req = callCheckin, of.Checkin
 	default:
-		x.err = apierror.Invalid("neither renew, batch, checkout nor checkin is given")
+		x.err = apierror.Invalid("the call is empty; set one of renew, batch, checkout and checkin")
 		return
 	}
 	who, err := p.s.auth.Authenticate(p.ctx, pipedMethods[x.what], req)
@@ -101,7 +101,7 @@ func (x *piped) read(p *pipeline, c *pb.PipelineCall) {
 
 func (x *piped) readCheckout(p *pipeline, r *pb.CheckoutRequest, who auth.Caller) {
 	if r.GetWaitMs() > 0 || r.GetQueueMs() > 0 {
-		x.err = apierror.Invalid("wait_ms is not served on a stream: use Checkout")
+		x.err = apierror.Invalid("wait_ms and queue_ms are not supported on a pipeline; call Checkout instead")
 		return
 	}
 	if x.asked, x.err = proofRequestOf(r.GetNonce(), r.GetKnownLicenses()); x.err != nil {

@@ -121,7 +121,7 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 	}
 	named := r.GetTenant()
 	if named != "" && x.GetTenant() != "" && named != x.GetTenant() {
-		return p, apierror.Invalid("the policy is of another tenant than the request")
+		return p, apierror.Invalid("the policy and the request name different tenants")
 	}
 	if named == "" {
 		p.Tenant, err = decode.Tenant(x)
@@ -138,18 +138,18 @@ func policyOf(r interface{ GetTenant() string }, x *pb.Policy) (p lease.Policy, 
 	for i, rule := range x.GetRules() {
 		kind, ok := lease.RuleKindOf(rule.GetKind())
 		if !ok {
-			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: no kind of rule is called %.40q", i, rule.GetKind()))
+			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: unknown rule kind %.40q", i, rule.GetKind()))
 		}
 		var who lease.Subject
 		if rule.GetWhoType() != "" || rule.GetWho() != "" {
 			if who.Type, ok = lease.SubjectTypeOf(rule.GetWhoType()); !ok {
-				return p, apierror.Invalid(fmt.Sprintf("rules[%d]: who_type %.40q: want user, host, display, internet, project, group or host_group", i, rule.GetWhoType()))
+				return p, apierror.Invalid(fmt.Sprintf("rules[%d]: invalid who_type %.40q; use user, host, display, internet, project, group or host_group", i, rule.GetWhoType()))
 			}
 			who.Name = rule.GetWho()
 		}
 		per, ok := lease.SubjectTypeOf(rule.GetPer())
 		if !ok && rule.GetPer() != "" {
-			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: per %.40q: want user or host", i, rule.GetPer()))
+			return p, apierror.Invalid(fmt.Sprintf("rules[%d]: invalid per %.40q; use user or host", i, rule.GetPer()))
 		}
 		p.Rules = append(p.Rules, lease.Rule{
 			Kind: kind, Feature: rule.GetFeature(), Who: who, Seats: int(rule.GetSeats()), Vendor: rule.GetVendor(), Per: per,

@@ -14,7 +14,7 @@ import (
 )
 
 // errSamePolicy aborts a policy change that would have no effect, which saves a log entry.
-var errSamePolicy = errors.New("the policy says this already")
+var errSamePolicy = errors.New("the policy is unchanged")
 
 func (h *policyService) PolicyReserve(ctx context.Context, r *pb.PolicyReserveRequest) (*pb.PolicyReserveResponse, error) {
 	tenant, err := decode.Tenant(r)

@@ -23,7 +23,7 @@ func proofRequestOf(nonce string, known []string) (*proof.Request, error) {
 	case len(known) > proof.MaxKnown:
 		return nil, apierror.Invalid(fmt.Sprintf("known_licenses has %d hashes: send at most %d", len(known), proof.MaxKnown))
 	case slices.ContainsFunc(known, func(hash string) bool { return len(hash) != proof.HashLen }):
-		return nil, apierror.Invalid("known_licenses has something that is no hash: copy them from an earlier statement")
+		return nil, apierror.Invalid("known_licenses contains an invalid hash; copy the hashes from the statement of an earlier proof")
 	}
 	return &proof.Request{Nonce: nonce, Known: slices.Clone(known)}, decode.CheckName("nonce", nonce)
 }

@@ -320,7 +320,7 @@ func TestRemovePeerTakesOnlyWhatIsGone(t *testing.T) {
 	})
 	wantRefusal(t, post(`{}`), 400, lease.Invalid, "missing")
 	wantRefusal(t, post(`{"id":"n9"}`), 400, lease.Invalid, "n9")
-	wantRefusal(t, post(`{"id":"n1"}`), 400, lease.Invalid, "leads")
+	wantRefusal(t, post(`{"id":"n1"}`), 400, lease.Invalid, "is the leader")
 	wantRefusal(t, post(`{"id":"n2"}`), 400, lease.Invalid, "alive")
 	wantRefusal(t, post(`{"id":"n4"}`), 400, lease.Invalid, "two members")
 	for _, id := range []string{"n3", "n4-2"} {

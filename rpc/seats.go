@@ -76,7 +76,7 @@ func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout,
 		return cmd, "", err
 	}
 	if r.GetPartial() && max(r.GetWaitMs(), r.GetQueueMs()) > 0 {
-		return cmd, "", apierror.Invalid("a partial checkout takes what is there and does not wait: leave out partial, or wait_ms and queue_ms")
+		return cmd, "", apierror.Invalid("a partial checkout cannot wait for seats; omit either partial, or wait_ms and queue_ms")
 	}
 	cmd.InstanceID, cmd.Booking, cmd.Partial = r.GetInstanceId(), r.GetBooking(), r.GetPartial()
 	if r.GetSessionId() != "" {
@@ -84,7 +84,7 @@ func checkoutOf(ctx context.Context, r *pb.CheckoutRequest) (cmd lease.Checkout,
 		return cmd, "", err
 	}
 	if r.GetSessionSecret() != "" || r.GetIncarnation() != 0 || r.GetSeq() != 0 {
-		return cmd, "", apierror.Invalid("session_id is missing beside session_secret, incarnation or seq")
+		return cmd, "", apierror.Invalid("session_id is missing; it is required with session_secret, incarnation or seq")
 	}
 	id, secret := newSession()
 	cmd.Session = lease.SessionRef{ID: id, Digest: decode.SecretDigest(secret)}
@@ -242,7 +242,7 @@ func (h *seats) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewR
 
 func (h *seats) Verify(ctx context.Context, r *pb.VerifyRequest) (*pb.VerifyResponse, error) {
 	if r.GetLeaseId() == 0 || r.GetFencingToken() == 0 {
-		return nil, apierror.Invalid("lease_id and fencing_token are both needed")
+		return nil, apierror.Invalid("lease_id and fencing_token are both required")
 	}
 	ref := lease.Ref{ID: lease.ID(r.GetLeaseId()), Token: lease.Token(r.GetFencingToken())}
 	var found lease.Lease

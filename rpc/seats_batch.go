@@ -32,15 +32,15 @@ func renewManyOf(r *pb.RenewBatchRequest) (cmd lease.RenewMany, err error) {
 	n := len(ids) / idLen
 	switch {
 	case n == 0 || len(ids)%idLen != 0:
-		return cmd, apierror.Invalid(fmt.Sprintf("session_ids has %d bytes: want %d for each session", len(ids), idLen))
+		return cmd, apierror.Invalid(fmt.Sprintf("session_ids has %d bytes; it must have %d for each session", len(ids), idLen))
 	case n > lease.MaxRenewMany:
-		return cmd, apierror.Invalid(fmt.Sprintf("%d sessions, at most %d are allowed", n, lease.MaxRenewMany))
+		return cmd, apierror.Invalid(fmt.Sprintf("the batch has %d sessions; at most %d are allowed", n, lease.MaxRenewMany))
 	case len(secrets) == 0 || len(secrets)%n != 0:
-		return cmd, apierror.Invalid(fmt.Sprintf("session_secrets has %d bytes: want secrets of one length for %d sessions", len(secrets), n))
+		return cmd, apierror.Invalid(fmt.Sprintf("session_secrets has %d bytes; it must hold one secret per session, all of the same length (session count: %d)", len(secrets), n))
 	case len(secrets)/n > decode.SecretBytes:
-		return cmd, apierror.Invalid(fmt.Sprintf("session secrets are %d bytes long, at most %d are allowed", len(secrets)/n, decode.SecretBytes))
+		return cmd, apierror.Invalid(fmt.Sprintf("session secrets are %d bytes long; at most %d are allowed", len(secrets)/n, decode.SecretBytes))
 	case len(incarnations) != 0 && len(incarnations) != n:
-		return cmd, apierror.Invalid(fmt.Sprintf("%d incarnations for %d sessions", len(incarnations), n))
+		return cmd, apierror.Invalid(fmt.Sprintf("the number of incarnations (%d) does not match the number of sessions (%d)", len(incarnations), n))
 	}
 	width := len(secrets) / n
 	cmd.Sessions = make([]lease.Heartbeat, n)

@@ -119,7 +119,7 @@ type waiterLimit struct {
 }
 
 func tooManyWaiters() error {
-	return apierror.Overloaded("too many requests wait for seats at this node already")
+	return apierror.Overloaded("too many requests are already waiting for seats on this node")
 }
 
 func newWaiterLimit(most int) *waiterLimit { return &waiterLimit{most: most, of: map[string]int{}} }

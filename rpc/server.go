@@ -161,7 +161,7 @@ type httpLog struct{ logger hclog.Logger }
 
 func (l httpLog) Write(line []byte) (int, error) {
 	if bytes.HasPrefix(line, []byte("http: panic")) {
-		l.logger.Error("a request met a bug", "error", string(line))
+		l.logger.Error("panic while serving a request", "error", string(line))
 	} else {
 		l.logger.Debug("http", "error", string(bytes.TrimSpace(line)))
 	}

@@ -76,7 +76,7 @@ func (o *operatorService) save(ctx context.Context, begin func(fsm.BackupHeader)
 	case o.saves <- struct{}{}:
 		defer func() { <-o.saves }()
 	default:
-		return apierror.Overloaded(fmt.Sprintf("%d backups are being sent already", maxSaves))
+		return apierror.Overloaded(fmt.Sprintf("%d backups are already being downloaded; try again later", maxSaves))
 	}
 	b, err := o.s.cfg.Node.Backup(ctx)
 	if err != nil {
@@ -122,7 +122,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // errSlow means that the client stalled a transfer, so the operation was not applied.
-var errSlow = fmt.Errorf("%w: the transfer stood still for too long", cluster.ErrNotApplied)
+var errSlow = fmt.Errorf("%w: the transfer stalled for too long", cluster.ErrNotApplied)
 
 // within runs one send or receive on a stream with a timeout. A step that times out keeps running until the handler
 // returns and the stream closes.
@@ -182,7 +182,7 @@ func (r *receiver) next() (m *pb.SnapshotRestoreRequest, err error) {
 		if errors.Is(err, io.EOF) {
 			return nil, io.EOF
 		}
-		return nil, fmt.Errorf("%w: the upload broke off (%w)", cluster.ErrNotApplied, err)
+		return nil, fmt.Errorf("%w: the upload was interrupted (%w)", cluster.ErrNotApplied, err)
 	}
 	return <-got, nil
 }

@@ -215,7 +215,7 @@ func (h *clusterService) RemovePeer(ctx context.Context, r *pb.RemovePeerRequest
 // removable finds a member by ID or unique name, and checks that it may be removed.
 func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	if id == "" {
-		return found, apierror.Invalid("id is missing: say which member to remove")
+		return found, apierror.Invalid("id is missing; specify the member to remove")
 	}
 	for _, p := range h.s.cfg.Node.Peers() {
 		switch {
@@ -227,7 +227,7 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 			found = p
 			continue
 		default:
-			err = apierror.Invalid("two members are called " + id + ": name the one to remove by its id")
+			err = apierror.Invalid("two members are called " + id + "; specify the one to remove by its ID")
 			continue
 		}
 		break
@@ -237,7 +237,7 @@ func (h *clusterService) removable(id string) (found cluster.Peer, err error) {
 	case found.ID == "":
 		err = apierror.Invalid("no member is called " + id)
 	case found.ID == h.s.cfg.Node.ID():
-		err = apierror.Invalid(found.ID + " leads: transfer leadership first")
+		err = apierror.Invalid(found.ID + " is the leader; transfer leadership first")
 	case found.Health == "alive":
 		err = apierror.Invalid(found.ID + " is alive: stop it first")
 	}
@@ -252,9 +252,9 @@ func (h *clusterService) successor(to string) (cluster.Peer, error) {
 		}
 		switch {
 		case p.ID == h.s.cfg.Node.ID():
-			return p, apierror.Invalid("node " + to + " is the leader already")
+			return p, apierror.Invalid("node " + to + " is already the leader")
 		case !p.Voter:
-			return p, apierror.Invalid("node " + to + " is a learner and cannot lead yet")
+			return p, apierror.Invalid("node " + to + " is a non-voter and cannot become the leader yet")
 		}
 		return p, nil
 	}

@@ -196,7 +196,7 @@ func TestPlainTextOnATLSPortIsToldSo(t *testing.T) {
 	p := newPKI(t)
 	a := startAPI(t, newFakeNode(t), p.serve(tls.NoClientCert))
 	r := a.call(t, "GET", "/v1/status", "")
-	if r.status != http.StatusBadRequest || !strings.Contains(r.str(t, "message"), "this port speaks TLS: write https://") {
+	if r.status != http.StatusBadRequest || !strings.Contains(r.str(t, "message"), "this port speaks TLS; use https://") {
 		t.Errorf("%d %s", r.status, r.text)
 	}
 	if got := metricValue(t, a, "seatkeeper_rpc_tls_handshakes_failed_total"); got != 1 {

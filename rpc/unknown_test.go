@@ -33,7 +33,7 @@ func TestACallOfANewerProgramIsToldTheVersion(t *testing.T) {
 		if status.Code(err) != codes.Unimplemented || p == nil || p.Reason != string(apierror.NotUpgraded) || !p.Final {
 			t.Fatalf("%s: %v", method, err)
 		}
-		for _, word := range []string{"n1-00000001 runs version v0.1.0", name, "upgrade it"} {
+		for _, word := range []string{"n1-00000001 runs version v0.1.0", name, "upgrade the node"} {
 			if !strings.Contains(p.Message, word) || strings.Contains(p.Message, "\n") {
 				t.Errorf("%s: %q does not say %q", method, p.Message, word)
 			}

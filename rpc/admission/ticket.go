@@ -140,17 +140,17 @@ func (a *Gate) countRefusal(tenant string) {
 func overloadedBy(limit, tenant string) *lease.Refusal {
 	switch limit {
 	case "node":
-		return apierror.OverloadedFor("this node has all the requests in flight that it takes")
+		return apierror.OverloadedFor("this node has too many requests in flight")
 	case "connection":
 		return apierror.OverloadedFor("this connection has too many requests in flight")
 	case "client":
 		return apierror.OverloadedFor("this client has too many requests in flight")
 	case "strangers":
-		return apierror.OverloadedFor("tenants without a licence or a token have too many requests in flight together")
+		return apierror.OverloadedFor("tenants without a license or an access token have reached their shared limit of requests in flight")
 	case "wait":
-		return apierror.OverloadedFor("this node is too slow for the requests of tenant " + tenant + ": no turn came in time")
+		return apierror.OverloadedFor("this node is overloaded: a request of tenant " + tenant + " timed out waiting for a concurrency slot")
 	case "held":
-		return apierror.OverloadedFor("wait as long as you are asked to before you try again")
+		return apierror.OverloadedFor("this client retried too early; wait for the Retry-After time before you try again")
 	}
 	return apierror.OverloadedFor("tenant " + tenant + " has too many requests in flight")
 }

@@ -41,30 +41,30 @@ type Form struct {
 // lease.Reason.FlexNetNumber.
 var Forms = map[lease.Reason]Form{
 	lease.NoSeats:           {409, codes.ResourceExhausted, "no seat is free"},
-	lease.NoFeature:         {404, codes.NotFound, "no licence has this feature"},
-	lease.BadVersion:        {409, codes.FailedPrecondition, "no licence covers this version"},
-	lease.LicenseExpired:    {403, codes.PermissionDenied, "the licence has expired"},
-	lease.NotStarted:        {403, codes.PermissionDenied, "the licence is not valid yet"},
-	lease.Excluded:          {403, codes.PermissionDenied, "a policy excludes this principal"},
-	lease.NotIncluded:       {403, codes.PermissionDenied, "a policy does not include this principal"},
-	lease.MaxReached:        {409, codes.ResourceExhausted, "the limit set by a policy is reached"},
+	lease.NoFeature:         {404, codes.NotFound, "no license includes this feature"},
+	lease.BadVersion:        {409, codes.FailedPrecondition, "no license covers this version"},
+	lease.LicenseExpired:    {403, codes.PermissionDenied, "the license has expired"},
+	lease.NotStarted:        {403, codes.PermissionDenied, "the license is not valid yet"},
+	lease.Excluded:          {403, codes.PermissionDenied, "the policy excludes this user or host"},
+	lease.NotIncluded:       {403, codes.PermissionDenied, "the policy does not include this user or host"},
+	lease.MaxReached:        {409, codes.ResourceExhausted, "a cap in the policy has been reached"},
 	lease.ReservedForOthers: {409, codes.ResourceExhausted, "the free seats are reserved for others"},
-	lease.TooManyRequested:  {422, codes.OutOfRange, "more seats requested than the licence counts"},
+	lease.TooManyRequested:  {422, codes.OutOfRange, "the request is for more seats than the license has"},
 	lease.InQueue:           {202, codes.ResourceExhausted, "the request is queued"},
-	lease.BookingUnknown:    {404, codes.NotFound, "no such booking: it was cancelled, or its time is over"},
-	lease.BorrowOff:         {403, codes.PermissionDenied, "the licence does not allow borrowing"},
-	lease.BorrowNoneLeft:    {409, codes.ResourceExhausted, "no seat is left to borrow"},
-	lease.BorrowTooLong:     {422, codes.OutOfRange, "longer than the licence lets a seat be borrowed"},
-	lease.TooSoon:           {409, codes.FailedPrecondition, "the policy does not let a lease be taken back so early"},
-	lease.SessionsExceeded:  {409, codes.ResourceExhausted, "too many sessions of this user"},
-	lease.Fenced:            {409, codes.Aborted, "another holder or a newer run has taken over"},
-	lease.StaleRequest:      {409, codes.Aborted, "a later request of this session was already answered"},
+	lease.BookingUnknown:    {404, codes.NotFound, "no such booking: it was canceled or has expired"},
+	lease.BorrowOff:         {403, codes.PermissionDenied, "the license does not allow borrowing"},
+	lease.BorrowNoneLeft:    {409, codes.ResourceExhausted, "the limit on borrowed seats has been reached"},
+	lease.BorrowTooLong:     {422, codes.OutOfRange, "the borrow period is longer than the license allows"},
+	lease.TooSoon:           {409, codes.FailedPrecondition, "the policy does not allow revoking a lease this soon after its checkout"},
+	lease.SessionsExceeded:  {409, codes.ResourceExhausted, "this user has too many sessions"},
+	lease.Fenced:            {409, codes.Aborted, "another holder has the seat, or a newer process has taken over the session"},
+	lease.StaleRequest:      {409, codes.Aborted, "the session has already processed a request with a higher seq"},
 	lease.SessionUnknown:    {404, codes.NotFound, "no such session: check out again"},
 	lease.Overloaded:        {429, codes.ResourceExhausted, "too many requests: slow down"},
 	NotLeader:               {503, codes.Unavailable, "no leader is known: try again"},
-	UnknownOutcome:          {503, codes.Unknown, "the outcome is unknown: send it again with the same seq"},
+	UnknownOutcome:          {503, codes.Unknown, "the outcome of the request is unknown; retry with the same seq"},
 	NotUpgraded:             {409, codes.FailedPrecondition, "a node of the cluster must be upgraded first"},
-	Unauthenticated:         {401, codes.Unauthenticated, "a valid token is needed"},
+	Unauthenticated:         {401, codes.Unauthenticated, "a valid access token is required"},
 	lease.Forbidden:         {403, codes.PermissionDenied, "not allowed"},
 	lease.Invalid:           {400, codes.InvalidArgument, "the request is not valid"},
 }
@@ -130,10 +130,10 @@ func StatusOf(err error, self string, leader func() (fsm.Epoch, bool)) *status.S
 		return Refused(&lease.Refusal{Reason: UnknownOutcome, Message: err.Error()})
 	case errors.Is(err, context.DeadlineExceeded):
 		// Propose never returns this error. It comes from a read that no quorum confirmed in time.
-		return Refused(&lease.Refusal{Reason: NotLeader, Message: "no answer from a majority in time: try again",
+		return Refused(&lease.Refusal{Reason: NotLeader, Message: "timed out waiting for a quorum; try again",
 			RetryAfter: retryNoLeader})
 	case errors.Is(err, context.Canceled):
-		return status.New(codes.Canceled, "the caller went away")
+		return status.New(codes.Canceled, "the client canceled the request")
 	}
 	if st, ok := status.FromError(err); ok {
 		return st // forwarded from the leader, or created by gRPC itself
@@ -198,7 +198,7 @@ func redirect(self string, leader func() (fsm.Epoch, bool)) *status.Status {
 		return Refused(&lease.Refusal{Reason: NotLeader, RetryAfter: retryNoLeader},
 			&pb.NotLeader{Epoch: epoch.Index})
 	}
-	return Refused(&lease.Refusal{Reason: NotLeader, Message: "not the leader: ask " + epoch.Node + " at " + epoch.APIAddress},
+	return Refused(&lease.Refusal{Reason: NotLeader, Message: "not the leader: send the request to " + epoch.Node + " at " + epoch.APIAddress},
 		&pb.NotLeader{LeaderAddress: epoch.APIAddress, Epoch: epoch.Index, Leader: epoch.Node})
 }
 

@@ -14,5 +14,5 @@ func LostSince(r *pb.CheckoutResponse) *lease.Refusal {
 		return nil
 	}
 	return &lease.Refusal{Reason: lease.Fenced, Final: true, Message: fmt.Sprintf(
-		"lease %d was granted to this request and has ended since; the session keeps its other leases; check out again with a higher seq", r.Lost[0].Id)}
+		"lease %d was granted to this request but has since been lost; the session keeps its other leases; check out again with a higher seq", r.Lost[0].Id)}
 }

@@ -75,7 +75,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, method string, req any
 		if _, live := a.Node.Leader(); !live {
 			return who, &cluster.NotLeaderError{} // without a leader, this node cannot be sure that no token exists
 		}
-		const none = "no token was made yet, and this node serves nobody without one: make the first with seatkeeper acl bootstrap"
+		const none = "this node requires an access token, but none has been created yet; create the first one with `seatkeeper acl bootstrap`"
 		if text, err := bearer(ctx); err == nil {
 			return who, a.unknownToken(text, none)
 		}
@@ -160,9 +160,9 @@ func (a *Authenticator) isMember(conn *listener.Peer) bool {
 func (r Rule) authorize(t *access.Token) error {
 	switch {
 	case !r.Allows(t.Role):
-		return apierror.Forbidden(fmt.Sprintf("a token with the role %s may not do this", t.Role))
+		return apierror.Forbidden(fmt.Sprintf("an access token with the role %s may not make this call", t.Role))
 	case r.Wide && t.Tenant != "":
-		return apierror.Forbidden("this is about the whole cluster: a token of one tenant may not do it")
+		return apierror.Forbidden("this call affects the whole cluster, so an access token that is scoped to a tenant may not make it")
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (a *Authenticator) HoldToCertificate(ctx context.Context, who *Caller) erro
 	}
 	name := conn.Cert.Subject.CommonName
 	if who.User != "" && who.User != name {
-		return apierror.Forbidden(fmt.Sprintf("the token is %.80q's and the certificate %.80q's: use both of one user", who.User, name))
+		return apierror.Forbidden(fmt.Sprintf("the access token is for user %.80q, but the client certificate is for %.80q; use a token and a certificate of the same user", who.User, name))
 	}
 	who.User = name
 	return nil
@@ -218,7 +218,7 @@ func bindField(m proto.Message, name protoreflect.Name, to string) error {
 	case "":
 		msg.Set(f, protoreflect.ValueOfString(to))
 	default:
-		return apierror.Forbidden(fmt.Sprintf("you act for %s %.80q only, not for %.80q", name, to, got))
+		return apierror.Forbidden(fmt.Sprintf("your credentials are scoped to %s %.80q, so you cannot act for %.80q", name, to, got))
 	}
 	return nil
 }
@@ -240,10 +240,10 @@ func bearer(ctx context.Context) (string, error) {
 	values := metadata.ValueFromIncomingContext(ctx, "authorization")
 	switch len(values) {
 	case 0:
-		return "", apierror.BadToken("this cluster wants a token: send it as \"Authorization: Bearer TOKEN\"")
+		return "", apierror.BadToken("this cluster requires an access token; send it as \"Authorization: Bearer TOKEN\"")
 	case 1:
 	default:
-		return "", apierror.BadToken("more than one Authorization header")
+		return "", apierror.BadToken("the request has more than one Authorization header")
 	}
 	scheme, text, ok := strings.Cut(values[0], " ")
 	if !ok || !strings.EqualFold(scheme, "Bearer") {

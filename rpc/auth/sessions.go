@@ -34,7 +34,7 @@ func (a *Authenticator) CheckSessions(who Caller, req any) error {
 
 // NotOwn returns the refusal for an object that belongs to another tenant. The message does not reveal that tenant.
 func (c Caller) NotOwn(what string) error {
-	return apierror.Forbidden(fmt.Sprintf("you act for tenant %.80q only, and this %s is another tenant's", c.Tenant(), what))
+	return apierror.Forbidden(fmt.Sprintf("your access token is scoped to tenant %.80q, but this %s belongs to another tenant", c.Tenant(), what))
 }
 
 // sessionsOf returns the sessions that a request acts on. It skips malformed IDs, which the request's handler refuses.

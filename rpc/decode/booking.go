@@ -44,10 +44,10 @@ func bookingOf(r *pb.BookingCreateRequest, items []lease.Item) (none lease.MakeB
 		return none, err
 	}
 	if r.Id == "" {
-		return none, apierror.Invalid("id is missing: the name of the job")
+		return none, apierror.Invalid("id is missing; set it to the name of the job")
 	}
 	if r.ForMs > uint64(lease.MaxBooking/time.Millisecond) {
-		return none, apierror.Invalid("for_ms: a booking lasts at most " + lease.MaxBooking.String())
+		return none, apierror.Invalid("for_ms is too large; a booking can last at most " + lease.MaxBooking.String())
 	}
 	return lease.MakeBooking{Tenant: r.Tenant, ID: r.Id, Items: items, For: time.Duration(r.ForMs) * time.Millisecond, Only: only}, nil
 }

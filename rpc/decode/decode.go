@@ -31,13 +31,13 @@ const SecretBytes = 256
 // CheckName refuses a name that is too long or not printable.
 func CheckName(field, value string) error {
 	if len(value) > lease.MaxNameLen {
-		return apierror.Invalid(fmt.Sprintf("%s is %d bytes long, at most %d are allowed", field, len(value), lease.MaxNameLen))
+		return apierror.Invalid(fmt.Sprintf("%s is %d bytes long; at most %d are allowed", field, len(value), lease.MaxNameLen))
 	}
 	if !utf8.ValidString(value) {
-		return apierror.Invalid(field + " is not UTF-8")
+		return apierror.Invalid(field + " is not valid UTF-8")
 	}
 	if strings.ContainsFunc(value, unicode.IsControl) {
-		return apierror.Invalid(field + " has a control character in it")
+		return apierror.Invalid(field + " contains a control character")
 	}
 	return nil
 }
@@ -70,9 +70,9 @@ type seatRequest interface {
 func Items(r seatRequest, counted bool) ([]lease.Item, error) {
 	switch {
 	case len(r.GetItems()) > 0 && (r.GetFeature() != "" || r.GetVersion() != "" || counted):
-		return nil, apierror.Invalid("give feature, version and count, or items, not both")
+		return nil, apierror.Invalid("set either feature, version and count, or items, but not both")
 	case len(r.GetItems()) > lease.MaxItems:
-		return nil, apierror.Invalid(fmt.Sprintf("%d items, at most %d are allowed", len(r.GetItems()), lease.MaxItems))
+		return nil, apierror.Invalid(fmt.Sprintf("the request has %d items; at most %d are allowed", len(r.GetItems()), lease.MaxItems))
 	case len(r.GetItems()) == 0:
 		count := int32(1)
 		if counted {
@@ -108,7 +108,7 @@ func ItemOf(feature, version string, count int32) (lease.Item, error) {
 		return lease.Item{}, err
 	}
 	if count < 1 {
-		return lease.Item{}, apierror.Invalid(fmt.Sprintf("count is %d, want 1 or more", count))
+		return lease.Item{}, apierror.Invalid(fmt.Sprintf("count is %d; it must be 1 or more", count))
 	}
 	return lease.Item{Feature: feature, Version: version, Count: int(count)}, nil
 }
@@ -143,10 +143,10 @@ func SessionRef(id, secret string, incarnation, seq uint64) (lease.SessionRef, e
 	case secret == "":
 		return lease.SessionRef{}, apierror.Invalid("session_secret is missing")
 	case len(secret) > SecretBytes:
-		return lease.SessionRef{}, apierror.Invalid(fmt.Sprintf("session_secret is %d bytes long, at most %d are allowed",
+		return lease.SessionRef{}, apierror.Invalid(fmt.Sprintf("session_secret is %d bytes long; at most %d are allowed",
 			len(secret), SecretBytes))
 	case !utf8.ValidString(secret):
-		return lease.SessionRef{}, apierror.Invalid("session_secret is not UTF-8")
+		return lease.SessionRef{}, apierror.Invalid("session_secret is not valid UTF-8")
 	}
 	return lease.SessionRef{ID: sid, Digest: SecretDigest(secret), Incarnation: incarnation, Seq: seq}, nil
 }
@@ -154,7 +154,7 @@ func SessionRef(id, secret string, incarnation, seq uint64) (lease.SessionRef, e
 // Refs decodes references to leases, given either by ID alone or by ID and fencing token.
 func Refs(ids []uint64, refs []*pb.LeaseRef) ([]lease.Ref, error) {
 	if n := len(ids) + len(refs); n > lease.MaxLeasesPerSession {
-		return nil, apierror.Invalid(fmt.Sprintf("%d leases named, at most %d are allowed", n, lease.MaxLeasesPerSession))
+		return nil, apierror.Invalid(fmt.Sprintf("the request lists %d leases; at most %d are allowed", n, lease.MaxLeasesPerSession))
 	}
 	out := make([]lease.Ref, 0, len(ids)+len(refs))
 	for _, id := range ids {
@@ -165,7 +165,7 @@ func Refs(ids []uint64, refs []*pb.LeaseRef) ([]lease.Ref, error) {
 	}
 	for _, r := range out {
 		if r.ID == 0 {
-			return nil, apierror.Invalid("lease id is 0")
+			return nil, apierror.Invalid("lease ID must not be 0")
 		}
 	}
 	return out, nil

@@ -13,12 +13,12 @@ import (
 const MaxPage = 1000
 
 // ErrPageToken is returned for a malformed page token.
-var ErrPageToken = apierror.Invalid("page_token is not one of an earlier answer")
+var ErrPageToken = apierror.Invalid("page_token is not valid; use the next_page_token of the previous response")
 
 // PageSize validates a page_size field. Zero means MaxPage.
 func PageSize(n uint32) (int, error) {
 	if n > MaxPage {
-		return 0, apierror.Invalid(fmt.Sprintf("page_size is %d, at most %d is allowed", n, MaxPage))
+		return 0, apierror.Invalid(fmt.Sprintf("page_size is %d; the maximum is %d", n, MaxPage))
 	}
 	if n == 0 {
 		return MaxPage, nil
@@ -33,7 +33,7 @@ func Date(field, s string) (lease.Calendar, error) {
 	}
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil {
-		return 0, apierror.Invalid(field + ": want a date and time such as 2026-01-31T08:00:00Z")
+		return 0, apierror.Invalid(field + " must be a date and time such as 2026-01-31T08:00:00Z")
 	}
 	return lease.CalendarOf(t), nil
 }

@@ -56,7 +56,7 @@ func (d *Service) collect(ctx context.Context, r *pb.CollectRequest, write func(
 	case d.collecting <- struct{}{}:
 		defer func() { <-d.collecting }()
 	default:
-		return apierror.Overloaded(fmt.Sprintf("%d profiles or other parts are being sent already", maxCollects))
+		return apierror.Overloaded(fmt.Sprintf("%d diagnostic downloads are already in progress; try again later", maxCollects))
 	}
 	w := &boundedWriter{write: write, left: maxCollected}
 	if p, ok := profiles[r.GetPart()]; ok {
@@ -69,7 +69,7 @@ func (d *Service) collect(ctx context.Context, r *pb.CollectRequest, write func(
 		return d.writeMetrics(w)
 	case "settings":
 		if d.process.Settings == nil {
-			return apierror.Invalid("this node does not tell its settings")
+			return apierror.Invalid("this node does not expose its settings")
 		}
 		return json.NewEncoder(w).Encode(d.process.Settings())
 	case "raft":
@@ -78,15 +78,15 @@ func (d *Service) collect(ctx context.Context, r *pb.CollectRequest, write func(
 		}
 		return json.NewEncoder(w).Encode(d.node.RaftStats())
 	}
-	return apierror.Invalid(fmt.Sprintf("part %.40q: want goroutines, heap, allocs, cpu, mutex, block, metrics, settings or raft", r.GetPart()))
+	return apierror.Invalid(fmt.Sprintf("unknown part %.40q; use goroutines, heap, allocs, cpu, mutex, block, metrics, settings or raft", r.GetPart()))
 }
 
 func (d *Service) profileCPU(ctx context.Context, w io.Writer, seconds uint32) error {
 	if seconds < 1 || seconds > maxCollectSeconds {
-		return apierror.Invalid(fmt.Sprintf("seconds %d: want 1 to %d", seconds, maxCollectSeconds))
+		return apierror.Invalid(fmt.Sprintf("seconds is %d; it must be 1 to %d", seconds, maxCollectSeconds))
 	}
 	if err := pprof.StartCPUProfile(w); err != nil {
-		return apierror.Overloaded("a CPU profile is being made already")
+		return apierror.Overloaded("a CPU profile is already in progress")
 	}
 	timer := time.NewTimer(time.Duration(seconds) * time.Second)
 	defer timer.Stop()
@@ -121,7 +121,7 @@ type boundedWriter struct {
 
 func (b *boundedWriter) Write(p []byte) (n int, err error) {
 	if len(p) > b.left {
-		return 0, fmt.Errorf("more than %d bytes", maxCollected)
+		return 0, fmt.Errorf("the diagnostic data exceeds %d bytes", maxCollected)
 	}
 	b.left -= len(p)
 	for len(p) > 0 && err == nil {
@@ -136,17 +136,17 @@ func (b *boundedWriter) Write(p []byte) (n int, err error) {
 func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServer[pb.MonitorResponse]) error {
 	logs := d.process.Log
 	if logs == nil {
-		return apierror.Invalid("this node keeps no log for readers")
+		return apierror.Invalid("this node does not support log monitoring")
 	}
 	level := hclog.Info
 	if r.GetLevel() != "" {
 		if level = hclog.LevelFromString(r.GetLevel()); level == hclog.NoLevel || level == hclog.Off {
-			return apierror.Invalid(fmt.Sprintf("level %.20q: want trace, debug, info, warn or error", r.GetLevel()))
+			return apierror.Invalid(fmt.Sprintf("unknown level %.20q; use trace, debug, info, warn or error", r.GetLevel()))
 		}
 	}
 	lines, w, full := logs.Recent(level, int(min(r.GetRecent(), logbuffer.Lines)), r.GetFollow())
 	if full {
-		return apierror.Overloaded(fmt.Sprintf("%d readers follow this log already", logbuffer.Readers))
+		return apierror.Overloaded(fmt.Sprintf("%d clients are already following this node's log; try again later", logbuffer.Readers))
 	}
 	send := func(m *pb.MonitorResponse) error {
 		return d.api.Within(gateway.WriteTimeout, func() error { return stream.Send(m) })
@@ -164,7 +164,7 @@ func (d *Service) Monitor(r *pb.MonitorRequest, stream grpc.ServerStreamingServe
 	}
 	if lost := logs.Leave(w); lost > 0 {
 		// follow has already sent the lines that were buffered before the gap.
-		message := fmt.Sprintf("%d lines were dropped: this reader was too slow and is cut; ask for a higher level, or read the log file", lost)
+		message := fmt.Sprintf("the log stream was closed because the client read too slowly (dropped lines: %d); use a less verbose level, or read the log file", lost)
 		if err == nil {
 			_ = send(&pb.MonitorResponse{Line: message, Dropped: lost})
 		}

@@ -90,4 +90,4 @@ func New(node Node, process Process, api API) *Service {
 	return &Service{node: node, process: process, api: api, collecting: make(chan struct{}, maxCollects)}
 }
 
-var errNoNode = apierror.Invalid("this node cannot be examined")
+var errNoNode = apierror.Invalid("this node does not support diagnostics")

@@ -51,7 +51,7 @@ func refuseBody(w http.ResponseWriter, err error) {
 		WriteProblem(w, http.StatusRequestEntityTooLarge, codes.InvalidArgument, apierror.InvalidProblem(message))
 		return
 	}
-	WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem("the body ended early or came too slowly"))
+	WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem("the request body was incomplete or arrived too slowly"))
 }
 
 // deadlineWriter applies a timeout to each piece of a response instead of the whole, so that a large response can still

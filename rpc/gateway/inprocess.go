@@ -77,5 +77,5 @@ func repeatSecret(request, reply any) {
 
 // NewStream implements grpc.ClientConnInterface. It always fails, because the JSON API has no streams.
 func (c *InProcess) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, status.Error(codes.Unimplemented, "streams are served by gRPC only")
+	return nil, status.Error(codes.Unimplemented, "streaming calls are available only over gRPC")
 }

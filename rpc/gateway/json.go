@@ -90,9 +90,9 @@ func plainQueryError(err error) error {
 	case m == nil:
 		return err
 	case m[2] == "Bool":
-		return fmt.Errorf("%s is %s, want true or false", m[1], m[3])
+		return fmt.Errorf("%s is %s; it must be true or false", m[1], m[3])
 	}
-	return fmt.Errorf("%s is %s, want a whole number in its range", m[1], m[3])
+	return fmt.Errorf("%s is %s; it must be an integer within the field's range", m[1], m[3])
 }
 
 // NewDecoder implements runtime.Marshaler. Bounded has already read the body and limited its size.

@@ -92,7 +92,7 @@ func rejectQueryOnWrite(next runtime.HandlerFunc) runtime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		if r.URL.RawQuery != "" && (r.Method == http.MethodPost || r.Method == http.MethodPut) {
 			name, _, _ := strings.Cut(r.URL.RawQuery, "=")
-			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem(fmt.Sprintf("%.40q stands behind the ? of the address: %s takes it in the JSON body", name, r.Method)))
+			WriteProblem(w, http.StatusBadRequest, codes.InvalidArgument, apierror.InvalidProblem(fmt.Sprintf("%.40q is in the query string, but a %s request takes its fields in the JSON body", name, r.Method)))
 			return
 		}
 		next(w, r, params)

@@ -41,7 +41,7 @@ func (l *Listener) Serve(log hclog.Logger, serveGRPC, serveHTTP func(net.Listene
 			case err == nil && (string(c.unread[:sniffBytes]) == http2Preface || looksLikeHTTP(c.unread)):
 				http.handOver(c)
 			default:
-				log.Debug("connection closed: neither gRPC nor HTTP", "from", c.RemoteAddr(), "error", err)
+				log.Debug("closed a connection that is neither gRPC nor HTTP", "from", c.RemoteAddr(), "error", err)
 				_ = c.Close()
 			}
 		}()

@@ -61,9 +61,9 @@ type Watcher struct {
 func New(keep hclog.Level) *Buffer {
 	b := &Buffer{keep: keep, lines: make([]logLine, Lines), watchers: map[*Watcher]struct{}{},
 		reading: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "watchers",
-			Help: "Readers of this node's live log."}),
+			Help: "Number of clients that are following this node's log."}),
 		dropped: prometheus.NewCounter(prometheus.CounterOpts{Namespace: "seatkeeper", Subsystem: "log", Name: "dropped_lines_total",
-			Help: "Lines of the live log that a reader was too slow for; it is cut."})}
+			Help: "Log lines dropped because a client that follows the log read too slowly. Such a client is disconnected."})}
 	b.format = hclog.NewSinkAdapter(&hclog.LoggerOptions{Level: hclog.Trace, Output: &b.buf})
 	b.updateLeastLevel()
 	return b

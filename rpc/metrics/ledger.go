@@ -37,21 +37,21 @@ func NewLedger(read func(func(*lease.Book)) fsm.Status, nodeAlarms func() []leas
 	}
 	return &poolMetrics{
 		read: read, nodeAlarms: nodeAlarms,
-		total:    pool("seats", "Seats licensed now."),
-		inUse:    pool("seats_in_use", "Seats charged now."),
-		reserved: pool("seats_reserved", "Free seats kept for somebody."),
-		queued:   pool("queued", "Requests that wait for seats of the pool."),
-		expiring: pool("leases_expiring", "Leases whose heartbeat is late and whose grace runs."),
-		expiry:   pool("expiry_timestamp_seconds", "When the next seats end that are not renewed, in Unix time; absent: never."),
-		ending:   pool("seats_ending", "Seats that end then."),
-		sessions: whole("sessions", "Live sessions."),
-		unleased: whole("sessions_unleased", "Sessions that never had a lease, closed ones too while they are remembered."),
-		leases:   whole("leases", "Live leases."),
-		alarms:   whole("alarms", "Alarms that status shows."),
-		unlisted: whole("pools_unlisted", "Pools beyond those that have series here."),
-		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Alarms that status shows, by kind.", []string{"kind"}, nil),
-		info:     prometheus.NewDesc("seatkeeper_cluster_info", "1, with the id of the cluster that this node belongs to.", []string{"cluster_id"}, nil),
-		applied:  whole("applied_index", "Log position that this node has applied."),
+		total:    pool("seats", "Seats currently licensed in the pool."),
+		inUse:    pool("seats_in_use", "Seats currently in use in the pool."),
+		reserved: pool("seats_reserved", "Unused seats that are withheld for reservations and bookings."),
+		queued:   pool("queued", "Requests in the pool's wait queue."),
+		expiring: pool("leases_expiring", "Leases that have missed their heartbeat and are in their grace period."),
+		expiry:   pool("expiry_timestamp_seconds", "Unix time at which the pool next loses seats to license expiry. Absent if no seats expire."),
+		ending:   pool("seats_ending", "Seats that expire at the time given by seatkeeper_pool_expiry_timestamp_seconds."),
+		sessions: whole("sessions", "Open sessions."),
+		unleased: whole("sessions_unleased", "Sessions that have never held a lease, including recently closed ones."),
+		leases:   whole("leases", "Current leases."),
+		alarms:   whole("alarms", "Active alarms, as shown by seatkeeper status."),
+		unlisted: whole("pools_unlisted", "Pools that have no per-pool metrics because the limit on exported pools was reached."),
+		raised:   prometheus.NewDesc("seatkeeper_alarms_raised", "Active alarms, by kind.", []string{"kind"}, nil),
+		info:     prometheus.NewDesc("seatkeeper_cluster_info", "Always 1. The label gives the ID of this node's cluster.", []string{"cluster_id"}, nil),
+		applied:  whole("applied_index", "Index of the last Raft log entry that this node has applied."),
 	}
 }
 
@@ -146,7 +146,7 @@ type certificateEnds struct {
 // NewCertificateEnds returns a collector for the expiry times of the certificates in use.
 func NewCertificateEnds(read func() []*x509.Certificate) prometheus.Collector {
 	return &certificateEnds{read, prometheus.NewDesc("seatkeeper_tls_certificate_expiry_timestamp_seconds",
-		"When the certificate that this node uses ends, in Unix time: its own, and the first of its CA's to end.", []string{"use"}, nil)}
+		"Unix time at which this node's certificate (use=node) or its earliest-expiring CA certificate (use=ca) expires.", []string{"use"}, nil)}
 }
 
 // Describe implements prometheus.Collector.

@@ -17,7 +17,7 @@ type mirrorAges struct {
 // process is running.
 func NewMirrors(read func(func(*lease.Book)) fsm.Status) prometheus.Collector {
 	return &mirrorAges{read, prometheus.NewDesc("seatkeeper_mirror_report_age_seconds",
-		"Time since the foreign server last answered its mirror.", []string{"tenant", "mirror"}, nil)}
+		"Seconds since the mirror last received a report from the third-party license server.", []string{"tenant", "mirror"}, nil)}
 }
 
 func (c *mirrorAges) Describe(to chan<- *prometheus.Desc) { to <- c.age }

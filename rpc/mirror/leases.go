@@ -75,7 +75,7 @@ func (m *Mirror) checkOutMissing(ctx context.Context, v *view, problems map[stri
 			case lease.NoSeats, lease.ReservedForOthers, lease.TooManyRequested:
 				seatless = append(seatless, fmt.Sprintf("%s (%d)", o.Name(), o.Count))
 			case lease.Excluded, lease.NotIncluded, lease.MaxReached, lease.SessionsExceeded:
-				problems["refused/"+name] = fmt.Sprintf("the seats of %s at the foreign server are reserved without a lease: %s", o.Name(), refusal.Message)
+				problems["refused/"+name] = fmt.Sprintf("the seats that %s holds on the third-party server are reserved, but no lease could be checked out for them: %s", o.Name(), refusal.Message)
 			default:
 				if err != nil {
 					return err
@@ -83,7 +83,7 @@ func (m *Mirror) checkOutMissing(ctx context.Context, v *view, problems map[stri
 			}
 		}
 		if len(seatless) > 0 {
-			problems["outsider/"+name] = fmt.Sprintf("feature %s: nothing more is granted until seats come back; those promised to jobs were taken at the foreign server by %s", name, strings.Join(seatless, ", "))
+			problems["outsider/"+name] = fmt.Sprintf("feature %s: no more seats are granted until some are released, because seats granted to jobs were checked out on the third-party server by %s", name, strings.Join(seatless, ", "))
 		}
 	}
 	return nil

@@ -39,7 +39,7 @@ func licensable(feature string) bool {
 func (m *Mirror) sign(counts map[string]int) ([]byte, error) {
 	named, ok := strings.CutPrefix(m.cfg.SignerKey, "PRIVATE+KEY+")
 	if !ok {
-		return nil, errors.New("no signer key: use the file NAME.signer.key of seatkeeper license keygen")
+		return nil, errors.New("not a private signing key; use the file NAME.signer.key that `seatkeeper license keygen` creates")
 	}
 	vendor, _, _ := strings.Cut(named, "+")
 	return license.Sign(document(m.licenceID(), vendor, m.tenant, counts), m.cfg.SignerKey)
@@ -78,7 +78,7 @@ func (m *Mirror) license(ctx context.Context, v *view, counts map[string]int) (e
 	if err != nil {
 		return err
 	}
-	m.cfg.Logger.Info("licence changed", "features", len(counts))
+	m.cfg.Logger.Info("updated the mirror's license", "features", len(counts))
 	v.licensed = counts
 	v.total, _, err = m.pools(ctx)
 	return err

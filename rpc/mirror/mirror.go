@@ -94,7 +94,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 		if reason := client.ReasonOf(err); reason == client.Unauthenticated || reason == lease.Forbidden {
 			return err
 		} else if err != nil && ctx.Err() == nil {
-			m.cfg.Logger.Warn("the cluster was not brought up to date", "error", err)
+			m.cfg.Logger.Warn("failed to sync mirrored seats to the cluster", "error", err)
 		}
 		if due && !reading && m.wantReport {
 			due, reading = false, true
@@ -119,7 +119,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 func (m *Mirror) step(ctx context.Context, o *observation) error {
 	if o != nil {
 		if m.failure = o.err; o.err != nil {
-			m.cfg.Logger.Warn("no report", "error", o.err)
+			m.cfg.Logger.Warn("failed to get a report from the third-party server", "error", o.err)
 			o = nil
 		}
 	}
@@ -129,7 +129,7 @@ func (m *Mirror) step(ctx context.Context, o *observation) error {
 	problems := map[string]string{}
 	err := m.reconcile(ctx, o, problems)
 	if err != nil {
-		problems["cluster"] = "the pools are not up to date: " + err.Error()
+		problems["cluster"] = "failed to sync mirrored seats to the cluster: " + err.Error()
 	}
 	for key, text := range problems {
 		if m.problems[key] != text {
@@ -153,7 +153,7 @@ func (m *Mirror) elect(ctx context.Context, hasReport bool) error {
 	m.wantReport = m.active || overdue
 	switch {
 	case m.active && !was:
-		m.cfg.Logger.Info("active")
+		m.cfg.Logger.Info("this process is now active")
 		m.reported, m.features, m.problems = time.Now().Add(-p.ReportAge), map[string]*feature{}, p.Problems
 		return m.writePulse(ctx, m.self)
 	case was && !m.active:

@@ -147,7 +147,7 @@ func TestASilentServerClosesThePoolAndJobsStay(t *testing.T) {
 		pass(stale - every)
 		s.want("eve", 3)
 		pass(every)
-		s.want("eve", 0, "nothing new is granted: connection refused")
+		s.want("eve", 0, "no new seats are granted, because the third-party server has not reported for at least 3m0s: connection refused")
 		pass(10 * time.Minute)
 		if !s.book("runs", "ann") || s.book("new", "ann") {
 			t.Error("want the running job booked, and the new one waiting")
@@ -209,7 +209,7 @@ func TestWithoutAnyMirrorOutsidersKeepTheirSeatsAndNodesRaiseTheAlarm(t *testing
 		s.take("eve ws9")
 		s.start()()
 		pass(time.Hour)
-		s.want("", 4, "mirror old: not running for 1h")
+		s.want("", 4, "mirror old: has not run for 1h")
 		s.start()
 		s.want("eve", 4)
 	})
@@ -249,10 +249,10 @@ func TestAFeatureThatIsLicensedHereNeedsAPrefix(t *testing.T) {
 
 func TestWhatCannotBeMirroredRaisesAnAlarm(t *testing.T) {
 	for alarm, change := range map[string]func(*mirror.Config){
-		"trusted_keys":   func(c *mirror.Config) { c.SignerKey, _, _ = license.GenerateKey("other") },
-		"has no pool":    func(c *mirror.Config) { c.SignerKey, c.Features = "", []string{"flow"} },
-		"lacks its line": reading("ann ws1 flow 1"),
-		"this name":      reading(fmt.Sprintf("total %0130d 1", 0)),
+		"trusted_keys":      func(c *mirror.Config) { c.SignerKey, _, _ = license.GenerateKey("other") },
+		"has no pool":       func(c *mirror.Config) { c.SignerKey, c.Features = "", []string{"flow"} },
+		"has no total":      reading("ann ws1 flow 1"),
+		"name is not valid": reading(fmt.Sprintf("total %0130d 1", 0)),
 	} {
 		bubble(t, 5, func(t *testing.T, s *site) {
 			s.start(change)

@@ -72,7 +72,7 @@ func (m *Mirror) reconcile(ctx context.Context, o *observation, problems map[str
 	}
 	if counts := m.counts(v); m.cfg.SignerKey != "" && !maps.Equal(counts, v.licensed) {
 		if err := m.license(ctx, v, counts); err != nil {
-			problems["licence"] = "its licence was not installed: " + err.Error()
+			problems["licence"] = "failed to install the mirror's license: " + err.Error()
 		} else if err := m.reserve(ctx, v, m.reservations(v)); err != nil {
 			return err
 		}
@@ -136,15 +136,15 @@ func (m *Mirror) obstacle(v *view, name string) string {
 	_, _, _, keyed := lease.SplitSelector(name)
 	switch signs := m.cfg.SignerKey != ""; {
 	case keyed:
-		return "a reservation would read its name as NAME:KEY: leave it out of mirror.features"
+		return "a reservation would misread its name as a NAME:KEY selector; exclude it from mirror.features"
 	case !signs && v.total[name] == 0:
-		return "it has no pool: install a licence for it, or set mirror.key"
+		return "it has no pool; install a license for it, or set mirror.key"
 	case signs && v.native[name]:
-		return "another licence here has it too: set mirror.prefix, or leave it out of mirror.features"
+		return "another installed license also provides it; set mirror.prefix, or exclude it from mirror.features"
 	case signs && v.licensed[name] == 0 && !licensable(name):
-		return "no licence can have this name: leave it out of mirror.features"
+		return "its name is not valid in a license; exclude it from mirror.features"
 	case signs && v.licensed[name] == 0 && f.listed != nil && f.listed.Total == report.NoTotal:
-		return "the list lacks its line total FEATURE COUNT"
+		return "the list has no total for it; add the line `total FEATURE COUNT`"
 	}
 	return ""
 }
@@ -166,12 +166,12 @@ func (m *Mirror) diagnose(v *view, problems map[string]string) {
 		}
 	}
 	if time.Since(m.reported) >= m.cfg.Stale {
-		problems["closed"] = fmt.Sprintf("no report of the foreign server for %v or more, so nothing new is granted", m.cfg.Stale)
+		problems["closed"] = fmt.Sprintf("no new seats are granted, because the third-party server has not reported for at least %v", m.cfg.Stale)
 		if m.failure != nil {
 			problems["closed"] += ": " + m.failure.Error()
 		}
 	} else if len(missing) > 0 {
-		problems["closed"] = "nothing new is granted of what the foreign server does not list: " + strings.Join(missing, ", ")
+		problems["closed"] = "no new seats are granted for features that the third-party server does not list: " + strings.Join(missing, ", ")
 	}
 }
 

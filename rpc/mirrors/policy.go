@@ -24,7 +24,7 @@ var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
 // CheckName returns an error unless a mirror's name is valid in a project name, a license ID and a metric label.
 func CheckName(name string) error {
 	if !nameForm.MatchString(name) {
-		return fmt.Errorf("%.60q: use 1 to 40 small letters, digits, _ and -", name)
+		return fmt.Errorf("%.60q: use 1 to 40 lowercase letters, digits, _ and -", name)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func ReplaceSitePolicy(stored lease.Policy, cmd lease.ApplyPolicy) (lease.ApplyP
 	site, reservations := split(stored)
 	if cmd.Expected != lease.AnyVersion && cmd.Expected != site.Version {
 		return cmd, &lease.Refusal{Reason: lease.StaleRequest, Final: true, Message: fmt.Sprintf(
-			"the policy of tenant %s has version %d by now, not %d; nothing changed: look at it (policy show) and apply again", site.Tenant, site.Version, cmd.Expected)}
+			"nothing was applied: the policy of tenant %s now has version %d, not %d; review it with `seatkeeper policy show` and apply again", site.Tenant, site.Version, cmd.Expected)}
 	}
 	cmd.Expected, cmd.Policy.Version = stored.Version, site.Version
 	switch {

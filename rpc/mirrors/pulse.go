@@ -49,7 +49,7 @@ func (p Pulse) Text() string {
 			p.Problems[k] = fmt.Sprintf("%.*s", maxProblem, all[k])
 		}
 		if n < len(keys) {
-			p.Problems["~more"] = fmt.Sprintf("%d more problems are in its log", len(keys)-n)
+			p.Problems["~more"] = fmt.Sprintf("see the mirror's log for further problems (%d not shown)", len(keys)-n)
 		}
 		text, _ := json.Marshal(p) // cannot fail for strings and numbers
 		if len(text) <= lease.MaxNoteText || n == 0 {
@@ -101,7 +101,7 @@ func Alarms(b *lease.Book, tenant string) (list []lease.Alarm) {
 	for _, m := range List(b, tenant) {
 		if m.Age > Abandoned {
 			m.Problems = map[string]string{"abandoned": fmt.Sprintf(
-				"not running for %v, so free seats are those of its last report: start it, or end it with seatkeeper mirror remove", m.Age.Round(time.Minute))}
+				"has not run for %v, so its free seats are based on its last report; start the mirror, or remove it with `seatkeeper mirror remove`", m.Age.Round(time.Minute))}
 		}
 		for _, key := range slices.Sorted(maps.Keys(m.Problems)) {
 			list = append(list, lease.Alarm{Kind: AlarmKind, Subject: m.Tenant + "/" + m.Name + "/" + key, Text: "mirror " + m.Name + ": " + m.Problems[key]})

@@ -28,7 +28,7 @@ func (s *Service) Denials(ctx context.Context, r *pb.DenialsRequest) (*pb.Denial
 		return nil, err
 	}
 	if _, known := apierror.Forms[lease.Reason(r.GetReason())]; !known && r.GetReason() != "" {
-		return nil, apierror.Invalid(fmt.Sprintf("reason %.40q: want one such as no_seats or excluded", r.GetReason()))
+		return nil, apierror.Invalid(fmt.Sprintf("unknown reason %.40q; use a reason code such as no_seats or excluded", r.GetReason()))
 	}
 	q.Accept = func(d *usage.Denial) bool {
 		return (r.GetReason() == "" || r.GetReason() == string(d.Reason)) && (!r.GetOnlyTrue() || d.Served == 0) &&

@@ -69,7 +69,7 @@ func newRanking(order, token string, keep int) (*ranking, error) {
 	name, descending := strings.CutPrefix(cmp.Or(order, "handle"), "-")
 	r := &ranking{rankOf: orders[name], descending: descending, keep: keep}
 	if r.rankOf == nil {
-		return nil, apierror.Invalid(fmt.Sprintf("sort %.40q: want one of %s, with - before it to reverse", order, strings.Join(slices.Sorted(maps.Keys(orders)), ", ")))
+		return nil, apierror.Invalid(fmt.Sprintf("unknown sort order %.40q; use one of %s, with a leading - to reverse the order", order, strings.Join(slices.Sorted(maps.Keys(orders)), ", ")))
 	}
 	if token != "" {
 		text, err := base64.RawURLEncoding.DecodeString(token)
@@ -113,7 +113,7 @@ func (r *ranking) trim() {
 // Leases searches, sorts and counts the leases that match f.
 func (s *Service) Leases(ctx context.Context, r *pb.LeasesRequest, f lease.Filter, size int) (page LeasePage, err error) {
 	if r.GetOffset() > maxOffset {
-		return page, apierror.Invalid(fmt.Sprintf("offset is %d, at most %d is allowed: go on with page_token", r.GetOffset(), maxOffset))
+		return page, apierror.Invalid(fmt.Sprintf("offset is %d, but the maximum is %d; use page_token to continue", r.GetOffset(), maxOffset))
 	}
 	search, err := parseSearch(r.GetSearch())
 	if err != nil {

@@ -20,10 +20,10 @@ const maxPrice = 1e12
 
 func (s *Service) Plan(_ context.Context, r *pb.PlanRequest) (*pb.PlanResponse, error) {
 	if r.GetFeature() == "" {
-		return nil, apierror.Invalid("feature is missing: say which one to plan")
+		return nil, apierror.Invalid("feature is missing; specify the feature to plan")
 	}
 	if price := r.GetPrice(); math.IsNaN(price) || price < 0 || price > maxPrice {
-		return nil, apierror.Invalid(fmt.Sprintf("price %v: give that of one seat, from 0 to %.0f", price, maxPrice))
+		return nil, apierror.Invalid(fmt.Sprintf("price %v is out of range; give the price of one seat, from 0 to %.0f", price, maxPrice))
 	}
 	return s.plans.poll(r, s.makePlan)
 }

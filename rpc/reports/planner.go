@@ -61,7 +61,7 @@ func (p *planner) join(r *pb.PlanRequest, work planFunc) (*planJob, error) {
 	defer p.mu.Unlock()
 	if p.job != nil {
 		if !proto.Equal(p.job.request, r) || !p.job.idle.Stop() {
-			return nil, apierror.Overloaded("this node is making another plan: try again in a moment, or ask another node")
+			return nil, apierror.Overloaded("this node is computing another plan; try again in a moment, or use another node")
 		}
 		p.job.idle.Reset(planIdleTimeout)
 		return p.job, nil
@@ -82,12 +82,12 @@ func (j *planJob) run(ctx context.Context, work planFunc) {
 	defer close(j.done)
 	defer func() { // a panic in one plan must not crash the node
 		if bug := recover(); bug != nil {
-			j.err = fmt.Errorf("the plan met a bug: %v", bug)
+			j.err = fmt.Errorf("internal error while computing the plan: %v", bug)
 		}
 	}()
 	j.answer, j.err = work(ctx, j.request, func() { j.replayed.Add(1) })
 	if j.err != nil && ctx.Err() != nil {
-		j.err = apierror.Invalid(fmt.Sprintf("the plan was not finished within %v: take fewer counts or a shorter span", planTimeout))
+		j.err = apierror.Invalid(fmt.Sprintf("the plan did not finish within %v; use fewer seat counts or a shorter time range", planTimeout))
 	}
 }
 

@@ -24,7 +24,7 @@ const (
 	maxAtOnce = 2
 )
 
-var errTooManyRecords = apierror.Invalid(fmt.Sprintf("more than %d records match: take a shorter span, or name a feature", maxRecords))
+var errTooManyRecords = apierror.Invalid(fmt.Sprintf("more than %d records match; use a shorter time range, or specify a feature", maxRecords))
 
 // Node is the part of a cluster node that reports use. rpc.Node documents its methods.
 type Node interface {
@@ -57,7 +57,7 @@ func New(node Node, decodePolicy PolicyDecoder) *Service {
 // semaphore limits how many reports run at once.
 type semaphore chan struct{}
 
-var errBusy = apierror.Overloaded("this node is busy with other reports: try again, or ask another node")
+var errBusy = apierror.Overloaded("this node is busy with other reports; try again, or use another node")
 
 func (t semaphore) take(ctx context.Context) error {
 	select {
@@ -100,7 +100,7 @@ func historyQuery(r historyRequest) (q records.Query, err error) {
 		return q, err
 	}
 	if q.To != 0 && q.From > q.To {
-		return q, apierror.Invalid("from is later than to")
+		return q, apierror.Invalid("the time range is invalid: from is later than to")
 	}
 	return q, nil
 }

@@ -159,7 +159,7 @@ func (s *Service) grouping(by string) (g grouping, err error) {
 	}
 	field, known := groupingFields[by]
 	if !known {
-		return g, apierror.Invalid("by: want feature, version, user, host, project, group or host_group")
+		return g, apierror.Invalid("by must be feature, version, user, host, project, group or host_group")
 	}
 	return grouping{field: field}, nil
 }
@@ -187,7 +187,7 @@ func (s *Service) Concurrency(ctx context.Context, r *pb.ConcurrencyRequest) (*p
 		return nil, err
 	}
 	if q.From == 0 {
-		return nil, apierror.Invalid("from is missing: say since when")
+		return nil, apierror.Invalid("from is missing; specify the start of the time range")
 	}
 	step := defaultStep
 	if ms := r.GetStepMs(); ms > 0 {
@@ -214,7 +214,7 @@ func (s *Service) Concurrency(ctx context.Context, r *pb.ConcurrencyRequest) (*p
 		features[k] = true
 	}
 	if steps := int64(to-q.From) / max(step.Milliseconds(), 1); steps > maxPoints/int64(max(1, len(features))) {
-		return nil, apierror.Invalid(fmt.Sprintf("%d steps of %v for %d feature(s): at most %d points are told; take longer steps or a shorter span, or name a feature", steps, step, len(features), maxPoints))
+		return nil, apierror.Invalid(fmt.Sprintf("the report is too large: %d steps of %v for each of %d series exceed the limit of %d points; use longer steps or a shorter time range, or specify a feature", steps, step, len(features), maxPoints))
 	}
 	answer := &pb.ConcurrencyResponse{Truncated: !complete}
 	for _, p := range usage.ConcurrencyBy(records, by, q.From, to, step) {
@@ -230,7 +230,7 @@ func (s *Service) Heatmap(ctx context.Context, r *pb.HeatmapRequest) (*pb.Heatma
 	}
 	zone, err := time.LoadLocation(r.GetZone())
 	if err != nil || zone == time.Local {
-		return nil, apierror.Invalid(fmt.Sprintf("zone %.40q: want a name such as Europe/Berlin or UTC", r.GetZone()))
+		return nil, apierror.Invalid(fmt.Sprintf("unknown time zone %.40q; use a name such as Europe/Berlin or UTC", r.GetZone()))
 	}
 	if err := s.historySlots.take(ctx); err != nil {
 		return nil, err

@@ -66,7 +66,7 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	names := slices.Concat(c.values(r.NameClaim), c.values("email"), c.values("sub"))
 	usable := slices.IndexFunc(names, func(name string) bool { return len(name) <= maxName && decode.CheckName("name", name) == nil })
 	if usable < 0 {
-		return t, fmt.Errorf("the provider gives no printable name of at most %d bytes: ask an admin to check oidc.name_claim", maxName)
+		return t, fmt.Errorf("the identity provider sent no printable user name of at most %d bytes; ask an admin to check oidc.name_claim", maxName)
 	}
 	t.User = names[usable]
 	isIn := func(list []string) bool {
@@ -82,14 +82,14 @@ func (r *Rules) mapClaims(c claims) (t access.Token, err error) {
 	case isIn(r.Vendors):
 		t.Role = access.Vendor
 	default:
-		return t, fmt.Errorf("%s has no role here by the claim %s: ask an admin for access", t.User, r.RolesClaim)
+		return t, fmt.Errorf("%s has no role in this cluster according to the claim %s; ask an admin for access", t.User, r.RolesClaim)
 	}
 	if r.TenantClaim == "" || isIn(r.AllTenants) {
 		return t, nil
 	}
 	tenants := c.values(r.TenantClaim)
 	if len(tenants) != 1 {
-		return t, fmt.Errorf("the claim %s names %d tenants for %s: ask an admin to make it exactly one", r.TenantClaim, len(tenants), t.User)
+		return t, fmt.Errorf("the claim %s lists %d tenants for %s, but must list exactly one; ask an admin to correct it", r.TenantClaim, len(tenants), t.User)
 	}
 	t.Tenant = tenants[0]
 	return t, decode.CheckName("tenant", t.Tenant)

@@ -71,10 +71,10 @@ func (b boundedAnswers) RoundTrip(r *http.Request) (*http.Response, error) {
 // use calls fn with the OAuth 2.0 configuration for a sign-in that returns to the URL redirect.
 func (p *provider) use(ctx context.Context, redirect string, fn func(context.Context, *oauth2.Config) error) error {
 	if p.Issuer == "" {
-		return apierror.Invalid("there is no provider: set oidc.issuer on all nodes, or use a token")
+		return apierror.Invalid("single sign-on is not configured; set oidc.issuer on all nodes, or use an access token")
 	}
 	if u, err := url.Parse(redirect); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-		return apierror.Invalid("redirect_uri: want the address of the dashboard, such as https://node-1:7800/ui/")
+		return apierror.Invalid("redirect_uri must be the URL of the dashboard, such as https://node-1:7800/ui/")
 	}
 	select {
 	case p.slots <- struct{}{}:
@@ -119,7 +119,7 @@ func (p *provider) redeem(ctx context.Context, flow *oauth2.Config, code, verifi
 	case err != nil:
 		return nil, err
 	case id.Nonce != nonceOf(verifier):
-		return nil, errors.New("the ID token is of another sign-in")
+		return nil, errors.New("the ID token belongs to a different sign-in (its nonce does not match)")
 	case named && party != p.ClientID:
 		return nil, errors.New("the ID token was issued to another client")
 	case id.Subject == "":
@@ -132,7 +132,7 @@ func (p *provider) redeem(ctx context.Context, flow *oauth2.Config, code, verifi
 		return nil, fmt.Errorf("user info: %w", err)
 	}
 	if info.Subject != id.Subject {
-		return nil, errors.New("the user info is of another person")
+		return nil, errors.New("the user info is for a different user than the ID token")
 	}
 	all, err := readClaims(info)
 	if err == nil {

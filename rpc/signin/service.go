@@ -77,7 +77,7 @@ func (s *Service) SignInStart(ctx context.Context, r *pb.SignInStartRequest) (*p
 
 func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (*pb.SignInFinishResponse, error) {
 	if r.GetCode() == "" || r.GetVerifier() == "" {
-		return nil, apierror.Invalid("code or verifier is missing: begin with /v1/signin/start")
+		return nil, apierror.Invalid("code or verifier is missing; call /v1/signin/start first")
 	}
 	// An authorization code works only once, so redeem it only on the leader, which can create the access token.
 	if _, err := s.node.Read(ctx, func(*lease.Book) {}); err != nil {
@@ -93,7 +93,7 @@ func (s *Service) SignInFinish(ctx context.Context, r *pb.SignInFinishRequest) (
 	}
 	token, err := s.provider.mapClaims(person)
 	if err != nil {
-		s.log.Warn("a person was not let in", "error", err, "roles_claim", person.values(s.provider.RolesClaim))
+		s.log.Warn("denied a sign-in because of the user's claims", "error", err, "roles_claim", person.values(s.provider.RolesClaim))
 		return nil, apierror.Forbidden(err.Error())
 	}
 	secret, err := s.issue(ctx, token, fmt.Sprintf("oidc:%.255s(%s)", person["sub"], token.User))
@@ -109,7 +109,7 @@ func (s *Service) failure(ctx context.Context, err error) error {
 		return err
 	}
 	s.log.Warn("a sign-in failed", "from", s.callerOf(ctx).IP, "error", fmt.Sprintf("%.500s", err))
-	return apierror.BadToken("the provider was not reached or did not confirm the sign-in: try again; the node's log has the cause")
+	return apierror.BadToken("sign-in failed: the identity provider is unreachable or did not confirm it; try again, or see the node's log for the cause")
 }
 
 // issue creates the access token for a signed-in user, and revokes a few tokens that are no longer needed.
@@ -118,7 +118,7 @@ func (s *Service) issue(ctx context.Context, token access.Token, by string) (sec
 	signedIn := slices.DeleteFunc(table.List(), func(t access.Token) bool { return t.Description != description })
 	obsolete := tokensToRevoke(signedIn, token, now)
 	if len(signedIn)-len(obsolete) >= maxSignedIn {
-		return "", apierror.Overloaded(fmt.Sprintf("there are %d sign-ins, the most that a cluster keeps: try again later", maxSignedIn))
+		return "", apierror.Overloaded(fmt.Sprintf("the cluster has reached its limit of %d active sign-ins; try again later", maxSignedIn))
 	}
 	for _, id := range obsolete {
 		// A refusal is ignored. It means that a concurrent sign-in has already revoked the token.

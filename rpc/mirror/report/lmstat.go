@@ -45,7 +45,7 @@ func (p *lmstat) read(line string) (Fate, string) {
 	}
 	if lmOtherPart.MatchString(line) || p.current == "" {
 		p.current = ""
-		return Skipped, "about no counted feature"
+		return Skipped, "not part of a counted feature"
 	}
 	if m := lmHolder.FindStringSubmatch(line); m != nil {
 		h := Holder{Handle: m[2], Count: 1}
@@ -64,11 +64,11 @@ func (p *lmstat) read(line string) (Fate, string) {
 	}
 	switch {
 	case lmQueued.MatchString(line):
-		return Skipped, "waits there, and holds nothing"
+		return Skipped, "queued request that holds no seats"
 	case lmTerms.MatchString(line):
-		return Skipped, "terms of the licence"
+		return Skipped, "license terms"
 	}
-	return NotUnderstood, "if it holds seats, they count for the user " + Unlisted
+	return NotUnderstood, "any seats on this line are attributed to the user " + Unlisted
 }
 
 // splitNames splits two or more words into user, host and display. Both the user and the display may contain spaces.
@@ -95,7 +95,7 @@ func (p *lmstat) readHeader(name, rest string) (Fate, string) {
 	case m == nil:
 		return NotUnderstood, name + " is not mirrored"
 	case p.again(p.server+" "+name) && !p.byPool[name]:
-		return Skipped, cmp.Or(p.server, "the server") + " has listed it before"
+		return Skipped, cmp.Or(p.server, "the server") + " has already listed this feature"
 	}
 	p.current = name
 	return p.addSeats(name, number(m[1]), number(m[2]))

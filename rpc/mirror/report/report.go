@@ -120,9 +120,9 @@ func (r *Report) usable(format Format) error {
 	case len(r.Features) > 0:
 		return nil
 	case len(r.Lines) == 0:
-		return fmt.Errorf("no output: want that of %s -a", format)
+		return fmt.Errorf("the report is empty; expected the output of %s -a", format)
 	}
-	return fmt.Errorf("no counted feature as %s -a lists them; the last line is %.120q", format, r.Lines[len(r.Lines)-1].Text)
+	return fmt.Errorf("the report lists no counted feature in the format of %s -a; its last line is %.120q", format, r.Lines[len(r.Lines)-1].Text)
 }
 
 // Guess detects the format of a saved report. A running mirror must be configured with its format instead, because the
@@ -168,7 +168,7 @@ func (r *Report) feature(name string) *Feature {
 func (r *Report) addSeats(name string, total, inUse int) (Fate, string) {
 	f := r.feature(name)
 	f.Total, f.InUse = max(f.Total, 0)+total, f.InUse+inUse
-	return Counted, fmt.Sprintf("%s: %d in all, %d in use", name, total, inUse)
+	return Counted, fmt.Sprintf("%s: %d total, %d in use", name, total, inUse)
 }
 
 func (r *Report) addHolder(name string, h Holder) (Fate, string) {

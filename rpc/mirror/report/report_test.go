@@ -93,7 +93,7 @@ func TestWhatIsNoReportIsRefused(t *testing.T) {
 		format     Format
 		text, want string
 	}{
-		{Lmstat, "", "no output"},
+		{Lmstat, "", "the report is empty"},
 		{Lmstat, "Error getting status: Cannot connect to license server system. (-15,570)", "-15,570"},
 		{Lmstat, "Users of flow:  (Total of 5 licenses issued;  Total of 1", "no counted feature"},
 		{Rlmstat, sample(t, Lmstat), "no counted feature"},

@@ -33,7 +33,7 @@ func (p *rlmstat) read(line string) (Fate, string) {
 		p.section = ""
 	}
 	if p.section == "repeated" {
-		return Skipped, "the server has listed it before"
+		return Skipped, "the server has already listed this section"
 	}
 	product := p.pool
 	p.pool = ""
@@ -60,7 +60,7 @@ func (p *rlmstat) read(line string) (Fate, string) {
 	case strings.Contains(line, "inuse:"):
 		return NotUnderstood, "this pool is not mirrored"
 	case p.section == "usage":
-		return NotUnderstood, "if it holds seats, they count for the user " + Unlisted
+		return NotUnderstood, "any seats on this line are attributed to the user " + Unlisted
 	}
-	return Skipped, "about no seats"
+	return Skipped, "contains no seat counts"
 }
