@@ -5,31 +5,32 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/clock"
 )
 
-// The client's half of the lease protocol is a rule, so it stands with the rules; the
-// SDK gives it the names its users see.
+// These types are defined in package lease with the rest of the lease protocol. The aliases let applications
+// use them without importing that package.
 type (
-	// Instant is one reading of the client's clock, which counts suspend.
+	// Instant is a reading of the client's clock, which keeps running while the machine is suspended.
 	Instant = lease.Instant
-	// State is what a client believes of a lease.
+	// State is the state of a lease as the client sees it: Active, Expiring or Lost.
 	State = lease.State
-	// Belief is how long a client may believe in one lease.
+	// Belief tracks how long the client may treat a lease as valid.
 	Belief = lease.Belief
 )
 
 // The states of a lease as its holder sees it.
 const (
-	// Lost: the cluster said so, or nothing was confirmed for too long.
+	// Lost means that the cluster revoked the lease, or that its grace period is over.
 	Lost = lease.Gone
-	// Active: the last heartbeat was answered in time.
+	// Active means that the last heartbeat succeeded in time.
 	Active = lease.Active
-	// Expiring: a heartbeat was missed, grace runs, the application may go on.
+	// Expiring means that the lease was not renewed within its TTL. The application may keep using the seat
+	// during the grace period.
 	Expiring = lease.Expiring
 )
 
-// Margin is the drift between the client's and the cluster's clock that a Belief allows
-// for, as a fraction.
+// Margin is the fraction by which the client's clock may run slower than the cluster's. The SDK shortens
+// every lease by this fraction.
 const Margin = 1.0 / lease.MarginParts
 
-// SystemClock reads the machine's clock that counts the time in which it stood still: asleep,
-// or paused by its hypervisor. It is safe for concurrent use.
+// SystemClock returns the current time on a clock that keeps running while the machine is suspended or paused
+// by its hypervisor. It is safe for concurrent use.
 func SystemClock() Instant { return clock.Now() }

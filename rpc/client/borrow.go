@@ -18,33 +18,36 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// BorrowConfig says what is borrowed and where it is kept.
+// BorrowConfig describes a seat to borrow with [Client.Borrow].
 type BorrowConfig struct {
+	// Item is the feature, version and number of seats to borrow.
 	Item Item
-	// For is how long the seat is wanted; licence and policy say how long it may be.
+	// For is the borrow period. The license and the policy limit how long it can be.
 	For time.Duration
-	// Principal is whom the seat is for; user and host default to this process's. With an
-	// InstanceID the token is bound to that alone.
-	Principal  lease.Principal
+	// Principal identifies the borrower. Its User and Host default to those of this process.
+	Principal lease.Principal
+	// InstanceID, if set, binds the borrow token to this instance instead of the user and host.
 	InstanceID string
-	// Folder keeps the seat; empty means BorrowFolder.
+	// Folder is the directory in which the seat is stored. The default is BorrowFolder().
 	Folder string
-	// Held, if set, is the session whose seat is borrowed as it is: at no moment is it free.
-	// A session that holds none of the item takes one.
+	// Held, if set, is a session whose existing lease is converted to a borrowed seat, so that no other
+	// client can take the seat in between. If the session does not hold the item, a free seat is used.
 	Held *HeldSession
 }
 
-// HeldSession is a session that holds a seat, and what shows the right to act for it.
+// HeldSession holds the credentials of an existing session. See BorrowConfig.Held.
 type HeldSession struct {
 	ID, Secret  string
 	Incarnation uint64
 }
 
-// Borrow makes of a held seat one that may be used offline for the term, without a moment
-// in which it is free. From then on this lease is over here (its reason is "borrowed"), and
-// the seat is what the answer says: the session neither keeps nor returns it. After an error
-// the lease is as it was, unless the proof failed; if the outcome is unknown, ask again. An empty folder means
-// BorrowFolder.
+// Borrow converts the lease to a borrowed seat that can be used offline for term, and stores the seat in
+// folder. If folder is empty, [BorrowFolder] is used. The conversion is atomic, so no other client can take
+// the seat in between.
+//
+// On success, the lease becomes invalid with the reason "borrowed", and you use the returned seat instead.
+// The session does not renew or release that seat. On failure, the lease is unchanged, unless the seat's
+// proof was rejected. If the error is [ErrUnknownOutcome], call Borrow again.
 func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (*BorrowedSeat, error) {
 	s := l.s
 	s.mu.Lock()
@@ -62,7 +65,7 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 	s.mu.Unlock()
 	ref := l.Ref()
 	seat, err := s.c.Borrow(ctx, cfg)
-	if reason := ReasonOf(err); reason == NotGenuine || reason == Forked || reason == lease.NoSeats { // it was lent, and given back
+	if reason := ReasonOf(err); reason == NotGenuine || reason == Forked || reason == lease.NoSeats { // the seat was borrowed, rejected and returned
 		s.mu.Lock()
 		s.drop(ref, reason)
 		s.mu.Unlock()
@@ -72,8 +75,8 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// As after a numbered request: a heartbeat that is under way may be of before, and must
-	// not give the seat back because nobody holds it here.
+	// Count the borrow as a finished numbered request. A heartbeat in flight may still list the lease as
+	// active, and must not release it as an orphan.
 	s.numbered += 2
 	if h := s.held[seat.Claims.LeaseID]; h != nil {
 		h.end(lease.Borrowed.String())
@@ -82,20 +85,23 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 	return seat, nil
 }
 
-// Borrowing is the generated client with this client's retries and redirects.
+// Borrowing returns the gRPC client of the Borrowing service. See [Client.Seats] for retries.
 func (c *Client) Borrowing() pb.BorrowingClient { return pb.NewBorrowingClient(c) }
 
-// Here is who this process is, as tokens are bound to it.
+// Here returns the identity that a borrow token must be bound to for this process to use it. The identity
+// consists of the current user and host and the given instance ID, which may be empty.
 func Here(instance string) offline.Holder {
 	p := fillPrincipal(lease.Principal{})
 	return offline.Holder{User: p.User, Host: p.Host, InstanceID: instance}
 }
 
-// Borrow takes a seat that may be used offline, and keeps its token and the public keys.
-// If an earlier call for the same seat ended without an answer, that one is finished: no
-// second seat is taken. (Where the term, count or version was another, what came of it is
-// returned.) This program uses the seat, as after FindBorrowed. Errors: *Error, or a folder that
-// cannot be written.
+// Borrow borrows a seat for offline use, and stores its borrow token and the cluster's public keys on disk.
+// The seat is locked for this program, as with [FindBorrowed].
+//
+// If an earlier call for the same seat got no response, Borrow completes that request and does not take a
+// second seat. If the earlier request had a different term, count or version, its seat is returned first.
+//
+// The error is an [*Error], or reports that the directory cannot be written.
 func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, error) {
 	cfg.Principal = fillPrincipal(cfg.Principal)
 	if cfg.Folder == "" {
@@ -109,21 +115,21 @@ func (c *Client) Borrow(ctx context.Context, cfg BorrowConfig) (*BorrowedSeat, e
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.ask(ctx, s); err != nil {
+	if _, err := c.sendBorrow(ctx, s); err != nil {
 		s.Release()
 		if s.token() == "" {
 			return nil, err
 		}
 		return s, err
 	}
-	// Where this clock is wrong, or the token is for a machine of another name, it is not
-	// valid here; it is borrowed all the same.
+	// Verification fails if the local clock is wrong or the borrow token is for another host. The seat is
+	// borrowed regardless, so ignore the error.
 	_ = s.Verify(offline.Holder{User: cfg.Principal.User, Host: cfg.Principal.Host, InstanceID: cfg.InstanceID})
 	return s, nil
 }
 
-// recordRequest finds the request of the same seat that was never answered, or makes one and puts
-// it on the disk. Its seats are in use from then on, so that nobody else finishes it.
+// recordRequest looks for an unanswered request for the same seat. If there is none, it creates a request and
+// saves it to disk. It locks the request's seats, so that no other process completes the request.
 func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*BorrowedSeat, error) {
 	p := cfg.Principal
 	want := asked{Feature: cfg.Item.Feature, Version: cfg.Item.Version, Count: cfg.Item.Count, Term: cfg.For, Instance: cfg.InstanceID,
@@ -138,7 +144,7 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 		if s.saved.Asked != like || s.saved.Held != (cfg.Held != nil) || cfg.Held != nil && s.saved.SessionID != cfg.Held.ID || s.takeOver() != nil {
 			continue
 		}
-		if cfg.Held != nil { // not numbered: to borrow again what is borrowed changes nothing
+		if cfg.Held != nil { // no sequence number is needed, because borrowing a held seat is idempotent
 			s.saved.Asked, s.saved.Incarnation = want, cfg.Held.Incarnation
 		}
 		if s.saved.Asked == want {
@@ -176,24 +182,24 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 	return s, nil
 }
 
-// FinishBorrow asks again for what UnansweredBorrows gave, so that it can be used or returned. It
-// is false if the cluster lends nothing for it.
+// FinishBorrow repeats a request that [UnansweredBorrows] returned, so that its seat can be used or returned.
+// lent is false if the cluster denies the request.
 func (c *Client) FinishBorrow(ctx context.Context, s *BorrowedSeat) (lent bool, err error) {
 	if err := s.takeOver(); err != nil {
 		return false, err
 	}
-	no, err := c.ask(ctx, s)
+	denied, err := c.sendBorrow(ctx, s)
 	if err != nil {
 		s.Release()
 	}
-	if no {
+	if denied {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// takeOver makes the request of a seat this program's, unless whoever asked still waits for the
-// answer, or has it by now.
+// takeOver locks an unanswered request for this program. It fails if the program that sent the request is
+// still waiting for the response or has received it in the meantime.
 func (s *BorrowedSeat) takeOver() error {
 	if err := s.use(s.Claims.Count); err != nil {
 		return err
@@ -206,9 +212,9 @@ func (s *BorrowedSeat) takeOver() error {
 	return nil
 }
 
-// ask sends the request of a seat, and keeps what the answer brings: however often it is sent, it
-// takes the seat once. no says that the cluster lends none, and the request is forgotten.
-func (c *Client) ask(ctx context.Context, s *BorrowedSeat) (no bool, err error) {
+// sendBorrow sends the borrow request that is saved in s, and stores the result. The request is idempotent.
+// denied is true if no seat is borrowed as a result, in which case the saved request is deleted.
+func (c *Client) sendBorrow(ctx context.Context, s *BorrowedSeat) (denied bool, err error) {
 	s.mu.Lock()
 	s.clock, s.examiner = c.now, c.examiner
 	saved := s.saved
@@ -224,24 +230,25 @@ func (c *Client) ask(ctx context.Context, s *BorrowedSeat) (no bool, err error) 
 		SessionId: saved.SessionID, SessionSecret: saved.Secret, Seq: seq, Incarnation: saved.Incarnation, Tenant: q.Tenant, Prove: true,
 	})
 	if err != nil {
-		if reason := ReasonOf(err); !endsDoubt(reason) || reason == UnknownOutcome || reason == Closed {
+		if reason := ReasonOf(err); !resolvesDoubt(reason) || reason == UnknownOutcome || reason == Closed {
 			return false, err
 		}
 		_ = s.forget()
 		return true, err
 	}
-	if err := c.examineLoan(challenge, r, Item{Feature: q.Feature, Version: q.Version, Count: q.Count}); err != nil {
+	if err := c.verifyBorrowResponse(challenge, r, Item{Feature: q.Feature, Version: q.Version, Count: q.Count}); err != nil {
 		if _, e := c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: r.GetToken()}); e != nil {
-			return false, err // it stays as unanswered, so that it can be returned later
+			return false, err // keep the request as unanswered, so that the seat can be returned later
 		}
 		_ = s.forget()
 		return true, err
 	}
-	return false, s.keepToken(r, sent)
+	return false, s.saveToken(r, sent)
 }
 
-// keepToken keeps what an answer brought: keys and proof first, so that a token is never without.
-func (s *BorrowedSeat) keepToken(r loan, sent time.Time) error {
+// saveToken stores the borrow token from a response. It writes the keys and the proof first, so that a stored
+// token can always be verified.
+func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 	token, jwks, l := r.GetToken(), r.GetJwks(), r.GetLease()
 	keys, err := offline.ParseKeys([]byte(jwks))
 	var c offline.Claims
@@ -254,7 +261,7 @@ func (s *BorrowedSeat) keepToken(r loan, sent time.Time) error {
 	if err := disk.WriteLine(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
 		return fmt.Errorf("keys of borrowed seats: %w", err)
 	}
-	if err := s.keepProof(token, proofOf(r.GetProof())); err != nil {
+	if err := s.saveProof(token, proofOf(r.GetProof())); err != nil {
 		return fmt.Errorf("proof of the borrowed seat: %w", err)
 	}
 	err = s.save(func() {
@@ -262,12 +269,12 @@ func (s *BorrowedSeat) keepToken(r loan, sent time.Time) error {
 		s.saved.Licence = licenceOfLease(l).endingAt(l.GetLicenseEnd())
 		s.keys, s.saved.Token, s.saved.Revoked = keys, token, false
 		s.saved.NotAfter = sent.Add(time.Duration(l.GetRemainingMs()) * time.Millisecond)
-		if l.GetRemainingMs() == math.MaxUint32 { // more than the answer can say
+		if l.GetRemainingMs() == math.MaxUint32 { // the remaining time is too long for the field
 			s.saved.NotAfter = c.Until()
 		}
 		s.saved.Seen = later(s.saved.Seen, sent)
 		if s.until != 0 {
-			s.countFrom(s.wall()) // it was verified: the same seat lasts longer
+			s.countFrom(s.wall()) // the seat is already verified, so extend its deadline
 		}
 	})
 	if err != nil {
@@ -285,18 +292,18 @@ func later(x, y time.Time) time.Time {
 
 func millisOf(d time.Duration) uint64 { return uint64(max(0, d).Milliseconds()) }
 
-// RenewBorrowed moves the end of a borrowed seat to now + term, if that is later; a term
-// of 0 is the one it was borrowed for.
+// RenewBorrowed extends a borrowed seat until term from now. It never shortens the borrow period. If term is
+// 0, the seat's current term is used.
 func (c *Client) RenewBorrowed(ctx context.Context, s *BorrowedSeat, term time.Duration) error {
 	sent, challenge := s.wall(), c.examiner.Challenge()
 	r, err := c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: s.token(), TermMs: millisOf(term), Prove: true})
 	if err != nil {
 		return err
 	}
-	if err := c.examineLoan(challenge, r, Item{Feature: s.Feature(), Count: s.Count()}); err != nil {
-		return err // the old token is good to its end
+	if err := c.verifyBorrowResponse(challenge, r, Item{Feature: s.Feature(), Count: s.Count()}); err != nil {
+		return err // the previous borrow token remains valid until it expires
 	}
-	return s.keepToken(r, sent)
+	return s.saveToken(r, sent)
 }
 
 func (s *BorrowedSeat) token() string {
@@ -311,20 +318,22 @@ func (s *BorrowedSeat) term() time.Duration {
 	return s.Claims.Term()
 }
 
-// CheckBorrowed asks the cluster whether a borrowed seat may still be used. If it was revoked, or
-// has ended there, all programs on this machine learn it from the seat's file, and the error is an
-// *offline.Error with the code Revoked. Other errors say nothing of the seat.
+// CheckBorrowed asks the cluster whether a borrowed seat is still valid. If the seat was revoked or has
+// expired on the cluster, CheckBorrowed returns an [*offline.Error] with the code Revoked. It also records
+// that in the seat's file, so that all programs on this machine stop using the seat. Other errors do not mean
+// that the seat is invalid.
 func (c *Client) CheckBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	answer, err := c.Verify(ctx, s.ref())
 	if err != nil || answer.GetValid() {
 		return err
 	}
-	// Another cluster does not know the lease either; it cannot read the token.
+	// An unrelated cluster would also report the lease as invalid. Confirm with a renewal, because only the
+	// issuing cluster can read the borrow token.
 	err = c.RenewBorrowed(ctx, s, 0)
 	if reason := ReasonOf(err); reason != lease.BorrowOff && reason != lease.Fenced {
 		return err
 	}
-	if _, gone := os.Stat(s.path); gone != nil { // another program has returned it
+	if _, gone := os.Stat(s.path); gone != nil { // another program has returned the seat
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.until = 0
@@ -342,8 +351,10 @@ func (s *BorrowedSeat) ref() lease.Ref {
 	return s.Claims.Ref()
 }
 
-// KeepBorrowed renews a borrowed seat when half of its term is over, and looks ten times a term
-// whether it was revoked, whenever the cluster can be reached: until ctx ends or the cluster says no.
+// KeepBorrowed keeps a borrowed seat up to date whenever the cluster is reachable. It checks for revocation
+// ten times per term, and renews the seat once half of the term has passed. It blocks until ctx is done, and
+// then returns nil. It returns an error earlier if the cluster revokes the seat or permanently denies a
+// request.
 func (c *Client) KeepBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	for {
 		err := c.CheckBorrowed(ctx, s)
@@ -359,8 +370,8 @@ func (c *Client) KeepBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	}
 }
 
-// ReturnBorrowed gives a borrowed seat back. From its first moment the seat may not be used
-// any more; if the cluster certainly did not hear of it, the seat stays as it was.
+// ReturnBorrowed returns a borrowed seat to the cluster before it expires. The seat becomes invalid
+// immediately. If the request fails and was certainly not applied, the seat becomes valid again.
 func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	var was bool
 	var until Instant
@@ -373,7 +384,7 @@ func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 	}
 	_, err = c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: s.token()})
 	switch {
-	case err == nil, reasonIs(err, lease.Fenced): // returned, now or before, or its end is over
+	case err == nil, reasonIs(err, lease.Fenced): // the seat was returned by this call or an earlier one, or has expired
 		return s.forget()
 	case reasonIs(err, UnknownOutcome):
 		return err

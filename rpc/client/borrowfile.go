@@ -19,23 +19,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/proofcheck"
 )
 
-// What a borrowed seat is verified by offline is kept in a folder: a file for each seat,
-// and beside them the public keys of the cluster. All are for this user alone (0600).
+// Borrowed seats are stored in a directory that has one file per seat and one file with the cluster's public
+// keys. Only the owner can read the files (mode 0600).
 const (
 	keysFile      = "jwks.json"
 	seatSuffix    = ".seat.json"
 	borrowVersion = 1
-	// maxSeatFile bounds what is read: a token and some times.
+	// maxSeatFile limits the size of a seat's file, which holds a borrow token and a few timestamps.
 	maxSeatFile = 64 << 10
-	// clockSlack is how far a clock may go back unnoticed: what a time service corrects.
+	// clockSlack is how far the clock may move backward without invalidating a seat. It allows for NTP
+	// corrections.
 	clockSlack = time.Minute
-	// seenStep is how much later it must be for the highest time seen to be written anew.
+	// seenStep is how far the clock must advance before savedSeat.Seen is written again.
 	seenStep = time.Second
 )
 
-// BorrowFolder is where borrowed seats are kept if the program does not say where: in
-// SEATKEEPER_BORROW_FOLDER, else in the user's configuration folder (os.UserConfigDir), under
-// seatkeeper/borrowed.
+// BorrowFolder returns the default directory for borrowed seats. That is the value of
+// SEATKEEPER_BORROW_FOLDER if it is set, and otherwise seatkeeper/borrowed in the user's configuration
+// directory ([os.UserConfigDir]).
 func BorrowFolder() (string, error) {
 	if dir := os.Getenv(EnvBorrowFolder); dir != "" {
 		return dir, nil
@@ -47,35 +48,36 @@ func BorrowFolder() (string, error) {
 	return filepath.Join(dir, "seatkeeper", "borrowed"), nil
 }
 
-// savedSeat is the file of one seat.
+// savedSeat is the content of a borrowed seat's file.
 type savedSeat struct {
 	Version int `json:"version"`
-	// SessionID and Secret are of the one request that borrowed it. They are on the disk
-	// before it is sent: if its answer is lost, the same request is sent again.
+	// SessionID and Secret identify the borrow request. They are saved before the request is sent, so that
+	// the same request can be repeated if the response is lost.
 	SessionID string `json:"session_id"`
 	Secret    string `json:"session_secret"`
 	Asked     asked  `json:"asked"`
-	// Held: the session is one that held the seat before, in its run Incarnation.
+	// Held is true if the seat was converted from a lease of an existing session. Incarnation is then the
+	// incarnation of that session.
 	Held        bool   `json:"held,omitempty"`
 	Incarnation uint64 `json:"incarnation,omitempty"`
-	// Token is empty until the answer is here.
+	// Token is the borrow token. It is empty until the response arrives.
 	Token string `json:"token,omitempty"`
-	// Licence is as the cluster named it.
+	// Licence holds the license details as the cluster reported them.
 	Licence Licence `json:"license,omitzero"`
-	// NotAfter bounds the use by this machine's own clock: its time when the request was
-	// sent, and what the answer said remains.
+	// NotAfter is the seat's deadline on this machine's clock. It is the time at which the request was sent
+	// plus the remaining time in the response.
 	NotAfter time.Time `json:"not_after,omitzero"`
-	// Seen is the latest time that this machine's clock ever showed.
+	// Seen is the latest time that this machine's clock has shown. It detects a clock that was set back.
 	Seen time.Time `json:"seen,omitzero"`
-	// Checked is when a checkout last tried to ask the cluster whether it was revoked.
+	// Checked is when a checkout last tried to ask the cluster whether the seat was revoked.
 	Checked time.Time `json:"checked,omitzero"`
-	// Returning: it is being given back, and may not be used any more.
+	// Returning is true while the seat is being returned. The seat must not be used then.
 	Returning bool `json:"returning,omitempty"`
-	// Revoked: the cluster said that it must not be used any more.
+	// Revoked is true if the cluster reported that the seat must no longer be used.
 	Revoked bool `json:"revoked,omitempty"`
 }
 
-// asked is what was asked for.
+// asked holds the parameters of a borrow request.
 type asked struct {
 	Feature  string         `json:"feature"`
 	Version  string         `json:"version,omitempty"`
@@ -90,38 +92,40 @@ type asked struct {
 	Project       string `json:"project,omitempty"`
 }
 
-// BorrowedSeat is a seat that may be used without network until its end. It is safe for
-// concurrent use.
+// BorrowedSeat is a seat that can be used offline until its borrow period expires. It is safe for concurrent
+// use.
 type BorrowedSeat struct {
-	// Claims are what its token says; whether that is true, Verify says. A renewal changes
-	// their times: beside KeepBorrowed ask Until.
+	// Claims holds the contents of the borrow token. Do not trust them until Verify has succeeded. A renewal
+	// updates their timestamps, so call Until instead of reading those while KeepBorrowed runs.
 	Claims offline.Claims
 	path   string
 	wall   func() time.Time
 	clock  func() Instant
-	// examiner is that of the client which borrowed or found it; nil without Config.VendorKeys.
+	// examiner belongs to the client that borrowed or found the seat. It is nil unless Config.VendorKeys is
+	// set.
 	examiner *proofcheck.Examiner
 
-	mu     sync.Mutex // not held while a file is written: Valid answers at once
-	using  []*os.File // the locks by which this program has it to itself
+	mu     sync.Mutex // not held during file writes, so that Valid never blocks on the disk
+	using  []*os.File // file locks that give this program exclusive use of the seats
 	saved  savedSeat
 	keys   offline.Keys
-	signed Licence // as its proof has it
-	// until is when a verified seat ends, by the clock that counts suspend.
+	signed Licence // the license details from the proof
+	// until is the deadline of a verified seat on the client's clock, or 0 if the seat is not valid.
 	until Instant
 }
 
-// Path is the file of the seat.
+// Path returns the path of the seat's file.
 func (s *BorrowedSeat) Path() string { return s.path }
 
-// Until is when its use ends: as the token says, or earlier by this machine's clock.
+// Until returns when the seat expires. That is the expiry time in the borrow token, or an earlier time if
+// this machine's clock is behind the cluster's.
 func (s *BorrowedSeat) Until() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.end()
 }
 
-// end is Until. The caller holds mu.
+// end implements Until. The caller must hold mu.
 func (s *BorrowedSeat) end() time.Time {
 	until := s.Claims.Until()
 	if !s.saved.NotAfter.IsZero() && s.saved.NotAfter.Before(until) {
@@ -130,13 +134,13 @@ func (s *BorrowedSeat) end() time.Time {
 	return until
 }
 
-// RenewDue says whether the time has come to renew it while online.
+// RenewDue reports whether half of the borrow period has passed, so that the seat should be renewed.
 func (s *BorrowedSeat) RenewDue() bool { return !s.wall().Before(s.renewAt()) }
 
 func (s *BorrowedSeat) renewAt() time.Time { return s.Until().Add(-s.term() / 2) }
 
-// renewed takes in the claims of a newer token. The caller holds mu; the application may be
-// reading what does not change.
+// renewed updates Claims from a newer borrow token. If only the timestamps differ, it writes only those,
+// because the application may be reading the other fields. The caller must hold mu.
 func (s *BorrowedSeat) renewed(c offline.Claims) {
 	times := c
 	times.IssuedAt, times.NotBefore, times.Expires = s.Claims.IssuedAt, s.Claims.NotBefore, s.Claims.Expires
@@ -147,10 +151,11 @@ func (s *BorrowedSeat) renewed(c offline.Claims) {
 	s.Claims.IssuedAt, s.Claims.NotBefore, s.Claims.Expires = c.IssuedAt, c.NotBefore, c.Expires
 }
 
-// Verify says whether h may use the seat now, asking nobody: signature, times and
-// holder. The error is an *offline.Error, or an *Error of the reason NotGenuine.
-// It remembers the latest time that the clock
-// showed, so that a clock that is wound back ends the use (until it is right again).
+// Verify checks offline that h may use the seat now. It verifies the borrow token's signature, validity
+// period and holder. The error is an [*offline.Error], or an [*Error] with the reason NotGenuine.
+//
+// Verify records the latest time that it has seen. If the clock is set back, Verify fails until the clock is
+// corrected.
 func (s *BorrowedSeat) Verify(h offline.Holder) error {
 	now := s.wall()
 	err := s.verify(h, now)
@@ -163,7 +168,7 @@ func (s *BorrowedSeat) Verify(h offline.Holder) error {
 	return err
 }
 
-// countFrom has a verified seat be valid to its end. The caller holds mu.
+// countFrom sets the deadline of a verified seat, given the current wall clock time. The caller must hold mu.
 func (s *BorrowedSeat) countFrom(now time.Time) { s.until = s.clock().Add(s.end().Sub(now)) }
 
 func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
@@ -190,7 +195,7 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 		return err
 	}
 	if !now.Before(end) {
-		return c.At(c.Until()) // over by this machine's clock
+		return c.At(c.Until()) // the seat has expired on this machine's clock
 	}
 	if err := c.For(h); err != nil {
 		return err
@@ -203,32 +208,32 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	return nil
 }
 
-// Valid says whether a seat that was verified may still be used: by the clock that counts
-// suspend, which nobody winds back while the process runs. Should the wall clock have been set
-// forward by mistake, Verify makes it valid again.
+// Valid reports whether the seat has been verified and has not expired since. It uses a clock that keeps
+// running during suspend and cannot be set back while the process runs. If the seat expired because the wall
+// clock was set forward by mistake, correct the clock and call Verify again.
 func (s *BorrowedSeat) Valid() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.until != 0 && s.clock() < s.until
 }
 
-// Covers says whether the seat is for the item: its feature, at its version or later, with
-// enough seats.
+// Covers reports whether the seat satisfies the item. It must have the same feature, the same or a later
+// version, and at least as many seats.
 func (s *BorrowedSeat) Covers(it Item) bool { return covers(s.claims(), it) }
 
 func covers(c offline.Claims, it Item) bool {
 	return c.Feature == it.Feature && lease.CompareVersions(c.Version, it.Version) >= 0 && c.Count >= max(1, it.Count)
 }
 
-// UnansweredBorrows reads what was asked for and never answered: the cluster may count a seat for
-// it. Client.FinishBorrow asks again.
+// UnansweredBorrows returns the borrow requests in dir that never got a response. The cluster may have
+// granted them, so their seats may be in use. Complete them with [Client.FinishBorrow].
 func UnansweredBorrows(dir string) ([]*BorrowedSeat, error) {
 	all, err := readSeats(dir, nil)
 	return slices.DeleteFunc(all, func(s *BorrowedSeat) bool { return s.saved.Token != "" }), err
 }
 
-// BorrowedSeats reads the seats of a folder, those that end first first. One whose file is
-// damaged, or whose answer never came, is not among them.
+// BorrowedSeats returns the borrowed seats in dir, ordered by expiry time with the earliest first. It skips
+// damaged files and unanswered requests.
 func BorrowedSeats(dir string) ([]*BorrowedSeat, error) { return answeredSeats(dir, nil) }
 
 func answeredSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, error) {
@@ -243,11 +248,15 @@ func answeredSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, 
 	return seats, nil
 }
 
-// FindBorrowed gives the seat of a folder that h may use for the item, the one that lasts
-// longest, and has this program use it: no other one on this machine can until Release, or until
-// this one drops the seat or ends. The error is that of the best one that h may not use; if there
-// is none at all, it wraps fs.ErrNotExist. It trusts the keys in the folder: a program with
-// Config.VendorKeys finds its borrowed seats by a checkout.
+// FindBorrowed returns the seat in dir that covers the item, is valid for h and expires last. It locks the
+// seat, so that no other program on this machine can use it until you call Release or Close, the seat is
+// garbage collected, or the process exits.
+//
+// If no seat covers the item, the error wraps [fs.ErrNotExist]. If seats cover it but none is usable, the
+// error describes the one that expires last.
+//
+// FindBorrowed trusts the public keys in dir. If your program sets Config.VendorKeys, use a checkout instead,
+// which verifies borrowed seats against those keys.
 func FindBorrowed(dir string, it Item, h offline.Holder) (*BorrowedSeat, error) {
 	return findBorrowed(dir, nil, it, func(s *BorrowedSeat) error { return s.verifyAndUse(h, it.Count) })
 }
@@ -259,7 +268,7 @@ func (s *BorrowedSeat) verifyAndUse(h offline.Holder, count int) error {
 	return s.use(count)
 }
 
-// LookForBorrowed is FindBorrowed for who does not use the seat: other programs may.
+// LookForBorrowed is like [FindBorrowed], but does not lock the seat, so other programs can still use it.
 func LookForBorrowed(dir string, it Item, h offline.Holder) (*BorrowedSeat, error) {
 	return findBorrowed(dir, nil, it, func(s *BorrowedSeat) error { return s.Verify(h) })
 }
@@ -284,8 +293,8 @@ func findBorrowed(dir string, examiner *proofcheck.Examiner, it Item, take func(
 	return nil, err
 }
 
-// use locks as many of the token's seats as one program wants. (Whom the licence would let share
-// a seat the token does not say.)
+// use locks count of the borrow token's seats for this program. Programs never share a borrowed seat, because
+// the token does not contain the license's sharing rules.
 func (s *BorrowedSeat) use(count int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -305,14 +314,14 @@ func (s *BorrowedSeat) use(count int) error {
 	return nil
 }
 
-// Release lets other programs on this machine use the seat.
+// Release unlocks the seat, so that other programs on this machine can use it.
 func (s *BorrowedSeat) Release() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.release()
 }
 
-// release is Release. The caller holds mu.
+// release implements Release. The caller must hold mu.
 func (s *BorrowedSeat) release() {
 	for _, lock := range s.using {
 		_ = lock.Close()
@@ -320,7 +329,7 @@ func (s *BorrowedSeat) release() {
 	s.using = nil
 }
 
-// readSeats reads a folder. With an examiner the keys in it do not matter.
+// readSeats reads all seat files in dir. If examiner is not nil, it ignores the public keys in dir.
 func readSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, error) {
 	names, err := filepath.Glob(filepath.Join(escapeGlob(dir), "*"+seatSuffix))
 	if err != nil {
@@ -355,7 +364,7 @@ func readSeats(dir string, examiner *proofcheck.Examiner) ([]*BorrowedSeat, erro
 	return seats, nil
 }
 
-// reload takes in what other programs have done with the seat, and verifies it anew.
+// reload reads the seat's file again to pick up changes by other programs, and then verifies the seat.
 func (s *BorrowedSeat) reload(h offline.Holder) error {
 	seatFiles.Lock()
 	all, err := readSeats(filepath.Dir(s.path), s.examiner)
@@ -380,19 +389,21 @@ func newSeat(path string, keys offline.Keys) *BorrowedSeat {
 	return &BorrowedSeat{path: path, keys: keys, wall: time.Now, clock: SystemClock}
 }
 
-// escapeGlob takes the meaning from characters of a folder's name.
+// escapeGlob escapes the characters of a path that have a special meaning in a glob pattern.
 func escapeGlob(dir string) string {
 	if os.PathSeparator == '\\' {
-		return dir // there is no escape, and no such name
+		return dir // Windows patterns have no escape character
 	}
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(dir)
 }
 
-// seatFiles lets one goroutine at a time change a file: to note the time must not undo a
-// renewal. Another process may still come between; its renewal is then made again.
+// seatFiles serializes changes to seat files within this process, so that recording a timestamp cannot
+// overwrite a renewal. It does not protect against other processes. If their renewal is overwritten, it is
+// repeated later.
 var seatFiles sync.Mutex
 
-// amend notes a time, and leaves in the file what other programs have written there.
+// amend applies note to the seat in memory and to the current content of its file. This preserves changes
+// that other programs have made to the file.
 func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	seatFiles.Lock()
 	defer seatFiles.Unlock()
@@ -406,7 +417,7 @@ func (s *BorrowedSeat) amend(note func(*savedSeat)) error {
 	return fresh.save(s.path)
 }
 
-// save changes what is remembered, here and in the file.
+// save runs change with mu held, and then writes the seat to its file.
 func (s *BorrowedSeat) save(change func()) error {
 	seatFiles.Lock()
 	defer seatFiles.Unlock()
@@ -417,7 +428,7 @@ func (s *BorrowedSeat) save(change func()) error {
 	return saved.save(s.path)
 }
 
-// save replaces the file of the seat in one step.
+// save atomically replaces the seat's file.
 func (s savedSeat) save(path string) error {
 	s.Version = borrowVersion
 	data, err := json.Marshal(s)
@@ -432,7 +443,7 @@ func (s *BorrowedSeat) forget() error {
 	s.Release()
 	locks, _ := filepath.Glob(escapeGlob(s.path) + ".*.lock")
 	for _, l := range append(locks, s.path+proofSuffix) {
-		_ = os.Remove(l) // nobody can use the seat any more
+		_ = os.Remove(l) // the seat can no longer be used, so its locks are obsolete
 	}
 	if err := os.Remove(s.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

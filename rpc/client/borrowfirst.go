@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// A checkout asks whether a borrowed seat was revoked once in checkEvery, for checkPatience at
-	// most: so programs that run for a moment hear of it too, and a thousand of them cost one request.
-	checkEvery    = 10 * time.Minute
-	checkPatience = time.Second
-	// reloadEvery is how often a running program reads its seat's file: by then it sees that the
-	// seat was returned or revoked, or that the clock was wound back.
+	// A checkout asks the cluster whether a borrowed seat was revoked at most once per checkEvery, and waits
+	// at most checkTimeout for the response. This way short-lived programs also learn of a revocation, but a
+	// thousand of them cause only one request.
+	checkEvery   = 10 * time.Minute
+	checkTimeout = time.Second
+	// reloadEvery is how often a running program reads its seat's file again, to detect that the seat was
+	// returned or revoked, or that the clock was set back.
 	reloadEvery = time.Minute
 )
 
-// checkout takes the items from borrowed seats where it can, and the rest from the cluster.
+// checkout satisfies items from borrowed seats where possible, and requests the rest from the cluster.
 func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
 	if len(items) == 0 || len(items) > lease.MaxItems {
 		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout names 1 to 64 features", Final: true}
@@ -63,7 +64,7 @@ func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool
 	return leases, refused, nil
 }
 
-// withUnusable adds to the cluster's error why a borrowed seat did not help.
+// withUnusable extends the cluster's error with the reason why a borrowed seat could not be used.
 func withUnusable(err, unusable error) error {
 	e, ok := err.(*Error)
 	if !ok || unusable == nil {
@@ -77,12 +78,13 @@ func withUnusable(err, unusable error) error {
 	return &both
 }
 
-// holder is whom borrowed seats must be bound to.
+// holder returns the identity that the session's borrowed seats must be bound to.
 func (s *Session) holder() offline.Holder {
 	return offline.Holder{User: s.cfg.Principal.User, Host: s.cfg.Principal.Host, InstanceID: s.cfg.InstanceID}
 }
 
-// hasBorrowed says whether the session may get by without a cluster.
+// hasBorrowed reports whether a valid borrowed seat is available, so that the session may be able to work
+// offline.
 func (s *Session) hasBorrowed() bool {
 	if s.cfg.BorrowFolder == "" {
 		return false
@@ -91,8 +93,8 @@ func (s *Session) hasBorrowed() bool {
 	return slices.ContainsFunc(seats, func(seat *BorrowedSeat) bool { return seat.Verify(s.holder()) == nil })
 }
 
-// fromBorrowed makes a lease of a borrowed seat. Without a lease, the error says what is wrong
-// with a seat that is there.
+// fromBorrowed returns a lease for a borrowed seat that covers the item. If such a seat exists but is
+// unusable, the error explains why. If none exists, both results are nil.
 func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 	s.borrowing.Lock()
 	defer s.borrowing.Unlock()
@@ -121,15 +123,15 @@ func (s *Session) fromBorrowed(ctx context.Context, it Item) (*Lease, error) {
 		return nil, seat.Close()
 	}
 	keeping, stop := context.WithCancel(s.ctx)
-	h := &holding{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, count: max(1, it.Count),
-		licence: seat.Licence(), shown: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
+	h := &leaseRecord{ref: seat.ref(), feature: it.Feature, version: seat.Version(), asked: it.Version, count: max(1, it.Count),
+		licence: seat.Licence(), published: Active, lost: make(chan struct{}), claims: 1, borrowed: seat, stopKeeping: stop}
 	s.borrowed = append(s.borrowed, h)
 	go s.keepBorrowed(keeping, h)
 	return &Lease{s: s, h: h, claimed: true}, nil
 }
 
-// heldAlready says whether the session has the item, for asking again gives the same seat. If that
-// is a borrowed one, here is a lease for it.
+// heldAlready reports whether the session already holds the item, in which case a checkout must reuse that
+// seat. If the seat is borrowed, heldAlready also returns a new Lease for it.
 func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,14 +147,15 @@ func (s *Session) heldAlready(it Item) (l *Lease, held bool) {
 	return nil, held
 }
 
-// checkIfDue closes a seat that the cluster has revoked, if it is time to ask and it answers.
+// checkIfDue asks the cluster whether the seat was revoked, unless a check was made recently. It closes a
+// revoked seat, and ignores an unreachable cluster.
 func (c *Client) checkIfDue(ctx context.Context, seat *BorrowedSeat) error {
 	now := seat.wall()
 	if now.Sub(seat.saved.Checked).Abs() < checkEvery {
 		return nil
 	}
-	_ = seat.amend(func(f *savedSeat) { f.Checked = now }) // else the next checkout asks again
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, oneLap{}, true), checkPatience)
+	_ = seat.amend(func(f *savedSeat) { f.Checked = now }) // if this fails, the next checkout checks again
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, oneLap{}, true), checkTimeout)
 	defer cancel()
 	if err := c.CheckBorrowed(ctx, seat); offline.CodeOf(err) != "" {
 		_ = seat.Close()
@@ -161,9 +164,9 @@ func (c *Client) checkIfDue(ctx context.Context, seat *BorrowedSeat) error {
 	return nil
 }
 
-// keepBorrowed renews the seat of a lease whenever the cluster can be reached, and ends the lease
-// with the seat.
-func (s *Session) keepBorrowed(ctx context.Context, h *holding) {
+// keepBorrowed renews the borrowed seat behind a lease whenever the cluster is reachable. It marks the lease
+// as lost when the seat becomes invalid.
+func (s *Session) keepBorrowed(ctx context.Context, h *leaseRecord) {
 	seat := h.borrowed
 	refused := inBackground(func() {
 		if sleep(ctx, min(seat.term()/10, seat.Remaining()/2)) == nil && ctx.Err() == nil {
@@ -177,7 +180,7 @@ func (s *Session) keepBorrowed(ctx context.Context, h *holding) {
 			return
 		case <-refused:
 			refused = nil
-		case <-time.After(max(min(reloadEvery, seat.Remaining()), minNap)):
+		case <-time.After(max(min(reloadEvery, seat.Remaining()), minSleep)):
 		}
 		if ctx.Err() != nil {
 			return
@@ -192,26 +195,29 @@ func (s *Session) keepBorrowed(ctx context.Context, h *holding) {
 	}
 }
 
-// leaveBorrowed leaves the seat of a lease that has ended to other programs. The caller holds mu.
-func (s *Session) leaveBorrowed(h *holding) {
+// leaveBorrowed unlocks the borrowed seat of a lost or closed lease, so that other programs can use it. The
+// caller must hold mu.
+func (s *Session) leaveBorrowed(h *leaseRecord) {
 	s.forgetBorrowed(h)
 	_ = h.borrowed.Close()
 }
 
-// forgetBorrowed stops keeping the seat of a lease. The caller holds mu.
-func (s *Session) forgetBorrowed(h *holding) {
+// forgetBorrowed stops renewing the borrowed seat of a lease and removes the lease from the session. The
+// caller must hold mu.
+func (s *Session) forgetBorrowed(h *leaseRecord) {
 	h.stopKeeping()
-	s.borrowed = slices.DeleteFunc(s.borrowed, func(x *holding) bool { return x == h })
+	s.borrowed = slices.DeleteFunc(s.borrowed, func(x *leaseRecord) bool { return x == h })
 }
 
-// Borrowed is the borrowed seat that the lease stands for, or nil if the cluster granted it. Such a
-// lease has neither handle nor seat numbers; when it is lost, its reason is an offline.Code.
+// Borrowed returns the borrowed seat that the lease represents, or nil if the cluster granted the lease. A
+// lease for a borrowed seat has no handle and no seat numbers. If it is lost, its Reason is an
+// [offline.Code].
 func (l *Lease) Borrowed() *BorrowedSeat {
-	return get(l, func(h *holding) *BorrowedSeat { return h.borrowed })
+	return readLease(l, func(h *leaseRecord) *BorrowedSeat { return h.borrowed })
 }
 
-// borrowLonger is Lease.Borrow for a seat that is borrowed already.
-func (s *Session) borrowLonger(ctx context.Context, h *holding, term time.Duration) (*BorrowedSeat, error) {
+// borrowLonger implements Lease.Borrow for a seat that is already borrowed.
+func (s *Session) borrowLonger(ctx context.Context, h *leaseRecord, term time.Duration) (*BorrowedSeat, error) {
 	if err := s.c.RenewBorrowed(ctx, h.borrowed, term); err != nil {
 		return nil, err
 	}

@@ -12,21 +12,22 @@ import (
 )
 
 const (
-	// proofSuffix names the file of a seat's proof. It is not in the seat's own file, which programs
-	// with an older SDK rewrite without what they do not know.
+	// proofSuffix is the suffix of the file that holds a seat's proof. The proof has its own file because
+	// older SDKs drop unknown fields when they rewrite the seat's file.
 	proofSuffix = ".proof"
-	// maxProofFile has space for sixty licence files of the largest size.
+	// maxProofFile limits the size of a proof file. It fits sixty license files of the maximum size.
 	maxProofFile = 16 << 20
 )
 
-// savedProof has the token that it proves, so that the two are replaced in one step.
+// savedProof stores a proof together with its borrow token, so that both are replaced atomically.
 type savedProof struct {
 	Token string      `json:"token"`
 	Proof proof.Proof `json:"proof"`
 }
 
-// Proof gives the seat's token and the proof of it, for proof.Verifier.Borrowed. Both are empty if it
-// was borrowed without one. The token is enough to return the seat.
+// Proof returns the seat's borrow token and its proof, which you can pass to [proof.Verifier.Borrowed]. Both
+// are empty if the seat was borrowed without a proof. Keep the token secret, because anyone who has it can
+// return the seat.
 func (s *BorrowedSeat) Proof() (token string, p proof.Proof) {
 	var saved savedProof
 	if data, err := disk.Read(s.path+proofSuffix, maxProofFile); err != nil || json.Unmarshal(data, &saved) != nil {
@@ -35,9 +36,9 @@ func (s *BorrowedSeat) Proof() (token string, p proof.Proof) {
 	return saved.Token, saved.Proof
 }
 
-func (s *BorrowedSeat) keepProof(token string, p proof.Proof) error {
+func (s *BorrowedSeat) saveProof(token string, p proof.Proof) error {
 	if p.Statement == "" {
-		return nil // the one before is good to its own end
+		return nil // keep the previous proof, which remains valid until its token expires
 	}
 	data, err := json.Marshal(savedProof{token, p})
 	if err != nil {
@@ -46,10 +47,10 @@ func (s *BorrowedSeat) keepProof(token string, p proof.Proof) error {
 	return disk.WriteLine(s.path+proofSuffix, data)
 }
 
-// readToken takes in what the token says: by the vendor's keys if the program has them, else by
-// the keys in the folder.
+// readToken verifies the borrow token and updates Claims. It uses the vendor's keys if the program has them,
+// and otherwise the public keys in the seat's directory.
 func (s *BorrowedSeat) readToken() (offline.Claims, error) {
-	seatFiles.Lock() // a renewal changes token and proof
+	seatFiles.Lock() // a concurrent renewal would replace both the token and the proof
 	defer seatFiles.Unlock()
 	s.mu.Lock()
 	token, keys, was := s.saved.Token, s.keys, s.Claims
@@ -74,16 +75,17 @@ func (s *BorrowedSeat) readToken() (offline.Claims, error) {
 	return c, nil
 }
 
-// loan is the answer to a borrowing or its renewal.
-type loan interface {
+// borrowResponse is the response to a borrow request or to its renewal.
+type borrowResponse interface {
 	GetToken() string
 	GetJwks() string
 	GetLease() *pb.Lease
 	GetProof() *pb.Proof
 }
 
-// examineLoan says why a token that has just come is not genuine, if the program cares.
-func (c *Client) examineLoan(challenge proofcheck.Challenge, r loan, want Item) error {
+// verifyBorrowResponse checks that a newly received borrow token is genuine and covers want. It does nothing
+// unless Config.VendorKeys is set.
+func (c *Client) verifyBorrowResponse(challenge proofcheck.Challenge, r borrowResponse, want Item) error {
 	if c.examiner == nil {
 		return nil
 	}

@@ -16,54 +16,54 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// plan says how one call is tried.
+// plan is the retry policy of one call.
 type plan struct {
-	// once forbids another try when the outcome of one is unknown.
+	// once prevents a retry after an attempt whose outcome is unknown.
 	once bool
-	// attempt bounds one try on one node; 0 means Config.AttemptTimeout.
+	// attempt is the timeout of one attempt on one node. If it is 0, Config.AttemptTimeout is used.
 	attempt time.Duration
-	// pauseLimit caps the pause between laps; 0 means Config.RetryInterval.
+	// pauseLimit caps the delay between two rounds over the nodes. If it is 0, Config.RetryInterval is used.
 	pauseLimit time.Duration
-	// returnBusy returns an overloaded node's answer instead of asking again: the ledger
-	// may have kept it as the answer to this seq.
+	// returnBusy returns an "overloaded" response to the caller instead of retrying it. The cluster may have
+	// recorded that response for the request's sequence number, and would only repeat it.
 	returnBusy bool
-	// laps bounds the rounds over all nodes; 0 means until the context ends.
+	// laps limits the number of rounds over all nodes. If it is 0, the call retries until its context is
+	// done.
 	laps int
-	// patient goes on where certificates do not fit: a lease in use outlives their change.
-	patient bool
-	// bounded says that the context has a deadline and ends with the client.
+	// retryTLS keeps retrying after certificate errors, so that a lease survives a certificate rotation.
+	retryTLS bool
+	// bounded is true if the context already has a deadline and is canceled when the client closes.
 	bounded bool
-	// cluster is the one whose answer counts; empty means any.
+	// cluster, if not empty, is the only cluster whose responses are accepted.
 	cluster string
-	// inTurn goes on to other clusters when one knows nothing of the matter, unless cluster is
-	// set. passed are those that are not to be asked.
-	inTurn bool
-	passed []string
-	// starting gives up after startPatience where every address turns the connection away.
+	// tryOtherClusters moves on to the next cluster if one does not have the requested license or session. It
+	// has no effect if cluster is set. passed lists clusters to skip.
+	tryOtherClusters bool
+	passed           []string
+	// starting makes the call give up after startupTimeout if every address refuses the connection.
 	starting bool
 }
 
-// try sends one request over one connection, which bounds its time. The options must be passed on.
+// try sends one request over cc, which enforces the attempt's timeout. It must pass opts to the gRPC call.
 type try func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error
 
-// answer is how a call ended, beside its error.
+// answer holds the details of a finished call, other than its error.
 type answer struct {
-	// sent is the local clock when the answered try was sent.
+	// sent is the local time at which the last attempt was sent.
 	sent Instant
-	// doubted is true when some try may have been applied without our hearing of it.
-	// A straggler of it may still arrive, so its seq must not name another request.
+	// doubted is true if an attempt may have been applied although no response arrived. That attempt can
+	// still reach the cluster later, so its sequence number must not be reused.
 	doubted bool
-	// placed is true when a node said that the request has a place in the queue, whatever
-	// became of its last try.
-	placed bool
-	// unknownToOne is true when a cluster was passed over because it does not know the session.
+	// queued is true if any attempt was put in the wait queue, regardless of the last attempt's result.
+	queued bool
+	// unknownToOne is true if a cluster was skipped because it does not know the session.
 	unknownToOne bool
-	// cluster is the one that answered.
+	// cluster is the ID of the cluster that responded.
 	cluster string
 }
 
-// do sends a request until it is answered with yes or no, its context ends, or the
-// plan's laps are used up. The error is always an *Error.
+// do sends a request until it succeeds or is denied, ctx is done, or the plan allows no more rounds. A
+// non-nil error is always an *Error.
 func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	if !p.bounded {
 		var cancel context.CancelFunc
@@ -90,7 +90,7 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 			continue
 		}
 		s.answer.sent, s.answer.cluster = sent, v.cluster
-		s.answer.placed = s.answer.placed || v.err != nil && v.err.ticket != 0
+		s.answer.queued = s.answer.queued || v.err != nil && v.err.ticket != 0
 		switch {
 		case v.kind == done:
 			c.routes.Answered(addr)
@@ -108,8 +108,8 @@ func (c *Client) do(ctx context.Context, p plan, send try) (answer, error) {
 	}
 }
 
-// endingWith makes a context that ends with another one too, and after limit where it has no
-// deadline.
+// endingWith returns a child of ctx that is also canceled when other is done. If ctx has no deadline, the
+// child times out after limit.
 func endingWith(ctx, other context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	var cancel context.CancelFunc
 	if _, ok := ctx.Deadline(); ok {
@@ -121,8 +121,8 @@ func endingWith(ctx, other context.Context, limit time.Duration) (context.Contex
 	return ctx, func() { stop(); cancel() }
 }
 
-// pause waits between two laps. It fails at once if the node asked for more patience
-// than the caller has.
+// pause sleeps between two rounds of retries. It fails immediately if the node's retry hint is longer than
+// the time until ctx's deadline.
 func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit time.Duration) error {
 	d := fullJitter(n, limit, c.jitter())
 	if hint > 0 {
@@ -134,17 +134,17 @@ func (c *Client) pause(ctx context.Context, hint time.Duration, n int, limit tim
 	return sleep(ctx, d)
 }
 
-// forwardKey asks a node that does not lead to ask the leader.
+// forwardKey is the metadata key that asks a follower to forward the request to the leader.
 const forwardKey = "x-seatkeeper-forward"
 
-// attempt is one try on one node, bounded in time.
+// attempt sends a request once, to one node, with a timeout.
 func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration, send try) (Instant, verdict) {
 	if timeout == 0 {
 		timeout = c.cfg.AttemptTimeout
 	}
 	k, err := c.links.take(addr)
 	if err != nil {
-		return 0, judge(err, false)
+		return 0, classify(err, false)
 	}
 	defer c.links.put(k)
 	if c.cfg.Token != "" {
@@ -155,10 +155,10 @@ func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration
 	}
 	one := &oneTry{link: k, limit: timeout, until: time.Now().Add(timeout), identify: c.mayMeetSeveral()}
 	defer one.end()
-	var via peer.Peer // filled when the request was given to a connection
+	var via peer.Peer // set once the request has been handed to a connection
 	sent := c.now()
 	err = send(ctx, one, grpc.Peer(&via))
-	v := judge(err, via.Addr != nil)
+	v := classify(err, via.Addr != nil)
 	v.cluster = one.cluster
 	c.routes.Identify(addr, v.cluster)
 	if v.kind == refused && v.err.Reason == NotUpgraded && len(status.Convert(err).Details()) == 0 {
@@ -174,14 +174,14 @@ func (c *Client) attempt(ctx context.Context, addr string, timeout time.Duration
 	return sent, v
 }
 
-// oneTry is a connection for one try: whatever is sent over it has until then. A request on the
-// stream that sessions share keeps to that by a timer, which costs less than a context.
+// oneTry wraps a connection for one attempt, and applies the attempt's deadline to every request. Requests on
+// the shared pipeline enforce the deadline with a timer, which is cheaper than a context.
 type oneTry struct {
 	*link
 	limit time.Duration
-	until time.Time // limit after the beginning
+	until time.Time // the start of the attempt plus limit
 	ends  []context.CancelFunc
-	// identify asks the node for its cluster.
+	// identify asks the node to report its cluster ID, which Invoke stores in cluster.
 	identify bool
 	cluster  string
 }
@@ -199,14 +199,14 @@ func (t *oneTry) Invoke(ctx context.Context, method string, args, reply any, opt
 	return err
 }
 
-// NewStream opens a stream that ends with the try.
+// NewStream opens a stream that is canceled when the attempt finishes.
 func (t *oneTry) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	ctx, cancel := context.WithDeadline(ctx, t.until)
 	t.ends = append(t.ends, cancel)
 	return t.link.NewStream(ctx, desc, method, opts...)
 }
 
-// over says whether the time of the try is over.
+// over reports whether the attempt's deadline has passed.
 func (t *oneTry) over() bool { return !time.Now().Before(t.until) }
 
 func (t *oneTry) end() {
@@ -215,10 +215,11 @@ func (t *oneTry) end() {
 	}
 }
 
-// hopKey asks a node for its own word, without asking others.
+// hopKey is the metadata key that asks a node to respond from its local state, without contacting other
+// nodes.
 const hopKey = "x-seatkeeper-hop"
 
-// olderNode words the bare "unimplemented" of a node that is too old to explain itself.
+// olderNode builds a helpful message for an old node that responded with a plain "unimplemented" status.
 func olderNode(ctx context.Context, addr string, cc grpc.ClientConnInterface, what string) string {
 	version := "an older version"
 	answer, err := pb.NewClusterClient(cc).Status(metadata.AppendToOutgoingContext(ctx, hopKey, "1"), &pb.StatusRequest{Stale: true})
@@ -228,20 +229,20 @@ func olderNode(ctx context.Context, addr string, cc grpc.ClientConnInterface, wh
 	return addr + " runs " + version + ", which does not know this request (" + what + "): upgrade it, or use a program of its version"
 }
 
-// oneLap is the key of a context whose calls ask each node once only.
+// oneLap is a context key that limits a call to one attempt per node.
 type oneLap struct{}
 
-// Invoke makes Client a connection for the generated clients: any call is retried and
-// redirected like the SDK's own. It implements grpc.ClientConnInterface.
+// Invoke implements [grpc.ClientConnInterface], so that you can pass a Client to any generated gRPC client.
+// The call is retried and redirected like the SDK's own requests.
 func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	p := plan{once: !repeatable(method, args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, inTurn: aboutSeats(method)}
+	p := plan{once: !repeatable(method, args), attempt: max(operatorAttempt, c.cfg.AttemptTimeout), laps: c.cfg.RetryCount, tryOtherClusters: isSeatMethod(method)}
 	if ctx.Value(oneLap{}) != nil {
 		p.laps = 1
 	}
 	switch r := args.(type) {
 	case interface{ GetWaitMs() uint32 }:
 		p.attempt += time.Duration(r.GetWaitMs()) * time.Millisecond
-	case *pb.StatusRequest: // small, and wanted soon: one hanging node is not to cost all the time there is
+	case *pb.StatusRequest: // status is cheap and urgent, so do not wait long for an unresponsive node
 		p.attempt = c.cfg.AttemptTimeout
 	}
 	_, err := c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, more ...grpc.CallOption) error {
@@ -250,12 +251,13 @@ func (c *Client) Invoke(ctx context.Context, method string, args, reply any, opt
 	return err
 }
 
-// NewStream is refused: a stream belongs to one node and cannot be retried on another.
+// NewStream implements [grpc.ClientConnInterface]. It always fails, because a stream is tied to one node and
+// cannot be retried on another.
 func (c *Client) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
 	return nil, errors.New("seatkeeper client: streams are not supported")
 }
 
-// repeatable says whether sending the request twice is the same as sending it once.
+// repeatable reports whether the request is idempotent.
 func repeatable(method string, args any) bool {
 	switch r := args.(type) {
 	case *pb.CheckoutRequest:
@@ -267,16 +269,16 @@ func repeatable(method string, args any) bool {
 	case *pb.LicenseApplyRequest, *pb.LicenseRemoveRequest, *pb.TransferLeadershipRequest, *pb.RemovePeerRequest,
 		*pb.QueueCancelRequest, *pb.LiftFenceRequest:
 		return false
-	case interface{ GetTokenDigest() []byte }: // a new token: the same only if it was minted here
+	case interface{ GetTokenDigest() []byte }: // creating an access token is idempotent only if the client generated it
 		return len(r.GetTokenDigest()) > 0
 	}
 	return method != ""
 }
 
-// reasonIs says whether err is a refusal for this reason.
+// reasonIs reports whether err is an *Error with the given reason.
 func reasonIs(err error, reason lease.Reason) bool { return err != nil && ReasonOf(err) == reason }
 
-// sleep waits for d or until ctx ends.
+// sleep waits until d has passed or ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -385,9 +385,9 @@ func TestHangingNodesDoNotHideTheOthers(t *testing.T) {
 		late  time.Duration // until d accepts
 		most  time.Duration
 	}{
-		"all known":        {[]string{"a:1", "b:1", "c:1", "d:1"}, 0, 2 * connectApart},
-		"leader not known": {[]string{"a:1", "b:1", "c:1"}, 0, 2 * connectApart},
-		"leader far away":  {[]string{"a:1", "b:1", "d:1"}, late, 2*connectApart + late},
+		"all known":        {[]string{"a:1", "b:1", "c:1", "d:1"}, 0, 2 * connectStagger},
+		"leader not known": {[]string{"a:1", "b:1", "c:1"}, 0, 2 * connectStagger},
+		"leader far away":  {[]string{"a:1", "b:1", "d:1"}, late, 2*connectStagger + late},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -424,7 +424,7 @@ func TestWaitingForHangingNodesTakesNoGoroutines(t *testing.T) {
 		for range calls {
 			go func() { _, _ = c.Cluster().Status(ctx, &pb.StatusRequest{}) }()
 		}
-		time.Sleep(3 * connectApart) // all three are being connected to
+		time.Sleep(3 * connectStagger) // all three are being connected to
 		synctest.Wait()
 		if n := runtime.NumGoroutine() - before - calls; n > calls/4 {
 			t.Errorf("%d goroutines beside the %d that call", n, calls)

@@ -11,60 +11,63 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxPoll bounds how long one request waits for seats at a node, so that a dead path is
-// noticed.
+// maxPoll limits how long one request waits for seats at a node, so that the client notices a broken
+// connection.
 const maxPoll = 5 * time.Second
 
-// QueueMargin is how much longer than the wait a place in the queue is kept: so the last
-// request, which does not wait, finds it and ends it. A wait without seats is one denial.
+// QueueMargin is how long a queue entry outlives the checkout's wait time. The margin lets the checkout's
+// final, non-waiting request find the entry and remove it, so that an unsuccessful wait counts as one denial.
 const QueueMargin = 2 * time.Second
 
-// straggle is how long the request that opens a session may still be on its way after its
-// caller gave up: the next one may overtake it. Until then "session unknown" is not believed:
-// under an id that was dropped it would take a seat that nobody knows of.
+// lateOpenWindow is how long the request that opens a session may still be in flight after its caller gave
+// up. A later request can overtake it and fail with "session unknown". During this window the SDK retries
+// that error every lateOpenPause and keeps the session ID. If it switched to a new ID, the late request would
+// take a seat that no client knows about.
 const (
-	straggle      = 500 * time.Millisecond
-	stragglePause = 50 * time.Millisecond
+	lateOpenWindow = 500 * time.Millisecond
+	lateOpenPause  = 50 * time.Millisecond
 )
 
-// Checkout takes seats for every item or for none. Asking again for what the session
-// holds gives the same lease. No free seat is an *Error with lease.NoSeats at once.
+// Checkout checks out all of the items or none of them. If the session already holds an item, Checkout
+// returns the same lease and takes no additional seats. If not enough seats are free, it fails immediately
+// with [ErrNoSeats].
 func (s *Session) Checkout(ctx context.Context, items ...Item) ([]*Lease, error) {
 	return s.CheckoutWait(ctx, 0, items...)
 }
 
-// CheckoutWait is Checkout that waits for seats up to wait, or until ctx ends. It has a
-// place in the cluster's queue, which it keeps across changes of leader; when the time is
-// over the error is lease.NoSeats. Other calls of the session do not wait for it.
+// CheckoutWait is like [Session.Checkout], but if not enough seats are free, it waits in the cluster's queue
+// until wait has passed or ctx is done. The request keeps its position in the queue if the leader changes,
+// and does not block other calls on the session. If wait passes without a grant, the error is [ErrNoSeats].
 func (s *Session) CheckoutWait(ctx context.Context, wait time.Duration, items ...Item) ([]*Lease, error) {
 	leases, _, err := s.checkout(ctx, wait, false, items)
 	return leases, err
 }
 
-// Refused is an item that a partial checkout did not get, and why.
+// Refused is an item that [Session.CheckoutPartial] could not check out, with the error that explains why.
 type Refused struct {
 	Item Item
 	Err  *Error
 }
 
-// CheckoutPartial takes seats for the items that can be had now, and says why not for the
-// others. It fails when there is none.
+// CheckoutPartial checks out the items that are available now, and returns the others as Refused. It fails if
+// none of the items is available.
 func (s *Session) CheckoutPartial(ctx context.Context, items ...Item) ([]*Lease, []Refused, error) {
 	return s.checkout(ctx, 0, true, items)
 }
 
-// fromCluster asks until there are seats, a refusal that stands, or no time left.
+// fromCluster sends checkout requests until the seats are granted, the denial is one that a retry cannot fix,
+// or the wait time is over.
 func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
 	ctx, cancel := s.within(ctx, wait)
 	defer cancel()
-	w := &wish{items: items, partial: partial, booking: s.cfg.Booking}
-	doubt := false // a try that nobody answered may have taken the seats
+	w := &pendingCheckout{items: items, partial: partial, booking: s.cfg.Booking}
+	doubt := false // true if an attempt without a response may have been granted
 	defer func() {
 		if w.asked {
 			s.stopWaiting()
 		}
 		if doubt {
-			s.showDoubt()
+			s.resolveDoubt()
 		}
 	}()
 	until := s.c.now().Add(wait)
@@ -74,7 +77,7 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 		leases, refused, err := s.checkoutOnce(ctx, left, w)
 		e, _ := err.(*Error)
 		s.noteQueued(w, e)
-		doubt = e != nil && !endsDoubt(e.Reason) && (doubt || e.doubted)
+		doubt = e != nil && !resolvesDoubt(e.Reason) && (doubt || e.doubted)
 		switch {
 		case e == nil:
 			return leases, refused, err
@@ -84,43 +87,43 @@ func (s *Session) fromCluster(ctx context.Context, wait time.Duration, partial b
 		case e.Reason == lease.BookingUnknown && s.cfg.BookingOptional && w.booking != "":
 			w.booking = ""
 			continue
-		case len(w.passed) > 0 && (e.Reason == Unreachable || slices.Contains(maybeElsewhere, e.Reason)):
-			return nil, nil, w.rejected // no other cluster has it
+		case len(w.passed) > 0 && (e.Reason == Unreachable || slices.Contains(tryElsewhereReasons, e.Reason)):
+			return nil, nil, w.rejected // no other cluster can grant the items
 		case e.Reason == lease.SessionUnknown && s.awaitOpening(ctx):
 			continue
 		case e.Reason == lease.SessionUnknown && !restarted:
-			restarted = true // a new session was minted: ask with that
+			restarted = true // retry with the newly generated session ID
 			continue
-		case e.Reason == lease.Invalid && s.returnStrays(ctx, items):
-			continue // what was in the way has been given back
+		case e.Reason == lease.Invalid && s.releaseOrphans(ctx, items):
+			continue // the conflicting leases have been released
 		case e.Reason == lease.Overloaded:
 			restarted = false
 			if s.c.pause(ctx, e.RetryAfter, n, s.c.cfg.RetryInterval) != nil {
-				return nil, nil, s.cutShort(ctx, w, e.unsure(doubt))
+				return nil, nil, s.abortCheckout(ctx, w, e.orUnknownOutcome(doubt))
 			}
 			continue
 		case !waitable(e) || left == 0:
 			s.leaveQueue(w.ticket)
-			return nil, nil, e.unsure(doubt)
+			return nil, nil, e.orUnknownOutcome(doubt)
 		}
 		restarted = false
 		if e.Reason == lease.InQueue {
-			doubt = true // its place may be served at any time
-			if s.stand(ctx, until, w) {
+			doubt = true // the queue entry can be granted at any time
+			if s.waitInQueue(ctx, until, w) {
 				n = -1
 				continue
 			}
 		}
 		left = max(until.Sub(s.c.now()), 0)
 		if sleep(ctx, min(backoffWithHint(e.RetryAfter, n, s.c.cfg.RetryInterval, s.c.jitter()), left)) != nil {
-			return nil, nil, s.cutShort(ctx, w, e)
+			return nil, nil, s.abortCheckout(ctx, w, e)
 		}
 	}
 }
 
-// cutShort ends a checkout that still wanted to ask. If its context has ended, that is the
-// cause of e, its last refusal.
-func (s *Session) cutShort(ctx context.Context, w *wish, e *Error) error {
+// abortCheckout leaves the wait queue and returns the error for a checkout that was interrupted before its
+// next retry. That is e, the last denial, with the context's error as its cause.
+func (s *Session) abortCheckout(ctx context.Context, w *pendingCheckout, e *Error) error {
 	s.leaveQueue(w.ticket)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,11 +135,13 @@ func (s *Session) cutShort(ctx context.Context, w *wish, e *Error) error {
 	return &told
 }
 
-// stand waits at a node until the place in the queue has ended or the time is over. Others
-// have the session's turn meanwhile, and may return a seat before the answer with it is here:
-// so the request has no number, its answer is only a sign, and the caller asks again. False:
-// no node let it wait.
-func (s *Session) stand(ctx context.Context, until Instant, w *wish) bool {
+// waitInQueue long-polls a node until the checkout's queue entry is resolved or the deadline passes. It
+// returns false if no node let the request wait.
+//
+// Other calls on the session can run meanwhile, and can even check in a granted seat before this response
+// arrives. The poll therefore has no sequence number and its response is only a signal. The caller must
+// repeat the checkout to get the result.
+func (s *Session) waitInQueue(ctx context.Context, until Instant, w *pendingCheckout) bool {
 	for {
 		began := s.c.now()
 		left := until.Sub(began)
@@ -159,42 +164,45 @@ func (s *Session) stand(ctx context.Context, until Instant, w *wish) bool {
 		case e == nil:
 			return true
 		case e.Reason != lease.InQueue:
-			return endsDoubt(e.Reason) && e.Reason != UnknownOutcome
+			return resolvesDoubt(e.Reason) && e.Reason != UnknownOutcome
 		case s.c.now().Sub(began) < min(left, maxPoll)/2:
 			return false
 		}
 	}
 }
 
-// awaitOpening waits a moment if the request that opens the session may still be on its way.
+// awaitOpening sleeps briefly if the request that opens the session may still be in flight. It reports
+// whether the caller should retry.
 func (s *Session) awaitOpening(ctx context.Context) bool {
 	s.mu.Lock()
 	doubt := s.doubtUntil != 0
 	if s.c.now() >= s.doubtUntil && s.over != nil {
-		doubt = false // nobody mints another
+		doubt = false // a closed session gets no new ID, so stop retrying
 	}
 	s.mu.Unlock()
-	return doubt && sleep(ctx, stragglePause) == nil
+	return doubt && sleep(ctx, lateOpenPause) == nil
 }
 
-// returnStrays gives back what the cluster counts as the session's and nobody here holds: the seats
-// of a checkout that was given up, of a check-in that did not get through, or of the run before.
-// Whoever asks for another number of them is refused, and has nothing to check in. The caller
-// counts in waiting. It is false when nothing was given back.
-func (s *Session) returnStrays(ctx context.Context, items []Item) bool {
+// releaseOrphans checks in leases that the cluster attributes to the session but that the application does
+// not hold. They come from an abandoned checkout, a failed check-in or the previous run. While such a lease
+// exists, the cluster rejects a checkout of the same feature with a different count, and the application has
+// no Lease to close.
+//
+// The caller must be counted in s.waiting. releaseOrphans reports whether it released any lease.
+func (s *Session) releaseOrphans(ctx context.Context, items []Item) bool {
 	s.mu.Lock()
-	s.letGoUnasked(func(h *holding) bool {
+	s.markUnclaimedForRelease(func(h *leaseRecord) bool {
 		return slices.ContainsFunc(items, func(it Item) bool { return it.Feature == h.feature && max(1, it.Count) != h.count })
 	})
-	back := s.toReturn()
+	back := s.pendingCheckIns()
 	s.mu.Unlock()
 	if len(back) == 0 {
 		select {
-		case s.calls <- struct{}{}: // with no numbered request beside it, a heartbeat shows them
+		case s.calls <- struct{}{}: // a heartbeat detects orphans only while no numbered request is in flight
 		case <-ctx.Done():
 			return false
 		}
-		s.stopWaiting() // the refusal ended its place in the queue: no lease comes from there
+		s.stopWaiting() // the denial removed the queue entry, so it cannot be granted now
 		err := s.Renew(ctx)
 		s.wait()
 		<-s.calls
@@ -202,15 +210,15 @@ func (s *Session) returnStrays(ctx context.Context, items []Item) bool {
 			return false
 		}
 		s.mu.Lock()
-		back = s.toReturn()
+		back = s.pendingCheckIns()
 		s.mu.Unlock()
 	}
-	return len(back) > 0 && s.giveAllBack(ctx, back) == nil
+	return len(back) > 0 && s.checkInAll(ctx, back) == nil
 }
 
-// endsDoubt says whether an answer for this reason also tells what became of the session's
-// earlier requests. Who was turned away before the rules were asked knows nothing of them.
-func endsDoubt(r lease.Reason) bool {
+// resolvesDoubt reports whether a response with this reason also settles the outcome of the session's earlier
+// requests. It does not if the request was rejected before it reached the replicated state.
+func resolvesDoubt(r lease.Reason) bool {
 	switch r {
 	case lease.Overloaded, Unreachable, NotLeader:
 		return false
@@ -218,7 +226,7 @@ func endsDoubt(r lease.Reason) bool {
 	return true
 }
 
-// waitable says whether a seat may come free for this refusal.
+// waitable reports whether a checkout that was denied with e can succeed once a seat is released.
 func waitable(e *Error) bool {
 	switch e.Reason {
 	case lease.NoSeats, lease.SessionsExceeded, lease.MaxReached, lease.ReservedForOthers, lease.InQueue:
@@ -227,23 +235,24 @@ func waitable(e *Error) bool {
 	return false
 }
 
-// wish is what a checkout asks for, as often as it takes. From its first try on it counts as
-// waiting: the seats of an answer that was lost are to be there for the next one.
-type wish struct {
+// pendingCheckout is the state of one checkout across its retries. From its first attempt on, it is counted
+// in Session.waiting, so that heartbeats do not release seats that were granted in a lost response.
+type pendingCheckout struct {
 	items   []Item
 	partial bool
 	booking string
 	asked   bool
-	ticket  uint64 // of its place in the queue
-	// rejected is why seats that it got were given back, again says that another try may do better,
-	// and passed are the clusters that it leaves out then.
+	ticket  uint64 // identifies the checkout's queue entry
+	// rejected is the proof failure that made the checkout release its seats. again is true if another
+	// attempt may succeed, and passed lists the clusters that this attempt must skip.
 	rejected *Error
 	again    bool
 	passed   []string
 }
 
-// request asks for the wish; with time left it has a place in the queue, kept a little longer.
-func (s *Session) request(n numbering, w *wish, left time.Duration) *pb.CheckoutRequest {
+// request builds the checkout request for w. If wait time is left, the request asks to be queued for that
+// time plus QueueMargin.
+func (s *Session) request(n numbering, w *pendingCheckout, left time.Duration) *pb.CheckoutRequest {
 	if left > 0 {
 		left = min(left+QueueMargin, lease.MaxWait)
 	}
@@ -254,14 +263,14 @@ func (s *Session) request(n numbering, w *wish, left time.Duration) *pb.Checkout
 		QueueMs: uint32(left.Milliseconds()), Booking: w.booking, Partial: w.partial}
 }
 
-// checkoutOnce asks once, without waiting at the node. With time left a refusal that waits for
-// seats is a place in the queue.
-func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *wish) ([]*Lease, []Refused, error) {
+// checkoutOnce sends one numbered checkout request that does not wait at the node. If wait time is left and
+// no seat is free, the cluster queues the request.
+func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendingCheckout) ([]*Lease, []Refused, error) {
 	n, err := s.enter(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	if !w.asked { // before that nothing can have come of it
+	if !w.asked { // no seat can have been granted before the first request
 		w.asked = true
 		s.wait()
 	}
@@ -295,7 +304,7 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *wish)
 		return nil, nil, s.reject(ctx, n.gen, w, resp, ev.err)
 	}
 	leases, late := s.grant(a.sent, w.items, resp, ev)
-	s.nudgeFor(leases)
+	s.wakeIfDue(leases)
 	s.mu.Unlock()
 	if missing := len(w.items) - len(leases); missing > 0 && (!w.partial || len(leases) == 0 || len(resp.Refused) < missing) {
 		for _, l := range leases {
@@ -304,14 +313,14 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *wish)
 		return nil, nil, &Error{Reason: lease.Fenced, Message: "a seat was taken back before the answer to the checkout arrived"}
 	}
 	if late {
-		// The answer came after what it promised: a heartbeat says how things stand.
+		// The response took longer than the lease's TTL, so send a heartbeat to get the current state.
 		_ = s.beat(ctx)
 	}
 	return leases, refusedOf(resp.Refused), nil
 }
 
-// grant takes in the answer to a checkout. late is true when a lease is not active by
-// the time the answer is here. The caller holds mu.
+// grant records the leases in a checkout response. late is true if any of them is no longer active by the
+// time the response arrives. The caller must hold mu.
 func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, ev evidence) (leases []*Lease, late bool) {
 	now := s.c.now()
 	s.setHeartbeat(resp.Session, resp.Leases, sent, false)
@@ -321,7 +330,7 @@ func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, e
 		if h == nil || h.ref != ref {
 			h = s.hold(ref)
 		}
-		delete(s.returning, ref.ID) // it was asked for again
+		delete(s.returning, ref.ID) // the lease was checked out again, so cancel its check-in
 		if ev.asked {
 			h.prove(sent, ev.statement, ev.seats[i])
 		}
@@ -332,26 +341,26 @@ func (s *Session) grant(sent Instant, items []Item, resp *pb.CheckoutResponse, e
 			}
 		}
 		h.claims++
-		h.unasked = 0
-		s.show(h, now)
-		late = late || h.shown != Active
+		h.unclaimedUntil = 0
+		s.publishState(h, now)
+		late = late || h.published != Active
 		leases = append(leases, &Lease{s: s, h: h, claimed: true})
 	}
 	s.paceByProofs(sent)
 	return leases, late
 }
 
-// hold makes the record of a lease. The caller holds mu.
-func (s *Session) hold(ref lease.Ref) *holding {
-	h := &holding{ref: ref, fresh: true, lost: make(chan struct{})}
-	close(h.lost) // until it is confirmed
+// hold creates the record of a lease. The caller must hold mu.
+func (s *Session) hold(ref lease.Ref) *leaseRecord {
+	h := &leaseRecord{ref: ref, fresh: true, lost: make(chan struct{})}
+	close(h.lost) // the lease counts as lost until it is confirmed
 	s.held[ref.ID] = h
 	return h
 }
 
-// giveBack returns one lease that nobody here holds any more. If its fate stays
-// unknown it remains on the list, and the heartbeat comes back to it.
-func (s *Session) giveBack(ctx context.Context, id lease.ID) error {
+// checkInLease checks in one lease from s.returning. If the cluster does not confirm the check-in, the lease
+// stays in s.returning and is retried after the next heartbeat.
+func (s *Session) checkInLease(ctx context.Context, id lease.ID) error {
 	ctx, cancel := s.within(ctx, 0)
 	defer cancel()
 	n, err := s.enter(ctx)
@@ -364,7 +373,7 @@ func (s *Session) giveBack(ctx context.Context, id lease.ID) error {
 		s.numbered++
 		<-s.calls
 		s.mu.Unlock()
-		return nil // returned already, or checked out again
+		return nil // already checked in, or checked out again
 	}
 	s.mu.Unlock()
 	req := &pb.CheckinRequest{SessionId: n.id, SessionSecret: n.secret, Incarnation: n.incarnation, Seq: n.seq, Tenant: s.c.cfg.Tenant,
@@ -378,7 +387,7 @@ func (s *Session) giveBack(ctx context.Context, id lease.ID) error {
 	err = s.exit(n, a, err)
 	switch ReasonOf(err) {
 	case "", lease.Fenced, lease.SessionUnknown, lease.Invalid:
-		delete(s.returning, id) // the cluster does not count it as ours any more
+		delete(s.returning, id) // the session no longer holds the lease on the cluster
 	}
 	if reasonIs(err, lease.SessionUnknown) {
 		return nil
@@ -386,17 +395,17 @@ func (s *Session) giveBack(ctx context.Context, id lease.ID) error {
 	return err
 }
 
-func (s *Session) giveAllBack(ctx context.Context, ids []lease.ID) error {
+func (s *Session) checkInAll(ctx context.Context, ids []lease.ID) error {
 	for _, id := range ids {
-		if err := s.giveBack(ctx, id); err != nil {
+		if err := s.checkInLease(ctx, id); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// toReturn lists the leases still to be given back. The caller holds mu.
-func (s *Session) toReturn() []lease.ID {
+// pendingCheckIns returns the IDs of the leases that await check-in. The caller must hold mu.
+func (s *Session) pendingCheckIns() []lease.ID {
 	ids := make([]lease.ID, 0, len(s.returning))
 	for id := range s.returning {
 		ids = append(ids, id)

@@ -16,35 +16,37 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Item is one line of a checkout: Count seats (0 means 1) of Feature at Version or
-// later.
+// Item is one entry of a checkout. It requests Count seats of Feature, from a license that covers Version or
+// a later version. A Count of 0 means 1, and an empty Version matches any version.
 type Item = lease.Item
 
-// Client is the way to a cluster, or to several. It is safe for concurrent use, keeps one
-// connection per node, and may carry any number of sessions.
+// Client connects to one or more Seatkeeper clusters. It keeps one connection per node, which all of its
+// sessions share. It is safe for concurrent use.
 type Client struct {
 	cfg    Config
 	now    func() Instant
 	jitter func() float64
 	links  *links
 	routes *route.Table
-	// together is nil when each session sends its own heartbeats.
-	together *together
-	// examiner is nil without Config.VendorKeys.
+	// batcher is nil unless Config.BatchHeartbeats is set.
+	batcher *batcher
+	// examiner verifies proofs. It is nil unless Config.VendorKeys is set.
 	examiner *proofcheck.Examiner
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 
 	mu       sync.Mutex
 	sessions map[*Session]bool
 	closing  bool
-	// membersNext says when the member list of a cluster is asked for again.
+	// membersNext holds, for each cluster, the time of the next member list refresh.
 	membersNext map[string]Instant
 }
 
-// New makes a client. It connects to nobody yet. The error has the reason lease.Invalid: it is
-// that of Config.Validate, or names a certificate file that cannot be read.
+// New returns a client for cfg. It does not connect until the first request, and it does not read the
+// environment; for that, see [FromEnv] and [Config.WithEnv].
+//
+// New fails with the reason lease.Invalid if [Config.Validate] fails or a certificate file cannot be read.
 func New(cfg Config) (*Client, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, badConfig(err)
@@ -80,14 +82,15 @@ func New(cfg Config) (*Client, error) {
 		c.jitter = rand.Float64
 	}
 	if cfg.BatchHeartbeats {
-		c.together = &together{turn: make(chan struct{}, 1)}
+		c.batcher = &batcher{turn: make(chan struct{}, 1)}
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
 }
 
-// Close closes every session (which returns its seats, as long as ctx allows) and then
-// the connections. The error joins those of the sessions; all is stopped regardless.
+// Close closes all sessions, which checks in their leases, and then closes the connections. ctx limits how
+// long the check-ins may take. Close returns the joined errors of the sessions, and stops the client even if
+// it returns an error.
 func (c *Client) Close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closing = true
@@ -110,38 +113,46 @@ func (c *Client) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Seats and Cluster are the generated clients with this client's retries and
-// redirects. Requests that may not be repeated safely (a checkout without a seq,
-// licence changes, leadership transfer) are not retried once their outcome is unknown.
-func (c *Client) Seats() pb.SeatsClient     { return pb.NewSeatsClient(c) }
+// Seats returns the generated gRPC client of the Seats service. Like the other generated clients that Client
+// returns, it retries failed requests and follows redirects to the leader.
+//
+// A request that is not idempotent, such as a checkout without a sequence number, a license change or a
+// leadership transfer, is not retried after an attempt whose outcome is unknown.
+func (c *Client) Seats() pb.SeatsClient { return pb.NewSeatsClient(c) }
+
+// Cluster returns the gRPC client for cluster status and administration. See [Client.Seats] for retries.
 func (c *Client) Cluster() pb.ClusterClient { return pb.NewClusterClient(c) }
 
-// Access is the same for access tokens.
-func (c *Client) Access() pb.AccessClient   { return pb.NewAccessClient(c) }
+// Access returns the gRPC client for managing access tokens. See [Client.Seats] for retries.
+func (c *Client) Access() pb.AccessClient { return pb.NewAccessClient(c) }
+
+// History returns the gRPC client for usage history. See [Client.Seats] for retries.
 func (c *Client) History() pb.HistoryClient { return pb.NewHistoryClient(c) }
 
-// Membership is the same for the members of the cluster.
+// Membership returns the gRPC client for cluster membership. See [Client.Seats] for retries.
 func (c *Client) Membership() pb.MembershipClient { return pb.NewMembershipClient(c) }
 
-// Tenants is the same for what each tenant has and uses.
+// Tenants returns the gRPC client that reports on tenants and their usage. See [Client.Seats] for retries.
 func (c *Client) Tenants() pb.TenantsClient { return pb.NewTenantsClient(c) }
 
-// Tenant is the tenant requests are made for; empty means the cluster's default.
+// Tenant returns the tenant that the client sends with its requests. An empty string means the cluster's
+// default tenant.
 func (c *Client) Tenant() string { return c.cfg.Tenant }
 
-// Preview says what a checkout by p would get, and why not, taking nothing.
+// Preview reports whether a checkout of items by p would be granted, and if not, why. It takes no seats.
 func (c *Client) Preview(ctx context.Context, p lease.Principal, items ...Item) (*pb.PreviewResponse, error) {
 	p = fillPrincipal(p)
 	return c.Seats().Preview(ctx, &pb.PreviewRequest{Items: wireItems(items), User: p.User, Host: p.Host,
 		Display: p.Display, VendorDefined: p.VendorDefined, Project: p.Project, Tenant: c.cfg.Tenant})
 }
 
-// Verify says whether the lease with this fencing token is the live holder.
+// Verify asks the cluster whether ref names a current lease with the right fencing token.
 func (c *Client) Verify(ctx context.Context, ref lease.Ref) (*pb.VerifyResponse, error) {
 	return c.Seats().Verify(ctx, &pb.VerifyRequest{LeaseId: uint64(ref.ID), FencingToken: uint64(ref.Token), Tenant: c.cfg.Tenant})
 }
 
-// Status shows the cluster. stale takes the first node's own view, without the leader.
+// Status returns the status of the cluster. If stale is true, the first node that responds returns its local
+// view without consulting the leader.
 func (c *Client) Status(ctx context.Context, stale bool) (*pb.StatusResponse, error) {
 	return c.Cluster().Status(ctx, &pb.StatusRequest{Tenant: c.cfg.Tenant, Stale: stale})
 }
@@ -149,7 +160,7 @@ func (c *Client) Status(ctx context.Context, stale bool) (*pb.StatusResponse, er
 func wireItems(items []Item) []*pb.Item {
 	wire := make([]*pb.Item, len(items))
 	for i, it := range items {
-		// A count beyond the wire's range must not wrap round into a sensible one.
+		// Clamp the count, so that a value outside the int32 range cannot wrap around to a valid one.
 		count := int32(min(max(it.Count, -1), math.MaxInt32))
 		wire[i] = &pb.Item{Feature: it.Feature, Version: it.Version, Count: count}
 	}

@@ -11,11 +11,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// clusterKey in a request asks the node to name its cluster, under the same key in the header
-// of its answer.
+// clusterKey is the metadata key that asks a node for its cluster ID. The node returns the ID under the same
+// key in the response header.
 const clusterKey = "x-seatkeeper-cluster"
 
-// mayMeetSeveral says whether the addresses can be those of more than one cluster.
+// mayMeetSeveral reports whether the configured addresses can belong to more than one cluster.
 func (c *Client) mayMeetSeveral() bool { return len(c.routes.Configured) > 1 }
 
 func askForCluster(ctx context.Context) context.Context {
@@ -29,9 +29,9 @@ func clusterIn(header metadata.MD) string {
 	return ""
 }
 
-// aboutSeats says whether a method is one for which clusters are asked in turn. An operator's
-// request must not go on to another cluster than the one that refused it.
-func aboutSeats(method string) bool {
+// isSeatMethod reports whether a method operates on seats, and may therefore be tried on one cluster after
+// another. An administrative request that one cluster denied must never be sent to another.
+func isSeatMethod(method string) bool {
 	switch method {
 	case pb.Seats_Checkout_FullMethodName, pb.Seats_Renew_FullMethodName, pb.Seats_Checkin_FullMethodName, pb.Seats_Verify_FullMethodName,
 		pb.Borrowing_Borrow_FullMethodName, pb.Borrowing_RenewBorrow_FullMethodName, pb.Borrowing_ReturnBorrow_FullMethodName:
@@ -40,23 +40,24 @@ func aboutSeats(method string) bool {
 	return false
 }
 
-// maybeElsewhere are the refusals that another vendor's cluster may give, those first that say most.
-var maybeElsewhere = []lease.Reason{lease.BookingUnknown, lease.LicenseExpired, lease.NotStarted, lease.BadVersion, lease.Forbidden,
+// tryElsewhereReasons lists the denials after which another cluster may still grant the request. The most
+// informative reason comes first.
+var tryElsewhereReasons = []lease.Reason{lease.BookingUnknown, lease.LicenseExpired, lease.NotStarted, lease.BadVersion, lease.Forbidden,
 	lease.NoFeature, lease.SessionUnknown, Unauthenticated}
 
-// passOver says whether the search goes on without the cluster that gave this verdict.
+// passOver reports whether the call should skip the cluster that returned v and try the other clusters.
 func (s *search) passOver(v verdict) bool {
-	if !s.plan.inTurn || s.plan.cluster != "" || v.cluster == "" || v.kind == done {
+	if !s.plan.tryOtherClusters || s.plan.cluster != "" || v.cluster == "" || v.kind == done {
 		return false
 	}
 	if slices.Contains(s.lap.Passed, v.cluster) {
 		return true
 	}
-	rank := slices.Index(maybeElsewhere, v.err.Reason)
+	rank := slices.Index(tryElsewhereReasons, v.err.Reason)
 	if rank < 0 {
 		return false
 	}
-	if s.refusal == nil || rank < slices.Index(maybeElsewhere, s.refusal.Reason) {
+	if s.refusal == nil || rank < slices.Index(tryElsewhereReasons, s.refusal.Reason) {
 		s.refusal = v.err
 	}
 	s.answer.unknownToOne = s.answer.unknownToOne || v.err.Reason == lease.SessionUnknown
@@ -64,12 +65,13 @@ func (s *search) passOver(v verdict) bool {
 	return true
 }
 
-// allPassed says whether every cluster that ever answered was passed over.
+// allPassed reports whether every known cluster has been skipped.
 func (s *search) allPassed() bool {
 	return len(s.lap.Passed) > 0 && !s.c.routes.KnowsOthers(s.lap.Passed)
 }
 
-// refusalOfAll also names the addresses that never answered: they may be another cluster's.
+// refusalOfAll returns the most informative denial of the skipped clusters. It adds the addresses that never
+// responded, because they may belong to another cluster.
 func (s *search) refusalOfAll() *Error {
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {

@@ -18,7 +18,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
-// Environment variables that FromEnv and Config.WithEnv read.
+// Environment variables that configure the SDK. [FromEnv] and [Config.WithEnv] read them, except where noted.
 const (
 	EnvAddr         = "SEATKEEPER_ADDR"
 	EnvToken        = "SEATKEEPER_TOKEN"
@@ -29,117 +29,129 @@ const (
 	EnvForward      = "SEATKEEPER_FORWARD"       // 1 or true
 	EnvBorrowFolder = "SEATKEEPER_BORROW_FOLDER" // read by BorrowFolder
 	EnvBooking      = "SEATKEEPER_BOOKING"       // read by OpenSession
-	// FlexNet's names, in seconds (the count in tries).
+	// The next three names come from FlexNet. The intervals are in seconds.
 	EnvCheckInterval = "LM_A_CHECK_INTERVAL"
 	EnvRetryCount    = "LM_A_RETRY_COUNT"
 	EnvRetryInterval = "LM_A_RETRY_INTERVAL"
 )
 
-// DefaultPort is the API port of a node.
+// DefaultPort is the API port that is used if an address has no port.
 const DefaultPort = route.DefaultPort
 
-// DefaultAddress is used where no address is given.
+// DefaultAddress is used if Config.Addresses is empty.
 const DefaultAddress = "127.0.0.1:7800"
 
-// Defaults and floors, each with its reason.
+// Default and minimum values for Config.
 const (
-	// DefaultCallTimeout bounds a call whose context has no deadline, so that a
-	// licence check never hangs an application for ever. It outlasts an election.
+	// DefaultCallTimeout limits a call whose context has no deadline, so that a license check cannot block an
+	// application forever. It is longer than a leader election.
 	DefaultCallTimeout = 30 * time.Second
-	// DefaultAttemptTimeout is how long one node may take to answer; a node that
-	// swallows packets must not eat the time in which another one would answer.
+	// DefaultAttemptTimeout limits the wait for one node's response, so that an unresponsive node leaves time
+	// to try the others.
 	DefaultAttemptTimeout = 2 * time.Second
-	// minAttemptTimeout still fits two round trips around the world.
+	// minAttemptTimeout is the shortest attempt timeout. It still allows for two intercontinental round
+	// trips.
 	minAttemptTimeout = 250 * time.Millisecond
-	// operatorAttempt is for requests outside sessions: lists and licence files take
+	// operatorAttempt is the attempt timeout for requests outside sessions. Listings and license files take
 	// longer than a heartbeat.
 	operatorAttempt = 5 * time.Second
-	// DefaultRetryInterval caps the pause between two tries.
+	// DefaultRetryInterval is the default for the longest delay between two rounds of retries.
 	DefaultRetryInterval = 5 * time.Second
-	// MinRetryInterval, MinCheckInterval and MinRetryCount keep settings that were
-	// made for another server from flooding this one, or from giving up in the
-	// half second that a change of leader takes.
+	// MinRetryInterval, MinCheckInterval and MinRetryCount are lower bounds for the corresponding Config
+	// fields. They prevent settings meant for another license server from flooding the cluster, or from
+	// making a call give up during the half second that a leader election takes.
 	MinRetryInterval = time.Second
 	MinCheckInterval = 10 * time.Second
 	MinRetryCount    = 3
-	// maxAddresses bounds the configured list and the learnt one: a cluster has
-	// three to five nodes.
+	// maxAddresses limits both the configured addresses and the discovered ones. A cluster usually has three
+	// to five nodes.
 	maxAddresses = 64
 )
 
-// Config says how to reach a cluster. The zero value is a plain-text cluster node on
-// this machine. New uses it as it is; WithEnv fills what is empty from the
-// environment.
+// Config configures a [Client]. The zero value connects to a node on this machine without TLS. [New] does not
+// read the environment; call [Config.WithEnv] first to fill in empty fields from it.
 type Config struct {
-	// Addresses of the nodes: https://host:port, http://host:port, host:port, host or
-	// port@host. One is enough, more survive the loss of that one. Default
-	// DefaultAddress. Without https the token travels in plain text. They may be those of
-	// several clusters: a session stays with the first that has a licence for what it asks.
+	// Addresses lists the nodes, each as https://host:port, http://host:port, host:port, host or port@host.
+	// The default is DefaultAddress. One address is enough, but with more the client can start while that
+	// node is down. Without https://, the access token is sent unencrypted.
+	//
+	// The addresses may belong to several clusters. A session then uses the first cluster that has a license
+	// for the feature that it requests, and stays with that cluster.
 	Addresses []string
-	// EnvPrefix gives the program variables of its own, which WithEnv reads first. With "ACME"
-	// they are ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN, ACME_LICENSE_CACERT and so on.
+	// EnvPrefix gives your program its own environment variables, which take precedence over the SEATKEEPER_
+	// variables. With the prefix "ACME", WithEnv reads ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN,
+	// ACME_LICENSE_CACERT and so on.
 	EnvPrefix string
-	// Token is sent as "authorization: Bearer".
+	// Token is the access token. It is sent as a bearer token with every request.
 	Token string
-	// Tenant whose licences are used; empty means the cluster's default.
+	// Tenant is the tenant whose licenses are used. If it is empty, the cluster's default tenant is used.
 	Tenant string
-	// CACert, ClientCert and ClientKey are PEM files for https addresses. An empty
-	// CACert means the system's roots. The files are read again for each connection, so they
-	// may be replaced while the program runs.
+	// CACert, ClientCert and ClientKey are the paths of PEM files for https addresses. If CACert is empty,
+	// the system's root certificates are used. The client reads the files again for each new connection, so
+	// you can replace them while the program runs.
 	CACert, ClientCert, ClientKey string
-	// TLS is used instead of the three files if it is not nil.
+	// TLS, if not nil, is the TLS configuration. It cannot be combined with the three files.
 	TLS *tls.Config
 
-	// VendorKeys are the vendor's verifier keys (the line in VENDOR.verifier.key), built into the
-	// program. With them a seat counts only if it is proved to come from a licence that one of them
-	// signed; any other is given back, and the reason is NotGenuine. The calls of Seats and
-	// OpenPipeline are the bare API and check nothing. The next four fields need VendorKeys.
+	// VendorKeys lists the vendor's public keys (the contents of VENDOR.verifier.key), which you embed in
+	// your program. If it is set, the client accepts a seat only if the cluster proves that it comes from a
+	// license signed with one of these keys. The client checks in any other seat and fails with the reason
+	// NotGenuine.
+	//
+	// Requests made through Client.Seats or OpenPipeline are not verified. RequireBound, RefuseForked,
+	// OnForked and MarkFile apply only if VendorKeys is set.
 	VendorKeys []string
-	// RequireBound refuses licences that do not name the cluster's key.
+	// RequireBound rejects licenses that are not bound to the cluster's key.
 	RequireBound bool
-	// RefuseForked refuses the seats of a cluster that went back or was copied. Without it they
-	// count, and OnForked is called once; it must not call the client. Nil logs a warning by slog.
+	// RefuseForked rejects the seats of a forked cluster, which is one that was rolled back to an earlier
+	// state or copied. By default the client accepts such seats and calls OnForked.
 	RefuseForked bool
-	OnForked     func(error)
-	// MarkFile remembers how far each cluster has come. Default: seatkeeper/clusters.json in the
-	// user's configuration folder.
+	// OnForked is called once, when the client first detects a forked cluster, unless RefuseForked is set. It
+	// must not call the client. If it is nil, the client logs a warning with log/slog.
+	OnForked func(error)
+	// MarkFile is the file in which the client records the latest log position of each cluster, in order to
+	// detect forks. The default is seatkeeper/clusters.json in the user's configuration directory.
 	MarkFile string
 
-	// Forward is for clients that reach the cluster by an address that is no node's own: a
-	// load balancer, a forwarded port. The node that answers asks the leader in their place,
-	// instead of naming an address that may lead nowhere; that costs a hop.
+	// Forward asks followers to forward requests to the leader instead of redirecting the client. Set it if
+	// the client reaches the cluster through a load balancer or a forwarded port, and cannot connect to the
+	// nodes' own addresses. Forwarding adds a network hop.
 	Forward bool
 
-	// CheckInterval makes the heartbeat more frequent than the server asks; it never
-	// makes it less frequent. 0 means as the server says; at least MinCheckInterval.
+	// CheckInterval is the longest time between two heartbeats. It can make heartbeats more frequent than the
+	// server requests, but never less frequent. If it is 0, the server's interval is used. Values below
+	// MinCheckInterval are raised to it.
 	CheckInterval time.Duration
-	// RetryCount bounds the rounds over all nodes that one call makes; 0 means until
-	// its context ends, else at least MinRetryCount. Heartbeats go on regardless.
+	// RetryCount limits how many times a call tries all nodes. If it is 0, a call retries until its context
+	// is done. Other values below MinRetryCount are raised to it. Heartbeats ignore the limit.
 	RetryCount int
-	// RetryInterval is the longest pause between two rounds. Default
-	// DefaultRetryInterval, at least MinRetryInterval.
+	// RetryInterval is the longest delay between two rounds of retries. The default is DefaultRetryInterval.
+	// Values below MinRetryInterval are raised to it.
 	RetryInterval time.Duration
-	// CallTimeout bounds calls whose context has no deadline.
+	// CallTimeout limits calls whose context has no deadline. The default is DefaultCallTimeout.
 	CallTimeout time.Duration
-	// AttemptTimeout bounds one try on one node, beside a wait for seats.
+	// AttemptTimeout limits one attempt on one node, not counting time spent waiting for a free seat. The
+	// default is DefaultAttemptTimeout.
 	AttemptTimeout time.Duration
 
-	// Tracer makes the SDK's calls part of the application's traces; nil: none.
+	// Tracer, if not nil, adds the SDK's requests to the application's traces. See package oteltrace.
 	Tracer Tracer
 
-	// BatchHeartbeats sends the heartbeats of the client's sessions together, in one message
-	// for thousands: for agents and relays that keep sessions on behalf of others.
+	// BatchHeartbeats combines the heartbeats of up to several thousand sessions into one request. It is
+	// meant for agents and relays that hold sessions on behalf of other programs.
 	BatchHeartbeats bool
 
-	// Clock reads a clock that counts suspend; nil means SystemClock.
+	// Clock returns the current time on a clock that keeps running while the machine is suspended. If it is
+	// nil, SystemClock is used.
 	Clock func() Instant
-	// Jitter returns random numbers in [0,1); nil means math/rand/v2.
+	// Jitter returns random numbers in [0,1) for retry and heartbeat delays. If it is nil, math/rand/v2 is
+	// used.
 	Jitter func() float64
-	// Dial opens the connection to host:port; nil means TCP.
+	// Dial opens a connection to host:port. If it is nil, the client uses TCP.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
 }
 
-// FromEnv makes a client from the environment alone.
+// FromEnv returns a client that is configured entirely by environment variables, such as SEATKEEPER_ADDR.
 func FromEnv() (*Client, error) {
 	cfg, err := Config{}.WithEnv()
 	if err != nil {
@@ -148,8 +160,8 @@ func FromEnv() (*Client, error) {
 	return New(cfg)
 }
 
-// WithEnv returns c with its empty fields filled from the environment. The error
-// names each variable that cannot be read, one a line.
+// WithEnv returns a copy of c in which empty fields are filled in from the environment. The error has one
+// line for each variable with an invalid value.
 func (c Config) WithEnv() (Config, error) { return c.withEnv(os.LookupEnv) }
 
 func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
@@ -166,9 +178,10 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 		v, _ := lookup(name)
 		n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 32)
 		if err != nil {
-			return 0 // not set, or set for somebody else's software
+			return 0 // unset, or set to a value meant for other software
 		}
-		// Zero and less are FlexNet's "do not": the floor makes something sane of it.
+		// In FlexNet, zero and negative values disable the setting. Return 1 instead, which withDefaults
+		// raises to the minimum.
 		return max(int(n), 1)
 	}
 	text(&c.Token, EnvToken)
@@ -204,8 +217,9 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	return c, badConfig(errors.Join(errs...))
 }
 
-// vendorFirst puts a vendor's variables in front of Seatkeeper's. Where the vendor's name the
-// servers, ours are not read: that token and those certificates are another cluster's.
+// vendorFirst returns a lookup function that prefers the vendor's variables to the SEATKEEPER_ variables. If
+// the vendor's variables name the servers, the SEATKEEPER_ variables are ignored, because their access token
+// and certificates belong to another cluster.
 func vendorFirst(prefix string, lookup func(string) (string, bool)) func(string) (string, bool) {
 	prefix += "_LICENSE_"
 	servers, _ := lookup(prefix + "SERVERS")
@@ -221,7 +235,7 @@ func vendorFirst(prefix string, lookup func(string) (string, bool)) func(string)
 	}
 }
 
-// Validate says what is wrong with c, one line for each mistake.
+// Validate checks c and returns an error with one line for each invalid setting.
 func (c Config) Validate() error {
 	_, err := c.endpoints()
 	errs := []error{err}
@@ -254,8 +268,8 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// endpoints parses the addresses: all https or none, so that a token meant for an
-// encrypted connection never travels in the clear.
+// endpoints parses the addresses. Either all or none of them must use https, so that an access token meant
+// for an encrypted connection is never sent unencrypted.
 func (c Config) endpoints() ([]route.Endpoint, error) {
 	addresses := c.Addresses
 	if len(addresses) == 0 {
@@ -283,7 +297,7 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 	return list, errors.Join(errs...)
 }
 
-// withDefaults applies defaults and floors.
+// withDefaults applies the default and minimum values.
 func (c Config) withDefaults() Config {
 	or := func(d *time.Duration, std, floor time.Duration) {
 		if *d == 0 {
@@ -303,7 +317,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// credentials reads the certificate files.
+// credentials returns the TLS credentials from Config.TLS or from the certificate files.
 func (c Config) credentials() (credentials.TransportCredentials, error) {
 	if c.TLS != nil {
 		return credentials.NewTLS(c.TLS), nil
@@ -311,7 +325,8 @@ func (c Config) credentials() (credentials.TransportCredentials, error) {
 	return tlsFileCredentials(c.CACert, c.ClientCert, c.ClientKey)
 }
 
-// HostPort reads an address as Config.Addresses takes it, and says whether TLS is meant.
+// HostPort parses an address in any format that Config.Addresses accepts. It returns the address as host:port
+// and reports whether it uses TLS.
 func HostPort(address string) (hostPort string, secure bool, err error) {
 	e, err := route.ParseAddress(address)
 	return e.HostPort, e.Secure, err

@@ -1,41 +1,75 @@
-// Package client is the Go SDK of Seatkeeper: the part an application embeds to
-// take a licence seat, keep it while it runs and give it back.
+// Package client is the Go SDK for Seatkeeper, a floating license server. An application uses it to check out
+// a seat, keep the seat while it runs, and check it in when it exits.
 //
-// Its words: a Client knows the cluster's nodes and finds the leader. A Session is
-// one process run: it has an id and a secret minted here, one heartbeat for all it
-// holds, and an optional state file with which the next run of the application
-// takes over the seats of one that crashed. A Lease is a granted seat (or n of
-// them); Lease.Valid is the question a licence check asks.
+// # Quick start
 //
-// Its one rule: a client stops believing in a lease before the cluster may give the
-// seat to somebody else. Every answer says how long the lease still lives; the
-// client counts that from the moment it SENT the request, takes off Margin for the
-// drift of its clock, and keeps the latest end over all answers (Belief). Lease.Valid
-// compares that end with the clock at the very moment it is called; no timer has to
-// have fired, so a process that was paused or asleep knows at once.
+// [Checkout] connects to the cluster that SEATKEEPER_ADDR names and renews the seat in the background:
 //
-//	active    a heartbeat was answered in time
-//	expiring  one was missed; the seat is still charged, the application may go on
-//	lost      grace is over, or the cluster said so; Lost() is closed
+//	lic, err := client.Checkout(ctx, "cad")
+//	if err != nil {
+//		log.Fatal("no license: ", err)
+//	}
+//	defer lic.Close()
+//	for lic.Valid() {
+//		work()
+//	}
 //
-// A lease lost by silence alone (nobody could be reached) turns active again if the
-// cluster, reached later, still holds it for this session: same seat, same fencing
-// token. A lease that the cluster has ended never comes back.
+// A program that you sell should also pass [WithVendorKeys] and [WithApplication]. To test your license check
+// without a server, use package clienttest.
 //
-// Its clock assumption: the local clock never stands still while real time passes,
-// not even while the machine sleeps, and runs at most Margin slower than the
-// cluster's. No system has such a clock, so of the monotonic one, the wall clock and, on
-// Linux, CLOCK_BOOTTIME the largest step counts. The pause of a virtual machine shows in the
-// wall clock alone, once it is set right. A wall clock that is set forward by mistake costs a
-// heartbeat: the lease turns active again with its answer.
+// # Clients, sessions and leases
 //
-// With Config.VendorKeys a lease exists here only after its proof was checked (package
-// lease/proof), at its checkout or when it is taken over from a run that crashed; heartbeats
-// prove it again once an hour. Package clienttest has a cluster for a vendor's own tests.
+// To hold several features at once, create a [Client] and open a [Session]. A Client connects to the
+// cluster's nodes and finds the leader. A Session represents one run of a process, and renews all of its
+// leases with one heartbeat. A [Lease] is a grant of one or more seats of a feature.
 //
-// Requests that change something carry a sequence number. A lost answer is asked for
-// again with the same number, on any node, so that a retry never takes a second
-// seat. A node that does not lead names the leader; the client follows only to an
-// address it was configured with, or that a configured node lists as a member. When no
-// configured node answers, those members are asked for the list.
+// A session has an ID and a secret, which the SDK generates. If you give the session a state file, an
+// application that restarts after a crash takes over the leases of its previous run.
+//
+// # Lease states
+//
+// A lease is in one of three states. [Lease.Valid] is true in the first two.
+//
+//	Active    the last heartbeat succeeded in time
+//	Expiring  the lease's TTL has passed without a renewal, but its grace period has not
+//	Lost      the grace period is over, or the cluster revoked the lease
+//
+// If a lease was lost only because the cluster was unreachable, it becomes active again when a later
+// heartbeat shows that the cluster still holds it for this session. It keeps its seats and its fencing token.
+// A lease that the cluster has revoked or expired never becomes active again; call [Lease.Retake] to check
+// out a new one.
+//
+// # Deadlines and clocks
+//
+// A lease always becomes invalid on the client before the cluster can grant its seats to another client. Each
+// response states how long the lease remains valid. The SDK counts that time from the moment it sent the
+// request, subtracts [Margin] for clock drift, and keeps the latest deadline of all responses. [Lease.Valid]
+// compares the deadline with the clock on every call and does not depend on a timer, so a process that was
+// paused or suspended detects a lost lease immediately.
+//
+// This guarantee assumes that the local clock keeps running while the machine sleeps, and is at most Margin
+// slower than the cluster's clock. No single system clock does that. The SDK therefore reads the monotonic
+// clock, the wall clock and, on Linux, CLOCK_BOOTTIME, and uses the one that advanced most. Only the wall
+// clock reveals that a virtual machine was paused, and only after it has been corrected. If the wall clock is
+// set forward by mistake, a lease can appear lost until the next heartbeat succeeds.
+//
+// # Verifying licenses
+//
+// If [Config.VendorKeys] is set, the SDK accepts a lease only with a proof that it comes from a license
+// signed by the vendor (see package lease/proof). The SDK verifies the proof at checkout, when it takes over
+// a lease after a crash, and then once an hour.
+//
+// # Errors
+//
+// A failed request returns an [*Error] with a stable reason. Test for a reason with [errors.Is] and a value
+// such as [ErrNoSeats]. Do not match the text of an error, because it can change between releases.
+//
+// # Retries and failover
+//
+// Checkouts and check-ins carry a sequence number. If a response is lost, the SDK sends the request again
+// with the same number, to any node, so a retry never takes a second seat.
+//
+// A follower redirects the client to the leader. The client follows a redirect only to a configured address,
+// or to an address that a configured node lists as a cluster member. If no configured node is reachable, the
+// client requests the member list from the members that it already knows.
 package client

@@ -13,28 +13,30 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/proto/wire"
 )
 
-// Reasons that do not come from the rules.
+// Error reasons in addition to those that package lease defines for denied requests.
 const (
-	// Unreachable: no node that leads could be asked; nothing was applied.
+	// Unreachable means that the leader could not be reached. The request was not applied.
 	Unreachable lease.Reason = "unreachable"
-	// UnknownOutcome: the request was sent and may or may not have been applied.
+	// UnknownOutcome means that the request was sent, but may or may not have been applied.
 	UnknownOutcome lease.Reason = "unknown_outcome"
-	// NotLeader: no node could be found that leads.
+	// NotLeader means that the node is not the leader and no leader was found.
 	NotLeader lease.Reason = "not_leader"
-	// NotUpgraded: a node runs an older build, which does not know the request, or may not
-	// write it yet because others run one.
+	// NotUpgraded means that the request needs a newer server version, either on the node that received it or
+	// on other nodes of the cluster.
 	NotUpgraded lease.Reason = "not_upgraded"
-	// Unauthenticated: the token is missing or wrong.
+	// Unauthenticated means that the access token is missing or invalid.
 	Unauthenticated lease.Reason = "unauthenticated"
-	// Closed: the session or the client was closed here.
+	// Closed means that this program has already closed the lease, session or client.
 	Closed lease.Reason = "closed"
-	// NotGenuine: the seat is not shown to come from a licence that one of Config.VendorKeys signed.
+	// NotGenuine means that the cluster did not prove that the seat comes from a license signed with one of
+	// Config.VendorKeys.
 	NotGenuine = lease.NotGenuine
-	// Forked: the cluster has gone back to an earlier state, or a copy of it has answered.
+	// Forked means that the cluster was rolled back to an earlier state, or that a copy of it responded.
 	Forked = lease.Forked
 )
 
-// The reasons as targets of errors.Is. Each matches an *Error with the reason that it is made of.
+// Sentinel errors for use with [errors.Is]. Each one matches any [*Error] with the corresponding reason.
+// docs/errors.md describes the reasons.
 var (
 	ErrNoSeats           error = reasonError(lease.NoSeats)
 	ErrNoFeature         error = reasonError(lease.NoFeature)
@@ -73,26 +75,30 @@ type reasonError lease.Reason
 
 func (r reasonError) Error() string { return string(r) }
 
-// Error is the error of every call. Compare its reason, never the text:
+// Error describes a failed request. To handle a specific failure, test its reason, not its text:
 //
 //	if errors.Is(err, client.ErrNoSeats) { … }
 type Error struct {
+	// Reason is a stable, machine-readable code, such as "no_seats".
 	Reason lease.Reason
-	// Message is for people.
+	// Message is a human-readable description. It can change between releases.
 	Message string
-	// Final is true when the same request can never succeed as things stand.
+	// Final is true if retrying the same request cannot succeed until something else changes, such as the
+	// license or the policy.
 	Final bool
-	// RetryAfter is when asking again makes sense; 0 means no hint.
+	// RetryAfter is the delay that the server suggests before a retry, or 0 if it suggests none.
 	RetryAfter time.Duration
-	// Position is where the request stands in the queue (lease.InQueue), from 1.
+	// Position is the request's position in the wait queue, starting at 1. It is set if Reason is
+	// lease.InQueue.
 	Position int
-	ticket   uint64 // of its place there
-	// doubted is true when an earlier try of the request may have been applied.
+	ticket   uint64 // identifies the request's queue entry
+	// doubted is true if an earlier attempt of the request may have been applied.
 	doubted bool
-	// Cause is what ended the tries, for example context.DeadlineExceeded.
+	// Cause is the underlying error that stopped the retries, such as context.DeadlineExceeded.
 	Cause error
 }
 
+// Error returns the reason, followed by the message and the cause.
 func (e *Error) Error() string {
 	text := string(e.Reason)
 	if e.Message != "" {
@@ -104,9 +110,9 @@ func (e *Error) Error() string {
 	return text
 }
 
-// unsure is e, or, if the request may have been applied all the same, an unknown outcome in
-// its words.
-func (e *Error) unsure(doubt bool) *Error {
+// orUnknownOutcome returns e. If doubt is true, the request may have been applied despite e, so it returns a
+// copy with the reason UnknownOutcome instead.
+func (e *Error) orUnknownOutcome(doubt bool) *Error {
 	if !doubt {
 		return e
 	}
@@ -115,13 +121,13 @@ func (e *Error) unsure(doubt bool) *Error {
 	return &u
 }
 
-// Is matches ErrNoSeats and the other reasons.
+// Is reports whether target is the sentinel error for e's reason, such as ErrNoSeats.
 func (e *Error) Is(target error) bool { return target == reasonError(e.Reason) }
 
 // Unwrap returns Cause.
 func (e *Error) Unwrap() error { return e.Cause }
 
-// ReasonOf returns the reason of err, or "" if it has none.
+// ReasonOf returns the reason of the first [*Error] in err's chain, or "" if there is none.
 func ReasonOf(err error) lease.Reason {
 	if err == nil {
 		return ""
@@ -133,16 +139,16 @@ func ReasonOf(err error) lease.Reason {
 	return ""
 }
 
-// verdict is what one try on one node came to.
+// verdict is the result of one attempt on one node.
 type verdict struct {
 	kind verdictKind
-	// err is the refusal, or the trouble in the Error form.
+	// err is the node's denial or the transport failure. It is nil on success.
 	err *Error
-	// leader is the address a node named instead of itself.
+	// leader is the address that a follower redirected to.
 	leader string
-	// silent: the try took all its time without an answer (cut off, hung, too slow).
+	// silent is true if the attempt timed out without a response.
 	silent bool
-	// cluster is the one that the node named as its own.
+	// cluster is the cluster ID that the node reported.
 	cluster string
 }
 
@@ -150,15 +156,15 @@ type verdictKind uint8
 
 const (
 	done     verdictKind = iota
-	refused              // a definite no: tell the caller
-	notHere              // this node does not lead, certainly not applied: ask another
-	busy                 // certainly not applied: the same node again, later
-	doubtful             // may have been applied: ask any node, with the same seq
+	refused              // denied; return the error to the caller
+	notHere              // not applied, because the node is not the leader or is unreachable; try another
+	busy                 // not applied, because the node is overloaded; retry the same node later
+	doubtful             // possibly applied; retry on any node with the same sequence number
 )
 
-// judge sorts the error of one try. onWire is whether the request may have left this
-// process; if not, it was certainly not applied.
-func judge(err error, onWire bool) verdict {
+// classify converts the error of one attempt to a verdict. onWire is true if the request may have left this
+// process. If it is false, the request was certainly not applied.
+func classify(err error, onWire bool) verdict {
 	if err == nil {
 		return verdict{kind: done}
 	}
@@ -197,12 +203,12 @@ func judge(err error, onWire bool) verdict {
 		}
 		return verdict{kind: refused, err: e}
 	}
-	return judgeCode(st.Code(), e, onWire)
+	return classifyCode(st.Code(), e, onWire)
 }
 
-// judgeCode sorts an answer without a typed detail: from the transport, a proxy or
-// another kind of server.
-func judgeCode(code codes.Code, e *Error, onWire bool) verdict {
+// classifyCode classifies a gRPC status that has no Seatkeeper error details. Such a status comes from the
+// transport, a proxy or another kind of server.
+func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
 	final := map[codes.Code]lease.Reason{
 		codes.InvalidArgument: lease.Invalid, codes.OutOfRange: lease.Invalid, codes.Unimplemented: NotUpgraded,
 		codes.NotFound: lease.Invalid, codes.FailedPrecondition: lease.Invalid, codes.AlreadyExists: lease.Invalid,
@@ -229,7 +235,7 @@ func judgeCode(code codes.Code, e *Error, onWire bool) verdict {
 	return verdict{kind: doubtful, err: e}
 }
 
-// badConfig gives a mistake in the settings the form of all errors.
+// badConfig wraps a configuration error in an *Error.
 func badConfig(err error) error {
 	if err == nil {
 		return nil
@@ -237,16 +243,17 @@ func badConfig(err error) error {
 	return &Error{Reason: lease.Invalid, Message: err.Error(), Final: true, Cause: err}
 }
 
-// PlainMessage words for people what gRPC or crypto/tls says of a connection that failed. The
-// messages of an Error are worded so already.
+// PlainMessage rewrites a connection error from gRPC or crypto/tls as a message for users. The Message of an
+// [Error] has already been rewritten.
 func PlainMessage(message string) string { return simplifyConnError(message) }
 
-// closedError is what calls on a closed session or client get.
+// closedError returns the error for a call on a closed lease, session or client.
 func closedError(what string) *Error {
 	return &Error{Reason: Closed, Message: what + " is closed", Final: true}
 }
 
-// giveUp is the error after the last try: by its nature unreachable or unknown.
+// giveUp builds the error for a call that has run out of attempts. Its reason is UnknownOutcome if an attempt
+// may have been applied, and otherwise Unreachable or Overloaded.
 func giveUp(last *Error, unknown bool, cause error) *Error {
 	e := &Error{Reason: Unreachable, Cause: cause}
 	if last != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// The whole licence check. The cluster is named by SEATKEEPER_ADDR.
+// This example is a complete license check. It connects to the cluster that SEATKEEPER_ADDR names.
 func Example() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -13,33 +13,33 @@ import (
 )
 
 const (
-	// maxNap bounds how long the heartbeat sleeps without a look at the clock: timers
-	// do not count suspend, the clock does.
-	maxNap = 5 * time.Second
-	// minNap keeps a local clock that is slower than the timers from a busy loop.
-	minNap = time.Millisecond
-	// minHeartbeat is the shortest interval a server can ask for: a third of the
-	// shortest lifespan.
+	// maxSleep is the longest time that the heartbeat goroutine sleeps before it reads the clock again.
+	// Timers stop while the machine is suspended, so one long timer could fire too late.
+	maxSleep = 5 * time.Second
+	// minSleep prevents a busy loop if the client's clock runs slower than Go's timers.
+	minSleep = time.Millisecond
+	// minHeartbeat is the shortest heartbeat interval that a server can request. It is a third of the
+	// shortest TTL.
 	minHeartbeat = lease.MinLifespan / lease.HeartbeatFraction
-	// beatBudget is how long one heartbeat goes on trying before it is counted as
-	// failed and begun anew with what is held then.
+	// beatBudget is the minimum time for which one heartbeat is retried. After that, the heartbeat counts as
+	// failed, and a new one is built from the session's current leases.
 	beatBudget = 10 * time.Second
-	// jitterShare is the part of the interval by which a heartbeat may come early, so
-	// that clients that started together do not beat together. It is never late.
+	// jitterShare is the fraction of the interval by which a heartbeat may be sent early, so that clients
+	// that started together spread out over time. Jitter never delays a heartbeat.
 	jitterShare = 0.2
 )
 
-// nudge makes the heartbeat look at its state again.
-func (s *Session) nudge() {
+// wakeHeartbeat wakes the heartbeat goroutine, so that it reevaluates the session's state.
+func (s *Session) wakeHeartbeat() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// nudgeFor does so if new leases bring something before it would look by itself. The caller
-// holds mu.
-func (s *Session) nudgeFor(leases []*Lease) {
+// wakeIfDue wakes the heartbeat goroutine if the new leases need attention before its timer fires, or if the
+// member list needs a refresh. The caller must hold mu.
+func (s *Session) wakeIfDue(leases []*Lease) {
 	now, due := s.c.now(), s.nextBeat
 	for _, l := range leases {
 		if at, ok := l.h.belief.NextChange(now); ok {
@@ -47,35 +47,35 @@ func (s *Session) nudgeFor(leases []*Lease) {
 		}
 	}
 	if due < s.wakesAt || s.c.membersDue(s.cluster) {
-		s.nudge()
+		s.wakeHeartbeat()
 	}
 }
 
-// run is the one goroutine of a session: it announces what the clock changes, sends the
-// heartbeats and does what goes with them, each in a goroutine that ends with its answer,
-// so that a heartbeat that hangs delays no announcement and nothing delays a heartbeat.
+// run is the session's heartbeat goroutine. It publishes state changes that are caused by the passing of
+// time, and it starts heartbeats and cleanups. Those run in their own goroutines, so that a stalled heartbeat
+// cannot delay a state change and a cleanup cannot delay a heartbeat.
 func (s *Session) run() {
 	defer close(s.exited)
-	var beating, tidying chan struct{}
-	timer := time.NewTimer(maxNap)
+	var beating, cleaning chan struct{}
+	timer := time.NewTimer(maxSleep)
 	defer timer.Stop()
 	for {
 		if beating == nil && s.ctx.Err() == nil && s.beatDue() {
-			beating = inBackground(s.upkeep)
+			beating = inBackground(s.scheduledBeat)
 		}
-		if tidying == nil && beating == nil && s.ctx.Err() == nil && s.tidyDue() {
-			tidying = inBackground(s.tidy)
+		if cleaning == nil && beating == nil && s.ctx.Err() == nil && s.cleanupDue() {
+			cleaning = inBackground(s.cleanUp)
 		}
 		timer.Reset(s.announce(beating != nil))
 		select {
 		case <-beating:
 			beating = nil
-		case <-tidying:
-			tidying = nil
+		case <-cleaning:
+			cleaning = nil
 		case <-s.wake:
 		case <-timer.C:
 		case <-s.ctx.Done():
-			for _, last := range []chan struct{}{beating, tidying} {
+			for _, last := range []chan struct{}{beating, cleaning} {
 				if last != nil {
 					<-last
 				}
@@ -85,7 +85,7 @@ func (s *Session) run() {
 	}
 }
 
-// inBackground runs do beside; the channel is closed when it has ended.
+// inBackground runs do in a new goroutine, and returns a channel that is closed when do returns.
 func inBackground(do func()) chan struct{} {
 	ended := make(chan struct{})
 	go func() {
@@ -95,82 +95,84 @@ func inBackground(do func()) chan struct{} {
 	return ended
 }
 
-// announce reports what has changed by now and says how long nothing will.
+// announce publishes the current state of each lease, and returns how long the heartbeat goroutine can sleep.
 func (s *Session) announce(beating bool) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.c.now()
-	nap := maxNap
+	delay := maxSleep
 	for _, h := range s.held {
-		s.show(h, now)
+		s.publishState(h, now)
 		if at, ok := h.belief.NextChange(now); ok {
-			nap = min(nap, at.Sub(now))
+			delay = min(delay, at.Sub(now))
 		}
 	}
 	if s.opened && !beating {
-		nap = min(nap, s.nextBeat.Sub(now))
+		delay = min(delay, s.nextBeat.Sub(now))
 	}
-	nap = max(nap, minNap)
-	s.wakesAt = now.Add(nap)
-	return nap
+	delay = max(delay, minSleep)
+	s.wakesAt = now.Add(delay)
+	return delay
 }
 
-// beatDue says whether it is time for the session's heartbeat.
+// beatDue reports whether the session's next heartbeat is due.
 func (s *Session) beatDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.opened && s.c.now() >= s.nextBeat
 }
 
-// upkeep is one heartbeat.
-func (s *Session) upkeep() {
+// scheduledBeat sends one scheduled heartbeat. If it succeeds, leases of the previous run that have stayed
+// unclaimed for too long are marked for release.
+func (s *Session) scheduledBeat() {
 	ctx, cancel := s.budget()
 	defer cancel()
 	if s.beatAsDue(ctx) == nil {
 		s.mu.Lock()
 		now := s.c.now()
-		s.letGoUnasked(func(h *holding) bool { return now >= h.unasked })
-		s.untidy = len(s.returning) > 0
+		s.markUnclaimedForRelease(func(h *leaseRecord) bool { return now >= h.unclaimedUntil })
+		s.needsCleanup = len(s.returning) > 0
 		s.mu.Unlock()
 	}
 }
 
-// budget is the time for one heartbeat, or for what goes with it.
+// budget returns a context with the timeout for one heartbeat or one cleanup.
 func (s *Session) budget() (context.Context, context.CancelFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return context.WithTimeout(s.ctx, max(s.heartbeat, beatBudget))
 }
 
-func (s *Session) tidyDue() bool {
+func (s *Session) cleanupDue() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.opened && (s.untidy || s.c.membersDue(s.cluster))
+	return s.opened && (s.needsCleanup || s.c.membersDue(s.cluster))
 }
 
-// tidy does what goes with heartbeats: leases are given back that nobody holds any more,
-// and the member list is learnt. Another call may have the session's turn for as long as
-// it waits for seats, and a node may be silent.
-func (s *Session) tidy() {
+// cleanUp checks in leases that the application no longer holds, and refreshes the member list if that is
+// due. It runs separately from the heartbeat, because it can block behind another call of the session or on
+// an unresponsive node.
+func (s *Session) cleanUp() {
 	ctx, cancel := s.budget()
 	defer cancel()
 	s.mu.Lock()
-	s.untidy = false
-	back, cluster := s.toReturn(), s.cluster
+	s.needsCleanup = false
+	back, cluster := s.pendingCheckIns(), s.cluster
 	s.mu.Unlock()
-	_ = s.giveAllBack(ctx, back) // what stays shows in the next heartbeat
+	_ = s.checkInAll(ctx, back) // failed check-ins are retried after the next heartbeat
 	if s.c.membersDue(cluster) {
 		s.c.refreshMembers(ctx, cluster)
 	}
 }
 
-// beat sends one heartbeat and takes in its answer.
+// beat sends one heartbeat and applies the response.
 func (s *Session) beat(ctx context.Context) error {
 	_, err := s.beatFor(ctx, "")
 	return err
 }
 
-// beatFor is beat with somebody else's nonce, if there is one.
+// beatFor is like beat. If nonce is not empty, it also requests a proof for that nonce on behalf of another
+// program.
 func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse, error) {
 	idle := s.idle()
 	s.mu.Lock()
@@ -186,8 +188,8 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	req.Nonce, req.KnownLicenses = cmp.Or(nonce, challenge.Nonce), challenge.Known
 	adopting := s.resuming
 	p := s.plan(0)
-	p.patient = true
-	p.starting = adopting && s.cfg.Remember == nil // an agent resumes for programs that run
+	p.retryTLS = true
+	p.starting = adopting && s.cfg.Remember == nil // an agent (which sets Remember) keeps trying for running programs
 	s.mu.Unlock()
 	var resp *pb.RenewResponse
 	a, err := s.c.do(ctx, p, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) (err error) {
@@ -201,23 +203,23 @@ func (s *Session) beatFor(ctx context.Context, nonce string) (*pb.RenewResponse,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if gen != s.gen || s.over != nil {
-		return nil, err // about an id that is no longer ours
+		return nil, err // the response is for a session that was replaced or closed
 	}
 	if err != nil {
-		s.whole = true // it may have been told of losses in an answer that did not arrive
+		s.fullBeat = true // the missing response may have reported lost leases
 		return nil, s.beatFailed(gen, err)
 	}
-	s.knownTo(a.cluster)
-	s.failures, s.resuming, s.whole, s.doubtUntil = 0, false, false, 0
+	s.bindToCluster(a.cluster)
+	s.failures, s.resuming, s.fullBeat, s.doubtUntil = 0, false, false, 0
 	s.setHeartbeat(resp.Session, resp.Leases, a.sent, true)
-	// With a numbered request beside it the answer may be older than what we know.
+	// If a numbered request overlapped with this heartbeat, the response may be older than the local state.
 	quiet := numbered == s.numbered && numbered%2 == 0 && s.waiting == 0
-	s.takeIn(a.sent, req.Held, resp, ev, adopting, quiet)
+	s.applyRenewal(a.sent, req.Held, resp, ev, adopting, quiet)
 	s.paceByProofs(a.sent)
 	return resp, nil
 }
 
-// idle asks the application how long nobody has worked with it; nil: it does not say.
+// idle returns the application's idle time in milliseconds, or nil if the application does not report it.
 func (s *Session) idle() *uint64 {
 	if s.cfg.Idle == nil {
 		return nil
@@ -226,7 +228,8 @@ func (s *Session) idle() *uint64 {
 	return &ms
 }
 
-// beatFailed decides what a heartbeat without success means. The caller holds mu.
+// beatFailed handles a failed heartbeat. Depending on the error, it replaces the session ID, fences the
+// session or schedules a retry. The caller must hold mu.
 func (s *Session) beatFailed(gen uint64, err error) error {
 	e, ok := err.(*Error)
 	if !ok {
@@ -235,7 +238,7 @@ func (s *Session) beatFailed(gen uint64, err error) error {
 	switch e.Reason {
 	case lease.SessionUnknown:
 		if now := s.c.now(); now < s.doubtUntil {
-			s.nextBeat = now.Add(stragglePause)
+			s.nextBeat = now.Add(lateOpenPause)
 			return err
 		}
 		s.restart(gen)
@@ -243,13 +246,13 @@ func (s *Session) beatFailed(gen uint64, err error) error {
 		return s.fence(e)
 	default:
 		limit := s.plan(0).pauseLimit
-		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minNap))
+		s.nextBeat = s.c.now().Add(max(fullJitter(s.failures, limit, s.c.jitter()), minSleep))
 		s.failures++
 	}
 	return err
 }
 
-// heldRefs goes through what the session believes it holds. The caller holds mu.
+// heldRefs iterates over the leases in s.held. The caller must hold mu.
 func (s *Session) heldRefs() func(yield func(lease.Ref) bool) {
 	return func(yield func(lease.Ref) bool) {
 		for _, h := range s.held {
@@ -260,10 +263,12 @@ func (s *Session) heldRefs() func(yield func(lease.Ref) bool) {
 	}
 }
 
-// takeIn makes the answer to a heartbeat our view. adopting: unknown leases are those
-// of the run before. quiet: no numbered request ran beside it, so an unknown lease is
-// one that a call gave up on. The caller holds mu.
-func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewResponse, ev evidence, adopting, quiet bool) {
+// applyRenewal updates the session's leases from a heartbeat response. The caller must hold mu.
+//
+// Two flags decide what happens to a lease that the response lists but the session does not know. If adopting
+// is true, the lease belongs to the previous run and is taken over. If quiet is true, no numbered request
+// overlapped with the heartbeat, so the lease comes from an abandoned checkout and is released.
+func (s *Session) applyRenewal(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewResponse, ev evidence, adopting, quiet bool) {
 	now := s.c.now()
 	alive := map[lease.ID]bool{}
 	for _, l := range resp.Leases {
@@ -273,10 +278,10 @@ func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewRespo
 		switch {
 		case h != nil && h.ref == ref:
 		case l.State == lease.Borrowed.String():
-			continue // whoever has its token has the seat
+			continue // a borrowed seat belongs to the holder of its borrow token, not to the session
 		case h == nil && adopting:
 			h = s.hold(ref)
-			h.unasked = now.Add((time.Duration(l.RemainingMs) + time.Duration(l.GraceMs)) * time.Millisecond)
+			h.unclaimedUntil = now.Add((time.Duration(l.RemainingMs) + time.Duration(l.GraceMs)) * time.Millisecond)
 		case h == nil && quiet:
 			s.returning[ref.ID] = ref
 			continue
@@ -285,11 +290,11 @@ func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewRespo
 		}
 		if s.passesProof(h, l, sent, ev) {
 			h.confirm(sent, l)
-			s.show(h, now)
+			s.publishState(h, now)
 		}
 	}
 	for _, l := range resp.Lost {
-		alive[lease.ID(l.Id)] = true // dealt with
+		alive[lease.ID(l.Id)] = true // skip this lease in the next loop
 		s.drop(lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}, lease.Reason(l.Reason))
 	}
 	for _, r := range asked {
@@ -306,10 +311,10 @@ func (s *Session) takeIn(sent Instant, asked []*pb.LeaseRef, resp *pb.RenewRespo
 	}
 }
 
-// drop ends a lease that the cluster says is not ours. The caller holds mu.
+// drop marks a lease as lost because the session no longer holds it on the cluster. The caller must hold mu.
 func (s *Session) drop(ref lease.Ref, reason lease.Reason) {
 	if reason == "" || reason == "release_0" {
-		reason = lease.Fenced // the cluster does not remember, but it is not ours
+		reason = lease.Fenced // the cluster no longer knows why the lease was released
 	}
 	if h := s.held[ref.ID]; h != nil && h.ref == ref {
 		s.end(h, reason)
@@ -317,10 +322,10 @@ func (s *Session) drop(ref lease.Ref, reason lease.Reason) {
 	}
 }
 
-// setHeartbeat plans the next heartbeat after an answer: as often as the server asks,
-// more often if the application wants, a little early by chance. A checkout never puts
-// off a heartbeat that is due earlier: it need not extend the leases held before. The
-// caller holds mu.
+// setHeartbeat schedules the next heartbeat after a response. It uses the server's interval or
+// Config.CheckInterval, whichever is shorter, minus random jitter. A checkout response (renewed is false)
+// never postpones a heartbeat, because a checkout does not always extend the session's other leases. The
+// caller must hold mu.
 func (s *Session) setHeartbeat(info *pb.Session, leases []*pb.Lease, sent Instant, renewed bool) {
 	every := time.Duration(info.GetHeartbeatMs()) * time.Millisecond
 	for _, l := range leases {

@@ -10,50 +10,54 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// holding is what the session knows of one lease. Session.mu guards it.
-type holding struct {
+// leaseRecord is the session's record of one lease. Session.mu guards it.
+type leaseRecord struct {
 	ref              lease.Ref
 	handle           lease.Handle
 	feature, version string
 	count            int
 	seats            []int
 	belief           Belief
-	// asked is the least version that its checkout named.
+	// asked is the minimum version that the checkout requested.
 	asked      string
 	licence    Licence
-	licenceEnd string // as the cluster wrote it; few ask, so it is read late
-	// proven is nil without Config.VendorKeys. With it the fields above are the proof's.
+	licenceEnd string // unparsed, because few programs read it
+	// proven is nil unless Config.VendorKeys is set. If it is not nil, the feature, version, seats and
+	// license above come from the proof.
 	proven *proven
-	// borrowed is the seat that the lease stands for, if it is not the session's at the cluster.
-	// Of belief only the end counts then.
+	// borrowed is set if the lease represents a seat that is borrowed on this machine, and not one that the
+	// cluster granted to the session. In that case, only belief.Ended is used.
 	borrowed    *BorrowedSeat
 	stopKeeping context.CancelFunc
-	// fresh is a record that was never confirmed yet.
+	// fresh is true until the record's first state is published.
 	fresh bool
-	// shown is the state last told to the outside, lost its channel.
-	shown  State
-	lost   chan struct{}
-	reason lease.Reason
-	// claims counts the checkouts that got this lease and were not closed: asking again
-	// for what a session holds gives the same lease.
+	// published is the state that was last reported to the application. lost is closed while that state is
+	// Lost.
+	published State
+	lost      chan struct{}
+	reason    lease.Reason
+	// claims counts the open Lease values that checkouts returned for this record. A session that checks out
+	// the same item again gets the same lease.
 	claims int
-	// unasked is when a lease of the run before goes back, unless this one asks for it; 0: it
-	// has.
-	unasked Instant
+	// unclaimedUntil is set for a lease that was taken over from the previous run and that this run has not
+	// checked out yet. The lease is released at that time. It is 0 for all other leases.
+	unclaimedUntil Instant
 }
 
-// Lease is one checkout's hold on granted seats. It is safe for concurrent use.
+// Lease represents one or more seats of a feature that a checkout was granted. Its session renews it in the
+// background until it is closed. It is safe for concurrent use.
 type Lease struct {
 	s *Session
 	// h, claimed and closed are guarded by s.mu.
-	h               *holding
+	h               *leaseRecord
 	claimed, closed bool
-	// owned is set when the lease brought its own client (package-level Checkout).
+	// owned is true if the package-level Checkout created the client for this lease, so that closing the
+	// lease closes the client.
 	owned bool
 }
 
-// confirm takes in a lease as an answer shows it; the request was sent at sent.
-func (h *holding) confirm(sent Instant, l *pb.Lease) {
+// confirm updates the record from the response to a request that was sent at the time sent.
+func (h *leaseRecord) confirm(sent Instant, l *pb.Lease) {
 	h.handle = lease.Handle(l.Handle)
 	if h.proven == nil {
 		h.licence, h.licenceEnd = licenceOfLease(l), l.LicenseEnd
@@ -68,8 +72,9 @@ func (h *holding) confirm(sent Instant, l *pb.Lease) {
 	}
 }
 
-// extend takes in the time that an answer gives, as far as the last proof and the vendor's signed bound allow.
-func (h *holding) extend(sent Instant, remaining, grace time.Duration) {
+// extend moves the lease's deadline as a response allows. For a verified lease, the deadline is capped by the
+// expiry of the last proof and by the vendor's maximum lease time.
+func (h *leaseRecord) extend(sent Instant, remaining, grace time.Duration) {
 	if h.proven != nil {
 		most := h.proven.until.Sub(sent)
 		if bound := h.proven.seat.MaxLeaseTime; bound > 0 {
@@ -85,37 +90,38 @@ func refOf(l *pb.Lease) lease.Ref {
 	return lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}
 }
 
-// state is what may be believed at now.
-func (h *holding) state(now Instant) State {
+// state returns the state of the lease at now.
+func (h *leaseRecord) state(now Instant) State {
 	if h.borrowed != nil && !h.belief.Ended() && h.borrowed.Valid() {
 		return Active
 	}
 	return h.belief.State(now)
 }
 
-// end makes the lease lost for good by our own doing: no change is announced.
-func (h *holding) end(reason string) {
+// end permanently marks the lease as lost because this program gave it up. It does not call OnStateChange.
+func (h *leaseRecord) end(reason string) {
 	h.belief.End()
 	h.reason = lease.Reason(reason)
-	if h.shown != Lost {
+	if h.published != Lost {
 		close(h.lost)
 	}
-	h.shown = Lost
+	h.published = Lost
 }
 
-// show brings the outside up to date with the state at now. The caller holds mu.
-func (s *Session) show(h *holding, now Instant) {
-	from, to := h.shown, h.state(now)
+// publishState computes the lease's state at now. If the state has changed, it updates the Lost channel and
+// queues a call to OnStateChange. The caller must hold mu.
+func (s *Session) publishState(h *leaseRecord, now Instant) {
+	from, to := h.published, h.state(now)
 	if from == to {
 		return
 	}
-	h.shown = to
+	h.published = to
 	switch {
 	case to == Lost:
 		switch {
 		case h.belief.Ended():
 		case h.borrowed != nil:
-			h.reason = h.borrowed.whyOver()
+			h.reason = h.borrowed.lossReason()
 		case h.proven != nil && h.proven.missing:
 			h.reason = NotGenuine
 		default:
@@ -129,9 +135,9 @@ func (s *Session) show(h *holding, now Instant) {
 	fresh := h.fresh
 	h.fresh = false
 	if fresh || s.cfg.OnStateChange == nil {
-		return // a grant is no change: the caller has it as the result
+		return // a new lease is the checkout's result, not a state change
 	}
-	// A callback that hangs must not eat the memory: the oldest news go first.
+	// Drop the oldest change, so that a blocked callback cannot make the queue grow without limit.
 	if len(s.changes) >= maxChanges {
 		s.changes = s.changes[1:]
 	}
@@ -142,11 +148,11 @@ func (s *Session) show(h *holding, now Instant) {
 	}
 }
 
-// maxChanges bounds the news that wait for a slow callback: every lease of a session
-// can change twice.
+// maxChanges limits the state changes that are queued for a slow callback. It allows two changes for each
+// lease of a session.
 const maxChanges = 2 * lease.MaxLeasesPerSession
 
-// deliver calls OnStateChange for all that waits, then ends.
+// deliver calls OnStateChange for each queued change, and returns when the queue is empty.
 func (s *Session) deliver() {
 	for {
 		s.mu.Lock()
@@ -162,38 +168,40 @@ func (s *Session) deliver() {
 	}
 }
 
-// end makes a lease lost because the cluster said so. The caller holds mu.
-func (s *Session) end(h *holding, reason lease.Reason) {
+// end permanently marks a lease as lost and notifies the application. The caller must hold mu.
+func (s *Session) end(h *leaseRecord, reason lease.Reason) {
 	h.belief.End()
 	h.reason = reason
-	s.show(h, s.c.now())
+	s.publishState(h, s.c.now())
 }
 
-// State is what may be believed at this moment, by the clock.
+// State returns the current state of the lease. It reads the local clock and does not use the network.
 func (l *Lease) State() State {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
 	return l.state(l.s.c.now())
 }
 
-// state also closes Lost at once when a timer is late. The caller holds mu.
+// state returns the state at now and publishes it, so that the Lost channel is closed even if the heartbeat's
+// timer is late. The caller must hold mu.
 func (l *Lease) state(now Instant) State {
 	if l.closed {
 		return Lost
 	}
-	l.s.show(l.h, now)
-	if l.h.shown != Active {
-		l.s.nudge()
+	l.s.publishState(l.h, now)
+	if l.h.published != Active {
+		l.s.wakeHeartbeat()
 	}
-	return l.h.shown
+	return l.h.published
 }
 
-// Valid says whether the application may go on using the seat: active or expiring, at
-// the moment of the call.
+// Valid reports whether the application may use the seat now, which is the case if the lease is Active or
+// Expiring. It reads the local clock and does not use the network. If it returns false, [Lease.Reason] tells
+// you why.
 func (l *Lease) Valid() bool { return l.State() != Lost }
 
-// Lost returns a channel that is closed when the lease is lost or closed. If a lease
-// that was lost by silence comes back, later calls return a new channel.
+// Lost returns a channel that is closed when the lease is lost or closed. If the lease becomes active again
+// after the cluster was unreachable, later calls return a new channel.
 func (l *Lease) Lost() <-chan struct{} {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
@@ -207,8 +215,8 @@ func (l *Lease) Lost() <-chan struct{} {
 // alreadyClosed is the Lost channel of closed leases.
 var alreadyClosed = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// Reason is why the lease was lost: missed_heartbeat, removed_by_admin, fenced,
-// session_unknown…; empty while it is not.
+// Reason returns why the lease was lost, such as "missed_heartbeat", "removed_by_admin", "fenced" or
+// "session_unknown". It is empty while the lease is valid.
 func (l *Lease) Reason() lease.Reason {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
@@ -216,7 +224,8 @@ func (l *Lease) Reason() lease.Reason {
 	return l.h.reason
 }
 
-// Remaining is how long the seat may still be used without another heartbeat.
+// Remaining returns how long the lease stays valid if no further heartbeat succeeds. The time includes the
+// grace period.
 func (l *Lease) Remaining() time.Duration {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
@@ -229,63 +238,73 @@ func (l *Lease) Remaining() time.Duration {
 	return l.h.belief.Remaining(l.s.c.now())
 }
 
-// Ref is the lease's id and fencing token: what a guarded resource checks.
-func (l *Lease) Ref() lease.Ref { return get(l, func(h *holding) lease.Ref { return h.ref }) }
+// Ref returns the lease's ID and fencing token. A service can pass them to [Client.Verify] to check that its
+// caller still holds the lease.
+func (l *Lease) Ref() lease.Ref { return readLease(l, func(h *leaseRecord) lease.Ref { return h.ref }) }
 
-// ID names the lease for ever.
+// ID returns the lease's ID. The cluster never reuses lease IDs.
 func (l *Lease) ID() lease.ID { return l.Ref().ID }
 
-// Token is the fencing token: it grows with each grant of a seat.
+// Token returns the lease's fencing token, a number that increases each time a seat is granted.
 func (l *Lease) Token() lease.Token { return l.Ref().Token }
 
-// Session is the session that holds the lease.
+// Session returns the session that holds the lease.
 func (l *Lease) Session() *Session { return l.s }
 
-// Handle is the number by which people name the lease.
+// Handle returns the short number that identifies the lease in listings and operator commands.
 func (l *Lease) Handle() lease.Handle {
-	return get(l, func(h *holding) lease.Handle { return h.handle })
+	return readLease(l, func(h *leaseRecord) lease.Handle { return h.handle })
 }
 
-// Feature is what was granted.
-func (l *Lease) Feature() string { return get(l, func(h *holding) string { return h.feature }) }
+// Feature returns the name of the feature that was granted.
+func (l *Lease) Feature() string {
+	return readLease(l, func(h *leaseRecord) string { return h.feature })
+}
 
-// Version is the highest version the licence covers.
-func (l *Lease) Version() string { return get(l, func(h *holding) string { return h.version }) }
+// Version returns the highest version of the feature that the license covers.
+func (l *Lease) Version() string {
+	return readLease(l, func(h *leaseRecord) string { return h.version })
+}
 
-// Count is how many seats were granted.
-func (l *Lease) Count() int { return get(l, func(h *holding) int { return h.count }) }
+// Count returns the number of seats that were granted.
+func (l *Lease) Count() int { return readLease(l, func(h *leaseRecord) int { return h.count }) }
 
-// Seats are the numbers of the seats.
+// Seats returns the seat numbers that were granted.
 func (l *Lease) Seats() []int {
-	return get(l, func(h *holding) []int { return slices.Clone(h.seats) })
+	return readLease(l, func(h *leaseRecord) []int { return slices.Clone(h.seats) })
 }
 
-// Licence says whose seat it is.
+// Licence returns the details of the license that the seats come from.
 func (l *Lease) Licence() Licence {
-	return get(l, func(h *holding) Licence { return h.licence.endingAt(h.licenceEnd) })
+	return readLease(l, func(h *leaseRecord) Licence { return h.licence.endingAt(h.licenceEnd) })
 }
 
-func get[T any](l *Lease, read func(*holding) T) T {
+func readLease[T any](l *Lease, read func(*leaseRecord) T) T {
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
 	return read(l.h)
 }
 
-// closeTimeout bounds Lease.Close: an application that ends does not wait longer. It outlasts an
-// election, and a seat that was not returned comes back by expiry.
+// closeTimeout limits Lease.Close, so that an exiting application is not delayed for long. It is longer than
+// a leader election. If the check-in times out, the lease eventually expires.
 const closeTimeout = 2 * time.Second
 
-// Close gives the seat back within 2 s; see CheckIn. It suits defer.
+// Close calls [Lease.CheckIn] with a timeout of 2 seconds. It is convenient to use with defer.
 func (l *Lease) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	return l.CheckIn(ctx)
 }
 
-// CheckIn gives the seat back. From its first moment the lease is not valid here. If
-// several checkouts of the session share the lease, the last one returns it. If the
-// cluster cannot be reached it says so, and the session goes on trying. A second call
-// waits for the first: a program may end after it.
+// CheckIn releases the lease. The lease becomes invalid immediately, before the cluster responds. If several
+// checkouts of the session share the lease, the last check-in releases the seats. A borrowed seat stays
+// borrowed; see [Client.ReturnBorrowed].
+//
+// If the cluster is unreachable, CheckIn returns an error and the session keeps retrying in the background. A
+// concurrent second call waits for the first one, so the program can exit when either returns.
+//
+// For a lease from the package-level [Checkout], CheckIn also closes the session. A failed check-in is then
+// not retried, and the lease expires on the cluster instead.
 func (l *Lease) CheckIn(ctx context.Context) error {
 	if l.owned {
 		return l.s.c.Close(ctx)
@@ -294,10 +313,10 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 	s.mu.Lock()
 	if l.closed {
 		_, still := s.returning[l.h.ref.ID]
-		over := s.over != nil // then that returns it
+		over := s.over != nil // closing the session releases the lease
 		s.mu.Unlock()
 		if still && !over {
-			return s.giveBack(ctx, l.h.ref.ID)
+			return s.checkInLease(ctx, l.h.ref.ID)
 		}
 		return nil
 	}
@@ -309,17 +328,19 @@ func (l *Lease) CheckIn(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil
 	}
-	s.letGo(l.h)
+	s.markForRelease(l.h)
 	s.mu.Unlock()
 	if l.h.borrowed != nil {
 		return nil
 	}
-	return s.giveBack(ctx, l.h.ref.ID)
+	return s.checkInLease(ctx, l.h.ref.ID)
 }
 
-// Retake takes the seat again after it was lost, as happens to a laptop that sleeps for longer than
-// lifespan and grace. The lease then has another id and fencing token. It does not wait for a free
-// seat, and does not undo what an operator or the idle timeout has done:
+// Retake checks out the seats of a lost lease again, for example after a laptop has slept for longer than the
+// lease's TTL and grace period. The lease then has a new ID and fencing token. If the lease is still valid,
+// Retake does nothing.
+//
+// Retake does not wait for a free seat. It fails if an operator or the idle timeout revoked the lease.
 //
 //	for lic.Valid() || lic.Retake(ctx) == nil { … }
 func (l *Lease) Retake(ctx context.Context) error {
@@ -347,15 +368,15 @@ func (l *Lease) Retake(ctx context.Context) error {
 		l.claimed, spare.claimed = true, l.claimed
 	}
 	s.mu.Unlock()
-	_ = spare.Close() // the session goes on trying
+	_ = spare.Close() // if the check-in fails, the session retries it
 	if !l.Valid() {
 		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the seat of " + item.Feature + " was lost again at once"}
 	}
 	return nil
 }
 
-// letGo ends a lease here; it is still to be given back. The caller holds mu.
-func (s *Session) letGo(h *holding) {
+// markForRelease invalidates a lease locally and queues it for check-in. The caller must hold mu.
+func (s *Session) markForRelease(h *leaseRecord) {
 	h.end(lease.ReleasedNormal.String())
 	if h.borrowed != nil {
 		s.leaveBorrowed(h)
@@ -365,12 +386,12 @@ func (s *Session) letGo(h *holding) {
 	s.returning[h.ref.ID] = h.ref
 }
 
-// letGoUnasked does so with leases of the run before that this one has not asked for. The
-// caller holds mu.
-func (s *Session) letGoUnasked(which func(*holding) bool) {
+// markUnclaimedForRelease calls markForRelease for each lease that matches which, was taken over from the
+// previous run, and has not been checked out by this run. The caller must hold mu.
+func (s *Session) markUnclaimedForRelease(which func(*leaseRecord) bool) {
 	for _, h := range s.held {
-		if h.unasked != 0 && which(h) {
-			s.letGo(h)
+		if h.unclaimedUntil != 0 && which(h) {
+			s.markForRelease(h)
 		}
 	}
 }

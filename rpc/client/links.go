@@ -19,41 +19,42 @@ import (
 )
 
 const (
-	// connectTimeout bounds one TCP and TLS handshake.
+	// connectTimeout limits the TCP and TLS handshakes of one connection attempt.
 	connectTimeout = 3 * time.Second
-	// reconnectMax caps grpc's own pause between connection attempts: a node that is
-	// back should be noticed well within a heartbeat.
+	// reconnectMax caps gRPC's backoff between connection attempts, so that the client notices a restarted
+	// node well within one heartbeat interval.
 	reconnectMax = time.Second
-	// pingAfter and pingTimeout notice a path that was cut without a word while an
-	// answer is awaited; 10 s is the least grpc allows.
+	// pingAfter and pingTimeout configure keepalive pings, which detect a silently dropped connection while a
+	// response is pending. gRPC does not allow an interval below 10 s.
 	pingAfter   = 10 * time.Second
 	pingTimeout = 5 * time.Second
-	// maxRequest is what a node takes. Beyond it gRPC would answer "resource exhausted",
-	// which also means "overloaded", and we would try again for nothing.
+	// maxRequest is the largest request that a node accepts. The client enforces it, because gRPC rejects a
+	// larger request with "resource exhausted". That status also means "overloaded", so it would cause
+	// useless retries.
 	maxRequest = 1 << 20
-	// window is how much may be on its way to us, of a call and of a connection: 20 MB/s of a
-	// backup over a path of 50 ms. grpc's own windows grow, and cost a ping for each answer on a
-	// quiet connection, to measure the path.
+	// window is the HTTP/2 flow control window of each call and each connection. It allows a backup to be
+	// downloaded at 20 MB/s with a round-trip time of 50 ms. It is fixed because gRPC's dynamic windows cost
+	// one ping per response on a quiet connection.
 	window = 1 << 20
 )
 
-// link is the one connection to one address.
+// link is the gRPC connection to one address.
 type link struct {
 	cc      *grpc.ClientConn
 	users   int
 	retired bool
-	watched bool // see watch
-	// heard is when something last came back over it.
+	watched bool // true while a watch goroutine is running
+	// heard is when the last response arrived on the connection.
 	heard Instant
-	// pipeline is the stream that sessions share, nil while there is none.
+	// pipeline is the stream that sessions share, or nil if none is open.
 	pipeline *Pipeline
-	// called is when sessions last called over it, calls how often, and unaryUntil says
-	// for how long they are not to try a stream.
+	// called is the time of the last session request, and calls counts those requests. No pipeline is opened
+	// before unaryUntil.
 	called, unaryUntil Instant
 	calls              uint64
 }
 
-// Invoke and NewStream make a link the connection that it is.
+// Invoke and NewStream implement grpc.ClientConnInterface.
 func (k *link) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	return k.cc.Invoke(ctx, method, args, reply, opts...)
 }
@@ -68,7 +69,7 @@ type links struct {
 	mu      sync.Mutex
 	byAddr  map[string]*link
 	closed  bool
-	news    chan struct{} // closed, and made anew, when a connection that was waited for is there or has failed
+	changed chan struct{} // closed and replaced whenever a watched connection attempt succeeds or fails
 }
 
 func newLinks(creds credentials.TransportCredentials, dial func(context.Context, string) (net.Conn, error)) *links {
@@ -76,10 +77,10 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 		d := &net.Dialer{Timeout: connectTimeout}
 		dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	}
-	return &links{byAddr: map[string]*link{}, news: make(chan struct{}), options: []grpc.DialOption{
+	return &links{byAddr: map[string]*link{}, changed: make(chan struct{}), options: []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
 		grpc.WithContextDialer(dial),
-		// The name service must not be able to change how often we retry.
+		// Ignore service configs from DNS, which could change the retry policy.
 		grpc.WithDisableServiceConfig(),
 		grpc.WithUserAgent("seatkeeper-go"),
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
@@ -91,7 +92,7 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 	}}
 }
 
-// refuseOversized answers a request that no node would read.
+// refuseOversized is an interceptor that rejects requests larger than maxRequest without sending them.
 func refuseOversized(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, send grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if m, ok := req.(proto.Message); ok && wire.Size(m) > maxRequest {
 		return status.Errorf(codes.InvalidArgument, "the request has %d bytes, a node takes at most %d", wire.Size(m), maxRequest)
@@ -99,7 +100,7 @@ func refuseOversized(ctx context.Context, method string, req, reply any, cc *grp
 	return send(ctx, method, req, reply, cc, opts...)
 }
 
-// take returns the connection to addr for one request; give it back with put.
+// take returns the connection to addr for one request. The caller must release it with put.
 func (l *links) take(addr string) (*link, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -135,9 +136,9 @@ func (l *links) noteHeard(k *link, now Instant) {
 	k.heard = max(k.heard, now)
 }
 
-// retireSilent lets the next request to addr open a new connection if nothing came
-// back over k since sent: after a silent cut TCP would go on sending into the void
-// for minutes. Requests still waiting on k are not disturbed.
+// retireSilent makes the next request to addr open a new connection if k has received no response since sent.
+// After a silent network failure, TCP would keep retransmitting on the old connection for minutes. Requests
+// that are still waiting on k are not affected.
 func (l *links) retireSilent(addr string, k *link, sent Instant) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -147,7 +148,7 @@ func (l *links) retireSilent(addr string, k *link, sent Instant) {
 	}
 }
 
-// keepOnly retires the connections to addresses that are no longer known.
+// keepOnly retires the connections to all addresses for which known returns false.
 func (l *links) keepOnly(known func(addr string) bool) {
 	l.mu.Lock()
 	var idle []*link

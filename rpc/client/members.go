@@ -11,17 +11,18 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// membersEvery is how often the member list is learnt again: nodes are replaced by
-// people, in minutes at the fastest.
+// membersEvery is how often the member list is refreshed. Replacing a node takes an operator at least several
+// minutes.
 const membersEvery = 5 * time.Minute
 
-// membersRetry is the same after nobody could say.
+// membersRetry is the delay before a failed refresh of the member list is retried.
 const membersRetry = 30 * time.Second
 
-// follow says where to go next when a node named leader: there, if it is a known
-// member, perhaps after asking for the member list once; else nowhere in particular.
+// follow returns the address to try after a redirect to leader, or "" if the redirect must be ignored. Only
+// redirects to known members are followed. If the address is unknown, follow refreshes the member list first,
+// at most once per cluster and call.
 func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]string) string {
-	if leader == "" || c.cfg.Forward { // who is forwarded could not go there
+	if leader == "" || c.cfg.Forward { // with Forward, the leader's own address may be unreachable
 		return ""
 	}
 	e, err := route.ParseAddress(leader)
@@ -38,8 +39,9 @@ func (c *Client) follow(ctx context.Context, cluster, leader string, asked *[]st
 	return e.HostPort
 }
 
-// refreshMembers asks the configured addresses for the members of a cluster, in turn, those first that
-// are connected. If none answers it asks the members that they named: all machines may have been replaced.
+// refreshMembers fetches the member list of a cluster. It tries the configured addresses first, starting with
+// those that need no new connection. If none responds, it tries the members that it discovered earlier,
+// because all of the configured nodes may have been replaced.
 func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	c.planMembers(cluster, membersRetry)
 	var near, slow []string
@@ -78,11 +80,11 @@ func (c *Client) refreshMembers(ctx context.Context, cluster string) {
 	}
 }
 
-// membersDue says whether the member list is due again. It is asked for beside a
-// heartbeat, so that a client given one address survives the loss of that node.
+// membersDue reports whether the member list needs a refresh. Sessions refresh it in the background, so that
+// a client with a single configured address survives the loss of that node.
 func (c *Client) membersDue(cluster string) bool {
 	if c.cfg.Forward {
-		return false // their addresses are not for us
+		return false // with Forward, the client does not use the members' addresses
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

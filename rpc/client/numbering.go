@@ -7,15 +7,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// numbering is the identity of one request; seq is 0 if it is not numbered.
+// numbering holds the session credentials and the retry plan of one request. seq is its sequence number, or 0
+// if it has none.
 type numbering struct {
 	gen, incarnation, seq uint64
 	id, secret            string
 	plan                  plan
 }
 
-// identity is what a request says of the session; a node may keep it for wait. The caller
-// holds mu.
+// identity returns the session's current credentials, with a plan that lets the request wait at a node for up
+// to wait. The caller must hold mu.
 func (s *Session) identity(wait time.Duration) numbering {
 	p := s.plan(wait)
 	p.laps, p.bounded = s.c.cfg.RetryCount, true
@@ -23,8 +24,8 @@ func (s *Session) identity(wait time.Duration) numbering {
 	return numbering{gen: s.gen, incarnation: s.incarnation, id: s.id.String(), secret: s.secret, plan: p}
 }
 
-// enter waits for the session's turn and numbers a request. ctx is one of within. Every enter
-// without error is followed by one exit.
+// enter acquires the calls semaphore and assigns the next sequence number to a request. ctx must come from
+// within. Each successful enter must be followed by one call to exit.
 func (s *Session) enter(ctx context.Context) (numbering, error) {
 	select {
 	case s.calls <- struct{}{}:
@@ -52,18 +53,18 @@ func (s *Session) enter(ctx context.Context) (numbering, error) {
 	return n, nil
 }
 
-// exit ends a numbered request. Its number is used up, for the cluster may remember a
-// refusal too, unless the request certainly never got there. err is the request's
-// outcome, rewritten if the session ended meanwhile. The caller holds mu.
+// exit finishes a numbered request and releases the calls semaphore. It consumes the sequence number unless
+// the request certainly never reached the cluster, because the cluster may also record denials. It returns
+// err, or a different error if the session was closed or replaced in the meantime. The caller must hold mu.
 func (s *Session) exit(n numbering, a answer, err error) error {
 	s.numbered++
 	<-s.calls
 	reason := ReasonOf(err)
 	if n.gen == s.gen {
-		if err == nil || a.doubted || a.placed || reason != Unreachable {
+		if err == nil || a.doubted || a.queued || reason != Unreachable {
 			s.seq = n.seq
 		}
-		if err == nil || a.doubted || a.placed || reason == lease.InQueue { // a place in the queue is the session's
+		if err == nil || a.doubted || a.queued || reason == lease.InQueue { // a queue entry also opens the session
 			s.opened = true
 		}
 	}
@@ -71,9 +72,9 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 		switch {
 		case err == nil || reason == lease.InQueue:
 			s.doubtUntil = 0
-			s.knownTo(a.cluster)
+			s.bindToCluster(a.cluster)
 		case a.doubted && n.seq == 1:
-			s.doubtUntil = s.c.now().Add(straggle)
+			s.doubtUntil = s.c.now().Add(lateOpenWindow)
 		}
 	}
 	switch {
@@ -82,9 +83,10 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 	case n.gen != s.gen:
 		return &Error{Reason: lease.SessionUnknown, Message: "the session was reclaimed meanwhile"}
 	case reason == lease.SessionUnknown && !s.opened && n.seq > 1:
-		s.seq = 0 // refusals alone did not open it: the numbers begin anew
+		s.seq = 0 // denied requests do not open a session, so restart the sequence numbers
 	case a.unknownToOne && !s.opened:
-		// Some clusters remember its refusals and others do not: only a new id can ask them all.
+		// Some clusters have recorded this session's denials and others have not, so no sequence number is
+		// valid for all of them. Start again with a new session ID.
 		s.mint()
 		return &Error{Reason: lease.SessionUnknown, Message: "no cluster has opened the session"}
 	case reason == lease.SessionUnknown && s.c.now() < s.doubtUntil:
@@ -98,15 +100,16 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 	return err
 }
 
-// showDoubt has a heartbeat show what came of a request in doubt, and return what nobody wants.
-func (s *Session) showDoubt() {
+// resolveDoubt triggers a heartbeat to learn whether a request with an unknown outcome was granted. The
+// heartbeat releases any seats that the application did not receive.
+func (s *Session) resolveDoubt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.beatNow()
 }
 
-// beatNow has the next heartbeat, a whole one, go at once. The caller holds mu.
+// beatNow schedules an immediate, unbatched heartbeat. The caller must hold mu.
 func (s *Session) beatNow() {
-	s.nextBeat, s.whole = s.c.now(), true
-	s.nudge()
+	s.nextBeat, s.fullBeat = s.c.now(), true
+	s.wakeHeartbeat()
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Option changes how the package-level Checkout works. Options add up; where two set the same
-// field, the later one counts.
+// Option configures the package-level [Checkout]. Options are merged in order. If two options set the same
+// field, the later one wins.
 type Option func(*checkoutOptions)
 
 type checkoutOptions struct {
@@ -19,33 +19,34 @@ type checkoutOptions struct {
 	config  Config
 }
 
-// WithApplication remembers the session under this name (see StatePath): if the
-// application crashes and is started again in time, it gets the same seat back. A
-// second process of the same name gets a seat of its own, as does one without a folder that
-// it can write.
+// WithApplication saves the session in a state file with the given name (see [StatePath]). If the application
+// crashes and restarts before its lease expires, it gets the same seat back. If another process is using the
+// file, or the file cannot be written, the application gets a new seat instead.
 func WithApplication(name string) Option {
 	return func(o *checkoutOptions) { o.session.Application, o.session.FreshIfInUse = name, true }
 }
 
-// WithVendorKeys sets Config.VendorKeys: the seat must come from a licence that one of them signed.
+// WithVendorKeys accepts a seat only if it comes from a license signed with one of the given public keys. It
+// sets Config.VendorKeys.
 func WithVendorKeys(key string, more ...string) Option {
 	return WithConfig(Config{VendorKeys: append([]string{key}, more...)})
 }
 
-// WithWait waits that long for a seat.
+// WithWait makes the checkout wait in the queue for up to d if no seat is free.
 func WithWait(d time.Duration) Option { return func(o *checkoutOptions) { o.wait = d } }
 
-// WithSession sets all that a session can be told.
+// WithSession applies the non-zero fields of cfg to the session.
 func WithSession(cfg SessionConfig) Option {
 	return func(o *checkoutOptions) { overlay(&o.session, cfg) }
 }
 
-// WithConfig sets how the cluster is reached; what is empty comes from the environment.
+// WithConfig applies the non-zero fields of cfg to the client. Fields that no option sets are filled in from
+// the environment.
 func WithConfig(cfg Config) Option {
 	return func(o *checkoutOptions) { overlay(&o.config, cfg) }
 }
 
-// Options makes one option of several.
+// Options combines several options into one.
 func Options(options ...Option) Option {
 	return func(o *checkoutOptions) {
 		for _, set := range options {
@@ -54,7 +55,7 @@ func Options(options ...Option) Option {
 	}
 }
 
-// overlay copies the fields of a struct that are set.
+// overlay copies the non-zero fields of the struct from to onto.
 func overlay[T any](onto *T, from T) {
 	to, set := reflect.ValueOf(onto).Elem(), reflect.ValueOf(from)
 	for i := range set.NumField() {
@@ -64,12 +65,13 @@ func overlay[T any](onto *T, from T) {
 	}
 }
 
-// Checkout is the whole licence check: it takes one seat of a feature ("cad" or, with
-// the least version, "cad:2026.1") and keeps it until Close. A valid seat that is borrowed on
-// this machine comes first, then the clusters that the environment names.
+// Checkout checks out one seat of a feature and renews it in the background until the lease is closed.
+// feature is a name such as "cad", optionally with a minimum version, as in "cad:2026.1". Checkout uses a
+// valid seat that is borrowed on this machine if there is one. Otherwise it contacts the clusters that the
+// options or the environment name.
 //
-// Close also ends the session and the client behind the lease, with all their leases: to have a
-// lost seat again, call Retake.
+// Checkout creates a client and a session for the lease. Closing the lease closes both of them, including any
+// other leases of that session. To recover from a lost lease, call [Lease.Retake] instead of closing it.
 func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, error) {
 	var o checkoutOptions
 	Options(options...)(&o)
@@ -82,7 +84,7 @@ func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, e
 		return nil, err
 	}
 	if o.session.BorrowFolder == "" {
-		o.session.BorrowFolder, _ = BorrowFolder() // without one nothing was borrowed
+		o.session.BorrowFolder, _ = BorrowFolder() // without a directory, there are no borrowed seats
 	}
 	c, err := New(cfg)
 	if err != nil {
@@ -90,7 +92,7 @@ func Checkout(ctx context.Context, feature string, options ...Option) (*Lease, e
 	}
 	l, err := checkoutAlone(ctx, c, o, item)
 	if err != nil {
-		// ctx may have ended; what a request in doubt took is returned all the same.
+		// Close even if ctx is done, to release a seat that a request with an unknown outcome may have taken.
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
 		_ = c.Close(end)
@@ -115,7 +117,7 @@ func checkoutAlone(ctx context.Context, c *Client, o checkoutOptions, item Item)
 	return leases[0], nil
 }
 
-// ParseItem reads FEATURE or FEATURE:VERSION.
+// ParseItem parses "FEATURE" or "FEATURE:VERSION" into an Item with a Count of 1.
 func ParseItem(s string) (Item, error) {
 	item := Item{Count: 1}
 	item.Feature, item.Version = lease.SplitItem(s)

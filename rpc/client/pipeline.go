@@ -19,62 +19,63 @@ import (
 )
 
 const (
-	// messageCalls and messageBytes bound what is sent together: a quarter of what a node
-	// has open on one stream, and half of what it takes in one message.
+	// messageCalls and messageBytes limit one message. They are a quarter of the calls that a node allows in
+	// flight per stream, and half of the largest message that it accepts.
 	messageCalls = 64
 	messageBytes = maxRequest / 2
-	// A stream that carried less than pipelineWorth messages in pipelinePeriod is closed: it
-	// costs the node memory, and one session's heartbeats cost less as unary calls.
-	pipelinePeriod = time.Minute
-	pipelineWorth  = 10
+	// A stream is closed if it carries fewer than minPipelineMessages messages in one pipelinePeriod. An open
+	// stream uses memory on the node, so unary calls are cheaper for occasional heartbeats.
+	pipelinePeriod      = time.Minute
+	minPipelineMessages = 10
 )
 
-// errPipelineOver is how a stream ends that nobody had a complaint about: idle, or closed.
+// errPipelineOver is the error of a stream that ended normally, because it was idle or was closed.
 var errPipelineOver = errors.New("the stream is closed")
 
-// Pipeline carries the calls of many sessions over one stream of one connection: they
-// share messages, log entries and wake-ups, and cost a fraction of unary calls. Requests
-// may overtake each other. It is safe for concurrent use. It retries nothing and follows
-// nobody: when it has ended (see Err), open another. Sessions of a Client have theirs by
-// themselves.
+// Pipeline multiplexes the requests of many sessions over one gRPC stream. The requests share messages and
+// Raft log entries, which makes them much cheaper than unary calls. They can complete in any order. A
+// Pipeline is safe for concurrent use.
 //
-// Errors are gRPC statuses with the details that the unary calls have. A call without an
-// answer fails as the stream ended; its outcome is then unknown unless the status has a
-// Problem or NotLeader in it.
+// Most applications do not need this type, because the sessions of a [Client] use a pipeline automatically. A
+// Pipeline does not retry requests or follow redirects. After it has ended (see [Pipeline.Err]), open a new
+// one.
+//
+// Errors are gRPC statuses with the same details as those of the unary calls. If the stream ends, all pending
+// calls fail. The outcome of such a call is unknown unless its status has a Problem or NotLeader detail.
 type Pipeline struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	stream grpc.BidiStreamingClient[pb.PipelineRequest, pb.PipelineResponse]
-	wake   chan struct{} // makes the writer look at out
+	wake   chan struct{} // wakes the writer when out has new calls
 
 	mu      sync.Mutex
 	number  uint64
-	out     []*pipelined          // not sent yet
-	waiting map[uint64]*pipelined // sent
-	spare   []*pipelined          // for the next calls
-	err     error                 // why it has ended
-	taken   bool                  // the node took the stream
+	out     []*pipelined          // calls that have not been sent yet
+	waiting map[uint64]*pipelined // calls that have been sent, by number
+	spare   []*pipelined          // free list
+	err     error                 // why the stream ended
+	taken   bool                  // the node has accepted the stream
 
-	// cluster is the one that the node named; it is set before the first answer.
+	// cluster is the cluster ID that the node reported. It is set before the first response is delivered.
 	cluster string
 }
 
-// maxSpare calls are kept for the next ones: as many as a node has open on one stream.
+// maxSpare limits the free list to the number of calls that a node allows in flight per stream.
 const maxSpare = 4 * messageCalls
 
-// pipelined is one call. All but done and timer is guarded by Pipeline.mu.
+// pipelined is one call on a Pipeline. Pipeline.mu guards all fields except done and timer.
 type pipelined struct {
 	call   *pb.PipelineCall
 	size   int
 	sent   bool
 	answer *pb.PipelineAnswer
 	err    error
-	done   chan struct{} // holds a token when answer or err is there
-	timer  *time.Timer   // nil before a call had a limit
+	done   chan struct{} // receives a value when answer or err is set
+	timer  *time.Timer   // created by the first call that has a timeout
 }
 
-// OpenPipeline opens a stream over cc, until Close or the end of ctx. It does not wait for
-// the node; calls do.
+// OpenPipeline opens a stream over cc, which stays open until Close is called or ctx is done. It returns
+// immediately. Calls on the pipeline wait until the node has accepted the stream.
 func OpenPipeline(ctx context.Context, cc grpc.ClientConnInterface) *Pipeline {
 	ctx, cancel := context.WithCancel(ctx)
 	p := &Pipeline{ctx: ctx, cancel: cancel, wake: make(chan struct{}, 1), waiting: make(map[uint64]*pipelined)}
@@ -82,18 +83,18 @@ func OpenPipeline(ctx context.Context, cc grpc.ClientConnInterface) *Pipeline {
 	return p
 }
 
-// Close ends the stream; calls without an answer fail.
+// Close closes the stream. Pending calls fail.
 func (p *Pipeline) Close() { p.end(errPipelineOver) }
 
-// Err says why the stream has ended, nil while it has not.
+// Err returns why the stream ended, or nil while it is open.
 func (p *Pipeline) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err
 }
 
-// run opens the stream and takes the answers. Nothing is sent before the node has taken
-// the stream: so a stream that is refused leaves no doubt.
+// run opens the stream and receives its responses. It starts the writer only after the node has accepted the
+// stream, so that calls on a rejected stream are known not to have been applied.
 func (p *Pipeline) run(cc grpc.ClientConnInterface) {
 	stream, err := pb.NewSeatsClient(cc).Pipeline(p.ctx)
 	if err != nil {
@@ -130,7 +131,7 @@ func overIfEOF(err error) error {
 	return err
 }
 
-// write sends what has come together until the stream ends.
+// write sends the queued calls in batches until the stream ends.
 func (p *Pipeline) write() {
 	period := time.NewTicker(pipelinePeriod)
 	defer period.Stop()
@@ -138,19 +139,19 @@ func (p *Pipeline) write() {
 		if r := p.next(); r != nil {
 			messages++
 			if p.stream.Send(r) != nil {
-				return // the reader knows why
+				return // run receives the stream's error from Recv
 			}
 			continue
 		}
 		select {
 		case <-p.wake:
-			// One message of answers wakes many callers, and the first would have a message
-			// for itself: those that are about to run come first.
+			// One response message wakes many callers. Yield so that all of them can queue their next call,
+			// or the first one would be sent in a message of its own.
 			runtime.Gosched()
 		case <-p.ctx.Done():
 			return
 		case <-period.C:
-			if messages < pipelineWorth && p.endIfIdle() {
+			if messages < minPipelineMessages && p.endIfIdle() {
 				return
 			}
 			messages = 0
@@ -158,7 +159,7 @@ func (p *Pipeline) write() {
 	}
 }
 
-// next makes a message of what waits, nil of nothing.
+// next builds a message from the queued calls. It returns nil if there are none.
 func (p *Pipeline) next() *pb.PipelineRequest {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -184,7 +185,8 @@ func (p *Pipeline) next() *pb.PipelineRequest {
 	return r
 }
 
-// endIfIdle ends a stream on which nothing is on its way, before anything can be.
+// endIfIdle closes the stream if no call is queued or in flight, and reports whether it did. It holds mu
+// throughout, so that no call can start in between.
 func (p *Pipeline) endIfIdle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,7 +212,7 @@ func (p *Pipeline) deliver(answers []*pb.PipelineAnswer) {
 	}
 }
 
-// end fails all that has no answer.
+// end closes the stream and fails all pending calls.
 func (p *Pipeline) end(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -230,14 +232,15 @@ func (p *Pipeline) end(err error) {
 	p.out, p.waiting = nil, nil
 }
 
-// unanswered is the error of a call that was sent: what the end of the stream says of
-// leaders and refusals is not said of it.
+// unanswered returns the error for a call that was sent but got no response. It drops the code and details of
+// the stream's error, because a redirect or denial of the stream does not prove that the call was not
+// applied.
 func unanswered(err error) error {
 	return status.Errorf(codes.Unknown, "the stream ended before the answer: %s", status.Convert(err).Message())
 }
 
-// do sends one call and waits for its answer, with a limit that is not 0 no longer than that. sent
-// says whether it may have left this process.
+// do sends one call and waits for its response. If limit is not 0, it is the timeout. sent reports whether
+// the call may have left this process.
 func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Duration) (a *pb.PipelineAnswer, sent bool, err error) {
 	size := wire.Size(call)
 	if size > maxRequest-16 {
@@ -265,7 +268,7 @@ func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Dur
 	return a, true, answerError(a)
 }
 
-// put queues a call; an error means that the stream has ended.
+// put queues a call. It fails if the stream has ended.
 func (p *Pipeline) put(call *pb.PipelineCall, size int) (x *pipelined, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -284,7 +287,7 @@ func (p *Pipeline) put(call *pb.PipelineCall, size int) (x *pipelined, err error
 	return x, nil
 }
 
-// reuse keeps what an answered call was made of for another one.
+// reuse puts a finished call on the free list.
 func (p *Pipeline) reuse(x *pipelined) {
 	*x = pipelined{done: x.done, timer: x.timer}
 	p.mu.Lock()
@@ -294,7 +297,7 @@ func (p *Pipeline) reuse(x *pipelined) {
 	}
 }
 
-// await returns nil when the call is over, or why nobody waits for it any more.
+// await returns nil when the call has finished, or an error if ctx is done or limit passes first.
 func (x *pipelined) await(ctx context.Context, limit time.Duration) error {
 	var late <-chan time.Time
 	if limit > 0 {
@@ -316,7 +319,7 @@ func (x *pipelined) await(ctx context.Context, limit time.Duration) error {
 	}
 }
 
-// forget takes out a call that nobody waits for any more; false: it has its answer.
+// forget removes a call whose caller has stopped waiting. It returns false if the call has already finished.
 func (p *Pipeline) forget(x *pipelined) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -333,7 +336,8 @@ func (p *Pipeline) forget(x *pipelined) bool {
 	return true
 }
 
-// answerError is the refusal in an answer, as a unary call would bring it.
+// answerError converts the denial in a response to the error that a unary call would return. It returns nil
+// if the call succeeded.
 func answerError(a *pb.PipelineAnswer) error {
 	problem := a.GetProblem()
 	if problem == nil {
@@ -354,30 +358,31 @@ func answerError(a *pb.PipelineAnswer) error {
 	}
 	st, err := status.New(code, problem.Message).WithDetails(details...)
 	if err != nil {
-		return status.Error(code, problem.Message) // cannot happen: both are plain messages
+		return status.Error(code, problem.Message) // unreachable, because the details can always be marshaled
 	}
 	return st.Err()
 }
 
-// Checkout is Seats.Checkout; a request with wait_ms is refused.
+// Checkout sends a Seats.Checkout request over the stream. The node rejects requests that set wait_ms or
+// queue_ms.
 func (p *Pipeline) Checkout(ctx context.Context, r *pb.CheckoutRequest, _ ...grpc.CallOption) (*pb.CheckoutResponse, error) {
 	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Checkout{Checkout: r}}, 0)
 	return a.GetCheckout(), err
 }
 
-// Checkin is Seats.Checkin.
+// Checkin sends a Seats.Checkin request over the stream.
 func (p *Pipeline) Checkin(ctx context.Context, r *pb.CheckinRequest, _ ...grpc.CallOption) (*pb.CheckinResponse, error) {
 	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Checkin{Checkin: r}}, 0)
 	return a.GetCheckin(), err
 }
 
-// Renew is Seats.Renew.
+// Renew sends a Seats.Renew request over the stream.
 func (p *Pipeline) Renew(ctx context.Context, r *pb.RenewRequest, _ ...grpc.CallOption) (*pb.RenewResponse, error) {
 	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Renew{Renew: r}}, 0)
 	return a.GetRenewed(), err
 }
 
-// RenewBatch is Seats.RenewBatch.
+// RenewBatch sends a Seats.RenewBatch request over the stream.
 func (p *Pipeline) RenewBatch(ctx context.Context, r *pb.RenewBatchRequest, _ ...grpc.CallOption) (*pb.RenewBatchResponse, error) {
 	a, _, err := p.do(ctx, &pb.PipelineCall{Of: &pb.PipelineCall_Batch{Batch: r}}, 0)
 	return a.GetBatch(), err

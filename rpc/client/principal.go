@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// fillPrincipal names the user and the host of this process where p does not.
+// fillPrincipal sets an empty User or Host in p to that of this process.
 func fillPrincipal(p lease.Principal) lease.Principal {
 	here := whoAmI()
 	p.User = cmp.Or(p.User, here.User)
@@ -24,7 +24,7 @@ var whoAmI = sync.OnceValue(func() lease.Principal {
 		name = u.Username
 	}
 	if _, after, ok := strings.Cut(name, `\`); ok {
-		name = after // Windows puts the domain before it
+		name = after // strip the DOMAIN\ prefix of a Windows user name
 	}
 	host, err := os.Hostname()
 	if err != nil {
@@ -33,5 +33,5 @@ var whoAmI = sync.OnceValue(func() lease.Principal {
 	return lease.Principal{User: shortName(name), Host: shortName(host)}
 })
 
-// shortName keeps a name within what the cluster takes.
+// shortName truncates a name to the maximum length that the cluster accepts.
 func shortName(s string) string { return s[:min(len(s), lease.MaxNameLen)] }

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// proveEvery is how often a heartbeat asks for a proof.
+	// proveEvery is how often a heartbeat requests a new proof.
 	proveEvery = time.Hour
-	// proveSlack is the time for that heartbeat to come, where the last proof was of a lease near its
-	// deadline.
+	// proveSlack is extra time for obtaining the next proof. It matters if the lease was close to its
+	// deadline when the last proof was issued.
 	proveSlack = 10 * time.Minute
-	// proveRetry is the longest pause before a proof that did not come is requested again.
+	// proveRetry is the longest delay before a missing proof is requested again.
 	proveRetry = time.Minute
 )
 
@@ -47,7 +47,7 @@ func (c Config) examiner() (*proofcheck.Examiner, error) {
 	return e, nil
 }
 
-// proofError gives an error of package proof the form of all errors.
+// proofError converts an error from package proof to an *Error.
 func proofError(err error) *Error {
 	if r, ok := errors.AsType[*lease.Refusal](err); ok {
 		return &Error{Reason: r.Reason, Message: r.Message, Final: r.Final}
@@ -59,33 +59,33 @@ func proofOf(p *pb.Proof) proof.Proof {
 	return proof.Proof{Statement: p.GetStatement(), Licences: p.GetLicenses()}
 }
 
-// proven is what the last proof of a lease has shown.
+// proven is the result of a lease's last verified proof.
 type proven struct {
 	seat proof.Seat
-	// due is when the next one is asked for. No answer without one extends the lease beyond until,
-	// whatever time it promises.
+	// due is when the next proof is requested. A response without a proof cannot extend the lease beyond
+	// until.
 	due, until Instant
-	// missing: it was asked for, and did not come.
+	// missing is true if a proof was requested but the response had none.
 	missing bool
 }
 
-// prove takes in a genuine seat of a statement whose request was sent at sent.
-func (h *holding) prove(sent Instant, st *proof.Statement, seat proof.Seat) {
+// prove records a verified seat from st, which answers a request that was sent at the time sent.
+func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) {
 	due := sent.Add(proveEvery)
 	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
 	h.feature, h.version, h.licence = seat.Feature, seat.Version, licenceOfSeat(seat)
 	h.count, h.seats = len(seat.Seats), seat.Seats
 }
 
-// evidence is what came of a challenge; its zero value says that there was none.
+// evidence is the result of requesting a proof. The zero value means that no proof was requested.
 type evidence struct {
 	asked, missing bool
 	statement      *proof.Statement
-	seats          []proof.Seat // of a checkout's leases, in their order
+	seats          []proof.Seat // the verified seats of a checkout, in the order of its leases
 	err            error
 }
 
-// examine opens the proof of an answer. It takes its time: the caller does not hold mu.
+// examine verifies the proof in a response. Checking signatures is slow, so the caller must not hold mu.
 func (c *Client) examine(challenge proofcheck.Challenge, p *pb.Proof) (ev evidence) {
 	if challenge.Nonce != "" {
 		ev.asked, ev.missing = true, p.GetStatement() == ""
@@ -94,7 +94,7 @@ func (c *Client) examine(challenge proofcheck.Challenge, p *pb.Proof) (ev eviden
 	return ev
 }
 
-// proofDue says whether the next heartbeat asks for a proof. The caller holds mu.
+// proofDue reports whether the next heartbeat must request a proof. The caller must hold mu.
 func (s *Session) proofDue() bool {
 	if s.c.examiner == nil {
 		return false
@@ -108,9 +108,9 @@ func (s *Session) proofDue() bool {
 	return s.resuming
 }
 
-// paceByProofs brings the next heartbeat forward, so that it comes within the vendor's bound on the lease
-// time and when a proof is due, whatever interval the server asks for. It follows each response to a
-// request that was sent at sent. The caller holds mu.
+// paceByProofs moves the next heartbeat earlier if a proof is due or the vendor's maximum lease time requires
+// it, regardless of the interval that the server requests. It is called after each response, with the time at
+// which the request was sent. The caller must hold mu.
 func (s *Session) paceByProofs(sent Instant) {
 	for _, h := range s.held {
 		if h.proven == nil {
@@ -127,16 +127,17 @@ func (s *Session) paceByProofs(sent Instant) {
 	}
 }
 
-// passesProof says whether a heartbeat may confirm a lease. One that is not genuine ends, and is
-// given back. The caller holds mu.
-func (s *Session) passesProof(h *holding, l *pb.Lease, sent Instant, ev evidence) bool {
+// passesProof reports whether a heartbeat response may extend a lease. If the lease is not genuine,
+// passesProof marks it as lost and queues it for check-in. The caller must hold mu.
+func (s *Session) passesProof(h *leaseRecord, l *pb.Lease, sent Instant, ev evidence) bool {
 	var seat proof.Seat
 	err := ev.err
 	switch {
 	case s.c.examiner == nil, h.proven != nil && !ev.asked:
 		return true
 	case h.proven != nil && ev.missing && h.state(s.c.now()) != Lost:
-		// An older build may lead for a moment of an upgrade. The lease runs out as if nobody answered.
+		// During a rolling upgrade, the leader can briefly be an older version that sends no proofs. Keep the
+		// lease but do not extend it, as if the heartbeat had failed.
 		h.proven.missing = true
 		return false
 	case err != nil:
@@ -144,37 +145,38 @@ func (s *Session) passesProof(h *holding, l *pb.Lease, sent Instant, ev evidence
 		err = ErrNotGenuine
 	case h.proven != nil:
 		seat, err = h.proven.seat, ev.statement.Holds(h.proven.seat)
-	default: // of the run before
+	default: // a lease taken over from the previous run
 		seat, err = s.c.examiner.Check(ev.statement, proof.Want{Ref: h.ref, Item: Item{Feature: l.Feature, Count: int(l.Count)}, Session: s.id.String()}, time.Now())
 	}
 	if err != nil {
 		s.drop(h.ref, proofError(err).Reason)
-		s.returning[h.ref.ID], s.untidy = h.ref, true
+		s.returning[h.ref.ID], s.needsCleanup = h.ref, true
 		return false
 	}
 	h.prove(sent, ev.statement, seat)
 	return true
 }
 
-// reject gives back what a checkout got and could not prove. Another vendor may have a feature of
-// the same name, so a session that holds nothing else goes on to other clusters.
-func (s *Session) reject(ctx context.Context, gen uint64, w *wish, resp *pb.CheckoutResponse, why error) *Error {
+// reject checks in the leases of a checkout whose proof failed. Another vendor's cluster can have a feature
+// with the same name, so a session that holds no other leases goes on to try the remaining clusters.
+func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, resp *pb.CheckoutResponse, why error) *Error {
 	s.mu.Lock()
 	for _, l := range resp.Leases {
 		if ref := refOf(l); s.held[ref.ID] == nil && gen == s.gen {
 			s.returning[ref.ID] = ref
 		}
 	}
-	back := s.toReturn()
+	back := s.pendingCheckIns()
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	_ = s.giveAllBack(ctx, back) // the heartbeat comes back to what stays
+	_ = s.checkInAll(ctx, back) // failed check-ins are retried after the next heartbeat
 	e := proofError(why)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.beatNow()
-	// A seat that was left over from an earlier licence may have stood in the way of a good one.
+	// The cluster may have granted a seat left over from an earlier license, so retry once to get a valid
+	// one.
 	w.again = e.Reason == lease.NoSeats && w.rejected == nil
 	w.rejected = e
 	if e.Reason == NotGenuine && s.cluster != "" && !slices.Contains(w.passed, s.cluster) && len(w.passed) < maxAddresses &&
@@ -185,9 +187,10 @@ func (s *Session) reject(ctx context.Context, gen uint64, w *wish, resp *pb.Chec
 	return e
 }
 
-// Prove has the cluster prove the session's leases to somebody else, such as a program behind an
-// agent, with all licences that the proof names. The proof is empty if the session holds nothing at
-// the cluster, or the cluster is too old to give one.
+// Prove requests a proof of the session's leases for another program's nonce, so that the other program can
+// verify them itself. The agent uses it for its callers. The proof includes all license files that it refers
+// to. It is empty if the session holds no leases on the cluster, or if the cluster is too old to issue
+// proofs.
 func (s *Session) Prove(ctx context.Context, nonce string) (proof.Proof, error) {
 	s.mu.Lock()
 	over, held := s.over, len(s.held)

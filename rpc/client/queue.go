@@ -9,12 +9,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Queue gives the calls about who waits and what is booked, retried and redirected as
-// the SDK's own.
+// Queue returns the gRPC client for the wait queue and bookings. See [Client.Seats] for retries.
 func (c *Client) Queue() pb.QueueClient { return pb.NewQueueClient(c) }
 
-// wait notes that a call has asked for seats, until stopWaiting: leases that show in a
-// heartbeat meanwhile may be what it waits for, or was not told of yet.
+// wait counts a checkout as in progress until stopWaiting is called. Meanwhile, heartbeats do not release
+// unknown leases, because they may have been granted to that checkout.
 func (s *Session) wait() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -27,8 +26,8 @@ func (s *Session) stopWaiting() {
 	s.waiting--
 }
 
-// noteQueued takes in where a request stands, if its answer says so.
-func (s *Session) noteQueued(w *wish, e *Error) {
+// noteQueued records the queue entry in a "queued" response and reports its position to OnQueued.
+func (s *Session) noteQueued(w *pendingCheckout, e *Error) {
 	if e == nil || e.ticket == 0 {
 		return
 	}
@@ -38,9 +37,9 @@ func (s *Session) noteQueued(w *wish, e *Error) {
 	}
 }
 
-// leaveQueue gives up a place that nobody waits at any more, beside whatever comes next.
-// If that does not get through, the place ends at its deadline, or with the session; what
-// it is granted before, the heartbeat gives back.
+// leaveQueue removes the queue entry of an abandoned checkout in the background. If the request fails, the
+// entry is removed when its deadline passes or the session closes. If the entry is granted before that, a
+// heartbeat releases the seats.
 func (s *Session) leaveQueue(ticket uint64) {
 	s.mu.Lock()
 	req := &pb.QueueLeaveRequest{SessionId: s.id.String(), SessionSecret: s.secret, Incarnation: s.incarnation, Ticket: ticket, Tenant: s.c.cfg.Tenant}
@@ -48,7 +47,7 @@ func (s *Session) leaveQueue(ticket uint64) {
 	p := s.plan(0)
 	s.mu.Unlock()
 	if ticket == 0 || over {
-		return // there is none, or it ends with the session
+		return // there is no entry, or closing the session removes it
 	}
 	p.laps = 1
 	ctx, cancel := context.WithTimeout(s.ctx, s.c.cfg.CallTimeout)

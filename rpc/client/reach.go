@@ -10,18 +10,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
-// connectApart is how long one node may take to connect before the next is tried beside it,
-// as RFC 8305 ("happy eyeballs") advises.
-const connectApart = 250 * time.Millisecond
+// connectStagger is how long the client waits for one node to connect before it also starts connecting to the
+// next. The value follows RFC 8305 (Happy Eyeballs).
+const connectStagger = 250 * time.Millisecond
 
-// reach picks the address to ask: the next of the lap or, while that one is slow to connect,
-// whichever connects first of it and those after it, so that nodes that hang are not waited
-// for in turn. Nothing was sent yet: any request may go another way. When none is left to try,
-// those that are slow have whole together.
-func (c *Client) reach(ctx context.Context, l *route.Lap, whole time.Duration) (addr string, ok bool) {
+// reach picks the address for the next attempt. It takes the next address of the round. If that one is slow
+// to connect, reach also connects to the following addresses and picks the first that is ready, so that
+// unresponsive nodes do not cost one timeout each. This is safe for any request, because nothing has been
+// sent yet. When only slow addresses remain, reach waits up to timeout for any of them.
+func (c *Client) reach(ctx context.Context, l *route.Lap, timeout time.Duration) (addr string, ok bool) {
 	for {
 		addr, ok = c.routes.Next(l, c.now())
-		patience := connectApart
+		wait := connectStagger
 		switch {
 		case ok && c.links.dialEnded(addr):
 			return addr, true
@@ -31,16 +31,16 @@ func (c *Client) reach(ctx context.Context, l *route.Lap, whole time.Duration) (
 		case len(l.Slow) == 0:
 			return "", false
 		case len(l.Slow) == 1:
-			patience = 0 // the request itself waits for it
+			wait = 0 // let the request itself wait for the only remaining address
 		default:
-			patience = whole
+			wait = timeout
 		}
-		i := c.links.await(ctx, l.Slow, patience)
+		i := c.links.await(ctx, l.Slow, wait)
 		switch {
 		case i >= 0:
 		case ok && ctx.Err() == nil:
 			continue
-		default: // one is asked all the same: its error says what is wrong
+		default: // try one address anyway, to get an error that describes the problem
 			i, l.Slow = 0, l.Slow[:1]
 		}
 		addr = l.Slow[i]
@@ -49,20 +49,20 @@ func (c *Client) reach(ctx context.Context, l *route.Lap, whole time.Duration) (
 	}
 }
 
-// dialEnded says whether a request to addr would be sent, or fail, at once.
+// dialEnded reports whether a request to addr would be sent or fail immediately, without waiting for a
+// connection attempt.
 func (l *links) dialEnded(addr string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.byAddr[addr]
-	return l.closed || k != nil && !underWay(k.cc.GetState())
+	return l.closed || k != nil && !connecting(k.cc.GetState())
 }
 
-func underWay(s connectivity.State) bool {
+func connecting(s connectivity.State) bool {
 	return s == connectivity.Idle || s == connectivity.Connecting
 }
 
-// connect begins to connect to addr. However many calls wait for a connection, one goroutine
-// watches it.
+// connect starts connecting to addr. One goroutine watches the attempt, however many calls wait for it.
 func (l *links) connect(addr string) {
 	k, err := l.take(addr)
 	if err != nil {
@@ -77,17 +77,17 @@ func (l *links) connect(addr string) {
 	}
 }
 
-// watch ends when the connection is there, has failed or was closed, and tells who waits.
+// watch waits until the connection is ready, has failed or is closed, and then wakes the callers of await.
 func (l *links) watch(k *link) {
-	for state := k.cc.GetState(); underWay(state); state = k.cc.GetState() {
+	for state := k.cc.GetState(); connecting(state); state = k.cc.GetState() {
 		k.cc.Connect()
 		k.cc.WaitForStateChange(context.Background(), state)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k.watched = false
-	close(l.news)
-	l.news = make(chan struct{})
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
 // await waits up to d until one of addrs has connected or failed, and returns its index, or -1.
@@ -96,13 +96,13 @@ func (l *links) await(ctx context.Context, addrs []string, d time.Duration) int 
 	defer timer.Stop()
 	for {
 		l.mu.Lock()
-		news := l.news // before the look: nothing is missed in between
+		changed := l.changed // read before checking the states, so that no change is missed
 		l.mu.Unlock()
 		if i := slices.IndexFunc(addrs, l.dialEnded); i >= 0 {
 			return i
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-timer.C:
 			return -1
 		case <-ctx.Done():

@@ -14,11 +14,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/statefile"
 )
 
-// ErrStateInUse is returned when another process holds the state file.
+// ErrStateInUse is returned when another process has locked the state file.
 var ErrStateInUse = statefile.ErrInUse
 
-// StatePath is the state file used for an application name: in the user's
-// configuration folder (os.UserConfigDir), under seatkeeper/sessions.
+// StatePath returns the path of the state file for an application name. The file is in seatkeeper/sessions in
+// the user's configuration directory ([os.UserConfigDir]). The name must be a valid file name.
 func StatePath(application string) (string, error) {
 	if application == "" || application == "." || application == ".." || len(application) > lease.MaxNameLen ||
 		strings.ContainsAny(application, `/\:*?"<>|`+"\x00") {
@@ -31,11 +31,12 @@ func StatePath(application string) (string, error) {
 	return filepath.Join(dir, "seatkeeper", "sessions", application+".json"), nil
 }
 
-// LockState takes the lock of a state file, which is on a file beside it, until what it returns
-// is closed or the process ends. The error is ErrStateInUse if somebody else has it.
+// LockState locks the state file at path, using a separate file with the suffix ".lock". The lock is held
+// until the returned file is closed or the process exits. If the state file is already locked, the error
+// wraps [ErrStateInUse].
 func LockState(path string) (*os.File, error) { return statefile.Lock(path) }
 
-// mintOrResume mints the session, or resumes the remembered one.
+// mintOrResume resumes the saved session if there is one, and otherwise generates a new session ID.
 func (s *Session) mintOrResume(ctx context.Context) error {
 	if s.cfg.Remember != nil {
 		if s.cfg.Resumed == (SavedSession{}) {
@@ -56,7 +57,7 @@ func (s *Session) mintOrResume(ctx context.Context) error {
 	return s.resume(ctx, SavedSession{ID: id, Secret: saved.Secret, Incarnation: saved.Incarnation})
 }
 
-// openState opens the state file, if there is to be one.
+// openState locks and reads the state file, if the session is configured to have one.
 func (s *Session) openState() (saved statefile.State, err error) {
 	path := s.cfg.StateFile
 	if path == "" {
@@ -81,37 +82,39 @@ func (s *Session) resume(ctx context.Context, saved SavedSession) error {
 	mayBeOffline := s.cfg.Remember == nil && s.hasBorrowed()
 	if mayBeOffline {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, startPatience)
+		ctx, cancel = context.WithTimeout(ctx, startupTimeout)
 		defer cancel()
 	}
 	err := s.beat(ctx)
 	switch ReasonOf(err) {
 	case Unreachable, UnknownOutcome:
 		if mayBeOffline {
-			return nil // the heartbeat goes on trying
+			return nil // work offline while the heartbeat keeps retrying
 		}
 	case lease.SessionUnknown:
-		return nil // a new one was minted
+		return nil // beatFailed has generated a new session ID
 	case lease.Forbidden:
-		s.mint() // the cluster is another one: leave that session alone
+		s.mint() // the saved session is not ours on this cluster, so start a new one
 		return nil
 	}
 	return err
 }
 
-// nextRun numbers a run: above all before it, and apart from others that begin with a copy of
-// the same state (a machine's image, a synced folder), so that one of them fences the rest.
+// nextRun returns the next incarnation. The upper 32 bits are a counter and the lower 32 bits are random.
+// Processes that start from copies of one state file, as in a machine image or a synced directory, therefore
+// get different incarnations, and one of them fences the others.
 func nextRun(last uint64) uint64 {
 	var apart [4]byte
 	_, _ = rand.Read(apart[:]) // crypto/rand does not fail
 	return (last>>32+1)<<32 | uint64(binary.BigEndian.Uint32(apart[:]))
 }
 
-// mint makes a new identity; store is to be called before it is used. The caller holds mu,
-// or is alone.
+// mint generates a new session ID and secret. store must be called before they are used. The caller must hold
+// mu, unless the session is not shared yet.
 func (s *Session) mint() {
 	var secret [statefile.SecretLen]byte
-	// crypto/rand does not fail; the program ends if the system has no randomness.
+	// crypto/rand never returns an error. It terminates the program if the system has no source of
+	// randomness.
 	_, _ = rand.Read(s.id[:])
 	_, _ = rand.Read(secret[:])
 	s.secret = hex.EncodeToString(secret[:])
@@ -119,11 +122,12 @@ func (s *Session) mint() {
 	s.incarnation, s.seq, s.stored, s.opened, s.resuming = 1, 0, false, false, false
 	s.nextBeat, s.failures, s.doubtUntil = 0, 0, 0
 	s.cluster = ""
-	clear(s.returning) // they belonged to the old id
+	clear(s.returning) // these leases belonged to the old session ID
 }
 
-// store remembers a new identity. A disk may take its time, and Valid must not: the caller has
-// the session's turn, or is alone, and does not hold mu.
+// store saves the session's credentials if they have not been saved yet. The caller must hold the calls
+// semaphore, unless the session is not shared yet. It must not hold mu, because a slow disk would then block
+// Lease.Valid.
 func (s *Session) store() error {
 	s.mu.Lock()
 	now := SavedSession{ID: s.id, Secret: s.secret, Incarnation: s.incarnation}
@@ -136,18 +140,19 @@ func (s *Session) store() error {
 	if save == nil {
 		save = func(x SavedSession) error { return s.state.Remember(x.ID, x.Secret, x.Incarnation) }
 	}
-	// Better a seat that the next run does not find than none.
+	// With FreshIfInUse, ignore a failure to write the state file. A session that cannot be resumed is better
+	// than no seat at all.
 	if err := save(now); err != nil && (s.cfg.Remember != nil || !s.cfg.FreshIfInUse) {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stored = true // nobody mints another while this one is not used
+	s.stored = true // the ID cannot have changed, because it has not been used yet
 	return nil
 }
 
-// SavedSession is what the next run needs to take over a session. Who has the secret can
-// take its seats: keep it as one.
+// SavedSession holds the credentials that a later run needs to resume a session. Store it securely, because
+// anyone who has the secret can take over the session's leases.
 type SavedSession struct {
 	ID          lease.SessionID
 	Secret      string

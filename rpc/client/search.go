@@ -9,14 +9,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client/internal/route"
 )
 
-// startPatience is how long a program that starts goes on while every address turns it away: no
-// election mends that, and somebody waits for the program. startPause lies between its laps.
+// startupTimeout is how long a starting program retries while every address refuses the connection. It is
+// short because a leader election does not cause that failure, and a user is waiting for the program.
+// startPause is the longest delay between two rounds in that time.
 const (
-	startPatience = 1500 * time.Millisecond
-	startPause    = 250 * time.Millisecond
+	startupTimeout = 1500 * time.Millisecond
+	startPause     = 250 * time.Millisecond
 )
 
-// search is the state of one call on its way to an answer.
+// search is the retry state of one call.
 type search struct {
 	c      *Client
 	plan   plan
@@ -24,22 +25,24 @@ type search struct {
 	laps   int
 	answer answer
 	last   *Error
-	led    bool // last names a leader
+	led    bool // the last error was a redirect to a known leader
 	hint   time.Duration
-	asked  []string // clusters whose member list was asked for during this call
-	// tries of this lap, and those of them that failed for a certificate
+	asked  []string // clusters whose member list this call has refreshed
+	// tries counts the attempts of the current round, and certificates counts those that failed with a
+	// certificate error.
 	tries, certificates int
-	tried               []string // addresses, in all laps
-	// hopeful: some try was not turned away at once. firstLap is when that lap ended.
-	hopeful  bool
-	firstLap time.Time
-	// refusal is the one that says most of the clusters that were passed over.
+	tried               []string // addresses that were tried in any round
+	// mayRecover is true if any attempt failed for a reason other than a refused connection or a missing
+	// network. firstLap is when the first round finished.
+	mayRecover bool
+	firstLap   time.Time
+	// refusal is the most informative denial from the clusters that were skipped.
 	refusal *Error
 }
 
-// note takes in a try that brought no answer.
+// note records a failed attempt that may be retried.
 func (s *search) note(addr string, v verdict) {
-	// That nobody leads is the trouble; which nodes are down besides says less.
+	// "No leader" explains the failure better than "this node is down", so keep that error.
 	leaderless := s.last != nil && s.last.Reason == NotLeader && !s.led && v.err.Reason == Unreachable
 	if s.last == nil || v.err.Message != "" && !errors.Is(v.err.Cause, context.Canceled) && !leaderless {
 		s.last, s.led = v.err, v.leader != ""
@@ -52,9 +55,10 @@ func (s *search) note(addr string, v verdict) {
 	if v.kind == notHere && isCertificateError(v.err.Message) {
 		s.certificates++
 	}
-	s.hopeful = s.hopeful || v.err.Reason != Unreachable || !isNoServerError(v.err.Message)
+	s.mayRecover = s.mayRecover || v.err.Reason != Unreachable || !isNoServerError(v.err.Message)
 	if v.kind == busy {
-		// The others would only send us back: wait, then ask this node again.
+		// The other nodes would only redirect back to this one, so finish the round and retry it after a
+		// delay.
 		s.lap.Over, s.lap.Slow = true, nil
 		return
 	}
@@ -62,7 +66,7 @@ func (s *search) note(addr string, v verdict) {
 	s.c.routes.Failed(addr, v.silent, s.c.now())
 }
 
-// nextLap pauses and begins another lap, if one is worth it.
+// nextLap waits and then starts another round over the nodes. It returns false if the call should give up.
 func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	if s.laps++; s.laps == 1 {
 		s.firstLap = time.Now()
@@ -71,10 +75,10 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	switch {
 	case p.laps > 0 && s.laps >= p.laps, s.allPassed():
 		return false, nil
-	case !p.patient && s.tries > 0 && s.certificates == s.tries:
-		return false, nil // asking again makes no certificate better
-	case p.starting && p.laps == 0 && !s.hopeful:
-		if time.Since(s.firstLap) >= startPatience {
+	case !p.retryTLS && s.tries > 0 && s.certificates == s.tries:
+		return false, nil // retrying cannot fix a certificate error
+	case p.starting && p.laps == 0 && !s.mayRecover:
+		if time.Since(s.firstLap) >= startupTimeout {
 			return false, nil
 		}
 		limit = min(limit, startPause)
@@ -87,7 +91,7 @@ func (s *search) nextLap(ctx context.Context) (again bool, cause error) {
 	return true, nil
 }
 
-// giveUp ends a search without an answer.
+// giveUp returns the result of a call that has run out of attempts.
 func (s *search) giveUp(cause error) (answer, error) {
 	s.answer.cluster = ""
 	if s.refusal != nil && s.allPassed() {

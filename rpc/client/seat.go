@@ -10,15 +10,20 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Seat is what a licence check needs of a seat, wherever it is: a *Lease or a *BorrowedSeat.
+// Seat is the interface that [*Lease] and [*BorrowedSeat] share. Use it for a license check that works both
+// online and offline.
 type Seat interface {
-	// Valid says whether the program may go on at this moment.
+	// Valid reports whether the program may use the seat now.
 	Valid() bool
-	// Remaining is how long it may if nothing more is heard from the cluster.
+	// Remaining returns how long the seat stays valid without further contact with the cluster.
 	Remaining() time.Duration
+	// Feature returns the name of the feature.
 	Feature() string
+	// Version returns the highest version of the feature that the license covers.
 	Version() string
+	// Count returns the number of seats.
 	Count() int
+	// Licence returns the details of the license that the seat comes from.
 	Licence() Licence
 	// Close ends this program's use of the seat.
 	Close() error
@@ -26,18 +31,18 @@ type Seat interface {
 
 var _, _ Seat = (*Lease)(nil), (*BorrowedSeat)(nil)
 
-// Licence says whose seat it is. With Config.VendorKeys it is read from the file that the vendor
-// signed; without, it is the cluster's word.
+// Licence describes the license that a seat comes from. If Config.VendorKeys is set, the details are read
+// from the license file that the vendor signed. Otherwise they are reported by the cluster and not verified.
 type Licence struct {
 	ID, Customer, Vendor string
-	// Variant is the vendor's own text on the licence's line, such as an edition.
+	// Variant is free text that the vendor put in the feature's license entry, such as an edition.
 	Variant string
-	// Expires is the first instant after the line's last day; zero means never. During the days of
-	// grace it lies in the past.
+	// Expires is the first instant after the last valid day of the license entry, or zero if the entry never
+	// expires. It is in the past during the license's grace days.
 	Expires time.Time
 }
 
-// licenceOfLease is without the end.
+// licenceOfLease returns the license details of l, except for Expires, which endingAt sets.
 func licenceOfLease(l *pb.Lease) Licence {
 	return Licence{ID: l.GetLicenseId(), Customer: l.GetCustomer(), Vendor: l.GetVendor(), Variant: l.GetVariant()}
 }
@@ -57,7 +62,7 @@ func licenceOfSeat(s proof.Seat) Licence {
 	return l
 }
 
-// Licence says whose seat it is.
+// Licence returns the details of the license that the seat comes from.
 func (s *BorrowedSeat) Licence() Licence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,16 +75,16 @@ func (s *BorrowedSeat) claims() offline.Claims {
 	return s.Claims
 }
 
-// Feature is what was borrowed.
+// Feature returns the name of the borrowed feature.
 func (s *BorrowedSeat) Feature() string { return s.claims().Feature }
 
-// Version is the highest version the licence covers.
+// Version returns the highest version of the feature that the license covers.
 func (s *BorrowedSeat) Version() string { return s.claims().Version }
 
-// Count is how many seats were borrowed.
+// Count returns the number of borrowed seats.
 func (s *BorrowedSeat) Count() int { return s.claims().Count }
 
-// Remaining is how long the seat stays valid without a renewal.
+// Remaining returns how long the seat stays valid without a renewal.
 func (s *BorrowedSeat) Remaining() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +94,8 @@ func (s *BorrowedSeat) Remaining() time.Duration {
 	return max(s.until.Sub(s.clock()), 0)
 }
 
-// Close ends this program's use. The seat stays borrowed, for other programs on this machine.
+// Close ends this program's use of the seat. The seat stays borrowed, and other programs on this machine can
+// use it.
 func (s *BorrowedSeat) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,8 +104,8 @@ func (s *BorrowedSeat) Close() error {
 	return nil
 }
 
-// whyOver is the reason of a seat that was valid and is not.
-func (s *BorrowedSeat) whyOver() lease.Reason {
+// lossReason returns why a seat that used to be valid is no longer valid.
+func (s *BorrowedSeat) lossReason() lease.Reason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.saved.Revoked {

@@ -16,108 +16,119 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// SessionConfig says on whose behalf a session runs and whether it is remembered.
+// SessionConfig configures a [Session]. The zero value opens a session for the current user and host that
+// cannot be resumed after a crash.
 type SessionConfig struct {
-	// Principal decides policy and sharing; user and host default to this process's.
+	// Principal identifies the user for policy rules and seat sharing. Its User and Host default to those of
+	// this process.
 	Principal lease.Principal
-	// InstanceID is a stable workload identity given by whoever deploys, or empty.
+	// InstanceID optionally identifies the workload, such as a pod or a virtual machine. It should stay the
+	// same across restarts.
 	InstanceID string
 
-	// StateFile is where the session is remembered, so that the next run takes over
-	// the seats of one that crashed; those that it does not ask for go back after lifespan
-	// and grace. Application derives a path by StatePath. With neither nothing is remembered.
+	// StateFile is the file in which the session's credentials are saved, so that the next run can take over
+	// the leases after a crash. If that run does not check out one of those leases within its TTL and grace
+	// period, the lease is released.
+	//
+	// If StateFile is empty, the path is StatePath(Application). If both are empty, the session is not saved.
 	StateFile, Application string
-	// Remember keeps the session in a store of the caller's own, in place of StateFile: it is
-	// called before each new identity is used and must return only when that is safe from a
-	// power failure. It must not call the session. Resumed is what an earlier run
-	// remembered; its zero value opens a new session.
+	// Remember, if set, saves the session in your own store instead of StateFile. It is called before each
+	// new session ID or incarnation is used. It must not return until the data is durable, and it must not
+	// call the session.
 	Remember func(SavedSession) error
-	Resumed  SavedSession
-	// FreshIfInUse opens a session that is not remembered when another process holds the
-	// state file, or it cannot be written, instead of failing. When another run took over the
-	// session, by a copy of that file, this one loses its leases and goes on with a new one.
+	// Resumed is the value that an earlier run passed to Remember. It is used only if Remember is set. The
+	// zero value opens a new session.
+	Resumed SavedSession
+	// FreshIfInUse makes OpenSession open an unsaved session, instead of failing, if the state file is locked
+	// by another process or cannot be written. It also applies when another process takes over the session
+	// using a copy of the state file: this process then loses its leases, but continues with a new session.
 	FreshIfInUse bool
 
-	// BorrowFolder, if set, is where checkouts look for a borrowed seat before they ask the cluster,
-	// unless a Booking is required. The package-level Checkout sets it to BorrowFolder().
+	// BorrowFolder, if set, is the directory in which checkouts look for a borrowed seat before they contact
+	// the cluster. It is not searched if a Booking is required. The package-level Checkout sets it to
+	// BorrowFolder() by default.
 	BorrowFolder string
 
-	// Booking names the booking whose seats the session's checkouts use; by default that of EnvBooking,
-	// which is optional. BookingOptional asks like anybody else when there is no such booking.
-	Booking         string
+	// Booking is the name of the booking whose seats the session's checkouts use. If it is empty, the booking
+	// named by SEATKEEPER_BOOKING is used, and is treated as optional.
+	Booking string
+	// BookingOptional makes a checkout fall back to unbooked seats if the booking does not exist.
 	BookingOptional bool
-	// OnQueued, if set, is told where a checkout stands in the queue, from 1, each time it
-	// has asked: some times a minute.
+	// OnQueued, if set, is called with a waiting checkout's position in the wait queue, starting at 1. It is
+	// called each time the SDK polls the cluster, which is several times a minute.
 	OnQueued func(position int)
 
-	// Idle, if set, is asked before each heartbeat how long nobody has worked with the
-	// program. Where a policy has an idle timeout, and the time is not below the vendor's
-	// floor (15 minutes where the licence names none), the seats are taken back: they are
-	// lost with the reason "timeout". It must answer at once.
+	// Idle, if set, is called before each heartbeat and returns how long the user has been inactive. It must
+	// not block. If the idle time reaches both the policy's idle timeout and the vendor's minimum (15 minutes
+	// unless the license sets another), the cluster revokes the session's leases with the reason "timeout".
 	Idle func() time.Duration
 
-	// OnStateChange, if set, is told of each change of a lease's state, in order, one
-	// call at a time. Heartbeats do not wait for it.
+	// OnStateChange, if set, is called whenever a lease changes state. Calls are made in order, one at a
+	// time, and do not delay heartbeats.
 	OnStateChange func(Change)
 }
 
-// Change is a lease turning from one state into another.
+// Change describes a state transition of a lease. See SessionConfig.OnStateChange.
 type Change struct {
 	Lease    *Lease
 	From, To State
-	// Reason is why it was lost; empty otherwise.
+	// Reason is why the lease was lost. It is empty unless To is Lost.
 	Reason lease.Reason
 }
 
-// Session is one process run of an application. It has one heartbeat for all its
-// leases. It is safe for concurrent use.
+// Session holds the leases of one run of an application, and renews all of them with one heartbeat. Create
+// one with [Client.OpenSession]. It is safe for concurrent use.
 type Session struct {
 	c   *Client
 	cfg SessionConfig
 
-	ctx    context.Context // ends with Close, or when the session is fenced
+	ctx    context.Context // canceled by Close, or when the session is fenced
 	cancel context.CancelFunc
-	wake   chan struct{} // makes the heartbeat look at its state again
-	exited chan struct{} // closed when the heartbeat has stopped
-	left   chan struct{} // closed when Close or Suspend has ended
-	// calls holds one token: at most one numbered request is outstanding.
+	wake   chan struct{} // wakes the heartbeat goroutine
+	exited chan struct{} // closed when the heartbeat goroutine has stopped
+	left   chan struct{} // closed when Close or Suspend has finished
+	// calls is a semaphore that allows one numbered request (a checkout or check-in with a sequence number)
+	// at a time.
 	calls chan struct{}
-	// borrowing lets one checkout at a time search the borrowed seats, so that two get the same one.
+	// borrowing serializes searches for borrowed seats, so that concurrent checkouts of the same item share
+	// one seat.
 	borrowing sync.Mutex
 
 	mu    sync.Mutex
 	state *statefile.File
 	id    lease.SessionID
-	// gen grows when a new id is minted, so that answers to the old one are dropped.
+	// gen is incremented with each new session ID, so that responses for an old ID can be ignored.
 	gen              uint64
 	secret           string
-	cluster          string // that knows the id; empty: not known
-	answered         bool   // some cluster has known the session: it is past its start
+	cluster          string // ID of the cluster that holds the session, or "" if unknown
+	answered         bool   // a cluster has accepted the session at least once
 	incarnation, seq uint64
-	stored           bool    // the id and the incarnation are remembered: they may be used
-	opened           bool    // the cluster may know the session: heartbeats go out
-	doubtUntil       Instant // see straggle
-	resuming         bool    // the first answer shows what the run before held
-	whole            bool    // the next heartbeat must name its leases (see needsWhole)
+	stored           bool    // the ID and incarnation have been saved, so they can be used
+	opened           bool    // the session may exist on the cluster, so heartbeats are sent
+	doubtUntil       Instant // see lateOpenWindow
+	resuming         bool    // the next heartbeat response lists the previous run's leases
+	fullBeat         bool    // the next heartbeat must not be batched (see needsFullBeat)
 	heartbeat        time.Duration
 	nextBeat         Instant
-	wakesAt          Instant // when the heartbeat looks at its state again by itself
-	failures         int     // heartbeats that failed in a row
-	held             map[lease.ID]*holding
-	borrowed         []*holding             // leases that stand for borrowed seats: no heartbeat names them
-	returning        map[lease.ID]lease.Ref // to be given back, nobody's any more
-	untidy           bool                   // some of them were there at the last heartbeat
+	wakesAt          Instant // when the heartbeat goroutine's timer fires next
+	failures         int     // number of consecutive failed heartbeats
+	held             map[lease.ID]*leaseRecord
+	borrowed         []*leaseRecord         // leases for borrowed seats, which heartbeats omit
+	returning        map[lease.ID]lease.Ref // leases that the application no longer uses and that await check-in
+	needsCleanup     bool                   // returning was not empty after the last heartbeat
 	changes          []Change
 	delivering       bool
-	numbered         uint64 // numbered requests begun and ended so far
-	waiting          int    // calls that want seats
-	over             *Error // why the session takes no more calls
-	fenced           bool   // it was over before it was closed: the cluster needs no word
+	numbered         uint64 // incremented when a numbered request starts and when it finishes
+	waiting          int    // number of checkouts in progress
+	over             *Error // the error for all further calls, once the session is closed or fenced
+	fenced           bool   // the session was fenced before Close, so Close skips the cluster
 }
 
-// OpenSession starts a session. Without remembered state it asks nobody; with it, it
-// stores the next incarnation and resumes the session of the crashed run, trying
-// until ctx ends. Errors: ErrStateInUse, a state file that cannot be written, *Error.
+// OpenSession opens a session. A new session does not contact the cluster until its first checkout. If cfg
+// refers to a saved session, OpenSession saves a new incarnation and resumes that session, retrying until ctx
+// is done.
+//
+// The error is [ErrStateInUse], an error from writing the state file, or an [*Error].
 func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, error) {
 	if c.ctx.Err() != nil {
 		return nil, closedError("client")
@@ -127,14 +138,14 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 	}
 	cfg.Principal = fillPrincipal(cfg.Principal)
 	s := &Session{c: c, cfg: cfg, wake: make(chan struct{}, 1), exited: make(chan struct{}), left: make(chan struct{}), calls: make(chan struct{}, 1),
-		held: map[lease.ID]*holding{}, returning: map[lease.ID]lease.Ref{}}
+		held: map[lease.ID]*leaseRecord{}, returning: map[lease.ID]lease.Ref{}}
 	s.ctx, s.cancel = context.WithCancel(c.ctx)
 	err := s.mintOrResume(ctx)
 	if err == nil {
 		err = s.store()
 	}
 	if err == nil {
-		err = c.enlist(s)
+		err = c.register(s)
 	}
 	if err != nil {
 		s.cancel()
@@ -145,8 +156,8 @@ func (c *Client) OpenSession(ctx context.Context, cfg SessionConfig) (*Session, 
 	return s, nil
 }
 
-// enlist has Client.Close close the session too, unless that has begun.
-func (c *Client) enlist(s *Session) error {
+// register adds s to the sessions that Client.Close closes. It fails if the client is already closing.
+func (c *Client) register(s *Session) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closing {
@@ -156,30 +167,30 @@ func (c *Client) enlist(s *Session) error {
 	return nil
 }
 
-// ID is the session's present id. It changes when the cluster no longer knows the old
-// one.
+// ID returns the session's current ID. If the cluster no longer knows the session, the SDK generates a new
+// ID.
 func (s *Session) ID() lease.SessionID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.id
 }
 
-// Incarnation grows with each process run of the session, from 1.
+// Incarnation returns a number that starts at 1 and increases each time a new process resumes the session.
 func (s *Session) Incarnation() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.incarnation
 }
 
-// Leases shows what the session holds, also leases adopted from a run that crashed and
-// not asked for since, which are kept from then on. Closing such a view returns the lease
-// unless somebody who checked it out still has it open.
+// Leases returns all leases of the session. The list includes leases that were taken over from a crashed run
+// and not checked out again; after this call, the session keeps those too. Closing one of the returned values
+// releases the lease, unless the result of a checkout for it is still open.
 func (s *Session) Leases() []*Lease {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := make([]*Lease, 0, len(s.held))
 	for _, h := range s.held {
-		h.unasked = 0
+		h.unclaimedUntil = 0
 		list = append(list, &Lease{s: s, h: h})
 	}
 	for _, h := range s.borrowed {
@@ -189,7 +200,8 @@ func (s *Session) Leases() []*Lease {
 	return list
 }
 
-// Renew sends a heartbeat now, beside the regular ones.
+// Renew sends a heartbeat immediately. Most programs do not need it, because the session sends heartbeats
+// automatically.
 func (s *Session) Renew(ctx context.Context) error {
 	s.mu.Lock()
 	over, opened := s.over, s.opened
@@ -205,26 +217,27 @@ func (s *Session) Renew(ctx context.Context) error {
 	return s.beat(ctx)
 }
 
-// Suspend ends this run of the session without a word to the cluster: no lease is valid
-// here any more, the seats stay charged until they expire, and the next run resumes the
-// session by what was remembered of it.
+// Suspend stops the session without notifying the cluster, so that a later process can resume it from its
+// saved state. Its leases become invalid in this process, but their seats stay in use on the cluster until
+// the leases expire.
 func (s *Session) Suspend() {
 	if s.stop() {
-		s.calls <- struct{}{} // for good: nothing is remembered after this
+		s.calls <- struct{}{} // never released, so that no later request can save the session
 		s.state.Release()
-		s.gone()
+		s.markClosed()
 	}
 }
 
-// gone tells whoever else closes the session, or the client, that nothing is left to be done.
-func (s *Session) gone() {
+// markClosed removes the session from its client and wakes concurrent calls to Close.
+func (s *Session) markClosed() {
 	s.c.mu.Lock()
 	delete(s.c.sessions, s)
 	s.c.mu.Unlock()
 	close(s.left)
 }
 
-// stop ends all that the session does here. It is false after the first time.
+// stop invalidates the session's leases and stops its heartbeat. It returns false if the session was already
+// stopped.
 func (s *Session) stop() bool {
 	s.mu.Lock()
 	if s.over != nil && s.over.Reason == Closed {
@@ -243,15 +256,16 @@ func (s *Session) stop() bool {
 	}
 	clear(s.held)
 	s.mu.Unlock()
-	s.cancel() // also cuts short a call that waits for seats
+	s.cancel() // also cancels checkouts that are waiting for seats
 	<-s.exited
 	return true
 }
 
-// Close ends the session: from its first moment no lease is valid any more, then the
-// heartbeat is stopped and all seats are returned, as long as ctx (or 30 s) allows. If
-// the cluster cannot be reached it says so; the seats then come back by expiry, or to
-// the next run by the state file. A second Close only waits for the first, which has the error.
+// Close closes the session and releases all of its leases, which become invalid immediately. It tries to
+// reach the cluster until ctx is done, or for Config.CallTimeout if ctx has no deadline.
+//
+// If the cluster is unreachable, Close returns an error. The leases then expire, unless the next run takes
+// them over from the state file. A second call waits for the first one and returns nil.
 func (s *Session) Close(ctx context.Context) error {
 	if !s.stop() {
 		select {
@@ -260,21 +274,21 @@ func (s *Session) Close(ctx context.Context) error {
 		}
 		return nil
 	}
-	defer s.gone()
+	defer s.markClosed()
 	var err error
 	if !s.fenced {
 		err = s.closeAtCluster(ctx)
 	}
 	if err == nil {
 		if err = s.state.Forget(); s.cfg.FreshIfInUse {
-			err = nil // the next run finds a session that is over
+			err = nil // a leftover state file is harmless, because its session is closed
 		}
 	}
 	s.state.Release()
 	return err
 }
 
-// closeAtCluster tells the cluster that the session is over.
+// closeAtCluster asks the cluster to close the session.
 func (s *Session) closeAtCluster(ctx context.Context) error {
 	ctx, cancel := endingWith(ctx, s.c.ctx, s.c.cfg.CallTimeout)
 	defer cancel()
@@ -311,16 +325,16 @@ func (s *Session) closeAtCluster(ctx context.Context) error {
 	return nil
 }
 
-// within makes a context that ends with the session, and so with the client. Without a
-// deadline it has the time of a call, and wait more.
+// within returns a context that is also canceled when the session or its client is closed. If ctx has no
+// deadline, the timeout is Config.CallTimeout plus wait.
 func (s *Session) within(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
 	return endingWith(ctx, s.ctx, s.c.cfg.CallTimeout+wait)
 }
 
-// plan is how requests of the session are tried: no node may eat more than a third of
-// a heartbeat. The caller holds mu.
+// plan returns the retry plan for the session's requests. An attempt on one node may take at most a third of
+// the heartbeat interval, plus wait. The caller must hold mu.
 func (s *Session) plan(wait time.Duration) plan {
-	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, inTurn: true}
+	p := plan{attempt: s.c.cfg.AttemptTimeout, pauseLimit: s.c.cfg.RetryInterval, cluster: s.cluster, tryOtherClusters: true}
 	if s.heartbeat > 0 {
 		p.attempt = max(min(p.attempt, s.heartbeat/3), minAttemptTimeout)
 		p.pauseLimit = max(min(p.pauseLimit, s.heartbeat/3), initialBackoff)
@@ -329,10 +343,12 @@ func (s *Session) plan(wait time.Duration) plan {
 	return p
 }
 
-// knownTo ties the session to the cluster that has answered it. The caller holds mu.
-func (s *Session) knownTo(cluster string) { s.cluster, s.answered = cmp.Or(cluster, s.cluster), true }
+// bindToCluster binds the session to the cluster that responded to it. The caller must hold mu.
+func (s *Session) bindToCluster(cluster string) {
+	s.cluster, s.answered = cmp.Or(cluster, s.cluster), true
+}
 
-// lose ends every lease of the present id. The caller holds mu.
+// lose marks all leases of the current session ID as lost. The caller must hold mu.
 func (s *Session) lose(reason lease.Reason) {
 	for _, h := range s.held {
 		s.end(h, reason)
@@ -340,8 +356,8 @@ func (s *Session) lose(reason lease.Reason) {
 	clear(s.held)
 }
 
-// restart drops the id gen (the cluster no longer knows it) and mints another. The
-// caller holds mu.
+// restart replaces a session ID that the cluster no longer knows. It does nothing if the ID of generation gen
+// has already been replaced. The caller must hold mu.
 func (s *Session) restart(gen uint64) {
 	if gen == s.gen && s.over == nil {
 		s.lose(lease.SessionUnknown)
@@ -349,10 +365,12 @@ func (s *Session) restart(gen uint64) {
 	}
 }
 
-// fence ends the session for good: a newer run owns it. (A refused token or secret does
-// not: the leases then run out by the clock, unless an operator mends it.) While it is being
-// resumed, and where the application wants it, this run gets a new one instead, and the
-// error says that the old is unknown. The caller holds mu.
+// fence handles the takeover of the session by a newer run, which normally stops the session permanently. If
+// the session is still being resumed or FreshIfInUse is set, fence generates a new session ID instead and
+// returns a SessionUnknown error. The caller must hold mu.
+//
+// A rejected access token or session secret does not fence the session. In that case the leases expire unless
+// an operator fixes the problem in time.
 func (s *Session) fence(e *Error) *Error {
 	if s.over != nil {
 		return e

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// transferLimit bounds one transfer of a backup where the context does not: half a
-	// gigabyte over a slow line.
+	// transferLimit is the longest time that a backup transfer may take. It allows for half a gigabyte over a
+	// slow link.
 	transferLimit = time.Hour
 	// uploadPiece is the size of one message of an upload.
 	uploadPiece = 64 << 10
 )
 
-// SaveSnapshot writes a backup of the cluster to w. After an error what was written is no
-// backup; its checksum, which is its end, is missing.
+// SaveSnapshot writes a backup of the cluster to w. If it fails, discard the data that was written. That data
+// lacks the final checksum and cannot be restored.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	written := false
 	return c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
@@ -44,10 +44,12 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	})
 }
 
-// RestoreSnapshot makes the backup the state of the cluster. The reason of an error is
-// lease.Invalid if the backup cannot be restored there, lease.Overloaded while another
-// restore is under way, and UnknownOutcome if nobody knows whether it became the state;
-// after all others nothing has changed.
+// RestoreSnapshot replaces the state of the cluster with a backup. If forceClusterID is true, it also accepts
+// a backup of a different cluster, and the cluster adopts that cluster ID.
+//
+// The error's reason is lease.Invalid if the backup cannot be restored to this cluster, and lease.Overloaded
+// if another restore is in progress. If the reason is UnknownOutcome, the restore may have taken effect.
+// After any other error, the cluster is unchanged.
 func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forceClusterID bool) (r *pb.SnapshotRestoreResponse, err error) {
 	err = c.transfer(ctx, func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 		if _, err := backup.Seek(0, io.SeekStart); err != nil {
@@ -67,7 +69,7 @@ func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forc
 				break
 			}
 			if stream.Send(&pb.SnapshotRestoreRequest{Data: buf[:n], ForceClusterId: first && forceClusterID}) != nil {
-				break // the answer says why
+				break // CloseAndRecv returns the cause
 			}
 		}
 		r, err = stream.CloseAndRecv()
@@ -76,13 +78,13 @@ func (c *Client) RestoreSnapshot(ctx context.Context, backup io.ReadSeeker, forc
 	return r, err
 }
 
-// localError is trouble on this side: no node can help.
+// localError wraps an error that retrying on another node cannot fix, such as a failed write to a local file.
 type localError struct{ error }
 
 func (e *localError) Unwrap() error { return e.error }
 
-// transfer finds the leader by a call that only the leader answers, and then tries send
-// there first: a stream to a node that is cut off would take long to fail.
+// transfer runs a streaming request on the leader. It first locates the leader with a status request, because
+// a stream to an unreachable node would take a long time to fail.
 func (c *Client) transfer(ctx context.Context, send try) error {
 	if _, err := c.Cluster().Status(ctx, &pb.StatusRequest{}); err != nil {
 		return err
@@ -94,7 +96,7 @@ func (c *Client) transfer(ctx context.Context, send try) error {
 		func(ctx context.Context, cc grpc.ClientConnInterface, opts ...grpc.CallOption) error {
 			err := send(ctx, cc, opts...)
 			if errors.As(err, &local) {
-				return nil // told below
+				return nil // stop retrying; the error is returned below
 			}
 			return err
 		})

@@ -15,26 +15,26 @@ import (
 )
 
 const (
-	// pipelineAfter: a connection's calls share a stream when they come closer together
-	// than this. A process with one session and its heartbeat needs none.
+	// pipelineAfter is the interval below which consecutive calls on a connection switch to a shared stream.
+	// A process with a single session that only sends heartbeats never opens one.
 	pipelineAfter = time.Second
-	// unaryAfterNone and unaryAfterFull are how long calls stay unary after a node said that
-	// it has no streams, or none to spare.
+	// unaryAfterNone is how long the client uses unary calls after a node reported that it does not support
+	// streams. unaryAfterFull is the same delay for a node that has reached its stream limit.
 	unaryAfterNone = 5 * time.Minute
 	unaryAfterFull = 30 * time.Second
 )
 
-// seatsOver is what sessions call over one connection: the stream that they share where
-// there is one, unary calls elsewhere.
+// seatsOver returns the client that sessions use on cc. It sends calls over the connection's shared stream
+// when possible, and as unary calls otherwise.
 func (c *Client) seatsOver(cc grpc.ClientConnInterface) seatsCalls {
 	one, ok := cc.(*oneTry)
-	if !ok || c.cfg.Forward { // a stream is served by the leader alone
+	if !ok || c.cfg.Forward { // followers cannot forward streams to the leader
 		return pb.NewSeatsClient(cc)
 	}
 	return &sharedSeats{c: c, one: one}
 }
 
-// seatsCalls are the calls that a stream carries.
+// seatsCalls lists the session calls that can be sent over a stream.
 type seatsCalls interface {
 	Checkout(ctx context.Context, r *pb.CheckoutRequest, opts ...grpc.CallOption) (*pb.CheckoutResponse, error)
 	Checkin(ctx context.Context, r *pb.CheckinRequest, opts ...grpc.CallOption) (*pb.CheckinResponse, error)
@@ -69,8 +69,8 @@ func (s *sharedSeats) Renew(ctx context.Context, r *pb.RenewRequest, opts ...grp
 	return pb.NewSeatsClient(s.one).Renew(ctx, r, opts...)
 }
 
-// do sends a call over the stream. streamed is false when there is none: nothing was sent,
-// and a unary call is to be made.
+// do sends a call over the shared stream. If streamed is false, nothing was sent, and the caller must make a
+// unary call instead.
 func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc.CallOption) (a *pb.PipelineAnswer, err error, streamed bool) {
 	if t := s.c.cfg.Tracer; t != nil && t.Recording(ctx) {
 		return nil, nil, false
@@ -91,7 +91,8 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 		}
 		return a, err, true
 	}
-	// A node that refuses a stream does not name its cluster; it does when it refuses a call.
+	// A node does not report its cluster ID when it rejects a stream. If the ID is needed, fall back to a
+	// unary call.
 	unnamed := s.one.identify && len(status.Convert(err).Details()) > 0
 	if ctx.Err() == nil && (s.c.links.mayBeUnary(s.one.link, err, s.c.now()) || unnamed) {
 		return nil, nil, false
@@ -99,7 +100,7 @@ func (s *sharedSeats) do(ctx context.Context, call *pb.PipelineCall, opts []grpc
 	return nil, err, true
 }
 
-// overPipeline stands for the address of a request that was sent.
+// overPipeline is a placeholder peer address that tells Client.attempt that the request was sent.
 type overPipeline struct{}
 
 var _ net.Addr = overPipeline{}
@@ -107,8 +108,8 @@ var _ net.Addr = overPipeline{}
 func (overPipeline) Network() string { return "pipeline" }
 func (overPipeline) String() string  { return "pipeline" }
 
-// pipeline returns the stream of a connection, nil when its calls are to be unary. It
-// opens one when calls come close together.
+// pipeline returns the connection's shared stream, or nil if the call should be unary. It opens a stream when
+// calls arrive in quick succession.
 func (l *links) pipeline(k *link, c *Client) *Pipeline {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,8 +134,8 @@ func (l *links) pipeline(k *link, c *Client) *Pipeline {
 	return k.pipeline
 }
 
-// mayBeUnary says whether a request that was not sent may go by itself, after how the
-// stream ended: it was idle, or the node has none for us.
+// mayBeUnary reports whether a request that was not sent because the stream ended with err can fall back to a
+// unary call. It can if the stream was idle, or if the node does not support streams or has too many.
 func (l *links) mayBeUnary(k *link, err error, now Instant) bool {
 	if errors.Is(err, errPipelineOver) {
 		return true

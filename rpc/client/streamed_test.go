@@ -414,7 +414,7 @@ func TestPipelineSendsTogetherWhatComesTogether(t *testing.T) {
 		for range calls {
 			all.Go(func() {
 				_, err := p.Renew(t.Context(), &pb.RenewRequest{SessionId: "nobody"})
-				if v := judge(err, true); v.err == nil || v.err.Reason != lease.SessionUnknown {
+				if v := classify(err, true); v.err == nil || v.err.Reason != lease.SessionUnknown {
 					t.Error(err)
 				}
 			})

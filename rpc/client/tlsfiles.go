@@ -46,8 +46,8 @@ func readRoots(file string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// renewedRoots are TLS credentials that read the CA's certificates as renewedPair does the
-// client's; crypto/tls has no hook for them.
+// renewedRoots is a TLS credentials implementation that reloads the CA certificates for each connection.
+// crypto/tls has a reload hook for client certificates (see renewedPair), but none for root certificates.
 type renewedRoots struct {
 	credentials.TransportCredentials
 	settings *tls.Config
@@ -69,9 +69,9 @@ func (r *renewedRoots) ClientHandshake(ctx context.Context, authority string, co
 
 func (r *renewedRoots) Clone() credentials.TransportCredentials { return r }
 
-// renewedPair reads the client's certificate again for every connection, which are few:
-// a program that runs for months outlives it. While the files make no sense (one of them
-// was replaced before the other) the last that did serves.
+// renewedPair returns a callback that reloads the client certificate for each new connection, because a
+// long-running program can outlive its certificate. If the files cannot be loaded, for example because only
+// one of them has been replaced so far, the callback returns the last valid pair.
 func renewedPair(certFile, keyFile string, last tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	var mu sync.Mutex
 	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {

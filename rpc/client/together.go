@@ -13,34 +13,32 @@ import (
 )
 
 const (
-	// togetherShare is the part of its interval by which a session's heartbeat may be
-	// brought forward to go along with another's: with a half, sessions that began at
-	// different times are in one message after two intervals.
-	togetherShare = 0.5
-	// apartAfter is how long heartbeats go one by one after a node said that it takes
-	// none together, or left out which leases they were about.
-	apartAfter = 5 * time.Minute
+	// batchShare is the fraction of its interval by which a session's heartbeat may be sent early to join a
+	// batch. With one half, sessions that started at different times share one batch after two intervals.
+	batchShare = 0.5
+	// unbatchedFor is how long heartbeats are sent individually after a node rejected a batch or returned an
+	// incomplete response to one.
+	unbatchedFor = 5 * time.Minute
 )
 
-// together is how a client sends the heartbeats of many sessions in one message.
-type together struct {
-	// turn holds one token: one message at a time, so that whoever waited for it finds
-	// that its own heartbeat has gone out with it.
+// batcher coordinates the batched heartbeats of a client's sessions.
+type batcher struct {
+	// turn is a semaphore that allows one batch at a time. A session that had to wait for it usually finds
+	// that its heartbeat was part of the previous batch.
 	turn chan struct{}
-	// apartUntil is guarded by turn.
-	apartUntil Instant
+	// unbatchedUntil is when batching resumes. It is guarded by turn.
+	unbatchedUntil Instant
 }
 
-// member is one session of a message, as it was when the message was made.
+// member is a session in a batch, with its generation at the time the batch was built.
 type member struct {
 	s   *Session
 	gen uint64
 }
 
-// beatAsDue sends the heartbeat of a session for which it is time, together with those of
-// others where that is asked for and possible.
+// beatAsDue sends the session's scheduled heartbeat. It uses a batch if batching is enabled and possible.
 func (s *Session) beatAsDue(ctx context.Context) error {
-	t := s.c.together
+	t := s.c.batcher
 	if t == nil {
 		return s.beat(ctx)
 	}
@@ -49,7 +47,7 @@ func (s *Session) beatAsDue(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	done, err := s.beatTogether(ctx, t)
+	done, err := s.beatBatch(ctx, t)
 	<-t.turn
 	if done {
 		return err
@@ -57,19 +55,19 @@ func (s *Session) beatAsDue(ctx context.Context) error {
 	return s.beat(ctx)
 }
 
-// beatTogether sends one message for this session and all others whose heartbeat is due
-// soon. done is false when this one has to ask by itself. The caller holds the turn.
-func (s *Session) beatTogether(ctx context.Context, t *together) (done bool, err error) {
+// beatBatch sends one request that renews this session and all other sessions whose heartbeat is due soon. If
+// done is false, this session must send its own heartbeat. The caller must hold t.turn.
+func (s *Session) beatBatch(ctx context.Context, t *batcher) (done bool, err error) {
 	if !s.beatDue() {
-		return true, nil // it went along with another's
+		return true, nil // another session's batch has renewed this one
 	}
-	if s.c.now() < t.apartUntil {
+	if s.c.now() < t.unbatchedUntil {
 		return false, nil
 	}
 	s.mu.Lock()
 	p := s.plan(0)
 	s.mu.Unlock()
-	members, req := s.c.gather(s, p.cluster)
+	members, req := s.c.collectBatch(s, p.cluster)
 	if len(members) < 2 || members[0].s != s {
 		return false, nil
 	}
@@ -80,7 +78,7 @@ func (s *Session) beatTogether(ctx context.Context, t *together) (done bool, err
 	})
 	n := len(members)
 	if reasonIs(err, lease.Invalid) || reasonIs(err, NotUpgraded) || err == nil && (len(resp.Results) != n || len(resp.RemainingMs) != n || len(resp.GraceMs) != n || len(resp.HeldSums) != n) {
-		t.apartUntil = s.c.now().Add(apartAfter)
+		t.unbatchedUntil = s.c.now().Add(unbatchedFor)
 		return false, nil
 	}
 	early := s.c.jitter() * jitterShare
@@ -89,7 +87,7 @@ func (s *Session) beatTogether(ctx context.Context, t *together) (done bool, err
 		switch {
 		case m.gen != m.s.gen || m.s.over != nil:
 		case err == nil:
-			m.s.takeShort(a.sent, resp, i, early)
+			m.s.applyBatchResult(a.sent, resp, i, early)
 		case m.s.c.now() >= m.s.nextBeat:
 			_ = m.s.beatFailed(m.gen, err)
 		}
@@ -97,11 +95,12 @@ func (s *Session) beatTogether(ctx context.Context, t *together) (done bool, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return err != nil || !s.whole, err
+	return err != nil || !s.fullBeat, err
 }
 
-// gather makes the message of first, if it may go along with others, and all of those in its cluster.
-func (c *Client) gather(first *Session, cluster string) ([]member, *pb.RenewBatchRequest) {
+// collectBatch builds a batch from the sessions of one cluster that are due soon and can be batched. If first
+// qualifies, it is the first member.
+func (c *Client) collectBatch(first *Session, cluster string) ([]member, *pb.RenewBatchRequest) {
 	c.mu.Lock()
 	all := make([]*Session, 1, len(c.sessions)+1)
 	all[0] = first
@@ -116,8 +115,8 @@ func (c *Client) gather(first *Session, cluster string) ([]member, *pb.RenewBatc
 	now := c.now()
 	for _, s := range all {
 		s.mu.Lock()
-		soon := s.nextBeat <= now.Add(time.Duration(togetherShare*float64(s.heartbeat)))
-		if s.opened && s.over == nil && s.cluster == cluster && soon && !s.needsWhole() && len(members) < lease.MaxRenewMany {
+		soon := s.nextBeat <= now.Add(time.Duration(batchShare*float64(s.heartbeat)))
+		if s.opened && s.over == nil && s.cluster == cluster && soon && !s.needsFullBeat() && len(members) < lease.MaxRenewMany {
 			members = append(members, member{s, s.gen})
 			req.SessionIds = append(req.SessionIds, s.id[:]...)
 			req.SessionSecrets = append(req.SessionSecrets, s.secret...)
@@ -128,29 +127,28 @@ func (c *Client) gather(first *Session, cluster string) ([]member, *pb.RenewBatc
 	return members, req
 }
 
-// needsWhole says whether the next heartbeat must name leases and be told of them, or say
-// how long nobody has worked: then
-// a place in a message for many is not enough. The caller holds mu.
-func (s *Session) needsWhole() bool {
-	return s.whole || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
+// needsFullBeat reports whether the session's next heartbeat must be sent individually. A batch cannot carry
+// lease lists, proofs or idle times. The caller must hold mu.
+func (s *Session) needsFullBeat() bool {
+	return s.fullBeat || s.resuming || s.proofDue() || s.cfg.Idle != nil || s.heartbeat == 0 || len(s.returning) > 0 || len(s.secret) != hex.EncodedLen(statefile.SecretLen)
 }
 
-// takeShort takes in what a message came to for its i-th session. The short answer is
-// about certain leases; only if they are exactly those that the session believes in does
-// it confirm them. Everything else is for a whole heartbeat, at once. early is the part of
-// the interval by which the next one may come early, the same for all. The caller holds mu.
-func (s *Session) takeShort(sent Instant, r *pb.RenewBatchResponse, i int, early float64) {
+// applyBatchResult applies entry i of a batch response to the session. The entry has a checksum of the leases
+// that were renewed. The leases are extended only if that checksum matches the session's own leases;
+// otherwise a full heartbeat is sent immediately. early is the jitter for the next heartbeat, as a fraction
+// of the interval, and is the same for the whole batch. The caller must hold mu.
+func (s *Session) applyBatchResult(sent Instant, r *pb.RenewBatchResponse, i int, early float64) {
 	remaining, grace := time.Duration(r.RemainingMs[i])*time.Millisecond, time.Duration(r.GraceMs[i])*time.Millisecond
 	if r.Results[i] != pb.RenewResult_RENEW_RESULT_RENEWED || remaining <= 0 || r.HeldSums[i] != lease.SumRefs(s.heldRefs()) {
-		s.whole = true
+		s.fullBeat = true
 		s.nextBeat = s.c.now()
-		s.nudge()
+		s.wakeHeartbeat()
 		return
 	}
 	now := s.c.now()
 	for _, h := range s.held {
 		h.extend(sent, remaining, grace)
-		s.show(h, now)
+		s.publishState(h, now)
 	}
 	every := remaining / lease.HeartbeatFraction
 	if s.c.cfg.CheckInterval > 0 {

@@ -7,19 +7,20 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Tracer makes calls part of a trace. The package oteltrace below this one has one for
-// OpenTelemetry; the SDK itself depends on none.
+// Tracer adds the SDK's requests to distributed traces. Package oteltrace implements it for OpenTelemetry, so
+// that this package does not depend on a tracing library.
 type Tracer interface {
-	// Recording says whether what is done with ctx is recorded. Only then is Start called,
-	// and only then does a call go by itself instead of over the stream that a session's
-	// calls share, because its trace travels with it.
+	// Recording reports whether ctx belongs to a trace that is being recorded. If so, the SDK calls Start and
+	// sends the request as a unary call, because the shared stream cannot carry trace headers for individual
+	// requests.
 	Recording(ctx context.Context) bool
-	// Start begins the span of one try at one node. carry are pairs of names and values that
-	// go along with the request (traceparent…); end is called once, with the answer's error.
+	// Start starts a span for one attempt on one node, and returns the context to use for the request. carry
+	// holds alternating names and values of headers to send, such as traceparent. The SDK calls end once,
+	// with the attempt's error.
 	Start(ctx context.Context, method, address string) (called context.Context, carry []string, end func(error))
 }
 
-// traced puts tries into the trace of the call that they belong to.
+// traced returns an interceptor that creates a span for each attempt.
 func traced(t Tracer) grpc.UnaryClientInterceptor {
 	return func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, send grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if !t.Recording(ctx) {
@@ -32,8 +33,8 @@ func traced(t Tracer) grpc.UnaryClientInterceptor {
 	}
 }
 
-// addressOf is the host:port of one of our connections.
+// addressOf returns the host:port of a connection that links created.
 func addressOf(cc *grpc.ClientConn) string { return cc.Target()[len(passthrough):] }
 
-// passthrough stands before the addresses of our connections: they are dialled as they are.
+// passthrough is the gRPC target prefix that passes an address to the dialer without resolving it.
 const passthrough = "passthrough:///"

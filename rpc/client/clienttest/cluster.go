@@ -23,14 +23,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Vendor and Customer stand in all licences of a Cluster.
+// Vendor and Customer are the vendor and customer names in the licenses that a Cluster installs.
 const (
 	Vendor   = "clienttest"
 	Customer = "Test Customer"
 )
 
-// Cluster is one cluster, and the folders of the one machine that uses it. A method that cannot do
-// what it is asked fails the test.
+// Cluster is an in-memory license cluster, together with a temporary directory for the client's files. Its
+// methods fail the test instead of returning errors.
 type Cluster struct {
 	t                    *testing.T
 	node                 *node
@@ -43,7 +43,8 @@ type Cluster struct {
 	disconnected bool
 }
 
-// Run runs a test with a cluster that has no licence yet. The test's clock begins at the real time.
+// Run calls test with a new cluster that has no licenses. The test runs on a simulated clock, which starts at
+// the current time.
 func Run(t *testing.T, test func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	today := time.Now().Round(0)
@@ -70,20 +71,21 @@ func (c *Cluster) must(err error) {
 	}
 }
 
-// Option leads client.Checkout to this cluster. Give it last: it replaces the program's VendorKeys
-// by the key that signs the test's licences.
+// Option returns an option that connects [client.Checkout] to this cluster. Pass it last, so that it replaces
+// your program's VendorKeys with the key that signs the test licenses.
 func (c *Cluster) Option() client.Option {
 	return client.Options(client.WithConfig(c.Config()), client.WithSession(c.SessionConfig()))
 }
 
-// Config is the same for client.New.
+// Config returns a configuration that connects [client.New] to this cluster.
 func (c *Cluster) Config() client.Config {
 	return client.Config{Addresses: []string{"clienttest.invalid"}, VendorKeys: []string{c.vendorKey},
 		MarkFile: filepath.Join(c.folder, "clusters.json"), Dial: c.dial,
 		Clock: func() client.Instant { return client.Instant(time.Now().UnixNano()) }}
 }
 
-// SessionConfig is the same for OpenSession.
+// SessionConfig returns a configuration for [client.Client.OpenSession] that keeps the state file and
+// borrowed seats in the test's temporary directory.
 func (c *Cluster) SessionConfig() client.SessionConfig {
 	return client.SessionConfig{BorrowFolder: c.folder, StateFile: filepath.Join(c.folder, "session.json"), FreshIfInUse: true}
 }
@@ -102,15 +104,18 @@ func (c *Cluster) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
-// License installs seats of a feature, in the place of those it had. Lines are as in a licence file,
-// such as "expiry: 2030-12-31" or "cluster: any". Without them the licence is bound to this cluster,
-// covers version 9999 and never ends, and its seats are not shared and may be borrowed for 30 days.
+// License installs a license for count seats of a feature, replacing any earlier license for that feature. By
+// default, the license is bound to this cluster, covers versions up to 9999 and never expires. Its seats are
+// not shared and can be borrowed for 30 days.
+//
+// To change these terms, pass lines in license file syntax, such as "expiry: 2030-12-31" or "cluster: any".
 func (c *Cluster) License(feature string, count int, lines ...string) {
 	c.t.Helper()
 	c.must(c.install(c.signerKey, c.vendorKey, feature, count, lines))
 }
 
-// Forge is License with a key that the customer made: its seats are not genuine.
+// Forge is like License, but signs the license with a key that is not the vendor's. Use it to test that your
+// program rejects forged licenses.
 func (c *Cluster) Forge(feature string, count int, lines ...string) {
 	c.t.Helper()
 	signer, verifier, err := license.GenerateKey(Vendor)
@@ -145,13 +150,13 @@ func (c *Cluster) install(signer, verifier, feature string, count int, lines []s
 	return err
 }
 
-// Refuse has all checkouts refused for this reason, until it is called with none.
+// Refuse makes the cluster deny all checkouts with the given reason. Pass "" to allow checkouts again.
 func (c *Cluster) Refuse(reason lease.Reason) {
 	defer c.node.lock()()
 	c.node.refusal = reason
 }
 
-// InUse counts the seats of a feature that are charged.
+// InUse returns how many seats of a feature are in use.
 func (c *Cluster) InUse(feature string) (seats int) {
 	defer c.node.lock()()
 	for _, p := range c.node.book.Pools(lease.DefaultTenant) {
@@ -162,8 +167,9 @@ func (c *Cluster) InUse(feature string) (seats int) {
 	return seats
 }
 
-// TakeBack ends the leases of a feature as an operator does, and advances by the heartbeat in which
-// programs hear of it. Borrowed seats are revoked, which programs hear within a tenth of the term.
+// TakeBack revokes all leases of a feature, as "seatkeeper kill" does. It then advances the clock by one
+// heartbeat interval, so that clients notice. It also revokes borrowed seats, but clients can take up to a
+// tenth of the borrow period to notice that.
 func (c *Cluster) TakeBack(feature string) {
 	c.t.Helper()
 	unlock := c.node.lock()
@@ -179,11 +185,12 @@ func (c *Cluster) TakeBack(feature string) {
 	c.Advance(heartbeat)
 }
 
-// Borrow puts a borrowed seat on the machine, as seatkeeper borrow does.
+// Borrow borrows one seat of a feature for term and stores it in the test's directory, as "seatkeeper borrow"
+// does.
 func (c *Cluster) Borrow(feature string, term time.Duration) {
 	c.t.Helper()
 	cfg := c.Config()
-	cfg.VendorKeys = nil // as the command, which knows no vendor
+	cfg.VendorKeys = nil // "seatkeeper borrow" has no vendor keys either
 	sdk, err := client.New(cfg)
 	c.must(err)
 	defer sdk.Close(c.t.Context())
@@ -192,7 +199,8 @@ func (c *Cluster) Borrow(feature string, term time.Duration) {
 	seat.Release()
 }
 
-// Disconnect takes the machine off the network. The cluster goes on, and reclaims seats in time.
+// Disconnect simulates a network failure between the clients and the cluster. The cluster keeps running, so
+// leases expire as the clock advances.
 func (c *Cluster) Disconnect() {
 	c.mu.Lock()
 	c.disconnected = true
@@ -204,15 +212,16 @@ func (c *Cluster) Disconnect() {
 	synctest.Wait()
 }
 
-// Reconnect undoes Disconnect.
+// Reconnect restores the network after Disconnect.
 func (c *Cluster) Reconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.disconnected = false
 }
 
-// Advance lets time pass, with all heartbeats and retries in it: a day with a seat takes up to a
-// few seconds, any time without an open client none.
+// Advance moves the simulated clock forward by d, and runs all heartbeats and retries that are due in that
+// time. Simulating a day with an open lease takes up to a few seconds. Without an open client, Advance
+// returns immediately.
 func (c *Cluster) Advance(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()

@@ -1,17 +1,18 @@
-// Package clienttest is a licence cluster for the tests of a program that embeds the SDK. It runs
-// in the test's process, without ports, and on time that the test moves:
+// Package clienttest provides an in-memory license cluster for testing programs that use the Go SDK. The
+// cluster runs in the test process, opens no ports, and uses a simulated clock that the test advances:
 //
 //	clienttest.Run(t, func(t *testing.T, c *clienttest.Cluster) {
 //		c.License("cad", 1)
 //		lic, _ := client.Checkout(t.Context(), "cad", c.Option())
 //		defer lic.Close()
 //		c.Disconnect()
-//		c.Advance(5 * time.Minute) // lic.Valid() is false now
+//		c.Advance(5 * time.Minute) // lic.Valid() is now false
 //	})
 //
-// The SDK is the real one, and so are the rules, the licence files and the proofs. There are no
-// access tokens, tenants or calls for operators.
+// Tests use the real SDK, licensing rules, license files and proofs. The cluster does not support access
+// tokens, tenants or administrative requests.
 //
-// Its clock is that of testing/synctest: it moves only while all goroutines of the test wait for
-// each other or for time, and they must have ended when the test returns. So close what you open.
+// The clock comes from [testing/synctest]. It advances only while all goroutines of the test are blocked on
+// each other or on timers. All goroutines must exit before the test returns, so close every lease and client
+// that you open.
 package clienttest

@@ -22,13 +22,13 @@ const (
 	dueAtOnce = 256
 )
 
-// node answers the SDK from a ledger. It has no streams and lets no request wait, so the SDK sends
-// single calls and asks again.
+// node serves the SDK's requests from a lease.Book. It supports neither streams nor long polling, so the SDK
+// falls back to unary calls and repeated requests.
 type node struct {
 	pb.UnimplementedSeatsServer
 	pb.UnimplementedQueueServer
 	pb.UnimplementedBorrowingServer
-	founded   time.Time
+	started   time.Time
 	key       string
 	signer    *proof.Signer
 	borrowKey ed25519.PrivateKey
@@ -42,10 +42,10 @@ type node struct {
 
 func newNode() *node {
 	var seed [32]byte
-	_, _ = rand.Read(seed[:]) // does not fail
-	n := &node{founded: time.Now(), signer: proof.NewSigner(), book: lease.NewBook(), borrowKey: ed25519.NewKeyFromSeed(seed[:])}
+	_, _ = rand.Read(seed[:]) // crypto/rand does not fail
+	n := &node{started: time.Now(), signer: proof.NewSigner(), book: lease.NewBook(), borrowKey: ed25519.NewKeyFromSeed(seed[:])}
 	defer n.lock()()
-	// A new ledger refuses none of these.
+	// These commands cannot fail on an empty Book.
 	_, _ = n.apply(lease.SetClusterKey{Seed: seed})
 	_, _ = n.apply(lease.RotateBorrowKey{Kid: borrowKid, Seed: seed, Public: n.publicBorrowKey()})
 	n.key = proof.KeyOf(n.book)
@@ -54,10 +54,10 @@ func newNode() *node {
 
 func (n *node) publicBorrowKey() [32]byte { return [32]byte(n.borrowKey.Public().(ed25519.PublicKey)) }
 
-// lock takes the ledger and brings it up to the test's time.
+// lock locks the node, advances its state to the simulated time and expires the leases that are due.
 func (n *node) lock() (unlock func()) {
 	n.mu.Lock()
-	n.book.Advance(lease.Time(time.Since(n.founded)), lease.CalendarOf(time.Now()))
+	n.book.Advance(lease.Time(time.Since(n.started)), lease.CalendarOf(time.Now()))
 	_, _ = n.apply(lease.Tick{})
 	for due := n.book.Due(dueAtOnce); len(due) > 0; due = n.book.Due(dueAtOnce) {
 		for _, cmd := range due {
@@ -67,7 +67,8 @@ func (n *node) lock() (unlock func()) {
 	return n.mu.Unlock
 }
 
-// apply carries out a command; the error is its refusal as a node sends it. The caller has the lock.
+// apply applies a command. It returns a denial as the gRPC error that a real node would send. The caller must
+// hold mu.
 func (n *node) apply(cmd lease.Command) (lease.Reply, error) {
 	n.index++
 	reply := n.book.Apply(n.index, cmd)
@@ -164,7 +165,7 @@ func (n *node) ReturnBorrow(_ context.Context, r *pb.ReturnBorrowRequest) (*pb.R
 	return &pb.ReturnBorrowResponse{}, err
 }
 
-// lend carries out a borrowing or its renewal, and signs the token.
+// lend applies a borrow command or its renewal, and signs the borrow token.
 func (n *node) lend(cmd lease.Command) (*pb.BorrowResponse, error) {
 	defer n.lock()()
 	reply, err := n.apply(cmd)

@@ -13,7 +13,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The SDK is the only caller, so requests are read without the checks of a real node.
+// The functions in this file skip the validation that a real node performs, because the SDK is their only
+// caller.
 
 func sessionOf(r interface {
 	GetSessionId() string
@@ -81,6 +82,6 @@ func refusal(p *pb.Problem) error {
 }
 
 func jsonOf(v any) []byte {
-	text, _ := json.Marshal(v) // strings and numbers only
+	text, _ := json.Marshal(v) // cannot fail, because v contains only strings and numbers
 	return text
 }

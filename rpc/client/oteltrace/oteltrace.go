@@ -1,6 +1,9 @@
-// Package oteltrace makes the calls of the SDK spans of OpenTelemetry, and hands the trace on
-// to the cluster by the W3C's traceparent. It needs OpenTelemetry's API only; which traces
-// are recorded, and where they go, is the application's to set up.
+// Package oteltrace adds OpenTelemetry tracing to the Go SDK. It creates a span for each request and
+// propagates the trace to the cluster in the W3C traceparent header:
+//
+//	c, err := client.New(client.Config{Tracer: oteltrace.New(otel.GetTracerProvider())})
+//
+// The package depends only on the OpenTelemetry API. Your application configures sampling and exporters.
 package oteltrace
 
 import (
@@ -16,11 +19,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// scope names who made the spans.
+// scope is the instrumentation scope of the spans.
 const scope = "github.com/seatkeeper/seatkeeper/rpc/client"
 
-// New returns a tracer for client.Config. Calls made within a recorded span become its
-// children, one for each node that was tried; heartbeats belong to no call and make none.
+// New returns a tracer for the Tracer field of [client.Config]. A call made within a recorded span creates
+// one child span for each attempt on a node. Background heartbeats create no spans.
 func New(provider trace.TracerProvider) client.Tracer { return tracer{provider.Tracer(scope)} }
 
 type tracer struct{ of trace.Tracer }

@@ -8,39 +8,40 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// Now reads the machine's clock that counts the time in which it stood still: asleep,
-// or paused by its hypervisor. It is safe for concurrent use.
+// Now returns the current time on a clock that keeps running while the machine is suspended or paused by its
+// hypervisor. It is safe for concurrent use.
 func Now() lease.Instant { return theClock().Now() }
 
-// theClock is made once, so that one process never mixes two clocks.
+// theClock is created once, so that all readings in a process are comparable.
 var theClock = sync.OnceValue(func() *stepClock { return &stepClock{read: twoClocks(), boot: bootTime()} })
 
 const (
-	// bootEvery is how long the monotonic clock is trusted before the kernel is asked again.
+	// bootEvery is how long Now relies on the monotonic clock before it reads the boot clock again.
 	bootEvery = 10 * time.Millisecond
-	// leastStep is what counts as a step; less is the time between two readings.
+	// leastStep is the smallest difference between two clocks that counts as a jump. Smaller differences come
+	// from reading the clocks at slightly different times.
 	leastStep = time.Millisecond
 )
 
-// stepClock is the monotonic clock, and every step by which another one ran ahead of it. The
-// monotonic clock stands still while the machine sleeps. The kernel's clock since boot (if
-// there is one) counts that, but not the pause of a virtual machine; after one only the wall
-// clock is set right. So the larger step of the two counts: this clock never stands still for
-// good and never goes back, and a wall clock that is set forward by mistake ends a belief
-// early, until the next heartbeat, and never late.
+// stepClock is the monotonic clock plus all forward jumps of the boot clock or the wall clock relative to it.
+// It never moves backward.
 //
-// Go reads the monotonic and the wall clock without a system call, the one since boot only by
-// one, and a checkout looks at the time often: the kernel is asked when the first two have
-// moved apart, and after bootEvery, should somebody have set the wall clock back by just as much
-// as the machine slept.
+// The monotonic clock stops while the machine is suspended. The boot clock (CLOCK_BOOTTIME, where available)
+// includes suspend, but not the time for which a virtual machine is paused. Only the wall clock shows such a
+// pause, once it has been corrected. stepClock therefore adds the larger of the two jumps. If the wall clock
+// is set forward by mistake, leases appear lost until the next heartbeat, but they never last too long.
+//
+// Reading the boot clock needs a system call, and a checkout reads the time often. stepClock therefore reads
+// the boot clock only when the other two clocks have diverged, or after bootEvery. The periodic read covers a
+// wall clock that was set back by exactly the length of a suspend.
 type stepClock struct {
 	read func() (mono, wall time.Duration)
-	boot func() time.Duration // nil: the system has none
+	boot func() time.Duration // nil if the system has no boot clock
 	last atomic.Pointer[clockReading]
 }
 
-// clockReading is what was true at mono: how far the other two clocks, and this one, were ahead
-// of it.
+// clockReading records, at the monotonic time mono, how far the wall clock, the boot clock and the stepClock
+// itself were ahead of the monotonic clock.
 type clockReading struct{ mono, wall, boot, ahead time.Duration }
 
 func (c *stepClock) Now() lease.Instant {
@@ -55,7 +56,7 @@ func (c *stepClock) Now() lease.Instant {
 			next.boot = c.boot() - mono
 		}
 		if again, wall := c.read(); !near(again, mono) || !near(wall-again, next.wall) {
-			continue // the process was stopped between two readings, or the machine was
+			continue // the process or the machine was paused between the readings
 		}
 		next.ahead = next.boot
 		if last != nil {
@@ -67,8 +68,8 @@ func (c *stepClock) Now() lease.Instant {
 	}
 }
 
-// step is how far a clock was set forward. What is too little to tell stays to be counted
-// when there is more of it.
+// step returns how far a clock's offset has jumped forward. If the change is below leastStep, step resets
+// *now to before, so that small changes accumulate and are counted later.
 func step(before time.Duration, now *time.Duration) time.Duration {
 	if near(before, *now) {
 		*now = before
@@ -78,7 +79,8 @@ func step(before time.Duration, now *time.Duration) time.Duration {
 
 func near(a, b time.Duration) bool { return (a - b).Abs() < leastStep }
 
-// twoClocks reads the monotonic and the wall clock by one call, as time since now.
+// twoClocks returns a function that reads the monotonic clock and the wall clock together. Both are measured
+// from the call to twoClocks.
 func twoClocks() func() (mono, wall time.Duration) {
 	start := time.Now()
 	wallStart := start.Round(0)

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootTime reads CLOCK_BOOTTIME. Some sandboxes lack it.
+// bootTime returns a function that reads CLOCK_BOOTTIME, or nil if that clock is unavailable, as in some
+// sandboxes.
 func bootTime() func() time.Duration {
 	var ts unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) != nil {
@@ -14,7 +15,7 @@ func bootTime() func() time.Duration {
 	}
 	return func() time.Duration {
 		var ts unix.Timespec
-		_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // it was readable, and such a clock does not fail later
+		_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) // cannot fail, because the call above succeeded
 		return time.Duration(ts.Nano())
 	}
 }

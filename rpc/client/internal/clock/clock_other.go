@@ -4,5 +4,5 @@ package clock
 
 import "time"
 
-// bootTime is Linux's.
+// bootTime returns nil, because the boot clock is used only on Linux.
 func bootTime() func() time.Duration { return nil }

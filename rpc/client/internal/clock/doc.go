@@ -1,3 +1,3 @@
-// Package clock is the clock that leases are counted on: it goes on while the machine sleeps
-// or is paused, and never goes back.
+// Package clock provides the clock that the client uses for lease deadlines. The clock keeps running while
+// the machine is suspended or paused, and never moves backward.
 package clock

@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// Read reads a plain file of at most limit bytes.
+// Read returns the content of a regular file. It fails if the file is larger than limit bytes.
 func Read(path string, limit int64) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -1,6 +1,7 @@
-// Package proofcheck is a client's side of proofs: it makes the challenge for a request, opens the
-// answer, and remembers across runs how far each cluster has come. The rules are in lease/proof.
+// Package proofcheck implements the client side of license proofs. It creates the challenge for a request,
+// verifies the proof in the response, and stores each cluster's latest log position (its mark) across runs to
+// detect forks. The verification rules are in package lease/proof.
 //
-// Its one rule: an answer is compared with the marks from before its request was sent, because
-// answers overtake each other.
+// Responses can arrive out of order, so each response is compared with the marks as they were before its
+// request was sent.
 package proofcheck

@@ -11,17 +11,18 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Examiner examines the proofs that one client gets. It is safe for concurrent use.
+// Examiner verifies the proofs that one client receives. It is safe for concurrent use.
 type Examiner struct {
 	*proof.Verifier
 	Marks *Marks
-	// OnForked, if set, hears of the first fork, and the answers of a forked cluster count.
+	// OnForked, if set, is called for the first fork that is detected, and the proofs of forked clusters are
+	// accepted. If it is nil, they are rejected.
 	OnForked func(error)
 
 	reported sync.Once
 }
 
-// Challenge is what a request carries to get a proof. The zero Challenge asks for none.
+// Challenge holds the request fields that ask for a proof. The zero value asks for no proof.
 type Challenge struct {
 	Nonce string
 	Known []string
@@ -29,7 +30,8 @@ type Challenge struct {
 	before map[string]mark
 }
 
-// Challenge makes one for a request that is about to be sent. A nil Examiner asks for no proof.
+// Challenge returns a challenge for a request that is about to be sent. On a nil Examiner it returns the zero
+// value.
 func (e *Examiner) Challenge() Challenge {
 	if e == nil {
 		return Challenge{}
@@ -37,8 +39,8 @@ func (e *Examiner) Challenge() Challenge {
 	return Challenge{Nonce: proof.NewNonce(), Known: e.Known(), before: e.Marks.now()}
 }
 
-// Answer opens the proof that answers c. No seat in it is genuine before Check says so. The error
-// is a *lease.Refusal.
+// Answer verifies that p is a signed response to c, and returns its statement. The caller must still verify
+// each seat in the statement with Check. The error is a *lease.Refusal.
 func (e *Examiner) Answer(c Challenge, p proof.Proof) (*proof.Statement, error) {
 	s, err := e.Open(p, c.Nonce)
 	if err != nil {
@@ -53,8 +55,8 @@ func (e *Examiner) Answer(c Challenge, p proof.Proof) (*proof.Statement, error) 
 	return s, nil
 }
 
-// Granted checks that each lease is a genuine seat for another of the items. Of a lease it takes
-// only the name: all else is unsigned.
+// Granted checks that each lease is genuine and matches a different one of the items. It uses a lease's
+// fields only to find the seat in the statement, because those fields are not signed.
 func (e *Examiner) Granted(s *proof.Statement, session string, items []lease.Item, leases []*pb.Lease) ([]proof.Seat, error) {
 	open, seats := slices.Clone(items), make([]proof.Seat, len(leases))
 	for n, l := range leases {
@@ -72,7 +74,7 @@ func (e *Examiner) Granted(s *proof.Statement, session string, items []lease.Ite
 	return seats, nil
 }
 
-// Life is how long a statement says that a lease lives without a heartbeat.
+// Life returns how long the lease remains valid without a heartbeat, according to the statement.
 func Life(s *proof.Statement, id lease.ID) time.Duration {
 	for i := range s.Leases {
 		if s.Leases[i].ID == id {

@@ -13,11 +13,13 @@ import (
 )
 
 const (
-	// maxMarks bounds the clusters that are remembered; the one not heard for longest goes first.
+	// maxMarks limits the number of clusters that are stored. The least recently seen cluster is evicted
+	// first.
 	maxMarks = 64
-	// maxFile is many times what they need.
+	// maxFile limits the size of the marks file. It is far more than maxMarks entries need.
 	maxFile = 1 << 20
-	// writeEvery keeps the disk out of a busy client's checkouts. An older mark is still true.
+	// writeEvery limits how often the file is written, so that a busy client does not write on every
+	// checkout. An outdated mark never causes a false fork report.
 	writeEvery = time.Second
 )
 
@@ -26,19 +28,20 @@ type mark struct {
 	Heard time.Time `json:"heard"`
 }
 
-// Marks are what is remembered of clusters, by their keys. All programs of a user share the file.
-// Where it cannot be read or written, they last for this run.
+// Marks stores the latest known log position of each cluster, indexed by the cluster's public key. All
+// programs of a user share one file. If the file cannot be read or written, the marks are kept in memory
+// only.
 type Marks struct {
 	path string
 
 	mu sync.Mutex
-	// byKey is replaced, never changed: a request keeps the one from before it was sent.
+	// byKey is copied on write, because each request keeps a reference to the map from before it was sent.
 	byKey   map[string]mark
 	written time.Time
 	unsaved bool
 }
 
-// LoadMarks reads the file at path; an empty path means none.
+// LoadMarks reads the marks from the file at path. If path is empty, the marks are kept in memory only.
 func LoadMarks(path string) *Marks { return &Marks{path: path, byKey: read(path)} }
 
 func read(path string) map[string]mark {
@@ -55,7 +58,8 @@ func (m *Marks) now() map[string]mark {
 	return m.byKey
 }
 
-// advance takes in the position of an answer; before is the mark from before its request.
+// advance updates a cluster's mark with the position in a response, and fails if that reveals a fork. before
+// is the cluster's mark from before the request was sent.
 func (m *Marks) advance(key string, before proof.Mark, p proof.Position) error {
 	m.mu.Lock()
 	next, err := m.byKey[key].Next(before, p)
@@ -75,7 +79,7 @@ func (m *Marks) advance(key string, before proof.Mark, p proof.Position) error {
 	return nil
 }
 
-// Save writes what has changed, and keeps what other programs have heard since.
+// Save writes changed marks to the file. It keeps newer marks that other programs have written there.
 func (m *Marks) Save() {
 	m.mu.Lock()
 	ours, unsaved := m.byKey, m.unsaved

@@ -11,15 +11,15 @@ import (
 // DefaultPort is the API port of a node.
 const DefaultPort = 7800
 
-// Endpoint is one node's API address: host:port in lower case, and whether it was
-// written with https.
+// Endpoint is the API address of one node. HostPort is in lower case, and Secure is true for an https
+// address.
 type Endpoint struct {
 	HostPort string
 	Secure   bool
 }
 
-// ParseAddress reads https://host:port, http://host:port, host:port, host and
-// FlexNet's port@host. Without a scheme it means plain text, without a port 7800.
+// ParseAddress parses https://host:port, http://host:port, host:port, host, or FlexNet's port@host. An
+// address without a scheme does not use TLS, and one without a port uses DefaultPort.
 func ParseAddress(s string) (Endpoint, error) {
 	s = strings.TrimSpace(s)
 	fail := func(why string) (Endpoint, error) {
@@ -47,7 +47,7 @@ func ParseAddress(s string) (Endpoint, error) {
 		}
 		port, host = before, after
 		if port == "" {
-			port = strconv.Itoa(DefaultPort) // FlexNet's @host: the default port
+			port = strconv.Itoa(DefaultPort) // FlexNet's @host syntax selects the default port
 		}
 	} else if h, p, err := net.SplitHostPort(rest); err == nil {
 		host, port = h, p

@@ -1,8 +1,7 @@
-// Package route chooses the node that a request goes to. It sends nothing and reads no clock.
+// Package route chooses the node that a request is sent to. It does no I/O and does not read the clock.
 //
-// The addresses may be those of several clusters. Each is known by the id that its nodes answer
-// with; the empty id stands for any cluster, and for nodes that name none.
+// The addresses can belong to several clusters, which are told apart by the cluster ID that their nodes
+// report. An empty ID matches any cluster, and is also used for nodes that report no ID.
 //
-// Its one rule: only configured addresses are asked, and those that a node at a configured
-// address listed as members.
+// The package only ever chooses a configured address or an address from a cluster's member list.
 package route

@@ -10,56 +10,55 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// silentRest is how long an address that cost a whole time-out is left alone while
-// others answer: during an election nobody should wait for the dead leader again.
-const silentRest = 3 * time.Second
+// timeoutCooldown is how long an address is avoided after an attempt on it timed out, as long as other
+// addresses respond. It prevents requests from waiting for the dead leader again during an election.
+const timeoutCooldown = 3 * time.Second
 
-// NamedRest is the same for an address that another node names as the leader: a dead
-// leader is named no more by then, so this one lives, and only we did not hear it.
+// NamedRest replaces timeoutCooldown for an address that another node reports as the leader. Nodes stop
+// reporting a dead leader within this time, so a leader that is still reported is probably alive.
 const NamedRest = time.Second
 
-// Table is what is known of the addresses. It is safe for concurrent use.
+// Table holds what the client knows about node addresses. It is safe for concurrent use.
 type Table struct {
-	// Configured never changes.
+	// Configured lists the addresses from the client's configuration. It never changes.
 	Configured []string
 
 	mu sync.Mutex
-	// members and leader are by cluster. The leader is the address that answered last, unless it
-	// has failed since.
+	// members and leader are indexed by cluster ID. The presumed leader is the address that last handled a
+	// request, unless an attempt on it has failed since.
 	members map[string][]string
 	leader  map[string]string
-	// cluster is by address.
+	// cluster maps each address to its cluster ID.
 	cluster map[string]string
-	// silent are the addresses that let a try run into its time-out, and until when they
-	// are left alone.
+	// silent maps each address whose last attempt timed out to the end of its cooldown.
 	silent map[string]lease.Instant
 }
 
-// New makes a table of the configured addresses.
+// New returns a table for the configured addresses.
 func New(configured []string) *Table {
 	return &Table{Configured: configured, members: map[string][]string{}, leader: map[string]string{},
 		cluster: map[string]string{}, silent: map[string]lease.Instant{}}
 }
 
-// Lap is one search through the nodes: each address is tried at most once in it.
+// Lap is one round of attempts, in which each address is tried at most once.
 type Lap struct {
-	// Cluster is the one that the request is for. Nodes of others are left out.
+	// Cluster is the ID of the cluster that the request is for. Nodes of other clusters are skipped.
 	Cluster string
-	// Passed are clusters that have refused it; their nodes are left out too.
+	// Passed lists the clusters that have denied the request. Their nodes are skipped too.
 	Passed []string
-	// Target is where a node sent us.
+	// Target is the address from the last redirect.
 	Target string
-	// Over ends the lap early.
+	// Over stops the round early.
 	Over bool
-	// Slow are addresses that were picked and not asked yet, because they are slow to connect.
+	// Slow lists addresses that were picked but have not been tried yet, because they are still connecting.
 	Slow []string
 
-	tried []string // a handful
+	tried []string // short, so a linear search is fast enough
 }
 
-// Next picks the address to try: where we were sent, the one that answered last, the
-// configured ones in their order, the learnt ones; of these the silent last. ok is
-// false when all were tried.
+// Next returns the next address to try. The order is the redirect target, the presumed leader, the configured
+// addresses and the discovered members. Addresses that recently timed out come last. ok is false if no
+// address is left in this round.
 func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 	if l.Over {
 		return "", false
@@ -76,22 +75,22 @@ func (t *Table) Next(l *Lap, now lease.Instant) (addr string, ok bool) {
 		l.tried, addr = append(l.tried, a), a
 		return true
 	}
-	loud := func(a string) bool { _, silent := t.silent[a]; return !silent }
+	responsive := func(a string) bool { _, silent := t.silent[a]; return !silent }
 	target, leader := l.Target, cmp.Or(t.leader[l.Cluster], t.leader[""])
 	l.Target = ""
-	if take(target, func(a string) bool { return loud(a) || now >= t.silent[a].Add(NamedRest-silentRest) }) || take(leader, loud) {
+	if take(target, func(a string) bool { return responsive(a) || now >= t.silent[a].Add(NamedRest-timeoutCooldown) }) || take(leader, responsive) {
 		return addr, true
 	}
 	order := append([]string{leader}, t.all()...)
 	pick := func(may func(a string) bool) bool {
 		return slices.ContainsFunc(order, func(a string) bool { return take(a, may) })
 	}
-	anyLoud := slices.ContainsFunc(order, func(a string) bool { return fits(a) && loud(a) })
-	ok = pick(loud) || pick(func(a string) bool { return !anyLoud || now >= t.silent[a] })
+	anyResponsive := slices.ContainsFunc(order, func(a string) bool { return fits(a) && responsive(a) })
+	ok = pick(responsive) || pick(func(a string) bool { return !anyResponsive || now >= t.silent[a] })
 	return addr, ok
 }
 
-// all lists the configured addresses, then the learnt ones. The caller holds mu.
+// all returns the configured addresses followed by the discovered members. The caller must hold mu.
 func (t *Table) all() []string {
 	all := slices.Clone(t.Configured)
 	for _, cluster := range slices.Sorted(maps.Keys(t.members)) {
@@ -100,8 +99,9 @@ func (t *Table) all() []string {
 	return all
 }
 
-// Identify notes which cluster has answered at addr. If another one answered there before, that
-// one was replaced, and is forgotten: its sessions must hear that they are over.
+// Identify records that the node at addr belongs to cluster. If addr used to belong to another cluster, that
+// cluster has been replaced and is removed from the table. Its sessions then reach the new cluster and learn
+// that they no longer exist.
 func (t *Table) Identify(addr, cluster string) {
 	if cluster == "" {
 		return
@@ -116,14 +116,15 @@ func (t *Table) Identify(addr, cluster string) {
 	t.cluster[addr] = cluster
 }
 
-// ClusterAt is the cluster that answered last at addr.
+// ClusterAt returns the cluster ID that the node at addr last reported.
 func (t *Table) ClusterAt(addr string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.cluster[addr]
 }
 
-// Foreign says whether a cluster is another than the wanted one, which has not been replaced.
+// Foreign reports whether cluster differs from the wanted cluster. It returns false if either ID is empty, or
+// if the wanted cluster is no longer in the table.
 func (t *Table) Foreign(cluster, wanted string) bool {
 	if cluster == wanted {
 		return false
@@ -137,7 +138,7 @@ func (t *Table) foreign(cluster, wanted string) bool {
 	return cluster != "" && cluster != wanted && t.anyCluster(func(c string) bool { return c == wanted })
 }
 
-// KnowsOthers says whether a cluster is known that is not among these.
+// KnowsOthers reports whether the table contains a cluster other than the given ones.
 func (t *Table) KnowsOthers(these []string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,7 +154,7 @@ func (t *Table) anyCluster(is func(cluster string) bool) bool {
 	return false
 }
 
-// Answered makes addr the first to be asked next time.
+// Answered records that addr handled a request, so that it is tried first next time.
 func (t *Table) Answered(addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -161,36 +162,36 @@ func (t *Table) Answered(addr string) {
 	delete(t.silent, addr)
 }
 
-// Failed notes a try without an answer; silent says that it took all its time.
+// Failed records a failed attempt on addr. silent is true if the attempt timed out.
 func (t *Table) Failed(addr string, silent bool, now lease.Instant) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.leader, func(_, a string) bool { return a == addr })
 	delete(t.silent, addr)
 	if silent {
-		t.silent[addr] = now.Add(silentRest)
+		t.silent[addr] = now.Add(timeoutCooldown)
 	}
 }
 
-// Knows says whether addr may be asked.
+// Knows reports whether addr is a configured address or a discovered member.
 func (t *Table) Knows(addr string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.Contains(t.all(), addr)
 }
 
-// Learn replaces the members of a cluster.
+// Learn replaces the member list of a cluster.
 func (t *Table) Learn(cluster string, members []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.members, "") // learnt before the nodes were upgraded to name their cluster
+	delete(t.members, "") // drop the list from before the nodes were upgraded to report a cluster ID
 	t.members[cluster] = members
 	all := t.all()
 	maps.DeleteFunc(t.silent, func(a string, _ lease.Instant) bool { return !slices.Contains(all, a) })
 	maps.DeleteFunc(t.cluster, func(a, _ string) bool { return !slices.Contains(all, a) })
 }
 
-// Learnt lists the members of a cluster that are not among the configured addresses.
+// Learnt returns the members of a cluster that are not among the configured addresses.
 func (t *Table) Learnt(cluster string) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,3 +1,3 @@
-// Package statefile remembers a session for the next run of its program, in a file that one
-// process at a time may use.
+// Package statefile saves a session's credentials in a file, so that the next run of the program can resume
+// the session. Only one process at a time can use the file.
 package statefile

@@ -14,19 +14,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// ErrInUse is returned when another process holds the state file.
+// ErrInUse is returned when another process has locked the state file.
 var ErrInUse = errors.New("state file is in use by another process")
 
 // SecretLen is the length of a session's secret, in bytes.
 const SecretLen = 32
 
-// stateVersion is the format of the state file.
+// stateVersion is the version of the state file format.
 const stateVersion = 1
 
-// maxStateFile bounds what is read: a state file is a few hundred bytes.
+// maxStateFile limits the size of a state file, which is normally a few hundred bytes.
 const maxStateFile = 64 << 10
 
-// State is what the next run of the application needs to take over.
+// State holds the credentials that the next run needs to resume the session.
 type State struct {
 	Version     int    `json:"version"`
 	SessionID   string `json:"session_id"`
@@ -34,17 +34,16 @@ type State struct {
 	Incarnation uint64 `json:"incarnation"`
 }
 
-// File is the locked file of one session. The lock is on a file beside it, which
-// stays: the state file itself is replaced at each write. A nil File keeps
-// nothing.
+// File is the locked state file of one session. The lock is held on a separate file, because each write
+// replaces the state file. The methods of a nil *File do nothing.
 type File struct {
 	path string
 	lock *os.File
 }
 
-// Open locks the state file at path and reads it. A file that does not exist or
-// cannot be understood is an empty state: its session then ends by itself. One of single steps
-// (seatkeeper checkout --state) is refused, for those who use it would lose their seats.
+// Open locks and reads the state file at path. If the file is missing or corrupt, Open returns an empty
+// State, and the old session expires on its own. Open rejects a file that "seatkeeper checkout --state"
+// wrote, because the script that uses that file would lose its seats.
 func Open(path string) (*File, State, error) {
 	var saved State
 	var lock *os.File
@@ -66,8 +65,9 @@ func Open(path string) (*File, State, error) {
 	return f, saved, nil
 }
 
-// Lock takes the lock of a state file, which is on a file beside it, until what it returns
-// is closed or the process ends. The error is ErrInUse if somebody else has it.
+// Lock locks the state file at path, using a separate file with the suffix ".lock". The lock is held until
+// the returned file is closed or the process exits. If the state file is already locked, the error wraps
+// ErrInUse.
 func Lock(path string) (*os.File, error) {
 	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -113,8 +113,8 @@ func (f *File) load() (State, error) {
 	return s, nil
 }
 
-// Remember replaces the file in one step and returns when it is on the disk, so that an
-// incarnation is never used twice, not even after a power failure.
+// Remember atomically replaces the state file and syncs it to disk, so that an incarnation is never used
+// twice, even after a power failure.
 func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) error {
 	if f == nil {
 		return nil
@@ -129,7 +129,7 @@ func (f *File) Remember(id lease.SessionID, secret string, incarnation uint64) e
 	return nil
 }
 
-// Forget removes the state: the session is over.
+// Forget removes the state file after its session has been closed.
 func (f *File) Forget() error {
 	if f == nil {
 		return nil
@@ -140,7 +140,7 @@ func (f *File) Forget() error {
 	return nil
 }
 
-// Release gives up the lock; closing the file does it on every system.
+// Release releases the lock by closing the lock file, which works on every platform.
 func (f *File) Release() {
 	if f != nil {
 		_ = f.lock.Close()
