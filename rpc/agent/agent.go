@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Why a holder ends; also the label of a metric.
+// Reasons why a holder is closed. They are also values of a metric label, so they must not change.
 const (
 	whyProcess    = "process ended"
 	whyConnection = "connection closed"
@@ -27,7 +27,7 @@ const (
 	whyFenced     = "taken over by another run"
 )
 
-// Agent keeps the sessions of one machine. It is safe for concurrent use.
+// Agent holds sessions on behalf of the processes of one machine. It is safe for concurrent use.
 type Agent struct {
 	cfg     Config
 	log     *slog.Logger
@@ -36,25 +36,25 @@ type Agent struct {
 	since   time.Time
 	bounds  bounds
 
-	// ctx ends with the agent.
+	// ctx is canceled when the agent stops.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// work are the goroutines that end by themselves: watches, and returns of seats.
+	// work tracks the background goroutines that resume sessions, watch processes and release seats.
 	work sync.WaitGroup
 
-	calls, waits, conns gate
+	calls, waits, conns limiter
 
 	mu        sync.Mutex
 	set       Settings
 	holders   map[string]*holder
 	processes map[process]*holder
-	// leaving are holders that have ended and whose seats are being given back.
+	// leaving contains the closed holders whose seats are still being released.
 	leaving  map[string]*holder
 	stopping bool
 }
 
-// New makes an agent, takes its state folder, and begins to resume the sessions in it. The
-// errors are of Config.Validate, or say what is wrong with the folder.
+// New creates an agent, locks its state directory, and starts resuming the sessions that are saved there. It
+// fails if cfg is invalid or the directory is unusable.
 func New(cfg Config) (*Agent, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -95,14 +95,14 @@ func (a *Agent) settings() Settings {
 	return a.set
 }
 
-// Reload takes over new settings. A lower limit ends nothing that is there.
+// Reload applies new settings. Lowering a limit does not close existing sessions or connections.
 func (a *Agent) Reload(s Settings) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.set = s.withDefaults()
 }
 
-// resumeAll takes over the sessions of the run before, beside whatever comes next.
+// resumeAll resumes the sessions of the agent's previous run in the background.
 func (a *Agent) resumeAll(records []record) {
 	turns := make(chan struct{}, resumeAtOnce)
 	for _, rec := range records {
@@ -126,14 +126,14 @@ func (a *Agent) resumeAll(records []record) {
 	}
 }
 
-// resume takes one session over, or ends it if its holder is no more.
+// resume resumes one session. If the holder's process has exited in the meantime, resume closes the session.
 func (a *Agent) resume(h *holder) {
 	known := h.rec.Process.PID != 0
 	dead := known && !h.rec.Process.alive()
 	ctx, cancel := context.WithTimeout(a.ctx, resumeFor)
 	defer cancel()
 	session, err := h.reopen(ctx)
-	for told := false; err != nil && ctx.Err() == nil; session, err = h.reopen(ctx) { // a full disk, a token that has expired
+	for told := false; err != nil && ctx.Err() == nil; session, err = h.reopen(ctx) { // such as a full disk or an expired access token
 		if !told {
 			told = true
 			a.log.Error("a session cannot be resumed yet: trying again", "session", h.id, "error", err)
@@ -145,7 +145,7 @@ func (a *Agent) resume(h *holder) {
 	}
 	if err != nil {
 		if a.ctx.Err() != nil {
-			return // it stays for the next run
+			return // the agent is stopping, so leave the record for its next run
 		}
 		a.metrics.resumed.WithLabelValues("failed").Inc()
 		a.log.Error("a session could not be resumed: its seats come back by expiry", "session", h.id, "error", err)
@@ -162,11 +162,11 @@ func (a *Agent) resume(h *holder) {
 		return slices.ContainsFunc(leases, func(l held) bool { return l.view.ID == x.ID })
 	})
 	for i := range h.gone {
-		h.gone[i].Reason = string(lease.Fenced) // what became of it while no agent ran is not known here
+		h.gone[i].Reason = string(lease.Fenced) // the real reason is unknown, because the agent was not running
 	}
 	lost := len(h.gone)
 	over := h.over != ""
-	h.bump()
+	h.notifyChange()
 	h.mu.Unlock()
 	close(h.ready)
 	switch {
@@ -182,16 +182,16 @@ func (a *Agent) resume(h *holder) {
 		}
 		a.metrics.resumed.WithLabelValues(outcome).Inc()
 		a.log.Info("session resumed", "session", h.id, "kind", string(h.rec.Kind), "user", h.rec.Principal.User, "leases", len(leases), "lost", lost)
-		a.attend(h)
+		a.startWatching(h)
 	}
 }
 
-// attend begins to watch what the holder lives by.
-func (a *Agent) attend(h *holder) {
+// startWatching starts the holder's timer and, if the holder has a process, watches for its exit.
+func (a *Agent) startWatching(h *holder) {
 	h.mu.Lock()
 	rec := h.rec
 	h.mu.Unlock()
-	h.restart()
+	h.resetTimer()
 	if rec.Process.PID != 0 {
 		a.watchProcess(h, rec.Process)
 	}
@@ -205,17 +205,17 @@ func (a *Agent) watchProcess(h *holder, p process) {
 	})
 }
 
-// claim finds the holder that a request is for, or makes one.
+// claim returns the existing holder that a checkout request refers to, or creates a new one.
 func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made bool, err error) {
 	var p process
 	if r.PID != 0 {
-		if p, err = c.watched(r.PID); err != nil {
+		if p, err = c.resolveProcess(r.PID); err != nil {
 			return nil, false, err
 		}
 	}
 	ttl := time.Duration(0)
 	if k == byConnection {
-		p = c.process // looked at after a restart
+		p = c.process // saved so that a restarted agent can check whether the caller has exited
 	} else if ttl, err = r.ttl(a.cfg.DefaultTTL); err != nil {
 		return nil, false, err
 	}
@@ -242,13 +242,13 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 		return nil, false, &refusal{reason: client.Unreachable, message: "the seats of this session are being given back: ask again", retryMS: 200}
 	}
 	if have := a.holders[id]; have != nil {
-		if err := have.mayBeUsed(c, k, p, r, principal); err != nil {
+		if err := have.checkReuse(c, k, p, r, principal); err != nil {
 			return nil, false, err
 		}
 		return have, false, nil
 	}
 	if have := a.processes[p]; have != nil && k == byProcess && id == "" {
-		if err := have.mayBeUsed(c, k, p, r, principal); err != nil {
+		if err := have.checkReuse(c, k, p, r, principal); err != nil {
 			return nil, false, err
 		}
 		return have, false, nil
@@ -258,7 +258,7 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 	}
 	if id == "" {
 		var raw [16]byte
-		_, _ = rand.Read(raw[:]) // does not fail
+		_, _ = rand.Read(raw[:]) // crypto/rand does not fail
 		id = hex.EncodeToString(raw[:])
 	}
 	h = a.newHolder(record{ID: id, Kind: k, UID: c.uid, Principal: principal, Instance: r.InstanceID, Booking: r.Booking,
@@ -270,7 +270,8 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 	return h, true, nil
 }
 
-// checkSessionLimits says whether one more session fits. The caller holds mu.
+// checkSessionLimits returns an error if another session would exceed the total or per-user limit. The caller
+// must hold mu.
 func (a *Agent) checkSessionLimits(c caller) error {
 	if len(a.holders)+len(a.leaving) >= a.set.Sessions {
 		a.metrics.refused.WithLabelValues("sessions").Inc()
@@ -278,19 +279,19 @@ func (a *Agent) checkSessionLimits(c caller) error {
 	}
 	own := 0
 	for _, h := range a.holders {
-		if h.rec.UID == c.uid { // never changes
+		if h.rec.UID == c.uid { // UID never changes, so h.mu is not needed
 			own++
 		}
 	}
-	if own >= a.set.UserSessions && !c.steward {
+	if own >= a.set.UserSessions && !c.privileged {
 		a.metrics.refused.WithLabelValues("sessions_per_user").Inc()
 		return &refusal{reason: lease.Overloaded, message: "you have all the sessions that one user may have (agent.sessions_per_user)", retryMS: 1000}
 	}
 	return nil
 }
 
-// mayBeUsed says whether a caller's checkout may go to this holder.
-func (h *holder) mayBeUsed(c caller, k kind, p process, r *checkoutRequest, principal lease.Principal) error {
+// checkReuse returns an error unless the caller's checkout may be added to this existing holder.
+func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, principal lease.Principal) error {
 	of := h.rec.Principal
 	switch {
 	case !h.ownedBy(c):
@@ -305,21 +306,22 @@ func (h *holder) mayBeUsed(c caller, k kind, p process, r *checkoutRequest, prin
 	return nil
 }
 
-// ownedBy: the kind, the user and the process of a holder never change. A process owns its own
-// sessions, also when it runs as another user by now.
+// ownedBy reports whether the caller may access the holder. A process owns its sessions even if it has since
+// switched to another user. The method needs no lock, because a holder's user and process never change.
 func (h *holder) ownedBy(c caller) bool {
-	return c.steward || h.rec.UID == c.uid || c.process.PID != 0 && h.rec.Process == c.process
+	return c.privileged || h.rec.UID == c.uid || c.process.PID != 0 && h.rec.Process == c.process
 }
 
-// errStopping says nothing of any seat.
+// errStopping is the response while the agent shuts down. It does not imply that any lease was lost.
 var errStopping = &refusal{reason: client.Unreachable, message: "the agent is stopping: ask again", retryMS: 1000}
 
-// notYours does not tell another user's session from one that there never was.
+// notYours returns the same error for another user's session as for a session that does not exist, so that
+// callers cannot probe for session IDs.
 func notYours(id string) error {
 	return refuse(lease.SessionUnknown, "no such session of yours: %.40s (check out again)", id)
 }
 
-// find gives the holder that a caller names by its id, or by its process.
+// find returns the caller's holder with the given session ID or, if id is empty, the given process ID.
 func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	if id == "" && pid == 0 {
 		return nil, refuse(lease.Invalid, "which session? give session_id, or the pid it was taken for")
@@ -327,7 +329,7 @@ func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	var p process
 	if id == "" {
 		var err error
-		if p, err = c.watched(pid); err != nil {
+		if p, err = c.resolveProcess(pid); err != nil {
 			return nil, err
 		}
 	}
@@ -338,7 +340,7 @@ func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	}
 	a.mu.Unlock()
 	if stopping {
-		return nil, errStopping // what it kept is not lost: the next run says of it
+		return nil, errStopping // the session is not necessarily lost, because the next run may resume it
 	}
 	if h == nil || !h.ownedBy(c) {
 		if id == "" {
@@ -349,8 +351,8 @@ func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	return h, nil
 }
 
-// of lists the holders that a caller may see, in a steady order.
-func (a *Agent) of(c caller) []*holder {
+// visibleTo returns the holders that the caller may see, sorted by ID.
+func (a *Agent) visibleTo(c caller) []*holder {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var list []*holder
@@ -363,12 +365,12 @@ func (a *Agent) of(c caller) []*holder {
 	return list
 }
 
-// end ends a holder, for the first reason given, and returns its seats beside.
+// end closes a holder and releases its seats in the background. Only the first call has an effect.
 func (a *Agent) end(h *holder, why string) {
 	a.endIf(h, why, func() bool { return true })
 }
 
-// endIf ends a holder if it still should be, which is asked with its mutex held.
+// endIf is like end, but only if should returns true. It calls should with h.mu held.
 func (a *Agent) endIf(h *holder, why string, should func() bool) {
 	h.mu.Lock()
 	if h.over != "" || !should() {
@@ -378,7 +380,7 @@ func (a *Agent) endIf(h *holder, why string, should func() bool) {
 	h.over = why
 	h.arm(0, "")
 	session := h.session
-	h.bump()
+	h.notifyChange()
 	h.mu.Unlock()
 	a.mu.Lock()
 	delete(a.holders, h.id)
@@ -392,10 +394,10 @@ func (a *Agent) endIf(h *holder, why string, should func() bool) {
 	a.log.Info("session ended", "session", h.id, "user", h.rec.Principal.User, "pid", h.rec.Process.PID, "why", why)
 	if session != nil {
 		a.work.Go(func() { a.returnSeats(h) })
-	} // else whoever opens the session closes it
+	} // otherwise begin or resume closes the session once it is open
 }
 
-// returnSeats closes the session of a holder that has ended.
+// returnSeats closes the cluster session of a closed holder, which releases its seats.
 func (a *Agent) returnSeats(h *holder) {
 	defer close(h.returned)
 	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
@@ -406,7 +408,7 @@ func (a *Agent) returnSeats(h *holder) {
 	a.drop(h)
 }
 
-// drop forgets a holder on the disk.
+// drop deletes a closed holder from the state directory and from a.leaving.
 func (a *Agent) drop(h *holder) {
 	h.disk.Lock()
 	defer h.disk.Unlock()
@@ -418,7 +420,7 @@ func (a *Agent) drop(h *holder) {
 	delete(a.leaving, h.id)
 }
 
-// counts are for status and metrics.
+// counts returns the agent's totals for the status response and the metrics.
 func (a *Agent) counts() agentView {
 	a.mu.Lock()
 	all := make([]*holder, 0, len(a.holders))
@@ -443,8 +445,9 @@ func (a *Agent) counts() agentView {
 	return v
 }
 
-// Stop ends the agent: what was asked is answered, then the seats are returned or kept for
-// its next run, as its settings say, and the state folder is free. ctx bounds the return.
+// Stop stops the agent and unlocks its state directory. If Settings.ReturnOnExit is set, it releases all
+// seats, and waits for that until ctx is done. Otherwise it leaves the sessions for the agent's next run to
+// resume.
 func (a *Agent) Stop(ctx context.Context) {
 	a.mu.Lock()
 	a.stopping = true

@@ -9,16 +9,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// maxEnviron bounds what is read of a process's environment: what Linux allows with its usual stack.
+// maxEnviron limits how much of a process's environment is read. It is the Linux limit for the default stack
+// size.
 const maxEnviron = 2 << 20
 
-// bookingOf is the booking that a request names, else the one that its caller was started with.
-// Without either, the SDK takes the agent's own, which is the job's where the agent is a sidecar.
+// bookingOf returns the booking that the request names, or else the SEATKEEPER_BOOKING variable of the
+// calling process. If it returns neither, the SDK uses the agent's own variable, which names the job's
+// booking when the agent runs as a sidecar.
 func bookingOf(c caller, r *checkoutRequest) (id string, optional bool) {
 	if r.Booking != "" {
 		return r.Booking, r.BookingOptional
 	}
-	// Only Linux has this file, and shows it to root and to the process's own user.
+	// This file exists only on Linux, where only root and the process's own user can read it.
 	f, err := os.Open("/proc/" + strconv.Itoa(c.process.PID) + "/environ")
 	if err != nil {
 		return "", false
@@ -26,7 +28,7 @@ func bookingOf(c caller, r *checkoutRequest) (id string, optional bool) {
 	defer f.Close()
 	environ, _ := io.ReadAll(io.LimitReader(f, maxEnviron))
 	for variable := range strings.SplitSeq(string(environ), "\x00") {
-		if id, ok := strings.CutPrefix(variable, client.EnvBooking+"="); ok && c.process.alive() { // else the pid is another's
+		if id, ok := strings.CutPrefix(variable, client.EnvBooking+"="); ok && c.process.alive() { // guards against PID reuse
 			return strings.Clone(id), true
 		}
 	}

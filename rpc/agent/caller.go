@@ -11,24 +11,25 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// caller is who is at the other end of a connection.
+// caller identifies the peer of a connection.
 type caller struct {
-	uid int // noUID where the system does not say
+	uid int // noUID for callers on a TCP port
 	// user is the login name of uid.
 	user string
-	// process is the caller's process, its zero value where it is not known (another
-	// machine's or container's).
+	// process is the calling process. It is the zero value if the agent cannot see that process, for example
+	// because it runs in another container.
 	process process
-	// inner is the caller's pid as it sees it itself; it differs from process.PID when the
-	// caller lives in a pid namespace of its own.
+	// inner is the caller's PID in its own PID namespace. It differs from process.PID if the caller runs in a
+	// container.
 	inner int
-	// steward is root or the agent's own user: sees and returns everything.
-	steward bool
-	// trusted may name other users and hosts, by the settings of the moment.
+	// privileged is true for root and the agent's own user, who can see and release all sessions.
+	privileged bool
+	// trusted is true if the current settings let the caller check out for other users and hosts.
 	trusted bool
 }
 
-// noUID is the user id of callers who are known by a token alone.
+// noUID is the user ID of callers that authenticate with the agent's bearer token instead of peer
+// credentials.
 const noUID = -1
 
 type callerKey struct{}
@@ -42,27 +43,28 @@ func callerOf(ctx context.Context) caller {
 	return c
 }
 
-// identifyUser fills in what the peer's user id means here.
+// identifyUser sets the caller's user name and privileges from its user ID.
 func (a *Agent) identifyUser(c caller) caller {
 	if c.uid == noUID {
-		c.user, c.steward = a.cfg.User, true
+		c.user, c.privileged = a.cfg.User, true
 	} else {
 		c.user = userName(c.uid)
-		c.steward = c.uid == 0 || c.uid == os.Getuid()
+		c.privileged = c.uid == 0 || c.uid == os.Getuid()
 	}
 	return c
 }
 
-// share is how much of a limit is one user's: all of it (0) for a steward.
-func (c caller) share(perUser int) int {
-	if c.steward {
+// userLimit returns the per-user limit that applies to the caller. For a privileged caller it is 0, which
+// means no limit.
+func (c caller) userLimit(perUser int) int {
+	if c.privileged {
 		return 0
 	}
 	return perUser
 }
 
-// userName is the login name of a user id; one that the system has no name for is named
-// by its number, so that the seats of two users are never mixed up.
+// userName returns the login name of a user ID. If the system has no name for it, the result is "uid-"
+// followed by the number, so that different users never get the same name.
 func userName(uid int) string {
 	u, err := user.LookupId(strconv.Itoa(uid))
 	if err != nil || u.Username == "" {
@@ -74,8 +76,8 @@ func userName(uid int) string {
 	return u.Username
 }
 
-// principal is on whose behalf a request is made: the caller's own user and this host,
-// unless it may name others.
+// principal returns the principal for a checkout request. It has the caller's user and the agent's host,
+// unless a trusted caller names others.
 func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error) {
 	p := lease.Principal{User: c.user, Host: a.cfg.Host, Display: r.Display, VendorDefined: r.VendorDefined, Project: r.Project}
 	if r.User != "" && r.User != p.User {
@@ -99,9 +101,9 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 	return p, nil
 }
 
-// watched is the process that a request names, which must be the caller's own or its
-// user's.
-func (c caller) watched(pid int) (process, error) {
+// resolveProcess returns the process with the given PID. Unless the caller is privileged, it must be the
+// calling process or belong to the same user.
+func (c caller) resolveProcess(pid int) (process, error) {
 	if pid < 0 {
 		return process{}, refuse(lease.Invalid, "pid %d: want the number of a process", pid)
 	}
@@ -118,13 +120,13 @@ func (c caller) watched(pid int) (process, error) {
 	if err != nil {
 		return process{}, refuse(lease.Invalid, "pid %d: %v", pid, err)
 	}
-	if uid != c.uid && !c.steward && p != c.process { // who changed its user has files in /proc that are root's
+	if uid != c.uid && !c.privileged && p != c.process { // a process that changed its user appears in /proc as root's
 		return process{}, refuse(lease.Forbidden, "process %d is not yours", pid)
 	}
 	return p, nil
 }
 
-// refusal is a "no" of the agent itself.
+// refusal is an error that comes from the agent itself and not from the cluster.
 type refusal struct {
 	reason  lease.Reason
 	message string

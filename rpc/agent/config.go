@@ -14,105 +14,111 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Defaults and bounds, each with its reason.
+// Defaults and limits of the agent.
 const (
-	// DefaultSessions is what one message of heartbeats carries; a second one costs little,
-	// but a machine with more programs under licence than this has a runaway among them.
+	// DefaultSessions is the number of sessions that fit in one batched heartbeat. A second batch would be
+	// cheap, but more licensed programs than this on one machine suggest a runaway script.
 	DefaultSessions = lease.MaxRenewMany
-	// DefaultUserSessions leaves room for others when one user's script runs away.
+	// DefaultUserSessions prevents one user's runaway script from using up all sessions.
 	DefaultUserSessions = 1024
-	// DefaultConnections: every session may have its connection, and some are for looking.
-	// It stays below the open files that the unit allows. DefaultUserConnections leaves room
-	// for others.
+	// DefaultConnections allows one connection per session, plus some for status requests. It is below the
+	// open file limit of the systemd unit. DefaultUserConnections prevents one user from using them all.
 	DefaultConnections     = DefaultSessions + 512
 	DefaultUserConnections = DefaultUserSessions + 128
-	// DefaultInFlight and DefaultUserInFlight bound calls that are being answered: the
-	// cluster takes 30 at a time from one client, and others of this machine wait their turn.
+	// DefaultInFlight and DefaultUserInFlight limit the requests that are handled concurrently. The cluster
+	// accepts 30 concurrent requests from one client, and the agent's other requests wait their turn.
 	DefaultInFlight     = 256
 	DefaultUserInFlight = 64
-	// DefaultWaiting bounds calls that wait: for seats, or for a change (watch).
-	// DefaultUserWaiting leaves room for others.
+	// DefaultWaiting limits the requests that are waiting for seats or watching for a change.
+	// DefaultUserWaiting is the same limit for one user.
 	DefaultWaiting     = 1024
 	DefaultUserWaiting = 256
-	// DefaultTTL is how long a lease by the clock lives without a renewal, if the caller
-	// does not say; MinTTL fits a call from a busy machine, MaxTTL is a day's work.
+	// DefaultTTL is how long a session without a process lasts without a renewal, if the caller sets no
+	// ttl_ms. MinTTL leaves time for a renewal on a busy machine, and MaxTTL covers a full day's work.
 	DefaultTTL = time.Minute
 	MinTTL     = time.Second
 	MaxTTL     = 24 * time.Hour
-	// DefaultRejoin is how long a program whose connection ended with the agent may take to
-	// open another: it outlasts a restart of both.
+	// DefaultRejoin is how long a program has to reconnect its /v1/hold session after the agent restarts. It
+	// is long enough for both the agent and the program to restart.
 	DefaultRejoin = time.Minute
 
-	// maxBody bounds a request: 64 features with long names are some 20 KiB.
+	// maxBody limits the size of a request body. A checkout of 64 features with long names takes about 20
+	// KiB.
 	maxBody = 64 << 10
-	// maxHeader bounds its headers, which nobody here needs.
+	// maxHeader limits the size of a request's headers.
 	maxHeader = 8 << 10
-	// headerTimeout and bodyTimeout cut off whoever sends nothing: a local caller is quick.
+	// headerTimeout and bodyTimeout limit the time to send a request. They are short because callers are
+	// local.
 	headerTimeout = 5 * time.Second
 	bodyTimeout   = 10 * time.Second
-	// answerTimeout cuts off whoever does not read its answer.
+	// answerTimeout limits the time that a caller may take to read a response.
 	answerTimeout = 10 * time.Second
-	// maxTurned bounds the connections too many that are told so; others are just closed.
-	maxTurned = 64
-	// maxScrapes bounds looks at the metrics at once: each looks at all sessions.
+	// maxRejecting limits how many excess connections are sent an error response at the same time. Further
+	// ones are closed without a response.
+	maxRejecting = 64
+	// maxScrapes limits concurrent metrics requests, because each one reads all sessions.
 	maxScrapes = 4
-	// idleTimeout closes a connection that is kept open for nothing.
+	// idleTimeout is how long an unused keep-alive connection stays open.
 	idleTimeout = 2 * time.Minute
-	// maxWait and maxWatch bound one call; the caller asks again.
+	// maxWait and maxWatch limit how long one request can wait. To wait longer, the caller repeats the
+	// request.
 	maxWait  = 10 * time.Minute
 	maxWatch = 10 * time.Minute
-	// readyWait is how long a call waits for a session that is being resumed.
+	// readyWait is how long a request waits for a session that is being resumed.
 	readyWait = 10 * time.Second
-	// returnTimeout bounds giving a session's seats back; if the cluster cannot be reached
-	// they come back by expiry, for nobody renews them any more.
+	// returnTimeout limits the time to release a session's seats. If the cluster is unreachable, the leases
+	// expire because the agent no longer renews them.
 	returnTimeout = 30 * time.Second
-	// resumeFor is how long an agent tries to resume a session. By then the cluster has
-	// reclaimed its seats, or could do nothing at all.
+	// resumeFor is how long the agent tries to resume a session. After that time, either the leases have
+	// expired or the cluster has been down throughout.
 	resumeFor = time.Hour
-	// resumePause lies between two tries where not the cluster is the trouble.
+	// resumePause is the delay before resuming is retried after an error such as a full disk. The SDK itself
+	// retries while the cluster is unreachable.
 	resumePause = 200 * time.Millisecond
-	// resumeAtOnce bounds the sessions that are resumed at the same time.
+	// resumeAtOnce limits how many sessions are resumed concurrently.
 	resumeAtOnce = 64
 )
 
-// Settings are what can change while the agent runs.
+// Settings holds the part of the configuration that Reload can change while the agent runs.
 type Settings struct {
-	// Sessions, Connections, InFlight and Waiting are limits, and the others those of one
-	// user; 0 means the default. Root and the agent's own user have no such share but of
-	// calls in flight.
+	// Sessions, Connections, InFlight and Waiting are limits for the whole agent, and the fields that start
+	// with User are limits for each user. A value of 0 selects the default. Root and the agent's own user are
+	// exempt from all per-user limits except UserInFlight.
 	Sessions, UserSessions, Connections, UserConnections, InFlight, UserInFlight, Waiting, UserWaiting int
-	// TrustedUsers may name another user or host than their own. Root and the agent's own
-	// user may in any case.
+	// TrustedUsers lists the users who may check out seats for another user or host. Root and the agent's own
+	// user are always trusted.
 	TrustedUsers []string
-	// ReturnOnExit returns all seats when the agent stops; else they stay for its next run.
+	// ReturnOnExit releases all seats when the agent stops. By default they are kept for the agent's next
+	// run.
 	ReturnOnExit bool
 }
 
-// Config is what an agent needs.
+// Config configures an Agent.
 type Config struct {
 	Settings
-	// Client is the way to the cluster; it should have BatchHeartbeats. The agent closes it.
+	// Client connects to the cluster, and should have BatchHeartbeats set. The agent closes it when it stops.
 	Client *client.Client
-	// StateDir holds the sessions, with their secrets. It is made with mode 0700.
+	// StateDir is the directory in which sessions and their secrets are saved. It is created with mode 0700.
 	StateDir string
-	// BorrowFolder has borrowed seats, which callers that they are bound to get first; empty: none.
+	// BorrowFolder, if set, is a directory of borrowed seats. A checkout uses a seat from it, instead of
+	// contacting the cluster, if the seat is bound to the caller.
 	BorrowFolder string
-	// Host is the host name of all principals; empty means this machine's.
+	// Host is the host name that the agent sends with checkouts. If it is empty, this machine's name is used.
 	Host string
-	// User is the agent's own user, whom callers with the token of a TCP port are taken for.
+	// User is the agent's own user name. Callers on a TCP port are treated as this user.
 	User string
-	// DefaultTTL and Rejoin are described with their constants; 0 means these.
+	// DefaultTTL and Rejoin override the constants DefaultTTL and DefaultRejoin, unless they are 0.
 	DefaultTTL, Rejoin time.Duration
-	// Face gives the HTTP status and the code of a reason, as the cluster's API does.
+	// Face maps an error reason to the HTTP status and error code that the cluster's API uses for it.
 	Face func(lease.Reason) (status int, code string)
-	// Version is shown by status.
+	// Version is the version that /v1/status reports.
 	Version    string
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 	Gatherer   prometheus.Gatherer
 }
 
-// Validate says what is wrong with c, one line for each mistake.
+// Validate checks c and returns an error with one line for each invalid setting.
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Client == nil || c.Face == nil || c.Logger == nil || c.Registerer == nil || c.Gatherer == nil {
@@ -157,10 +163,10 @@ func (s Settings) withDefaults() Settings {
 	return s
 }
 
-// bounds are how long a caller may take with each part of a call.
+// bounds holds the timeouts for sending a request's headers, sending its body and reading the response.
 type bounds struct{ header, body, answer time.Duration }
 
-// newServer is an HTTP server that cuts off whoever is slow.
+// newServer returns an HTTP server that disconnects slow clients.
 func newServer(h http.Handler, b bounds) *http.Server {
 	return &http.Server{Handler: h, ReadHeaderTimeout: b.header, ReadTimeout: b.body, WriteTimeout: b.body + b.answer,
 		IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader}

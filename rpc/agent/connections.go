@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// counted holds the open connections within the limits, in all and by user, and knows who
-// is at the other end of each.
-type counted struct {
+// limitListener is a listener that identifies the peer of each connection, and enforces the total and
+// per-user connection limits.
+type limitListener struct {
 	net.Listener
 	a *Agent
-	// turned are those that are being told that there is no room.
-	turned gate
+	// rejecting counts the excess connections that are being sent an error response.
+	rejecting limiter
 }
 
-func (l *counted) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
 		if err != nil {
@@ -29,15 +29,16 @@ func (l *counted) Accept() (net.Conn, error) {
 			continue
 		}
 		set := l.a.settings()
-		if l.a.conns.enter(who.uid, set.Connections, who.share(set.UserConnections)) {
+		if l.a.conns.enter(who.uid, set.Connections, who.userLimit(set.UserConnections)) {
 			return &countedConn{Conn: conn, a: l.a, who: who, open: make(chan struct{}, 1)}, nil
 		}
 		l.a.metrics.refused.WithLabelValues("connections").Inc()
-		l.turnAway(conn)
+		l.reject(conn)
 	}
 }
 
-// callerAt asks the system who is at the other end; on a TCP port it is who has the token.
+// callerAt identifies the peer of a connection. On a Unix socket it uses the peer credentials. A TCP peer is
+// treated as the agent's own user, and must present the bearer token with each request.
 func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
@@ -50,33 +51,33 @@ func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 	return a.identifyUser(c), nil
 }
 
-// noRoom is what a connection too many is told.
-const noRoom = `{"code":"RESOURCE_EXHAUSTED","message":"too many connections (agent.connections, agent.connections_per_user): ask again","reason":"overloaded","final":false,"retry_after_ms":1000}` + "\n"
+// tooManyConnections is the response body for a connection that exceeds a limit.
+const tooManyConnections = `{"code":"RESOURCE_EXHAUSTED","message":"too many connections (agent.connections, agent.connections_per_user): ask again","reason":"overloaded","final":false,"retry_after_ms":1000}` + "\n"
 
-// turnAway tells a connection too many so, if not too many are being told already, and
-// closes it. Its request is read before, as far as it is there: who is hung up on while it
-// writes does not look for an answer.
-func (l *counted) turnAway(conn net.Conn) {
-	if !l.turned.enter(0, maxTurned, 0) {
+// reject sends an error response to an excess connection and closes it. If maxRejecting such responses are
+// already in progress, it only closes the connection. It reads the start of the request first, because a
+// client that is disconnected while it writes does not read the response.
+func (l *limitListener) reject(conn net.Conn) {
+	if !l.rejecting.enter(0, maxRejecting, 0) {
 		_ = conn.Close()
 		return
 	}
 	go func() {
-		defer l.turned.leave(0)
+		defer l.rejecting.leave(0)
 		defer conn.Close()
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		var request [maxHeader]byte
 		_, _ = conn.Read(request[:])
-		_, _ = fmt.Fprintf(conn, "HTTP/1.1 429 Too Many Requests\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(noRoom), noRoom)
+		_, _ = fmt.Fprintf(conn, "HTTP/1.1 429 Too Many Requests\r\nContent-Type: application/json\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(tooManyConnections), tooManyConnections)
 	}()
 }
 
-// countedConn is one that was let in.
+// countedConn is an accepted connection, which counts toward the limits until it is closed.
 type countedConn struct {
 	net.Conn
 	a    *Agent
 	who  caller
-	open chan struct{} // full once it was closed
+	open chan struct{} // filled by the first call to Close
 }
 
 func (c *countedConn) Close() error {
@@ -88,7 +89,7 @@ func (c *countedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// connContext notes who is at the other end of a new connection.
+// connContext adds the identity of a new connection's peer to its context.
 func connContext(ctx context.Context, conn net.Conn) context.Context {
 	return withCaller(ctx, conn.(*countedConn).who)
 }

@@ -229,7 +229,7 @@ func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
 		defer h.mu.Unlock()
 		return h.timer != nil
 	}
-	h.restart()
+	h.resetTimer()
 	if !armed() {
 		t.Fatal("its time does not run")
 	}
@@ -238,7 +238,7 @@ func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
 		t.Error("its time runs while two calls wait")
 	}
 	first()
-	h.restart() // by a renewal
+	h.resetTimer() // by a renewal
 	if armed() {
 		t.Error("its time runs while a call waits")
 	}
@@ -251,8 +251,8 @@ func TestATimeToLiveStandsStillWhileSomebodyWaits(t *testing.T) {
 func TestAConnectionThatIsBackEarlyIsNotWaitedFor(t *testing.T) {
 	a, _ := servedAgent(t, unhurried, Settings{})
 	h := a.newHolder(record{ID: "x", Kind: byConnection})
-	h.join()
-	if h.restart(); h.timer != nil {
+	h.attach()
+	if h.resetTimer(); h.timer != nil {
 		t.Error("the seats of an open connection would be given back")
 	}
 }
@@ -289,7 +289,7 @@ func TestNothingIsSaidOfSeatsThatAreLeavingOrLeftToTheNextRun(t *testing.T) {
 	if after := h.view(); before != "ready" || after.Session.State != "resuming" || len(after.Lost) != 0 {
 		t.Errorf("left to the next run a session is %+v, and was %s before", after, before)
 	}
-	if shown, err := h.shown(); !unreachable(err) {
+	if shown, err := h.checkedView(); !unreachable(err) {
 		t.Errorf("whoever asks for a session that was left to the next run is told %+v, %v", shown, err)
 	}
 	a.mu.Lock()
@@ -344,7 +344,7 @@ func TestAProcessHasOneUsersSeatsAndKeepsThemAsAnother(t *testing.T) {
 		t.Fatal(err)
 	}
 	elsewhere := process{PID: 1, Start: "x"}
-	scheduler := caller{uid: 54321, user: "lsf", process: elsewhere, inner: 1, trusted: true, steward: true}
+	scheduler := caller{uid: 54321, user: "lsf", process: elsewhere, inner: 1, trusted: true, privileged: true}
 	h, _, err := a.claim(scheduler, byProcess, &checkoutRequest{PID: me.PID, User: "ann"})
 	if err != nil {
 		t.Fatal(err)

@@ -1,27 +1,26 @@
-// Package agent keeps seats for the processes of one machine, or of one pod, that cannot
-// keep them themselves: it listens on a local socket and speaks plain HTTP and JSON there,
-// so that a program in any language is a client with three calls.
+// Package agent holds seats on behalf of the processes of one machine or pod. It serves a small HTTP and JSON
+// API on a local socket, so that a program in any language can check out a seat without an SDK.
 //
-// Its words: a caller is who is at the other end of a connection, by the system's word
-// (the peer's user id), never by its own. A holder is one caller's claim: a process, an
-// open connection, or a lease by the clock. Each holder has a session of its own with the
-// cluster, so that the share rules judge two processes as they would judge two programs
-// with an SDK; the heartbeats of all sessions go out in one message.
+// A caller is the peer of a connection. The agent identifies it by the user ID that the operating system
+// reports, never by what the caller claims. A holder is the agent's record of one caller's seats. There are
+// three kinds, which differ in when the agent releases the seats:
 //
-//	process     ends when the process ends (pid and start time, never the pid alone)
-//	connection  ends when the connection is closed
-//	ttl         ends when nobody renewed it for its time to live
+//	process     when the process exits (identified by PID and start time, because PIDs are reused)
+//	connection  when the connection closes
+//	ttl         when the TTL passes without a renewal
 //
-// Its one rule: a seat outlives its holder by no more than it takes to tell the cluster,
-// and a holder outlives the agent. All that is needed to go on is on the disk before a
-// session is first used; an agent that starts again looks which holders are still there,
-// resumes their sessions (same leases, same fencing tokens) and returns the others' seats.
+// Each holder has its own session with the cluster, so the license's sharing rules treat two processes as
+// they would treat two programs that use an SDK. The heartbeats of all sessions are sent in one batch.
 //
-// What it says of a lease is what the SDK believes at that moment: "valid" ends before the
-// cluster may give the seat to somebody else. While a session is being resumed nothing is
-// said at all.
+// The agent releases a holder's seats as soon as the holder is gone, and holders survive a restart of the
+// agent. To make that possible, the agent saves each session to disk before it first uses the session. After
+// a restart, it resumes the sessions of the holders that still exist, with the same leases and fencing
+// tokens, and releases the seats of the others.
 //
-// It assumes that the local clock never stands still while real time passes (see package
-// client). Times to live are measured on the clock that stops while the machine sleeps,
-// for then nobody can renew.
+// The agent reports the state of a lease as the SDK computes it at that moment, so "valid" becomes false
+// before the cluster can grant the seat to another client. It reports no leases for a session that is still
+// being resumed.
+//
+// Lease deadlines rely on the clock assumptions of package client. A holder's TTL, in contrast, is measured
+// on a clock that stops during suspend, because a suspended program cannot renew.
 package agent

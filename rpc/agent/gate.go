@@ -2,16 +2,16 @@ package agent
 
 import "sync"
 
-// gate counts what goes on at once, in all and by user.
-type gate struct {
+// limiter counts concurrent operations, in total and per user.
+type limiter struct {
 	mu     sync.Mutex
 	all    int
 	byUser map[int]int
 }
 
-// enter lets one more in, if there are fewer than max in all and fewer than perUser of
-// this user (0: no such limit).
-func (g *gate) enter(uid, max, perUser int) bool {
+// enter admits one more operation if fewer than max are running in total and fewer than perUser are running
+// for this user. A perUser of 0 means no per-user limit. It reports whether the operation was admitted.
+func (g *limiter) enter(uid, max, perUser int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.all >= max || perUser > 0 && g.byUser[uid] >= perUser {
@@ -25,7 +25,7 @@ func (g *gate) enter(uid, max, perUser int) bool {
 	return true
 }
 
-func (g *gate) leave(uid int) {
+func (g *limiter) leave(uid int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.all--
@@ -34,7 +34,7 @@ func (g *gate) leave(uid int) {
 	}
 }
 
-func (g *gate) count() int {
+func (g *limiter) count() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.all

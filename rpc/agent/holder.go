@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// kind is by what a holder lives.
+// kind determines when a holder's seats are released. The package documentation describes the kinds.
 type kind string
 
 const (
@@ -24,11 +24,11 @@ const (
 
 func (k kind) known() bool { return k == byProcess || k == byConnection || k == byTTL }
 
-// held is one lease of a holder, and what does not change of it.
+// held is one lease of a holder, with a copy of the lease's immutable fields.
 type held struct {
 	*client.Lease
 	view     lostView
-	borrowed *item // nil if the cluster granted it
+	borrowed *item // nil unless the lease is for a borrowed seat
 }
 
 func heldOf(l *client.Lease) held {
@@ -39,48 +39,49 @@ func heldOf(l *client.Lease) held {
 	return h
 }
 
-// holder is one caller's claim, with a session of its own.
+// holder holds the seats of one caller, in its own cluster session.
 type holder struct {
 	a  *Agent
 	id string
 
-	// ready is closed when the session is there, or will never be. returned is closed when
-	// its seats were given back after its end.
+	// ready is closed when the session has been opened or has failed to open. returned is closed when the
+	// holder has been closed and its seats have been released.
 	ready, returned chan struct{}
-	// ctx ends with the holder.
+	// ctx is canceled when the holder is closed.
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// disk orders the writes of the record.
+	// disk serializes writes of the holder's record.
 	disk sync.Mutex
-	// mu is taken by what the SDK calls with its own locks held: so nothing of the SDK is
-	// called with mu held.
+	// mu must not be held while calling the SDK, because SDK callbacks acquire mu while they hold the SDK's
+	// own locks.
 	mu      sync.Mutex
-	rec     record // what is on the disk, or about to be
+	rec     record // the saved record, including changes that are about to be written
 	session *client.Session
 	leases  []held
-	// gone are leases that were lost while no agent ran.
+	// gone lists the leases that were lost while the agent was not running.
 	gone []lostView
-	// revision and changed tell of changes.
+	// On each change, revision is incremented, and changed is closed and replaced.
 	revision uint64
 	changed  chan struct{}
-	calls    int // that use it now
-	conns    int // that it lives by
-	paused   int // calls for which its time does not run
+	calls    int // number of requests that are using the holder
+	conns    int // number of open /v1/hold connections
+	paused   int // number of requests that have paused the timer
 	timer    *time.Timer
-	deadline time.Time // of the timer
-	over     string    // why it has ended
+	deadline time.Time // when timer fires
+	over     string    // why the holder was closed, or "" while it is open
 }
 
 func (a *Agent) newHolder(rec record) *holder {
 	h := &holder{a: a, id: rec.ID, rec: rec, ready: make(chan struct{}), returned: make(chan struct{}), changed: make(chan struct{}),
-		// Not from 1, so that a caller of an earlier run sees that something has happened.
+		// Start at the current time, so that a watcher with a revision from the agent's previous run sees a
+		// change.
 		revision: uint64(time.Now().UnixMilli())}
 	h.ctx, h.cancel = context.WithCancel(a.ctx)
 	return h
 }
 
-// remember is the SDK's: it puts the session on the disk.
+// remember saves the session's credentials to disk. It is the SDK's SessionConfig.Remember callback.
 func (h *holder) remember(s client.SavedSession) error {
 	h.mu.Lock()
 	h.rec.Session = savedSession{ID: s.ID.String(), Secret: s.Secret, Incarnation: s.Incarnation}
@@ -88,7 +89,7 @@ func (h *holder) remember(s client.SavedSession) error {
 	return h.save()
 }
 
-// save writes the holder as it is now.
+// save writes the holder's current record to disk.
 func (h *holder) save() error {
 	h.disk.Lock()
 	defer h.disk.Unlock()
@@ -104,7 +105,7 @@ func (h *holder) save() error {
 	return h.a.store.save(rec)
 }
 
-// open opens the session, or resumes it.
+// open opens a new cluster session, or resumes the given one.
 func (h *holder) open(ctx context.Context, resumed client.SavedSession) (*client.Session, error) {
 	return h.a.cfg.Client.OpenSession(ctx, client.SessionConfig{
 		Principal: h.rec.Principal, InstanceID: h.rec.Instance, BorrowFolder: h.a.cfg.BorrowFolder,
@@ -113,26 +114,26 @@ func (h *holder) open(ctx context.Context, resumed client.SavedSession) (*client
 	})
 }
 
-// reopen resumes the session by what was remembered last.
+// reopen resumes the session with the credentials that were saved last.
 func (h *holder) reopen(ctx context.Context) (*client.Session, error) {
 	h.mu.Lock()
-	saved, _ := h.rec.Session.sdk() // it was read
+	saved, _ := h.rec.Session.sdk() // validated when the record was read
 	rec := h.rec
 	h.mu.Unlock()
 	if len(rec.Borrowed) > 0 && len(rec.Borrowed) == len(rec.Leases) {
-		saved = client.SavedSession{} // nothing is held at the cluster, which may be out of reach
+		saved = client.SavedSession{} // all seats are borrowed, so do not depend on reaching the cluster
 	}
 	return h.open(ctx, saved)
 }
 
-// resumedLeases are those that the cluster kept for the session, and its borrowed seats that are
-// still good.
+// resumedLeases returns the leases that the cluster kept for the session, plus its borrowed seats that are
+// still valid.
 func (h *holder) resumedLeases(ctx context.Context, session *client.Session) (leases []held) {
 	all := session.Leases()
 	who := offline.Holder{User: h.rec.Principal.User, Host: h.rec.Principal.Host, InstanceID: h.rec.Instance}
 	for _, it := range h.rec.Borrowed {
 		if _, err := client.LookForBorrowed(h.a.cfg.BorrowFolder, client.Item(it), who); err == nil {
-			again, _ := session.Checkout(ctx, client.Item(it)) // else it shows as lost
+			again, _ := session.Checkout(ctx, client.Item(it)) // if this fails, the lease is reported as lost
 			all = append(all, again...)
 		}
 	}
@@ -142,7 +143,7 @@ func (h *holder) resumedLeases(ctx context.Context, session *client.Session) (le
 	return leases
 }
 
-// leaseChanged hears of a lease from the SDK.
+// leaseChanged is the SDK's SessionConfig.OnStateChange callback.
 func (h *holder) leaseChanged(c client.Change) {
 	if c.To == client.Lost {
 		h.a.metrics.lost.Inc()
@@ -150,17 +151,17 @@ func (h *holder) leaseChanged(c client.Change) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.bump()
+	h.notifyChange()
 }
 
-// bump tells whoever watches. The caller holds mu.
-func (h *holder) bump() {
+// notifyChange increments the revision and wakes all watchers. The caller must hold mu.
+func (h *holder) notifyChange() {
 	h.revision++
 	close(h.changed)
 	h.changed = make(chan struct{})
 }
 
-// view shows the holder at this moment.
+// view returns the current state of the holder in the form of an API response.
 func (h *holder) view() answer {
 	h.mu.Lock()
 	session, leases := h.session, slices.Clone(h.leases)
@@ -192,29 +193,30 @@ func (h *holder) view() answer {
 	return a
 }
 
-// shown is the view for whoever asked for this session. A session that was left to the next
-// run has nothing to show: its seats, which are kept, would look lost.
-func (h *holder) shown() (answer, error) {
+// checkedView is like view, but fails if the session has been suspended for the agent's next run. The view of
+// a suspended session has no leases, so the caller would conclude that they were lost.
+func (h *holder) checkedView() (answer, error) {
 	a := h.view()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.session == nil { // looked at afterwards: the view may have met it while it was left
+	if h.session == nil { // checked after view, because suspend may have run concurrently
 		return answer{}, errStopping
 	}
 	return a, nil
 }
 
-// proved is shown with the cluster's answer to the caller's nonce, if there is one, and with the
-// chains of borrowed seats. The agent judges neither: only the program has its vendor's key.
-func (h *holder) proved(ctx context.Context, nonce string) (answer, error) {
+// viewWithProof is like checkedView. If nonce is not empty, it adds the cluster's proof for that nonce, and
+// the borrow token and proof of each borrowed seat. The agent does not verify them, because only the calling
+// program has the vendor's key.
+func (h *holder) viewWithProof(ctx context.Context, nonce string) (answer, error) {
 	h.mu.Lock()
 	session := h.session
 	h.mu.Unlock()
 	if nonce == "" || session == nil {
-		return h.shown()
+		return h.checkedView()
 	}
 	p, unproved := session.Prove(ctx, nonce)
-	a, err := h.shown()
+	a, err := h.checkedView()
 	if err = cmp.Or(err, unproved); err != nil {
 		return answer{}, err
 	}
@@ -229,7 +231,7 @@ func (h *holder) proved(ctx context.Context, nonce string) (answer, error) {
 	return a, nil
 }
 
-// checkout takes seats for the holder. Asking again for what it holds gives the same.
+// checkout checks out items for the holder. An item that it already holds takes no additional seats.
 func (h *holder) checkout(ctx context.Context, wait time.Duration, items []client.Item) error {
 	h.mu.Lock()
 	session := h.session
@@ -248,7 +250,7 @@ func (h *holder) checkout(ctx context.Context, wait time.Duration, items []clien
 	h.mu.Lock()
 	before := slices.Clone(h.leases)
 	h.mu.Unlock()
-	// What it has now instead of what it lost is not lost any more.
+	// A new lease replaces any lost lease of the same feature.
 	lost := map[uint64]bool{}
 	for _, l := range before {
 		lost[l.view.ID] = l.State() == client.Lost
@@ -268,16 +270,16 @@ func (h *holder) checkout(ctx context.Context, wait time.Duration, items []clien
 	h.leases = append(h.leases, fresh...)
 	h.gone = slices.DeleteFunc(h.gone, got)
 	h.noteLeases()
-	h.bump()
+	h.notifyChange()
 	h.mu.Unlock()
 	for _, l := range twice {
-		_ = l.CheckIn(ctx) // one claim is enough: this gives back none of the seats
+		_ = l.CheckIn(ctx) // only drops a duplicate reference; the seats stay checked out
 	}
-	h.keep()
+	h.saveLeases()
 	return nil
 }
 
-// noteLeases puts what is held into the record. The caller holds mu.
+// noteLeases copies the holder's current leases into its record. The caller must hold mu.
 func (h *holder) noteLeases() {
 	h.rec.Leases, h.rec.Borrowed = slices.Clone(h.gone), nil
 	for _, l := range h.leases {
@@ -288,16 +290,16 @@ func (h *holder) noteLeases() {
 	}
 }
 
-// keep saves what an agent that starts again need not know to keep the seats: which leases
-// there were.
-func (h *holder) keep() {
+// saveLeases saves the record after its list of leases has changed. A failure is only logged, because a
+// restarted agent does not need that list to resume the session.
+func (h *holder) saveLeases() {
 	if err := h.save(); err != nil && h.ctx.Err() == nil {
 		h.a.log.Warn("the leases of a session are not on the disk", "session", h.id, "error", err)
 	}
 }
 
-// checkin returns the leases with these ids. Those that are not the holder's are refused,
-// and then nothing is returned.
+// checkin releases the leases with the given IDs. If any ID does not belong to the holder, it fails and
+// releases nothing.
 func (h *holder) checkin(ctx context.Context, ids []uint64) ([]lostView, error) {
 	h.mu.Lock()
 	var back []held
@@ -311,22 +313,22 @@ func (h *holder) checkin(ctx context.Context, ids []uint64) ([]lostView, error) 
 	}
 	h.leases = slices.DeleteFunc(h.leases, func(l held) bool { return slices.Contains(ids, l.view.ID) })
 	h.noteLeases()
-	h.bump()
+	h.notifyChange()
 	h.mu.Unlock()
 	released := []lostView{}
 	for _, l := range back {
 		if l.Valid() {
 			released = append(released, l.view)
 		}
-		// If the cluster cannot be reached, the session goes on trying.
+		// If the cluster is unreachable, the session retries the check-in in the background.
 		_ = l.CheckIn(ctx)
 	}
-	h.keep()
+	h.saveLeases()
 	return released, nil
 }
 
-// arm makes the holder end after d, unless it is armed again or disarmed (0). The caller
-// holds mu.
+// arm sets the timer that closes the holder after d, replacing any earlier timer. A d of 0 only stops the
+// timer. The caller must hold mu.
 func (h *holder) arm(d time.Duration, why string) {
 	if h.timer != nil {
 		h.timer.Stop()
@@ -340,9 +342,9 @@ func (h *holder) arm(d time.Duration, why string) {
 	h.timer = time.AfterFunc(d, func() { h.a.endIf(h, why, func() bool { return h.deadline == at }) })
 }
 
-// restart gives what lives by the clock its whole time again: a time to live, or the time
-// to open another connection after a restart of the agent.
-func (h *holder) restart() {
+// resetTimer restarts the holder's timer with its full duration. That is the TTL or, for a connection holder
+// without a connection, the time to reconnect after the agent restarted.
+func (h *holder) resetTimer() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch ttl := time.Duration(h.rec.TTLMillis) * time.Millisecond; {
@@ -354,8 +356,8 @@ func (h *holder) restart() {
 	}
 }
 
-// pause stops the holder's time until the function that it returns is called.
-func (h *holder) pause() (goOn func()) {
+// pause stops the holder's timer. The returned function restarts it with its full duration.
+func (h *holder) pause() (restartTimer func()) {
 	h.mu.Lock()
 	h.paused++
 	h.arm(0, "")
@@ -364,17 +366,17 @@ func (h *holder) pause() (goOn func()) {
 		h.mu.Lock()
 		h.paused--
 		h.mu.Unlock()
-		h.restart()
+		h.resetTimer()
 	}
 }
 
-// suspend leaves the session to the next run of the agent. From then on nothing is said of
-// its leases, which are not lost.
+// suspend stops the session without releasing its leases, so that the agent's next run can resume it. The
+// holder reports no leases afterward.
 func (h *holder) suspend() {
 	h.mu.Lock()
 	session := h.session
 	if h.over != "" {
-		session = nil // its seats are being given back
+		session = nil // the holder is closed, and its seats are being released
 	} else {
 		h.session, h.leases = nil, nil
 		h.arm(0, "")
@@ -385,7 +387,8 @@ func (h *holder) suspend() {
 	}
 }
 
-// use keeps the holder from ending for want of leases until done is called.
+// use keeps a holder open until done is called, even if it has no leases. done closes the holder if it is
+// empty and no other request is using it.
 func (h *holder) use() (done func()) {
 	h.mu.Lock()
 	h.calls++
@@ -401,7 +404,7 @@ func (h *holder) use() (done func()) {
 	}
 }
 
-// waitReady waits until the session is there.
+// waitReady waits until the holder's session has been opened or resumed.
 func (h *holder) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()

@@ -18,18 +18,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Serve answers on l until Stop or Shutdown of the server it returns. With a token, the
-// port of l is a TCP one, and callers must show the token; else l is a unix socket and the
-// system says who they are.
+// Serve serves the agent's API on l in the background, until the returned server is shut down. If token is
+// not empty, l must be a TCP listener, and callers must send token as a bearer token. Otherwise l must be a
+// Unix socket, and callers are identified by their peer credentials.
 func (a *Agent) Serve(l net.Listener, token string) *http.Server {
 	srv := newServer(a.handler(token), a.bounds)
 	srv.ConnContext = connContext
 	srv.BaseContext = func(net.Listener) context.Context { return a.ctx }
-	go func() { _ = srv.Serve(&counted{Listener: l, a: a}) }()
+	go func() { _ = srv.Serve(&limitListener{Listener: l, a: a}) }()
 	return srv
 }
 
-// call is what a path does; its answer is sent as JSON.
+// call is the handler of one API endpoint. Its result is sent as JSON.
 type call func(w http.ResponseWriter, r *http.Request, c caller) (any, error)
 
 func (a *Agent) handler(token string) http.Handler {
@@ -43,24 +43,24 @@ func (a *Agent) handler(token string) http.Handler {
 		"GET /v1/watch":     a.watchCall,
 		"GET /v1/status":    a.statusCall,
 	} {
-		mux.Handle(path, a.answering(path, do))
+		mux.Handle(path, a.endpoint(path, do))
 	}
 	mux.Handle("GET /metrics", promhttp.HandlerFor(a.cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
-	mux.Handle("/", a.answering("other", func(_ http.ResponseWriter, r *http.Request, _ caller) (any, error) {
+	mux.Handle("/", a.endpoint("other", func(_ http.ResponseWriter, r *http.Request, _ caller) (any, error) {
 		return nil, refuse(lease.Invalid, "%s %.100s: there are POST /v1/checkout, /v1/renew, /v1/checkin, /v1/hold and GET /v1/session, /v1/watch, /v1/status, /metrics", r.Method, r.URL.Path)
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if token != "" && !a.tokenShown(w, r, token) {
+		if token != "" && !a.authenticate(w, r, token) {
 			return
 		}
 		mux.ServeHTTP(w, r)
 	})
 }
 
-// tokenShown refuses a caller of a TCP port without the token, and any browser: a page of
-// somebody else's must not reach a port of this machine.
-func (a *Agent) tokenShown(w http.ResponseWriter, r *http.Request, token string) bool {
+// authenticate checks the bearer token of a request on a TCP port, and sends an error response if it is
+// wrong. It also rejects all requests from browsers, so that a web page cannot use the agent.
+func (a *Agent) authenticate(w http.ResponseWriter, r *http.Request, token string) bool {
 	shown, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if r.Header.Get("Origin") == "" && subtle.ConstantTimeCompare([]byte(shown), []byte(token)) == 1 {
 		return true
@@ -69,8 +69,9 @@ func (a *Agent) tokenShown(w http.ResponseWriter, r *http.Request, token string)
 	return false
 }
 
-// answering counts a call, keeps it within the limits, and sends its answer.
-func (a *Agent) answering(path string, do call) http.Handler {
+// endpoint wraps a handler. It enforces the in-flight limits, sends the result or error, and counts the
+// request in the metrics.
+func (a *Agent) endpoint(path string, do call) http.Handler {
 	_, name, _ := strings.Cut(path, " ")
 	if name == "" {
 		name = path
@@ -78,10 +79,10 @@ func (a *Agent) answering(path string, do call) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := callerOf(r.Context())
 		if r.Method == http.MethodGet {
-			readAll(w)
+			clearReadDeadline(w)
 		}
 		set := a.settings()
-		c.trusted = c.steward || slices.Contains(set.TrustedUsers, c.user)
+		c.trusted = c.privileged || slices.Contains(set.TrustedUsers, c.user)
 		if !a.calls.enter(c.uid, set.InFlight, set.UserInFlight) {
 			a.metrics.refused.WithLabelValues("in_flight").Inc()
 			a.metrics.requests.WithLabelValues(name, "429").Inc()
@@ -91,7 +92,7 @@ func (a *Agent) answering(path string, do call) http.Handler {
 		out := once(func() { a.calls.leave(c.uid) })
 		defer out()
 		got, err := do(w, r.WithContext(context.WithValue(r.Context(), leaveKey{}, out)), c)
-		a.answerSoon(w)
+		a.setWriteDeadline(w)
 		status := http.StatusOK
 		switch {
 		case err != nil:
@@ -104,17 +105,17 @@ func (a *Agent) answering(path string, do call) http.Handler {
 	})
 }
 
-// answerSoon gives the caller so long from now on to read its answer.
-func (a *Agent) answerSoon(w http.ResponseWriter) {
+// setWriteDeadline starts the time that the caller has to read the response.
+func (a *Agent) setWriteDeadline(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(a.bounds.answer))
 }
 
 type leaveKey struct{}
 
-// waiting moves a call from those that are being answered to those that wait.
+// waiting makes a request count toward the limits for waiting requests instead of the in-flight limits.
 func (a *Agent) waiting(r *http.Request, c caller) (done func(), err error) {
 	set := a.settings()
-	if !a.waits.enter(c.uid, set.Waiting, c.share(set.UserWaiting)) {
+	if !a.waits.enter(c.uid, set.Waiting, c.userLimit(set.UserWaiting)) {
 		a.metrics.refused.WithLabelValues("waiting").Inc()
 		return nil, &refusal{reason: lease.Overloaded, message: "too many calls wait already (agent.waiting, agent.waiting_per_user)", retryMS: 1000}
 	}
@@ -134,7 +135,7 @@ func once(f func()) func() {
 	}
 }
 
-// fail sends an error in its one shape and returns its HTTP status.
+// fail sends err as a JSON error response and returns the HTTP status.
 func (a *Agent) fail(w http.ResponseWriter, err error) int {
 	p := problem{Reason: string(client.UnknownOutcome), Message: err.Error()}
 	var own *refusal
@@ -142,7 +143,7 @@ func (a *Agent) fail(w http.ResponseWriter, err error) int {
 	switch {
 	case errors.As(err, &own):
 		p = problem{Reason: string(own.reason), Message: own.message, Final: own.retryMS == 0, RetryAfterMS: own.retryMS}
-	case client.ReasonOf(err) == client.Closed: // another call returned its seats meanwhile
+	case client.ReasonOf(err) == client.Closed: // another request closed the session in the meantime
 		p = problem{Reason: string(lease.SessionUnknown), Message: "the session has ended: check out again", Final: true}
 	case errors.As(err, &theirs):
 		p = problem{Reason: string(theirs.Reason), Message: theirs.Message, Final: theirs.Final, RetryAfterMS: uint32(theirs.RetryAfter.Milliseconds())}
@@ -150,7 +151,7 @@ func (a *Agent) fail(w http.ResponseWriter, err error) int {
 			p.Message = string(theirs.Reason)
 		}
 	}
-	status, code := a.face(lease.Reason(p.Reason))
+	status, code := a.httpStatus(lease.Reason(p.Reason))
 	p.Code = code
 	w.Header().Set("Content-Type", "application/json")
 	if p.RetryAfterMS > 0 {
@@ -161,8 +162,8 @@ func (a *Agent) fail(w http.ResponseWriter, err error) int {
 	return status
 }
 
-// face is the cluster's, and adds what only its clients see.
-func (a *Agent) face(reason lease.Reason) (status int, code string) {
+// httpStatus extends Config.Face with the reason "unreachable", which the cluster itself never returns.
+func (a *Agent) httpStatus(reason lease.Reason) (status int, code string) {
 	if reason == client.Unreachable {
 		return http.StatusServiceUnavailable, "UNAVAILABLE"
 	}
@@ -183,11 +184,11 @@ func (a *Agent) checkoutCall(w http.ResponseWriter, r *http.Request, c caller) (
 		return nil, err
 	}
 	defer done()
-	return h.proved(r.Context(), req.Nonce)
+	return h.viewWithProof(r.Context(), req.Nonce)
 }
 
-// take finds or makes the holder of a request and checks out for it. The holder stays at
-// least until done is called.
+// take finds or creates the holder for a request and performs the checkout. The holder is not closed for
+// being empty until done is called.
 func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h *holder, done func(), err error) {
 	items, err := req.items()
 	if err != nil {
@@ -217,7 +218,7 @@ func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h
 	} else if err = h.waitReady(r.Context()); err != nil {
 		return nil, nil, err
 	}
-	if req.TTLMS != 0 { // also of a session that is there
+	if req.TTLMS != 0 { // also updates the TTL of an existing session
 		h.mu.Lock()
 		h.rec.TTLMillis = req.TTLMS
 		h.mu.Unlock()
@@ -229,22 +230,22 @@ func (a *Agent) take(r *http.Request, c caller, k kind, req *checkoutRequest) (h
 		}
 		defer end()
 	}
-	defer h.pause()() // its time does not run while it waits
+	defer h.pause()() // the holder must not expire during the checkout
 	ctx, cancel := context.WithTimeout(r.Context(), wait+client.DefaultCallTimeout)
 	defer cancel()
 	if err = h.checkout(ctx, wait, items); err != nil {
 		switch {
 		case a.isStopping():
-			err = errStopping // the session is the next run's
+			err = errStopping // the session was suspended for the agent's next run
 		case client.ReasonOf(err) == lease.Fenced:
-			a.end(h, whyFenced) // for good: the next checkout begins anew
+			a.end(h, whyFenced) // a fenced session is unusable, so the next checkout must open a new one
 		}
 		return nil, nil, err
 	}
 	return h, leave, nil
 }
 
-// begin opens the session of a new holder and begins to watch its process.
+// begin opens the session of a new holder and starts watching its process.
 func (a *Agent) begin(h *holder) error {
 	session, err := h.open(h.ctx, client.SavedSession{})
 	h.mu.Lock()
@@ -267,8 +268,8 @@ func (a *Agent) begin(h *holder) error {
 	return nil
 }
 
-// named reads a request about a session and finds its holder.
-func (a *Agent) named(w http.ResponseWriter, r *http.Request, c caller) (*holder, *sessionRequest, error) {
+// holderFromBody decodes a sessionRequest and returns the holder that it refers to.
+func (a *Agent) holderFromBody(w http.ResponseWriter, r *http.Request, c caller) (*holder, *sessionRequest, error) {
 	var req sessionRequest
 	if err := decode(w, r, &req); err != nil {
 		return nil, nil, err
@@ -284,20 +285,20 @@ func (a *Agent) named(w http.ResponseWriter, r *http.Request, c caller) (*holder
 }
 
 func (a *Agent) renewCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
-	h, req, err := a.named(w, r, c)
+	h, req, err := a.holderFromBody(w, r, c)
 	if err != nil {
 		return nil, err
 	}
 	defer h.use()()
-	h.restart() // also while it is being resumed
+	h.resetTimer() // a renewal counts even while the session is being resumed
 	if err := h.waitReady(r.Context()); err != nil {
 		return nil, err
 	}
-	return h.proved(r.Context(), req.Nonce)
+	return h.viewWithProof(r.Context(), req.Nonce)
 }
 
 func (a *Agent) checkinCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
-	h, req, err := a.named(w, r, c)
+	h, req, err := a.holderFromBody(w, r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +306,7 @@ func (a *Agent) checkinCall(w http.ResponseWriter, r *http.Request, c caller) (a
 		return nil, err
 	}
 	if len(req.LeaseIDs) == 0 {
-		shown, err := h.shown()
+		shown, err := h.checkedView()
 		if err != nil {
 			return nil, err
 		}
@@ -336,8 +337,8 @@ func (a *Agent) checkinCall(w http.ResponseWriter, r *http.Request, c caller) (a
 	return checkinAnswer{released}, nil
 }
 
-// holdCall keeps the seats as long as the connection is open, and tells of each change in
-// a line of its own.
+// holdCall checks out seats and keeps them for as long as the connection stays open. It writes the session as
+// one line of JSON, and writes another line after each change.
 func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
 	var req checkoutRequest
 	if err := decode(w, r, &req); err != nil {
@@ -351,20 +352,20 @@ func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any,
 		return nil, err
 	}
 	defer done()
-	h.join()
-	defer a.part(h)
+	h.attach()
+	defer a.detach(h)
 	if out, ok := r.Context().Value(leaveKey{}).(func()); ok {
-		out() // held connections are counted as sessions
+		out() // a held connection counts toward the session limits, not the in-flight limits
 	}
 	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Time{}) // it may be read at leisure: what counts is that it is open
+	_ = control.SetWriteDeadline(time.Time{}) // the caller only has to keep the connection open, not read promptly
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines := json.NewEncoder(w)
-	for nonce := req.Nonce; ; nonce = "" { // the first line has the proof
+	for nonce := req.Nonce; ; nonce = "" { // only the first line has a proof
 		h.mu.Lock()
 		changed := h.changed
 		h.mu.Unlock()
-		shown, err := h.proved(r.Context(), nonce)
+		shown, err := h.viewWithProof(r.Context(), nonce)
 		if err != nil && nonce != "" {
 			return nil, err
 		}
@@ -381,16 +382,17 @@ func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any,
 	}
 }
 
-// join notes a connection by which the holder lives.
-func (h *holder) join() {
+// attach registers an open /v1/hold connection and stops the holder's timer.
+func (h *holder) attach() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.conns++
 	h.arm(0, "")
 }
 
-// part notes that one is gone; with the last one the holder ends, unless the agent does.
-func (a *Agent) part(h *holder) {
+// detach unregisters a /v1/hold connection. After the last one it closes the holder, unless the agent is
+// stopping.
+func (a *Agent) detach(h *holder) {
 	h.mu.Lock()
 	h.conns--
 	last := h.conns == 0
@@ -400,7 +402,7 @@ func (a *Agent) part(h *holder) {
 	}
 }
 
-func (a *Agent) queried(r *http.Request, c caller) (*holder, error) {
+func (a *Agent) holderFromQuery(r *http.Request, c caller) (*holder, error) {
 	q := r.URL.Query()
 	pid := 0
 	if s := q.Get("pid"); s != "" {
@@ -417,14 +419,15 @@ func (a *Agent) queried(r *http.Request, c caller) (*holder, error) {
 }
 
 func (a *Agent) sessionCall(_ http.ResponseWriter, r *http.Request, c caller) (any, error) {
-	h, err := a.queried(r, c)
+	h, err := a.holderFromQuery(r, c)
 	if err != nil {
 		return nil, err
 	}
-	return h.shown()
+	return h.checkedView()
 }
 
-// watchCall answers as soon as the session is at another revision than the caller knows.
+// watchCall long-polls a session. It responds when the session's revision differs from the one in the
+// request, or when the timeout passes.
 func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any, error) {
 	q := r.URL.Query()
 	since, err := strconv.ParseUint(q.Get("since"), 10, 64)
@@ -437,7 +440,7 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 			return nil, refuse(lease.Invalid, "timeout_ms %.20q: use 0 to %d", s, maxWatch.Milliseconds())
 		}
 	}
-	h, err := a.queried(r, c)
+	h, err := a.holderFromQuery(r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -456,12 +459,12 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 			return nil, refuse(lease.SessionUnknown, "the session has ended (%s): check out again", over)
 		}
 		if now != since {
-			return h.shown()
+			return h.checkedView()
 		}
 		select {
 		case <-changed:
 		case <-timeout.C:
-			return h.shown()
+			return h.checkedView()
 		case <-r.Context().Done():
 			return nil, r.Context().Err()
 		}
@@ -470,7 +473,7 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 
 func (a *Agent) statusCall(_ http.ResponseWriter, _ *http.Request, c caller) (any, error) {
 	out := statusAnswer{Agent: a.counts(), Sessions: []answer{}}
-	for _, h := range a.of(c) {
+	for _, h := range a.visibleTo(c) {
 		out.Sessions = append(out.Sessions, h.view())
 	}
 	return out, nil

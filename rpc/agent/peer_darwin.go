@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// localPeerPID is LOCAL_PEERPID of sys/un.h.
+// localPeerPID is the socket option LOCAL_PEERPID from sys/un.h.
 const localPeerPID = 0x2
 
-// peerOf asks the kernel who connected.
+// peerOf returns the user and process of the connection's peer, as the kernel reports them.
 func peerOf(conn *net.UnixConn) (caller, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// peerOf asks the kernel who connected.
+// peerOf returns the user and process of the connection's peer, as the kernel reports them.
 func peerOf(conn *net.UnixConn) (caller, error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
@@ -19,7 +19,7 @@ func peerOf(conn *net.UnixConn) (caller, error) {
 	err = raw.Control(func(fd uintptr) {
 		cred, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if n, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_PEERPIDFD); err == nil {
-			pidfd = n // kernels from 6.5 on: names the process even when its pid was used again
+			pidfd = n // needs Linux 6.5; unlike a PID, a pidfd cannot come to mean another process
 		}
 	})
 	if pidfd >= 0 {
@@ -33,11 +33,11 @@ func peerOf(conn *net.UnixConn) (caller, error) {
 	}
 	c := caller{uid: int(cred.Uid)}
 	if cred.Pid <= 0 {
-		return c, nil // of another pid namespace
+		return c, nil // the peer is in a PID namespace that the agent cannot see
 	}
 	p, _, err := identify(int(cred.Pid))
 	if err != nil || pidfd >= 0 && hasEnded(pidfd) {
-		return c, nil // it connected and ended: there is nothing to watch
+		return c, nil // the peer has already exited, so there is no process to watch
 	}
 	c.process = p
 	c.inner = p.PID

@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// peerOf cannot tell who connected: here an agent listens on a TCP port with a token.
+// peerOf always fails on this platform, where the agent must listen on a TCP port with a bearer token.
 func peerOf(*net.UnixConn) (caller, error) {
 	return caller{}, errors.New("this system does not say who is at the other end of a socket")
 }

@@ -5,24 +5,23 @@ import (
 	"time"
 )
 
-// process names one process for ever: a pid alone is used again.
+// process identifies a process by its PID and start time, because PIDs are reused.
 type process struct {
 	PID int `json:"pid"`
-	// Start says when it started, in the words of the system; it means nothing elsewhere.
+	// Start is the start time in a platform-specific format. It is only compared for equality.
 	Start string `json:"start"`
 }
 
-// pollEvery is how often a process is looked at where the system does not tell of its end.
+// pollEvery is how often the agent checks a process if the platform cannot notify it of the exit.
 const pollEvery = 500 * time.Millisecond
 
-// alive says whether the process is still there. A zombie is not: it has ended, and only
-// waits for its parent.
+// alive reports whether the process is still running. A zombie process counts as exited.
 func (p process) alive() bool {
 	now, _, err := identify(p.PID)
 	return err == nil && now == p
 }
 
-// poll waits for the end of the process, or of ctx.
+// poll checks the process periodically until it exits or ctx is done.
 func (p process) poll(ctx context.Context) error {
 	t := time.NewTicker(pollEvery)
 	defer t.Stop()

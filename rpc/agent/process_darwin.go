@@ -10,10 +10,10 @@ import (
 
 var errNoProcess = errors.New("there is no such process")
 
-// zombie is SZOMB of sys/proc.h.
+// zombie is the process state SZOMB from sys/proc.h.
 const zombie = 5
 
-// identify looks at a process: its start and its user.
+// identify returns the identity and the user ID of a running process.
 func identify(pid int) (process, int, error) {
 	info, err := unix.SysctlKinfoProc("kern.proc.pid", pid)
 	if err != nil || info == nil || int(info.Proc.P_pid) != pid || info.Proc.P_stat == zombie {
@@ -23,5 +23,5 @@ func identify(pid int) (process, int, error) {
 	return process{PID: pid, Start: fmt.Sprintf("%d.%06d", at.Sec, at.Usec)}, int(info.Eproc.Ucred.Uid), nil
 }
 
-// ended waits for the end of the process, or of ctx.
+// ended waits until the process exits or ctx is done.
 func (p process) ended(ctx context.Context) error { return p.poll(ctx) }

@@ -14,16 +14,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errNoProcess is returned when there is no such process, or it has ended.
+// errNoProcess is returned for a process that does not exist or has exited.
 var errNoProcess = errors.New("there is no such process")
 
-// bootID tells the start times of two runs of the machine apart.
+// bootID returns the kernel's boot ID, which distinguishes process start times from different boots.
 var bootID = sync.OnceValue(func() string {
 	data, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(data))
 })
 
-// identify looks at a process: its start, in clock ticks since the boot, and its user.
+// identify returns the identity and the user ID of a running process. The start time is in clock ticks since
+// boot.
 func identify(pid int) (process, int, error) {
 	dir := "/proc/" + strconv.Itoa(pid)
 	info, err := os.Stat(dir)
@@ -37,14 +38,15 @@ func identify(pid int) (process, int, error) {
 	if err != nil {
 		return process{}, 0, errNoProcess
 	}
-	// The name may hold anything, also brackets and spaces: what follows the last bracket
-	// is the state (field 3), and 19 further on the start (field 22).
+	// The command name can contain spaces and parentheses, so parse from the last ")". It is followed by the
+	// state (field 3) and, 19 fields later, the start time (field 22).
 	_, rest, _ := cutLast(string(data), ")")
 	fields := strings.Fields(rest)
 	if len(fields) < 20 {
 		return process{}, 0, fmt.Errorf("%s/stat cannot be read", dir)
 	}
-	// A main thread that has ended leaves the others working: then there are more of them (field 20).
+	// A process whose main thread has exited appears as a zombie, but is still running if it has other
+	// threads. Field 20 is the thread count.
 	if state := fields[0]; (state == "Z" || state == "X") && (fields[17] == "0" || fields[17] == "1") {
 		return process{}, 0, errNoProcess
 	}
@@ -62,8 +64,8 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return s, "", false
 }
 
-// ended waits for the end of the process, or of ctx, which is its error. The kernel says
-// so by a pidfd, at once; where there are none it is asked every half second.
+// ended waits until the process exits, or returns ctx's error when ctx is done. It uses a pidfd to learn of
+// the exit immediately, and falls back to polling if pidfds are unavailable.
 func (p process) ended(ctx context.Context) error {
 	fd, err := unix.PidfdOpen(p.PID, unix.PIDFD_NONBLOCK)
 	if err != nil {
@@ -71,7 +73,7 @@ func (p process) ended(ctx context.Context) error {
 	}
 	f := os.NewFile(uintptr(fd), "pidfd")
 	defer f.Close()
-	// The pid may have been used again before the file was opened; now it cannot be.
+	// The PID may have been reused before the pidfd was opened, so check the start time again.
 	if !p.alive() {
 		return nil
 	}
@@ -90,12 +92,13 @@ func (p process) ended(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil || p.alive() {
-		return p.poll(ctx) // the file does not tell
+		return p.poll(ctx) // the pidfd did not report the exit reliably
 	}
 	return nil
 }
 
-// innerPID is the pid that a process has in its own pid namespace, and how deep that is.
+// innerPID returns the PID that a process has in its own PID namespace, and the nesting depth of that
+// namespace.
 func innerPID(pid int) (inner, depth int) {
 	data, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"errors"
 )
 
-// identify has no twin here: holders are connections or times to live.
+// identify always fails on this platform, so only connection and TTL holders are available.
 func identify(int) (process, int, error) {
 	return process{}, 0, errors.New("processes cannot be watched on this system: use POST /v1/hold, or ttl_ms")
 }

@@ -100,7 +100,7 @@ func TestAPidThatIsUsedAgainIsAnotherProcess(t *testing.T) {
 }
 
 func TestGateHoldsLimitsInAllAndByUser(t *testing.T) {
-	var g gate
+	var g limiter
 	for i, c := range []struct {
 		uid  int
 		want bool

@@ -10,11 +10,11 @@ import (
 
 var errNoProcess = errors.New("there is no such process")
 
-// stillActive is the exit code of a process that runs.
+// stillActive is STILL_ACTIVE, the exit code that Windows reports for a running process.
 const stillActive = 259
 
-// identify looks at a process: its start. Whose it is is not asked: callers come with the
-// token of one user.
+// identify returns the identity of a running process. It does not look up the owner, because on Windows all
+// callers are treated as the agent's own user.
 func identify(pid int) (process, int, error) {
 	h, err := windows.OpenProcess(windows.PROCESS_QUERY_LIMITED_INFORMATION, false, uint32(pid))
 	if err != nil {
@@ -32,5 +32,5 @@ func identify(pid int) (process, int, error) {
 	return process{PID: pid, Start: strconv.FormatInt(made.Nanoseconds(), 10)}, noUID, nil
 }
 
-// ended waits for the end of the process, or of ctx.
+// ended waits until the process exits or ctx is done.
 func (p process) ended(ctx context.Context) error { return p.poll(ctx) }

@@ -16,13 +16,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// recordVersion is the format of a record.
+// recordVersion is the version of the record format.
 const recordVersion = 1
 
-// maxRecord bounds what is read: a session has at most 1,024 leases of some 200 bytes.
+// maxRecord limits the size of a record file. A session has at most 1,024 leases of about 200 bytes each.
 const maxRecord = 1 << 20
 
-// record is what the next run of the agent needs to know of one holder.
+// record is the saved state of one holder, from which the agent's next run resumes it.
 type record struct {
 	Version         int             `json:"version"`
 	ID              string          `json:"id"`
@@ -36,7 +36,8 @@ type record struct {
 	TTLMillis       int64           `json:"ttl_ms,omitempty"`
 	Session         savedSession    `json:"session"`
 	Leases          []lostView      `json:"leases,omitempty"`
-	// Borrowed are those of the leases that stand for borrowed seats: the cluster does not name them.
+	// Borrowed lists the items of the leases that are for borrowed seats. The cluster does not report those
+	// when the session is resumed.
 	Borrowed []item `json:"borrowed,omitempty"`
 }
 
@@ -54,7 +55,7 @@ func (s savedSession) sdk() (client.SavedSession, error) {
 	return client.SavedSession{ID: id, Secret: s.Secret, Incarnation: s.Incarnation}, nil
 }
 
-// store is the folder with one file for each holder. It belongs to one agent at a time.
+// store is the state directory, which has one file per holder. Only one agent at a time can use it.
 type store struct {
 	dir  string
 	lock *os.File
@@ -82,12 +83,12 @@ func openStore(dir string) (*store, error) {
 	return &store{dir: dir, lock: lock}, nil
 }
 
-// close lets another agent have the folder.
+// close unlocks the state directory.
 func (s *store) close() { _ = s.lock.Close() }
 
 func (s *store) path(id string) string { return filepath.Join(s.dir, id+".json") }
 
-// load reads all records. One that makes no sense is set aside; damaged names those.
+// load reads all records. It renames invalid files with the suffix ".damaged" and describes them in damaged.
 func (s *store) load() (records []record, damaged []string, err error) {
 	files, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -96,7 +97,7 @@ func (s *store) load() (records []record, damaged []string, err error) {
 	for _, f := range files {
 		name := filepath.Join(s.dir, f.Name())
 		if strings.HasSuffix(name, ".tmp") {
-			_ = os.Remove(name) // of a write that was cut short
+			_ = os.Remove(name) // left over from an interrupted write
 			continue
 		}
 		id, isRecord := strings.CutSuffix(f.Name(), ".json")
@@ -142,7 +143,7 @@ func readRecord(name string) (r record, err error) {
 	return r, err
 }
 
-// save replaces a record in one step and returns when it is safe from a power failure.
+// save atomically replaces a record and syncs it to disk.
 func (s *store) save(r record) error {
 	r.Version = recordVersion
 	data, err := json.Marshal(r)

@@ -15,7 +15,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// The names are those of the cluster's API; 64-bit numbers are strings, as there.
+// The JSON field names in this file match the cluster's API. As in that API, 64-bit IDs are encoded as
+// strings.
 
 // checkoutRequest is the body of POST /v1/checkout and /v1/hold.
 type checkoutRequest struct {
@@ -30,17 +31,17 @@ type checkoutRequest struct {
 	Project       string `json:"project"`
 	InstanceID    string `json:"instance_id"`
 	Booking       string `json:"booking"`
-	// BookingOptional is that of client.SessionConfig.
+	// BookingOptional has the same meaning as in client.SessionConfig.
 	BookingOptional bool `json:"booking_optional"`
-	// SessionID names a session of before, or one that the caller minted (32 hexadecimal
-	// digits), so that asking again after a lost answer takes nothing more.
+	// SessionID names an existing session, or a new one with an ID that the caller generated (32 hexadecimal
+	// digits). It makes the checkout safe to retry after a lost response.
 	SessionID string `json:"session_id"`
 	WaitMS    int64  `json:"wait_ms"`
-	// PID is the process with which the seats go. TTLMS is their time to live without a
-	// renewal; both may be given, and the first that is over counts.
+	// If PID is set, the seats are released when that process exits. If TTLMS is set, they are released after
+	// that many milliseconds without a renewal. If both are set, the earlier event applies.
 	PID   int   `json:"pid"`
 	TTLMS int64 `json:"ttl_ms"`
-	// Nonce asks for a proof.
+	// Nonce, if set, requests a proof.
 	Nonce string `json:"nonce"`
 }
 
@@ -50,8 +51,8 @@ type item struct {
 	Count   int    `json:"count"`
 }
 
-// sessionRequest is the body of POST /v1/renew and /v1/checkin. The session is named by
-// its id or by the process that it belongs to.
+// sessionRequest is the body of POST /v1/renew and /v1/checkin. It identifies the session by its ID or by the
+// PID of its process.
 type sessionRequest struct {
 	SessionID string   `json:"session_id"`
 	PID       int      `json:"pid"`
@@ -59,22 +60,22 @@ type sessionRequest struct {
 	Nonce     string   `json:"nonce"`
 }
 
-// answer shows one session.
+// answer is the API representation of one session and its leases.
 type answer struct {
 	Session sessionView `json:"session"`
-	// Valid says whether every seat that was granted and not returned may still be used.
+	// Valid is true if the session has at least one lease and none of its leases has been lost.
 	Valid  bool        `json:"valid"`
 	Leases []leaseView `json:"leases"`
 	Lost   []lostView  `json:"lost"`
-	// Proof answers a nonce, for the leases that the cluster granted.
+	// Proof is the cluster's proof for the request's nonce. It does not cover borrowed seats.
 	Proof *proof.Proof `json:"proof,omitempty"`
 }
 
-// The states of a session. Only status shows one that is resuming: a call for the session
-// itself waits, or is answered that the cluster is unreachable.
+// The states of a session. Only /v1/status shows a session that is resuming. A request for such a session
+// waits, and fails with the reason "unreachable" if resuming takes too long.
 const (
 	stateReady    = "ready"
-	stateResuming = "resuming" // after a restart of the agent, or left to the next run
+	stateResuming = "resuming" // being resumed after a restart, or suspended for the agent's next run
 )
 
 type sessionView struct {
@@ -84,12 +85,12 @@ type sessionView struct {
 	User  string `json:"user"`
 	Host  string `json:"host"`
 	PID   int    `json:"pid,omitempty"`
-	// TTLMS and TTLRemainingMS are of leases by the clock.
+	// TTLMS and TTLRemainingMS describe the holder's timer, if it has one.
 	TTLMS          int64 `json:"ttl_ms,omitempty"`
 	TTLRemainingMS int64 `json:"ttl_remaining_ms,omitempty"`
-	// Revision changes with each change of a lease; GET /v1/watch waits for another one.
+	// Revision changes whenever a lease changes. GET /v1/watch waits for a new revision.
 	Revision uint64 `json:"revision,string"`
-	// ClusterSession is what the cluster calls it, for operators.
+	// ClusterSession is the session's ID on the cluster, which operators see in listings.
 	ClusterSession string `json:"cluster_session_id,omitempty"`
 }
 
@@ -103,15 +104,16 @@ type leaseView struct {
 	FencingToken uint64 `json:"fencing_token,string"`
 	State        string `json:"state"`
 	Valid        bool   `json:"valid"`
-	// RemainingMS is how long the seat may be used without another heartbeat.
+	// RemainingMS is how long the lease stays valid if no further heartbeat succeeds.
 	RemainingMS int64 `json:"remaining_ms"`
-	// Whose seat it is. LicenseEnd is empty if the licence never ends.
+	// The next five fields describe the license. LicenseEnd is empty if the license never expires.
 	LicenseID  string `json:"license_id"`
 	Customer   string `json:"customer"`
 	Vendor     string `json:"vendor"`
 	Variant    string `json:"variant"`
 	LicenseEnd string `json:"license_end"`
-	// Of a borrowed seat only; Token and Proof in the answer to a nonce.
+	// The remaining fields are set only for a borrowed seat. Token and Proof also require a nonce in the
+	// request.
 	Until    string      `json:"until,omitempty"`
 	Token    string      `json:"token,omitempty"`
 	Proof    proof.Proof `json:"proof,omitzero"`
@@ -133,7 +135,8 @@ func leaseViewOf(l *client.Lease, state client.State) leaseView {
 	return v
 }
 
-// lostView is a lease that was lost, or in a record one that was held.
+// lostView is a short description of a lease. It is used for lost and released leases in responses, and for
+// all leases in a saved record.
 type lostView struct {
 	ID           uint64 `json:"id,string"`
 	FencingToken uint64 `json:"fencing_token,string"`
@@ -164,7 +167,7 @@ type agentView struct {
 	MaxAtOnce int    `json:"max_sessions"`
 }
 
-// problem is the one shape of errors, as the cluster's.
+// problem is the body of an error response. It has the same fields as in the cluster's API.
 type problem struct {
 	Code         string `json:"code"`
 	Message      string `json:"message"`
@@ -173,14 +176,14 @@ type problem struct {
 	RetryAfterMS uint32 `json:"retry_after_ms"`
 }
 
-// decode reads a request: one JSON object without unknown fields.
+// decode parses a request body, which must be one JSON object without unknown fields.
 func decode(w http.ResponseWriter, r *http.Request, into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	d.DisallowUnknownFields()
 	err := d.Decode(into)
 	if err == nil {
 		if _, more := d.Token(); errors.Is(more, io.EOF) {
-			readAll(w)
+			clearReadDeadline(w)
 			return nil
 		}
 		err = errors.New("more than one JSON object")
@@ -199,7 +202,7 @@ func decode(w http.ResponseWriter, r *http.Request, into any) error {
 	return refuse(lease.Invalid, "the request cannot be read: %s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
-// jsonWord is what callers know a kind of value as.
+// jsonWord describes a Go kind in JSON terms, for use in error messages.
 func jsonWord(k reflect.Kind) string {
 	switch k {
 	case reflect.String:
@@ -212,11 +215,13 @@ func jsonWord(k reflect.Kind) string {
 	return "a whole number"
 }
 
-// readAll takes the time limit for the request off the connection: it has been read, and
-// the answer may take longer.
-func readAll(w http.ResponseWriter) { _ = http.NewResponseController(w).SetReadDeadline(time.Time{}) }
+// clearReadDeadline removes the connection's read deadline once the request has been read, so that the
+// handler can run for longer than that deadline.
+func clearReadDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
+}
 
-// items are what a request asks for.
+// items validates and returns the requested items.
 func (r *checkoutRequest) items() ([]client.Item, error) {
 	list := r.Items
 	if r.Feature != "" {
@@ -245,7 +250,7 @@ func checkNonce(nonce string) error {
 	return nil
 }
 
-// wait and ttl are the times of a request, judged.
+// wait validates and returns the request's wait time.
 func (r *checkoutRequest) wait() (time.Duration, error) {
 	if r.WaitMS < 0 || r.WaitMS > maxWait.Milliseconds() {
 		return 0, refuse(lease.Invalid, "wait_ms %d: use 0 to %d, and ask again", r.WaitMS, maxWait.Milliseconds())
@@ -253,12 +258,13 @@ func (r *checkoutRequest) wait() (time.Duration, error) {
 	return time.Duration(r.WaitMS) * time.Millisecond, nil
 }
 
+// ttl validates and returns the request's TTL. It returns std if the request has neither a TTL nor a PID.
 func (r *checkoutRequest) ttl(std time.Duration) (time.Duration, error) {
 	switch {
 	case r.TTLMS == 0 && r.PID == 0:
 		return std, nil
 	case r.TTLMS == 0:
-		return 0, nil // the process alone
+		return 0, nil // the holder has no TTL and lasts until its process exits
 	case r.TTLMS < MinTTL.Milliseconds() || r.TTLMS > MaxTTL.Milliseconds():
 		return 0, refuse(lease.Invalid, "ttl_ms %d: use %d to %d", r.TTLMS, MinTTL.Milliseconds(), MaxTTL.Milliseconds())
 	}

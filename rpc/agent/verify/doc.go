@@ -1,7 +1,8 @@
-// Package verify is for a program behind the agent that must not take a socket's word for its
-// seat. The program sends a nonce (proof.NewNonce) with its checkout, and once an hour with a
-// renewal, and hands the answers to Checkout and Renewal. Their errors are *lease.Refusal.
+// Package verify lets a program that uses the agent check that its seat is genuine, without trusting the
+// agent. The program sends a nonce from [proof.NewNonce] with its checkout, and passes the response to
+// [Program.Checkout]. Once an hour, it sends a new nonce with a renewal, and passes that response to
+// [Program.Renewal]. Both methods return errors of type [*lease.Refusal].
 //
-// A borrowed seat has no fresh proof. It is judged by the caller's clock, and that one program
-// uses it at a time is the agent's word.
+// A borrowed seat is used offline, so its proof does not cover the nonce. Its expiry is checked against the
+// caller's clock, and the program must trust the agent that no other program is using the seat.
 package verify

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/proof"
 )
 
-// answer is what matters of the agent's.
+// answer holds the fields of the agent's response that verification needs.
 type answer struct {
 	Leases []shownLease `json:"leases"`
 	Proof  proof.Proof  `json:"proof"`
@@ -20,22 +20,24 @@ type shownLease struct {
 	ID      lease.ID    `json:"id,string"`
 	Fencing lease.Token `json:"fencing_token,string"`
 	Feature string      `json:"feature"`
-	// Of a borrowed seat.
+	// Token and Proof are set only for a borrowed seat.
 	Token string      `json:"token"`
 	Proof proof.Proof `json:"proof"`
 }
 
-// Program is what a program knows without the agent.
+// Program holds the values that the agent's responses are verified against. None of them may come from the
+// agent.
 type Program struct {
-	// Verifier has its vendor's keys.
+	// Verifier holds the vendor's public keys.
 	Verifier *proof.Verifier
-	// Holder is its user and host as the agent names them, so that it takes nobody else's seat for its own.
+	// Holder is the program's user and host, spelled as the agent reports them. Seats that were granted to
+	// anyone else are rejected.
 	Holder offline.Holder
-	// Item is what it asks for.
+	// Item is the feature, version and count that the program requested.
 	Item lease.Item
 }
 
-// Checkout finds the genuine seat in the body of the answer to a checkout with this nonce.
+// Checkout verifies the response body of a checkout that was sent with nonce, and returns the genuine seat.
 func (p Program) Checkout(body []byte, nonce string, now time.Time) (proof.Seat, error) {
 	a, l, err := p.find(body)
 	if err != nil {
@@ -51,7 +53,8 @@ func (p Program) Checkout(body []byte, nonce string, now time.Time) (proof.Seat,
 	return p.Verifier.Check(s, proof.Want{Ref: lease.Ref{ID: l.ID, Token: l.Fencing}, Item: p.Item, User: p.Holder.User, Host: p.Holder.Host}, now)
 }
 
-// Renewal checks by the answer to a renewal with this nonce that the seat is still held.
+// Renewal verifies the response body of a renewal that was sent with nonce. It returns nil if the program
+// still holds the seat.
 func (p Program) Renewal(seat proof.Seat, body []byte, nonce string, now time.Time) error {
 	a, l, err := p.find(body)
 	if err != nil {
