@@ -1,12 +1,13 @@
-# libseatkeeper and the packages around it (docs/sdks.md). Included by the Makefile.
+# Builds libseatkeeper and the language packages that wrap it (see docs/sdks.md). The Makefile includes this file.
 
 CLIENTS := bin/clients
-# Packages are made of copies here, so that versions and libraries stay out of the sources.
+# Packages are built from copies in this directory, so that version numbers and libraries stay out of the source tree.
 STAGE := bin/clients-build
 NOTICES := $(STAGE)/THIRD-PARTY.txt
 NATIVE := $(shell go env GOHOSTOS)-$(shell go env GOHOSTARCH)
 
-# By platform: the prefix of its cross compiler, and its name to Python, Node, JNA and .NET.
+# For each platform, cross.* is the prefix of its cross compiler, and names.* lists the platform's names in Python,
+# Node, JNA and .NET.
 cross.linux-amd64 := x86_64-linux-gnu-
 cross.linux-arm64 := aarch64-linux-gnu-
 cross.windows-amd64 := x86_64-w64-mingw32-
@@ -17,7 +18,7 @@ names.windows-amd64 := win_amd64 win32-x64 win32-x86-64 win-x64
 names.darwin-amd64 := macosx_12_0_x86_64 darwin-x64 darwin-x86-64 osx-x64
 names.darwin-arm64 := macosx_12_0_arm64 darwin-arm64 darwin-aarch64 osx-arm64
 
-# This machine's, and those whose cross compiler is installed.
+# By default, build for this machine and for every platform whose cross compiler is installed.
 CLIENT_PLATFORMS ?= $(sort $(NATIVE) $(foreach p,linux-amd64 linux-arm64 windows-amd64,$(if $(shell command -v $(cross.$p)gcc),$p)))
 
 suffix.linux := so
@@ -26,8 +27,8 @@ suffix.windows := dll
 libs.linux := -lpthread -lresolv
 libs.darwin := -lresolv -framework CoreFoundation -framework Security
 libs.windows := -lpthread
-# Go's threads cannot be stopped, so the library is never unloaded. Go's symbols stay hidden, so
-# another Go library may be in the same process.
+# Go's threads cannot be stopped, so the library is never unloaded. Go's symbols are hidden, so that
+# the same process can load another library that is written in Go.
 shared.linux := -s -Wl,-soname,libseatkeeper.so,-z,nodelete,-z,defs,-z,now,--exclude-libs,ALL
 shared.darwin := -Wl,-install_name,@rpath/libseatkeeper.dylib '-Wl,-exported_symbol,_seatkeeper_*'
 shared.windows := -s -static -DSEATKEEPER_DLL -Wl,--out-implib,libseatkeeper.dll.a
@@ -38,7 +39,8 @@ compiler = $(if $(cross.$1),$(cross.$1)gcc,$(CC))
 library = $(CLIENTS)/$1/lib/libseatkeeper.$(suffix.$(call os,$1))
 c_sources = $(addprefix $(CURDIR)/sdk/c/src/,seatkeeper.c $(if $(filter windows-%,$1),windows.c,posix.c))
 C_FLAGS = -std=gnu11 -O2 -fPIC -Wall -Wextra -DSEATKEEPER_VERSION='"$(VERSION)"'
-# A hash of digits that begins with 0 is no semantic version; Python spells 1.2.3-x as 1.2.3+x.
+# Prefix the commit hash with "g", because an all-digit hash with a leading 0 is not valid in a semantic version.
+# Python writes the version 1.2.3-x as 1.2.3+x.
 CLIENT_VERSION = $(subst -git.,-g,$(PACKAGE_VERSION))
 PYTHON_VERSION = $(shell echo $(CLIENT_VERSION) | sed 's/-/+/; s/-/./g')
 
@@ -49,9 +51,10 @@ DOTNET := $(or $(shell command -v dotnet),$(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/d
 DOTNET_ENV := DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_NOLOGO=1 DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 \
   DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=true DOTNET_GENERATE_ASPNET_CERTIFICATE=false
 
-# $(call stage,LANGUAGE,FILES) makes a fresh copy of them.
+# $(call stage,LANGUAGE,FILES) copies the files to a clean staging directory.
 stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,README.md $2) $(NOTICES) $(STAGE)/$1
-# $(call bundle,COLUMN,FOLDER) copies each library to the folder, where % is its name in that column.
+# $(call bundle,COLUMN,DIR) copies each platform's library to DIR. A % in DIR is replaced with the platform's name
+# from that column of names.*.
 bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2); mkdir -p $$to; cp $(call library,$p) $$to;)
 
 .PHONY: sdk sdk-c sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test always
@@ -59,7 +62,7 @@ sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, N
 
 sdk-c: $(CLIENT_PLATFORMS:%=library-%)
 
-# On Linux the library starts Go's runtime itself: see c/src/posix.c.
+# On Linux, remove the Go runtime's constructor, because the library starts the runtime itself. See c/src/posix.c.
 core-%: always
 	@cd sdk/c && CGO_ENABLED=1 GOOS=$(call os,$*) GOARCH=$(call arch,$*) $(if $(cross.$*),CC=$(call compiler,$*)) \
 	  go build -buildmode=c-archive -buildvcs=false -ldflags=-w -o $(CURDIR)/$(STAGE)/$*/go.a ./core
@@ -114,7 +117,7 @@ sdk-dotnet: sdk-c $(DOTNET)
 	@$(call bundle,4,$(STAGE)/dotnet/runtimes/%/native)
 	@$(DOTNET_ENV) $(DOTNET) pack $(STAGE)/dotnet/src --disable-build-servers -v quiet -p:Version=$(CLIENT_VERSION) -o $(CLIENTS) && ls $(CLIENTS)/*.nupkg
 
-# The compilers of TypeScript, Java and C# check types and run their analysers in "make sdk".
+# TypeScript, Java and C# are type-checked and analyzed by their compilers, as part of "make sdk".
 sdk-lint: $(PYTHON_TOOLS)/wheel $(NODE_TOOLS) $(DOTNET) $(TOOLS)/staticcheck ## check the formatting, lint rules and types of the non-Go SDKs
 	@clang-format --dry-run --Werror $$(git ls-files -co --exclude-standard 'sdk/*.[ch]' 'sdk/*.[ch]pp')
 	@cppcheck --quiet --error-exitcode=1 --enable=warning,performance,portability -D__linux__ -Isdk/{c,cpp}/include sdk/{c,cpp}
@@ -141,7 +144,7 @@ $(PYTHON_TOOLS)/wheel: sdk/python/requirements-dev.txt
 $(NODE_TOOLS): sdk/node/package-lock.json
 	@cd sdk/node && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 
-# Debian has no .NET SDK.
+# Debian does not package the .NET SDK, so install it from conda-forge.
 $(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet:
 	@command -v micromamba >/dev/null || { echo 'dotnet is missing: install the .NET 8 SDK, or micromamba, which fetches it' >&2; exit 1; }
 	@micromamba create --quiet --yes --prefix $(CURDIR)/$(TOOLS)/dotnet --channel conda-forge dotnet-sdk=8

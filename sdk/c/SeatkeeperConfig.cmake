@@ -1,4 +1,4 @@
-# find_package(Seatkeeper) gives the target Seatkeeper::seatkeeper, for C and C++.
+# find_package(Seatkeeper) defines the target Seatkeeper::seatkeeper for C and C++.
 if(NOT TARGET Seatkeeper::seatkeeper)
   get_filename_component(_seatkeeper "${CMAKE_CURRENT_LIST_DIR}/../../.." ABSOLUTE)
   add_library(Seatkeeper::seatkeeper SHARED IMPORTED)

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# install.sh LANGUAGE PLATFORM: installs a package of "make sdk" into the current, empty folder
-# as its README says, and leaves the programs ./example and ./driver there.
+# Usage: install.sh LANGUAGE PLATFORM
+# Installs a package that "make sdk" built into the current directory, which must be empty. It follows
+# the package's README and creates the programs ./example and ./driver.
 set -euo pipefail
 sdk=$(cd "$(dirname "$0")/.." && pwd)
 packages=$sdk/../bin/clients
 prefix=$packages/$2
 strict=(-Wall -Wextra -Wpedantic -Werror "-I$prefix/include")
 
-# launcher NAME COMMAND...
+# launcher NAME COMMAND... writes an executable script NAME that runs COMMAND.
 launcher() {
   printf '#!/usr/bin/env bash\nexec %s "$@"\n' "$(printf '%q ' "${@:2}")" >"$1"
   chmod +x "$1"
@@ -19,7 +20,7 @@ c)
   flags+=("-Wl,-rpath,$prefix/lib")
   cc "${strict[@]}" -std=c99 -o example "$prefix/example.c" "$prefix/lib/libseatkeeper.a"
   cc "${strict[@]}" -o driver "$sdk/c/test/driver.c" "${flags[@]}"
-  # Not position independent: older sanitizers crash at random where addresses have 32 random bits.
+  # Use -no-pie, because older sanitizers crash at random on systems with 32 bits of address randomization.
   cc "${strict[@]}" -g -no-pie -fsanitize=address,undefined -o library_test "$sdk/c/test/library_test.c" "${flags[@]}"
   cc -Wall -Werror "-I$prefix/include" -o measure "$sdk/c/test/footprint.c"
   launcher footprint env -u GOGC "$PWD/measure" "$prefix/lib/libseatkeeper.so"

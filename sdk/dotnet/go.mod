@@ -1,4 +1,4 @@
-// A module of its own, so that "go get" of the Go SDK does not fetch this folder.
+// This is a separate module so that "go get" of the Go SDK does not download this directory.
 module github.com/seatkeeper/seatkeeper/sdk/dotnet
 
 go 1.26.0

@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.github.seatkeeper</groupId>
   <artifactId>seatkeeper</artifactId>
-  <!-- "make sdk" puts in the server's, and the libraries. -->
+  <!-- "make sdk" replaces this with the server's version and adds the native libraries. -->
   <version>0.0.0</version>
   <description>Floating licence seats from a Seatkeeper cluster</description>
 

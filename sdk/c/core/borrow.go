@@ -8,9 +8,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// borrow keeps the handle, where the SDK ends the lease and has the next checkout find the
-// borrowed seat. Other threads must see no gap between the two, so every seat that shares the
-// lease is bridged, for no longer than both the old lease and the term allow.
+// borrow converts the seat to a borrowed one and keeps its handle valid. The Go SDK does this in two steps:
+// it invalidates the lease, and the next checkout finds the borrowed seat. Other threads must not see a lost
+// seat in between, so borrow bridges the gap for every seat that shares the lease. The bridge lasts no longer
+// than the old lease or the borrow period.
 func (s *seat) borrow(term time.Duration) error {
 	l, err := s.granted()
 	if err != nil {
@@ -51,7 +52,8 @@ func (s *seat) bridge(until client.Instant) {
 	s.bridgedUntil = until
 }
 
-// bridged is how long the seat is valid although borrow has ended its lease. The caller holds mu.
+// bridged returns how long the seat still counts as valid while borrow is replacing its lease. The caller
+// must hold mu.
 func (s *seat) bridged() time.Duration {
 	if s.bridgedUntil == 0 {
 		return 0

@@ -6,7 +6,7 @@ package main
 
 static inline void finish(call *c) { c->finish(c); }
 
-// A listener stays in C's memory: its context may be any number, which Go must not take for a pointer.
+// A listener is kept in C memory, because its context can be any value and Go must not treat it as a pointer.
 static inline listener *copy_listener(const listener *l) {
 	listener *copy = malloc(sizeof *l);
 	if (copy) *copy = *l;
@@ -26,7 +26,7 @@ import (
 	"unsafe"
 )
 
-// state is a seatkeeper_state.
+// state mirrors the C type seatkeeper_state.
 type state int32
 
 const (
@@ -36,10 +36,10 @@ const (
 	pending  state = C.SEATKEEPER_PENDING
 )
 
-// maxOptions is far more than there are names and vendor keys.
+// maxOptions limits the options of seatkeeper_open. It leaves ample room for repeated vendor keys.
 const maxOptions = 256
 
-// maxMillis, ten years, stands for every longer time, so that no sum of times overflows.
+// maxMillis is ten years. Longer durations are clamped to it, so that adding durations cannot overflow.
 const maxMillis = 10 * 365 * 24 * 60 * 60 * 1000
 
 func duration(millis int64) time.Duration {
@@ -49,14 +49,14 @@ func duration(millis int64) time.Duration {
 //export seatkeeper_core_begin
 func seatkeeper_core_begin(c *C.call) {
 	if c.op == C.OP_REMAINING || c.op == C.OP_WAIT && c.millis == 0 {
-		answer(c) // asked in loops, and only reads the clock
+		answer(c) // these frequent calls only read the clock, so they need no goroutine
 	} else {
 		go answer(c)
 	}
 }
 
 func answer(c *C.call) {
-	if err := carryOut(c); err != nil {
+	if err := execute(c); err != nil {
 		reason, message := describe(err)
 		writeString(c.error.reason[:], reason)
 		writeString(c.error.message[:], message)
@@ -64,7 +64,7 @@ func answer(c *C.call) {
 	C.finish(c)
 }
 
-func carryOut(c *C.call) error {
+func execute(c *C.call) error {
 	switch c.op {
 	case C.OP_OPEN:
 		set, err := parseOptions(readStrings(c.options))
@@ -92,7 +92,7 @@ func carryOut(c *C.call) error {
 		return err
 	}
 	if s := seats.find(handle(c.handle)); s != nil {
-		return carryOutForSeat(c, s)
+		return executeForSeat(c, s)
 	}
 	if c.op == C.OP_CHECKIN {
 		return nil
@@ -100,7 +100,7 @@ func carryOut(c *C.call) error {
 	return errSeatClosed
 }
 
-func carryOutForSeat(c *C.call, s *seat) error {
+func executeForSeat(c *C.call, s *seat) error {
 	switch c.op {
 	case C.OP_CHECKIN:
 		return s.checkIn(!bool(c.from_callback))
@@ -141,7 +141,8 @@ func carryOutForSeat(c *C.call, s *seat) error {
 	return nil
 }
 
-// readStrings reads a list that ends with NULL, but no further than shows that it is too long.
+// readStrings reads a NULL-terminated array of strings. It stops after maxOptions+1 entries, which is enough
+// for the caller to reject an array that is too long or not terminated.
 func readStrings(next **C.char) (list []string) {
 	for next != nil && *next != nil && len(list) <= maxOptions {
 		list = append(list, C.GoString(*next))
@@ -150,7 +151,7 @@ func readStrings(next **C.char) (list []string) {
 	return list
 }
 
-// writeString copies as many whole characters as fit before the final NUL.
+// writeString copies text into buffer and adds a NUL. If text is too long, it is cut at a character boundary.
 func writeString(buffer []C.char, text string) {
 	text = strings.ToValidUTF8(text[:min(len(text), len(buffer)-1)], "")
 	for i := range len(text) {

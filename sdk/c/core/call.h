@@ -1,4 +1,4 @@
-/* What the C half of the library asks of the Go half. */
+/* The interface through which the C part of the library calls the Go part. */
 #ifndef SEATKEEPER_CALL_H
 #define SEATKEEPER_CALL_H
 
@@ -22,11 +22,11 @@ typedef enum {
 typedef struct {
     seatkeeper_callback callback;
     void *context;
-    /* Runs the callback on a thread that is marked as being in one. */
+    /* Runs the callback with the thread's in_callback flag set. */
     void (*run)(seatkeeper_callback, seatkeeper_seat, seatkeeper_state, void *);
 } listener;
 
-/* A call lies on the stack of its caller, which sleeps until finish. */
+/* A call is allocated on the calling thread's stack. That thread sleeps until finish is called. */
 typedef struct call {
     operation op;
     uint64_t handle;

@@ -21,7 +21,8 @@ func invalid(format string, args ...any) error {
 	return &client.Error{Reason: lease.Invalid, Message: fmt.Sprintf(format, args...)}
 }
 
-// describe gives every error a reason, and one line without Go's words about contexts.
+// describe converts any error to a reason and a one-line message. It rewords Go's context errors, which mean
+// nothing to users of other languages.
 func describe(err error) (reason, message string) {
 	reason, message = cmp.Or(string(offline.CodeOf(err)), "system"), err.Error()
 	if e, ok := errors.AsType[*client.Error](err); ok {
@@ -31,7 +32,7 @@ func describe(err error) (reason, message string) {
 	return reason, strings.ReplaceAll(message, "\n", "; ")
 }
 
-var lossWords = map[string]string{
+var lossMessages = map[string]string{
 	lease.ReleasedMissedHeartbeat.String(): "the licence server was not reached in time",
 	lease.ReleasedByAdmin.String():         "an operator took it back",
 	string(lease.SessionUnknown):           "the licence server no longer knows this program",
@@ -40,10 +41,11 @@ var lossWords = map[string]string{
 	string(offline.ClockBack):              "this machine's clock was set back",
 }
 
-// loss words why a lease is not valid.
+// loss returns an error that explains why a lease is no longer valid.
 func loss(l *client.Lease) error {
-	// Only a lease that was lost by silence can have come back since the caller looked.
+	// The reason is empty if the lease has become valid again since the caller checked. That happens only
+	// after missed heartbeats.
 	reason := cmp.Or(string(l.Reason()), lease.ReleasedMissedHeartbeat.String())
-	why := cmp.Or(lossWords[reason], strings.ReplaceAll(reason, "_", " "))
+	why := cmp.Or(lossMessages[reason], strings.ReplaceAll(reason, "_", " "))
 	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " is lost: " + why}
 }

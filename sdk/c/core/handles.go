@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// handle names a session or a seat to C. None is used twice, so a stale one, or one of the other
-// kind, finds nothing.
+// handle identifies a session or a seat in the C API. Handles are never reused, so looking up a stale handle,
+// or a seat's handle as a session, finds nothing.
 type handle uint64
 
 var lastHandle atomic.Uint64
@@ -15,7 +15,7 @@ func newHandle() handle { return handle(lastHandle.Add(1)) }
 
 type table[T any] struct{ entries sync.Map }
 
-// An entry stays until its closing has ended, so that a second close can wait for the first.
+// An entry stays in its table until it has finished closing, so that a second close can wait for the first.
 var (
 	sessions table[session]
 	seats    table[seat]

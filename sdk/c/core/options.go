@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// settings are what the options of seatkeeper_open come to.
+// settings holds the parsed options of seatkeeper_open.
 type settings struct {
 	client      client.Config
 	session     client.SessionConfig
@@ -35,7 +35,7 @@ func parseOptions(options []string) (set settings, err error) {
 	for i, option := range options {
 		name, value, ok := strings.Cut(option, "=")
 		if !ok || !utf8.ValidString(option) {
-			return set, invalid("option %d: want name=value in UTF-8", i+1) // not quoted: it may be a token
+			return set, invalid("option %d: want name=value in UTF-8", i+1) // do not quote it; it may hold a secret
 		}
 		switch field := fields[name].(type) {
 		case *string:
@@ -57,9 +57,9 @@ func parseOptions(options []string) (set settings, err error) {
 		}
 	}
 	c.Addresses = strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-	s.FreshIfInUse = true // a second copy of the program gets seats of its own
+	s.FreshIfInUse = true // a second instance of the program gets its own seats
 	if s.BorrowFolder == "" {
-		s.BorrowFolder, _ = client.BorrowFolder() // without one nothing was borrowed
+		s.BorrowFolder, _ = client.BorrowFolder() // without a directory, there are no borrowed seats
 	}
 	set.client, err = c.WithEnv()
 	return set, err

@@ -10,25 +10,25 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// seat is one checkout, from its request to its check-in.
+// seat tracks one checkout from its request to its check-in.
 type seat struct {
 	id      handle
 	session *session
-	ctx     context.Context // ends when closing begins
+	ctx     context.Context // canceled when the seat starts closing
 	cancel  context.CancelFunc
 
-	answered chan struct{} // closed when one of the next two is set
+	answered chan struct{} // closed once lease or refusal is set
 	lease    *client.Lease
 	refusal  error
 
 	mu sync.Mutex
-	// bridgedUntil is set while the lease is exchanged for a borrowed one: see borrow.
+	// bridgedUntil is set while borrow replaces the lease with a borrowed one.
 	bridgedUntil client.Instant
 
 	watched atomic.Bool
 }
 
-// granted returns the lease, or why there is none.
+// granted returns the seat's lease, or an error if the checkout is pending, was denied or has been closed.
 func (s *seat) granted() (*client.Lease, error) {
 	select {
 	case <-s.answered:
@@ -43,7 +43,7 @@ func (s *seat) granted() (*client.Lease, error) {
 	return nil, errSeatClosed
 }
 
-// state has an error for a seat that is not valid.
+// state returns the seat's current state. If the seat is not valid, the error explains why.
 func (s *seat) state() (state, error) {
 	l, err := s.granted()
 	if err == errPending {
@@ -81,7 +81,7 @@ func (s *seat) wait(known state, timeout time.Duration) (state, error) {
 		over = time.After(timeout)
 	}
 	for {
-		changed := s.session.nextChange() // before the look, so that none is missed
+		changed := s.session.nextChange() // get the channel before the state, so that no change is missed
 		if now, why := s.state(); now != known || timeout == 0 {
 			return now, why
 		}
@@ -95,11 +95,11 @@ func (s *seat) wait(known state, timeout time.Duration) (state, error) {
 	}
 }
 
-// callbackTurn is held during a callback. There is one for all seats, so that a callback may
-// close any seat without waiting for that seat's callback.
+// callbackTurn is a lock that is held while a callback runs. All seats share it, so that a callback can close
+// any seat without having to wait for that seat's callback.
 var callbackTurn = make(chan struct{}, 1)
 
-// watch reports the state and its changes until the seat is closed.
+// watch calls callback with the current state and then with each new state, until the seat is closed.
 func (s *seat) watch(callback func(state)) {
 	s.watched.Store(true)
 	for now, _ := s.state(); s.ctx.Err() == nil; now, _ = s.wait(now, -1) {
@@ -152,7 +152,8 @@ func (s *seat) detail(name string) (string, error) {
 	}
 	licence, expires := l.Licence(), ""
 	if !licence.Expires.IsZero() {
-		// A licence whose last day is 9999-12-31 ends in a year that few languages can read.
+		// A license that is valid through 9999-12-31 expires in the year 10000, which few languages can
+		// parse.
 		last := time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 		expires = time.Unix(min(licence.Expires.Unix(), last.Unix()), 0).UTC().Format(time.RFC3339)
 	}

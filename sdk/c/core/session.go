@@ -11,25 +11,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// closeTimeout is that of Lease.Close: a program that ends does not wait longer.
+// closeTimeout matches the timeout of Lease.Close, so that an exiting program is not delayed for long.
 const closeTimeout = 2 * time.Second
 
-// session is a client with one session of the SDK.
+// session wraps a Go SDK client and its only session.
 type session struct {
 	id     handle
 	client *client.Client
 	config client.SessionConfig
-	ctx    context.Context // ends when closing begins
+	ctx    context.Context // canceled when the session starts closing
 	cancel context.CancelFunc
-	// opened holds the SDK's session, or nil before the first checkout. Resuming uses the network,
-	// so it belongs to a call that can be cancelled, and this is a lock that can.
+	// opened holds the SDK's session, or nil before the first checkout. Opening is deferred because resuming
+	// a session uses the network and must be cancelable. The channel acts as a lock that a canceled checkout
+	// can stop waiting for.
 	opened chan *client.Session
-	// borrowing lets one borrow at a time exchange leases.
+	// borrowing serializes calls to seat.borrow.
 	borrowing sync.Mutex
 
 	mu      sync.Mutex
 	seats   map[*seat]bool
-	changed chan struct{} // closed and replaced when a seat may have changed
+	changed chan struct{} // closed and replaced whenever a seat's state may have changed
 }
 
 func openSession(set settings) (handle, error) {
@@ -65,7 +66,7 @@ func (s *session) allSeats() []*seat {
 	return slices.Collect(maps.Keys(s.seats))
 }
 
-// request makes a pending seat and checks it out in the background.
+// request creates a pending seat and starts its checkout in the background.
 func (s *session) request(feature string, count int, wait time.Duration) (handle, error) {
 	item, err := client.ParseItem(feature)
 	switch {
@@ -125,7 +126,7 @@ func (s *session) openOnce(ctx context.Context) (sdk *client.Session, err error)
 	return sdk, err
 }
 
-// forget ends the handle of a seat whose context has ended.
+// forget invalidates the handle of a seat whose context has been canceled.
 func (s *session) forget(closed *seat, awaitCallback bool) {
 	if awaitCallback {
 		closed.awaitCallback()
@@ -151,7 +152,7 @@ func (s *session) close(awaitCallback bool) error {
 func closeAll() {
 	var closing sync.WaitGroup
 	for s := range sessions.all {
-		closing.Go(func() { _ = s.close(false) }) // else the seats come back by expiry
+		closing.Go(func() { _ = s.close(false) }) // if this fails, the leases expire
 	}
 	closing.Wait()
 }

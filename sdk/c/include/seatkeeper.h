@@ -1,6 +1,6 @@
 /*
  * NAME
- *     libseatkeeper - take a floating licence seat, keep it, give it back
+ *     libseatkeeper - client library for the Seatkeeper floating license server
  *
  * SYNOPSIS
  *     seatkeeper_session session = seatkeeper_open(NULL, NULL);
@@ -12,48 +12,61 @@
  *     cc program.c $(pkg-config --cflags --libs seatkeeper)
  *
  * DESCRIPTION
- *     A session is one run of a program. The library's own threads renew its seats, follow the
- *     cluster's leader and repeat lost requests.
+ *     A program opens a session and checks out seats of the features that it needs. Background
+ *     threads renew the seats with a heartbeat, follow the cluster's leader and retry failed
+ *     requests. The program calls seatkeeper_valid regularly to see whether it may continue.
  *
- *     Sessions and seats are numbers that are never used twice; 0 is none. A call with a closed
- *     one is safe and fails with the reason "closed". Strings are UTF-8. The library keeps no
- *     string of yours and returns none that you must free. Times are milliseconds.
+ *     Sessions and seats are identified by numeric handles. Handles are never reused, and 0 is
+ *     never a valid handle. It is safe to pass a closed handle; the call fails with the reason
+ *     "closed".
  *
- *     Any function may be called from any thread and from callbacks, but not from a signal
- *     handler, or from DllMain while a DLL loads. None is a cancellation point.
+ *     All strings are UTF-8. The library copies the strings that you pass to it, and you never
+ *     have to free a string that it returns. All durations are in milliseconds.
+ *
+ * THREAD SAFETY
+ *     You can call any function from any thread, including from a callback. Do not call the
+ *     library from a signal handler, or from DllMain while a DLL is loading. No function is a
+ *     pthread cancellation point.
  *
  * ERRORS
- *     A function that fails returns 0 or false and fills in *error, which may be NULL. Compare
- *     the reason and show the message. The most frequent reasons:
+ *     A function that fails returns 0 or false. It stores the error in *error unless error is
+ *     NULL, and also makes it available through seatkeeper_last_error. Use the reason to handle
+ *     an error in code, and show the message to the user. The most common reasons are:
  *
- *     no_seats         all seats are in use
- *     no_feature       there is no licence for the feature
- *     version          nor for this version
- *     license_expired  the licence has ended
- *     unreachable      no server answers
- *     not_genuine      no vendor_key has signed the licence
- *     invalid          an argument or option is wrong
- *     closed           the session or seat was closed
- *     after_fork       see FORK
- *     system           a file or thread could not be made
+ *     no_seats         All seats of the feature are in use.
+ *     no_feature       No license includes the feature.
+ *     version          No license covers the requested version of the feature.
+ *     license_expired  The license has expired.
+ *     unreachable      The license server could not be reached.
+ *     not_genuine      The license was not signed with any of the vendor_key options.
+ *     invalid          An argument or option is invalid.
+ *     closed           The session or seat has been closed.
+ *     after_fork       The call was made in a forked child process. See FORK.
+ *     system           An operating system call failed, such as creating a file or a thread.
  *
  * EXIT AND SIGNALS
- *     Seats go back at exit(), and before SIGINT, SIGTERM or SIGHUP ends the process. Signals
- *     that the program handles, ignores or blocks are left to it. Install handlers of SIGCHLD
- *     and SIGPROF (on macOS, all) with SA_ONSTACK: they may run on the library's threads.
+ *     The library releases all seats when the program calls exit(), and before SIGINT, SIGTERM
+ *     or SIGHUP terminates the process. It does not interfere with signals that the program
+ *     handles, ignores or blocks. Install handlers for SIGCHLD and SIGPROF (on macOS, for all
+ *     signals) with SA_ONSTACK, because they can run on the library's threads.
  *
- *     On Windows seats go back when the console is closed. A DLL hears of exit() too late, so
- *     call atexit(seatkeeper_close_all), and for Ctrl-C seatkeeper_close_on_signal(SIGINT).
+ *     On Windows, the library releases all seats when the console window is closed. A DLL is
+ *     notified of exit() too late to do so, so call atexit(seatkeeper_close_all) in your
+ *     program. To release seats on Ctrl-C, also call seatkeeper_close_on_signal(SIGINT).
  *
  * FORK
- *     In a child forked after the first seatkeeper_open (on macOS, after the library was
- *     loaded) no seat is valid and every call fails with "after_fork". The parent keeps its
- *     seats. To begin anew, exec in the child, or fork first. Until a child execs or ends, it
- *     shares the parent's locks on the state file and on borrowed seats.
+ *     The library does not work in a child process that was forked after the first call to
+ *     seatkeeper_open (on macOS, after the library was loaded). In such a child, no seat is
+ *     valid and every call fails with the reason "after_fork". The parent keeps its seats. To
+ *     use the library in a child, either call exec or fork before opening the first session.
+ *     Until the child calls exec or exits, it shares the parent's locks on the state file and
+ *     on borrowed seats.
  *
  * ENVIRONMENT
- *     SEATKEEPER_ADDR, SEATKEEPER_TOKEN and so on stand in for options that are not given. Set
- *     them before the first seatkeeper_open (on macOS, before the library is loaded).
+ *     SEATKEEPER_ADDR, SEATKEEPER_TOKEN and the other SEATKEEPER_ variables provide defaults
+ *     for options that you do not pass to seatkeeper_open. The environment is read only once,
+ *     so set them before the first call to seatkeeper_open (on macOS, before the library is
+ *     loaded).
  */
 #ifndef SEATKEEPER_H
 #define SEATKEEPER_H
@@ -70,138 +83,207 @@
 extern "C" {
 #endif
 
+/* Handles for a session and for the seats of one checkout. 0 is never a valid handle. */
 typedef uint64_t seatkeeper_session;
 typedef uint64_t seatkeeper_seat;
 
+/* Describes why a call failed. See ERRORS. */
 typedef struct seatkeeper_error {
-    char reason[64];   /* a word that never changes */
-    char message[960]; /* a sentence for people */
+    char reason[64];   /* stable code for programs, such as "no_seats" */
+    char message[960]; /* description for users; can change between releases */
 } seatkeeper_error;
 
+/* The state of a seat. */
 typedef enum seatkeeper_state {
-    SEATKEEPER_LOST = 0,     /* refused, run out, taken back or closed */
-    SEATKEEPER_ACTIVE = 1,   /* the last heartbeat was answered in time */
-    SEATKEEPER_EXPIRING = 2, /* one was missed; the program may go on during the grace */
-    SEATKEEPER_PENDING = 3   /* seatkeeper_request has no answer yet */
+    SEATKEEPER_LOST = 0,     /* denied, expired, revoked or closed; stop using the seat */
+    SEATKEEPER_ACTIVE = 1,   /* valid; the last heartbeat succeeded in time */
+    SEATKEEPER_EXPIRING = 2, /* valid, but not renewed in time; in its grace period */
+    SEATKEEPER_PENDING = 3   /* seatkeeper_request is still waiting for the result */
 } seatkeeper_state;
 
-/* The release of the library, which is that of the server it was built with. */
+/* Returns the library's version, which matches the server release that it was built with. */
 SEATKEEPER_API const char *seatkeeper_version(void);
 
-/* The latest error of the calling thread; never NULL. Its next error overwrites it. */
+/*
+ * Returns the most recent error of the calling thread. The result is never NULL. The thread's next
+ * error overwrites it, and a successful call does not clear it.
+ */
 SEATKEEPER_API const seatkeeper_error *seatkeeper_last_error(void);
 
 /*
- * Opens a session, without using the network. options is NULL, or up to 256 strings "name=value"
- * followed by NULL. Switches are true or false.
+ * Opens a session and returns its handle, or 0 on failure. It does not use the network; the session
+ * connects at its first checkout.
  *
- *     servers        the nodes, with commas between: "https://a:7800,https://b:7800"
- *     vendor_key     accept only seats of licences that this key signed; may be repeated
- *     require_bound  switch: refuse licences that are not bound to their cluster
- *     refuse_forked  switch: refuse a cluster that was copied or set back
- *     application    a name under which the next run finds the seats of one that crashed
- *     state_file     the same, with a file of your choice
- *     env_prefix     "ACME" reads ACME_LICENSE_SERVERS and so on first
- *     token, tenant  access token, and whose licences are used
- *     ca_cert, client_cert, client_key    PEM files
- *     forward        switch: the servers are behind a load balancer
- *     user, host, project, instance_id    who holds the seats; by default this process's names
- *     booking        the booking whose seats are used
- *     borrow_folder  where borrowed seats are kept
- *     timeout_ms     how long a call tries to reach the cluster; 30000 by default
- *     keep_signals   switch: install no signal handler
+ * options is either NULL or a NULL-terminated array of up to 256 strings of the form "name=value".
+ * Boolean options take "true" or "false" and default to false. A program that you sell should set
+ * vendor_key and application.
+ *
+ * Connection:
+ *     servers        Comma-separated node addresses, such as "https://a:7800,https://b:7800".
+ *     token          The access token.
+ *     tenant         The tenant whose licenses are used.
+ *     ca_cert        PEM file of the CA that signed the servers' certificates.
+ *     client_cert    PEM file of the client certificate, for mutual TLS.
+ *     client_key     PEM file of the client certificate's private key.
+ *     forward        Boolean. Ask followers to forward requests to the leader instead of
+ *                    redirecting. Set it if the servers are behind a load balancer.
+ *     timeout_ms     How long a call tries to reach the cluster. The default is 30000.
+ *     env_prefix     Prefix of your own environment variables. With "ACME", the library reads
+ *                    ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN and so on first.
+ *
+ * License verification:
+ *     vendor_key     Your public key. Seats are accepted only if their license was signed
+ *                    with it. Repeat the option to accept several keys.
+ *     require_bound  Boolean. Reject licenses that are not bound to their cluster. Requires
+ *                    vendor_key.
+ *     refuse_forked  Boolean. Reject a cluster that was copied or rolled back to an earlier
+ *                    state. Requires vendor_key.
+ *
+ * Crash recovery:
+ *     application    A name under which the session is saved, so that the program gets the
+ *                    same seats back if it restarts after a crash.
+ *     state_file     The file in which the session is saved. It overrides application.
+ *
+ * Identity:
+ *     user, host     The user and host names. They default to those of this process.
+ *     project        The project that usage is attributed to.
+ *     instance_id    A stable identifier of the workload, such as a pod or virtual machine.
+ *
+ * Other:
+ *     booking        The name of the booking whose seats are used.
+ *     borrow_folder  The directory in which borrowed seats are stored.
+ *     keep_signals   Boolean. Do not install signal handlers. See EXIT AND SIGNALS.
  */
 SEATKEEPER_API seatkeeper_session seatkeeper_open(const char *const *options,
                                                   seatkeeper_error *error);
 
 /*
- * Gives back the session's seats and ends the calls that wait for it. It fails if the cluster
- * has not answered in 2 s: the session is closed anyway, and the seats come back by expiry.
- * Closing twice is no error.
+ * Closes a session, releases its seats and cancels its pending checkouts. If the cluster does not
+ * respond within 2 seconds, it returns false. The session is closed even then, and its seats become
+ * free when their leases expire. Closing a session twice is not an error.
  */
 SEATKEEPER_API bool seatkeeper_close(seatkeeper_session session, seatkeeper_error *error);
 
-/* Closes all sessions, without waiting for callbacks. For exit hooks. */
+/* Closes all sessions without waiting for running callbacks. Use it in exit handlers. */
 SEATKEEPER_API void seatkeeper_close_all(void);
 
 /*
- * Declares that the present handler of SIGINT, SIGTERM or SIGHUP ends the process: the seats go
- * back before it runs. A handler installed later cancels this. Call it after seatkeeper_open.
+ * Tells the library that the program's current handler for a signal terminates the process. The
+ * library then releases all seats before that handler runs. number must be SIGINT, SIGTERM or
+ * SIGHUP. Call this function after seatkeeper_open. Installing another handler afterward undoes it.
  */
 SEATKEEPER_API void seatkeeper_close_on_signal(int number);
 
 /*
- * Takes count seats of "feature" or "feature:least version". A seat borrowed on this machine
- * comes first. If none is free, it stands in the queue for up to wait_ms. Asking again for what
- * the session holds costs no second seat; the last check-in gives it back.
+ * Checks out count seats of a feature and returns a seat handle, or 0 on failure. feature is a name
+ * such as "cad", optionally with a minimum version, as in "cad:2026.1".
+ *
+ * If a matching seat is borrowed on this machine, that seat is used. Otherwise the call contacts
+ * the cluster. If no seat is free, it waits in the queue for up to wait_ms and then fails with the
+ * reason "no_seats". Pass 0 to fail immediately.
+ *
+ * If the session already holds the requested seats, the new handle shares them. They are released
+ * when the last handle is checked in.
  */
 SEATKEEPER_API seatkeeper_seat seatkeeper_checkout(seatkeeper_session session, const char *feature,
                                                    int32_t count, int64_t wait_ms,
                                                    seatkeeper_error *error);
 
 /*
- * The same without blocking. The seat is SEATKEEPER_PENDING until it is granted or refused, and
- * must be checked in either way. An earlier check-in cancels the request.
+ * Like seatkeeper_checkout, but returns immediately. The seat's state is SEATKEEPER_PENDING until
+ * the checkout is granted or denied. Use seatkeeper_wait or seatkeeper_on_change to get the result.
+ * You must check in the handle even if the checkout is denied. Checking in a pending seat cancels
+ * the request.
  */
 SEATKEEPER_API seatkeeper_seat seatkeeper_request(seatkeeper_session session, const char *feature,
                                                   int32_t count, int64_t wait_ms,
                                                   seatkeeper_error *error);
 
-/* Closes one seat, as seatkeeper_close does all. A borrowed seat stays on this machine. */
+/*
+ * Releases a seat and closes its handle. If the cluster does not respond within 2 seconds, it
+ * returns false, but the handle is still closed. A borrowed seat stays borrowed on this machine;
+ * see seatkeeper_return.
+ */
 SEATKEEPER_API bool seatkeeper_checkin(seatkeeper_seat seat, seatkeeper_error *error);
 
 /*
- * Whether the program may go on. It reads the clock, not the network, so a machine that has
- * slept knows at once. After false, the last error says why.
+ * Returns whether the program may use the seat now, which is the case in the states
+ * SEATKEEPER_ACTIVE and SEATKEEPER_EXPIRING. It reads the local clock and does not use the network,
+ * so it is correct immediately after the machine wakes from sleep. If it returns false,
+ * seatkeeper_last_error tells you why.
  */
 SEATKEEPER_API bool seatkeeper_valid(seatkeeper_seat seat);
 
-/* How long the seat stays valid if nothing more is heard from the cluster. */
+/*
+ * Returns how long the seat stays valid without further contact with the cluster, or 0 if the seat
+ * is not valid.
+ */
 SEATKEEPER_API int64_t seatkeeper_remaining_ms(seatkeeper_seat seat);
 
 /*
- * Waits until the state is not known any more, the seat is closed or the time is over, and
- * returns the state. A timeout of 0 only looks; a negative one has no end. With SEATKEEPER_LOST,
- * *error says why. A seat lost by silence turns active again if the cluster still holds it.
+ * Waits until the seat's state differs from known, the seat is closed or timeout_ms has passed, and
+ * returns the current state. A timeout of 0 returns immediately, and a negative timeout waits
+ * indefinitely. If the result is SEATKEEPER_LOST, *error explains why.
+ *
+ * A seat that was lost because the cluster was unreachable becomes active again if the connection
+ * recovers while the cluster still holds its lease.
  */
 SEATKEEPER_API seatkeeper_state seatkeeper_wait(seatkeeper_seat seat, seatkeeper_state known,
                                                 int64_t timeout_ms, seatkeeper_error *error);
 
+/* The type of the callback that seatkeeper_on_change registers. */
 typedef void (*seatkeeper_callback)(seatkeeper_seat seat, seatkeeper_state state, void *context);
 
 /*
- * Calls back with the present state, and then whenever it differs. Callbacks run one at a time
- * on the library's threads; heartbeats do not wait for them. Check-in and close do, so context
- * may be freed after them.
+ * Registers a callback that is called with the seat's current state, and then after each change of
+ * state. Callbacks run one at a time on the library's threads, and do not delay heartbeats.
+ *
+ * seatkeeper_checkin and seatkeeper_close wait for a running callback to finish, so you can free
+ * context after they return.
  */
 SEATKEEPER_API bool seatkeeper_on_change(seatkeeper_seat seat, seatkeeper_callback callback,
                                          void *context, seatkeeper_error *error);
 
 /*
- * Renews the seat now. A lost one is taken again, with a new fencing token, unless an operator
- * took it back. A borrowed one gets its term anew.
+ * Renews a seat immediately. The library renews seats automatically, so you mainly need this
+ * function to recover a lost seat, for example after a long sleep. A lost seat is checked out again
+ * and gets a new fencing token, unless an operator revoked it. A borrowed seat is extended by a
+ * full borrow period from now.
  */
 SEATKEEPER_API bool seatkeeper_renew(seatkeeper_seat seat, seatkeeper_error *error);
 
-/* Makes the seat usable without network for term_ms, in this run and later ones. */
+/*
+ * Borrows a checked-out seat, so that it can be used offline for term_ms. The handle stays valid,
+ * and later runs of the program on this machine use the borrowed seat too. The license must allow
+ * borrowing.
+ */
 SEATKEEPER_API bool seatkeeper_borrow(seatkeeper_seat seat, int64_t term_ms,
                                       seatkeeper_error *error);
 
-/* Gives a borrowed seat back before its end. After success the seat is closed. */
+/* Returns a borrowed seat to the cluster early. On success, the handle is closed. */
 SEATKEEPER_API bool seatkeeper_return(seatkeeper_seat seat, seatkeeper_error *error);
 
-/* A buffer of this size holds any detail. */
+/* A buffer of this size is large enough for any result of seatkeeper_detail. */
 #define SEATKEEPER_DETAIL_SIZE 1024
 
 /*
- * Copies one detail of a granted seat into buffer, as text. With a vendor_key, those of the
- * licence are read from the signed file.
+ * Copies one property of a granted seat into buffer as a NUL-terminated string. It fails if size is
+ * too small. If vendor_key is set, the license properties are read from the signed license file.
+ * name is one of:
  *
- *     feature, version, count       what was granted; the highest version that is covered
- *     lease_id, fencing_token       unsigned 64-bit numbers, which a guarded resource verifies
- *     borrowed                      true or false
- *     license_id, customer, vendor, variant
- *     expires                       the licence's end, as 2031-01-01T00:00:00Z; empty for never
+ *     feature        The name of the feature.
+ *     version        The highest version of the feature that the license covers.
+ *     count          The number of seats.
+ *     lease_id       The ID of the lease, an unsigned 64-bit number.
+ *     fencing_token  An unsigned 64-bit number that increases with each grant. A service can
+ *                    verify it, together with lease_id, to check that the lease is current.
+ *     borrowed       "true" if the seat is borrowed, otherwise "false".
+ *     license_id     The ID of the license.
+ *     customer       The customer that the license was issued to.
+ *     vendor         The vendor that issued the license.
+ *     variant        Free text from the vendor, such as an edition.
+ *     expires        When the license expires, such as "2031-01-01T00:00:00Z". It is empty
+ *                    if the license never expires.
  */
 SEATKEEPER_API bool seatkeeper_detail(seatkeeper_seat seat, const char *name, char *buffer,
                                       size_t size, seatkeeper_error *error);

@@ -1,4 +1,4 @@
-/* What differs between systems: posix.c or windows.c. */
+/* Platform-specific functions, which posix.c and windows.c implement. */
 #ifndef SEATKEEPER_PLATFORM_H
 #define SEATKEEPER_PLATFORM_H
 
@@ -9,22 +9,26 @@
 
 #pragma GCC visibility push(hidden)
 
-/* Starts Go's runtime, and a thread that runs serve. Called once. */
+/* Starts the Go runtime and a thread that runs serve. It is called once. */
 bool seatkeeper_platform_start(void *(*serve)(void *));
 
-/* Why the library's threads do not exist in this process any more, or NULL. */
+/*
+ * Returns an error if the library's threads no longer exist in this process, as after a fork.
+ * Otherwise returns NULL.
+ */
 const seatkeeper_error *seatkeeper_platform_gone(void);
 
-/* Has seats go back at the signals that would end the process. */
+/* Installs handlers that release all seats before a signal terminates the process. */
 void seatkeeper_platform_hook_signals(void);
 
 /*
- * Gives back all seats, for a thread that then lets a signal end the process. From here on calls
- * of other threads do not return: they would report a lost seat and exit with the wrong status.
+ * Releases all seats before the calling thread lets a signal terminate the process. From then on,
+ * library calls on other threads block. If they returned, the program would see a lost seat and
+ * exit with its own status instead of the signal's.
  */
 void seatkeeper_begin_ending(void);
 
-/* Lets these calls return, because the process has survived. */
+/* Unblocks the calls that seatkeeper_begin_ending blocked, because the process did not exit. */
 void seatkeeper_cancel_ending(void);
 
 #pragma GCC visibility pop

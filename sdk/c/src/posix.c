@@ -1,4 +1,4 @@
-/* Start, fork and signals on Linux and macOS. */
+/* Runtime startup, fork detection and signal handling for Linux and macOS. */
 #include "platform.h"
 
 #include <errno.h>
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The process in which Go's runtime was started, or 0. */
+/* The PID of the process that started the Go runtime, or 0. */
 static _Atomic pid_t owner;
 
 const seatkeeper_error *seatkeeper_platform_gone(void) {
@@ -25,12 +25,13 @@ const seatkeeper_error *seatkeeper_platform_gone(void) {
 extern char **environ;
 
 /*
- * The constructor of Go's runtime, which clients.mk takes away from the loader. Started late, it
- * lets a program fork first, and its threads inherit a signal mask of our choice.
+ * The initializer of the Go runtime. sdk.mk removes it from the library's constructors, so that the
+ * loader does not run it. Starting the runtime later lets a program fork first, and lets the
+ * library choose the signal mask that Go's threads inherit.
  */
 void seatkeeper_core_start(int argc, char **argv);
 
-/* Arguments, environment and auxiliary vector in a row, as the kernel lays them out. */
+/* The arguments, environment and auxiliary vector for the Go runtime, in the kernel's layout. */
 static char **start_vector;
 
 static bool make_start_vector(void) {
@@ -44,7 +45,7 @@ static bool make_start_vector(void) {
         return false;
     *next++ = "libseatkeeper";
     *next++ = NULL;
-    *next++ = "GODEBUG=asyncpreemptoff=1"; /* Go then needs no signal of its own */
+    *next++ = "GODEBUG=asyncpreemptoff=1"; /* so that Go needs no preemption signal */
     for (size_t i = 0; i < variables; i++)
         *next++ = environ[i];
     *next++ = NULL;
@@ -56,8 +57,9 @@ static bool make_start_vector(void) {
 }
 
 /*
- * Go takes SIGSEGV and others, and moves all handlers to the alternate stack. The JVM and .NET
- * depend on theirs, so they are put back, except for two signals that Go's threads never block.
+ * At startup, the Go runtime installs handlers for SIGSEGV and other signals, and sets SA_ONSTACK
+ * on all existing handlers. The JVM and .NET depend on their own handlers, so this function
+ * restores the previous ones. It skips SIGCHLD and SIGPROF, because Go's threads never block those.
  */
 static bool start_runtime(void) {
     static struct sigaction before[NSIG];
@@ -79,7 +81,7 @@ static bool start_runtime(void) {
 #else
 __attribute__((constructor)) static void note_owner(void) { owner = getpid(); }
 
-static bool start_runtime(void) { return true; /* the loader has */ }
+static bool start_runtime(void) { return true; /* the loader has already started it */ }
 #endif
 
 static struct sigaction replaced[NSIG];
@@ -90,7 +92,7 @@ static void on_signal(int number) {
     int saved_errno = errno;
     unsigned char byte = (unsigned char)number;
     struct sigaction now;
-    /* A later handler may call the one that it replaced, without meaning to end the process. */
+    /* Do nothing if a newer handler chained to this one, because it may not intend to exit. */
     if (sigaction(number, NULL, &now) == 0 && now.sa_handler == on_signal) {
         if (seatkeeper_platform_gone() || write(signal_pipe[1], &byte, 1) != 1) {
             sigaction(number, &replaced[number], NULL);
@@ -109,7 +111,7 @@ static void end_by(int number) {
     pthread_sigmask(SIG_UNBLOCK, &only, NULL);
     raise(number);
     if (getpid() == 1)
-        _exit(128 + number); /* no signal of its own ends the first process of a container */
+        _exit(128 + number); /* as PID 1 in a container, the process ignores its own signal */
     pthread_sigmask(SIG_BLOCK, &only, NULL);
     seatkeeper_cancel_ending();
 }
@@ -160,7 +162,7 @@ bool seatkeeper_platform_start(void *(*serve)(void *)) {
         return false;
     fcntl(signal_pipe[0], F_SETFD, FD_CLOEXEC);
     fcntl(signal_pipe[1], F_SETFD, FD_CLOEXEC);
-    /* All threads of the library inherit this mask, so signals go to those of the host. */
+    /* The library's threads inherit this mask, so signals go to the program's own threads. */
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);

@@ -1,7 +1,8 @@
 /*
- * The functions of seatkeeper.h. Each hands a call to the library's own thread and sleeps until
- * it is answered. So Go never runs on a thread of the host, where it would change the signal
- * stack and mask, and where a handler of the host could land on a goroutine's small stack.
+ * Implements seatkeeper.h. Each function passes a call to the library's own thread and sleeps until
+ * the call has finished, so Go code never runs on one of the program's threads. On such a thread,
+ * Go would change the signal stack and mask, and the program's signal handlers could run on a
+ * goroutine's small stack.
  */
 #include "platform.h"
 
@@ -14,7 +15,7 @@
 void seatkeeper_core_begin(call *c);
 
 typedef struct queued_call {
-    call call; /* first: finish finds the rest by its address */
+    call call; /* must be first, so that finish can cast a call to a queued_call */
     struct queued_call *next;
     pthread_cond_t answered;
     bool done;
@@ -33,7 +34,10 @@ static const seatkeeper_error not_open = {"closed", "no session was opened"};
 static const seatkeeper_error not_started = {
     "system", "the library cannot start: raise the limits on threads, files or memory"};
 
-/* Not _Thread_local: with Go in it, dlopen has only about a kilobyte for the library's. */
+/*
+ * The last error is not a _Thread_local variable, because a library that contains Go and is loaded
+ * with dlopen has only about a kilobyte of thread-local storage.
+ */
 static pthread_key_t error_key;
 static bool has_error_key;
 

@@ -1,4 +1,4 @@
-/* Start, exit and console events on Windows, where the loader starts Go's runtime. */
+/* Startup, exit and console events for Windows, where the loader starts the Go runtime. */
 #include "platform.h"
 
 #include <signal.h>
@@ -9,7 +9,7 @@ static void *(*serve_calls)(void *);
 static _Atomic(HANDLE) serving_thread;
 static atomic_bool ctrl_c_ends_process;
 
-/* Go's threads cannot be stopped, so FreeLibrary must not take their code away. */
+/* Pin the DLL. Go's threads cannot be stopped, so FreeLibrary must not unload their code. */
 __attribute__((constructor)) static void pin_module(void) {
     HMODULE module;
     GetModuleHandleExW(GET_MODULE_HANDLE_EX_FLAG_PIN | GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS,
@@ -27,7 +27,7 @@ bool seatkeeper_platform_start(void *(*serve)(void *)) {
     return serving_thread != NULL;
 }
 
-/* Windows ends all other threads before it runs the exit hooks and destructors of DLLs. */
+/* Windows terminates all other threads before it runs a DLL's exit handlers and destructors. */
 const seatkeeper_error *seatkeeper_platform_gone(void) {
     static const seatkeeper_error exiting = {"closed", "the process is ending"};
     return serving_thread && WaitForSingleObject(serving_thread, 0) == WAIT_OBJECT_0 ? &exiting

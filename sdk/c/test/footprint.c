@@ -1,4 +1,7 @@
-/* Prints what the library at argv[1] costs a program on Linux. Fails if sessions leak memory. */
+/*
+ * Prints the time and memory that the library at argv[1] costs a program on Linux. Fails if
+ * sessions leak memory.
+ */
 #include <dlfcn.h>
 #include <seatkeeper.h>
 #include <stdio.h>
@@ -55,5 +58,5 @@ int main(int argc, char **argv) {
         FUNCTION(seatkeeper_valid)(seat);
     report("1000 times valid");
     double warm = after_sessions();
-    return after_sessions() > 1.25 * warm; /* no sanitizer sees Go's heap */
+    return after_sessions() > 1.25 * warm; /* sanitizers cannot see leaks in Go's heap */
 }

@@ -1,4 +1,4 @@
-/* Tests threads, callbacks, fork and signals against the header. Run by ../../conformance. */
+/* Tests threads, callbacks, fork and signals. The suite in ../../conformance runs it. */
 #include <pthread.h>
 #include <sched.h>
 #include <seatkeeper.h>
@@ -139,7 +139,7 @@ static void *look_until_closed(void *unused) {
     return unused;
 }
 
-/* Threads that look at a seat see no gap while another handle of it is borrowed. */
+/* A seat must stay valid for other threads while a second handle for it is being borrowed. */
 static void borrow_and_close(void) {
     seatkeeper_seat twin = take(session);
     await_counter(1);
@@ -168,7 +168,7 @@ static void *take_and_return(void *unused) {
     seatkeeper_session own = seatkeeper_open(NULL, NULL);
     while (counter++ < CHECKOUTS) {
         seatkeeper_seat seat = take(own);
-        void *context = malloc(sizeof(uint64_t)); /* a late callback would alarm the sanitizer */
+        void *context = malloc(sizeof(uint64_t)); /* the sanitizer detects a late callback */
         CHECK(seatkeeper_on_change(seat, touch, context, NULL));
         seatkeeper_checkin(seat, NULL);
         free(context);

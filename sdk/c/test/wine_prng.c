@@ -1,4 +1,4 @@
-/* bcryptprimitives.dll for Wine 8.0, which lacks it. Windows 10 has it, and Go needs it. */
+/* A replacement for bcryptprimitives.dll, which Go needs. Windows 10 has it; Wine 8.0 does not. */
 #include <windows.h>
 
 #include <ntsecapi.h>

@@ -1,4 +1,11 @@
-// Floating licence seats for C++17. seatkeeper.h describes options, reasons, signals and fork.
+// Header-only C++17 interface to libseatkeeper, the client library for the Seatkeeper floating
+// license server.
+//
+//     auto seat = seatkeeper::checkout("cad");
+//     while (seat.valid())
+//         work();
+//
+// seatkeeper.h describes the options, the error reasons, and the handling of signals and fork.
 #ifndef SEATKEEPER_HPP
 #define SEATKEEPER_HPP
 
@@ -16,28 +23,33 @@
 
 namespace seatkeeper {
 
-/// Thrown by every call that fails. what() is a sentence for people.
+/// The exception that a failed call throws. what() returns a description for users.
 class error : public std::runtime_error {
 public:
     explicit error(const seatkeeper_error &raw) : std::runtime_error(raw.message), raw_(raw) {}
 
-    /// A word that never changes, such as "no_seats".
+    /// Returns a stable code for programs, such as "no_seats". seatkeeper.h lists the common ones.
     std::string reason() const { return raw_.reason; }
 
 private:
     seatkeeper_error raw_;
 };
 
+/// The state of a seat. The program may use the seat unless it is lost.
 enum class seat_state {
+    /// The seat has expired, was revoked or was closed.
     lost = SEATKEEPER_LOST,
+    /// The last heartbeat succeeded in time.
     active = SEATKEEPER_ACTIVE,
+    /// The seat was not renewed in time, but is still valid during its grace period.
     expiring = SEATKEEPER_EXPIRING,
 };
 
-/// Names and values as for seatkeeper_open: {{"application", "cad"}, {"vendor_key", key}}.
+/// Session options as name-value pairs, such as {{"application", "cad"}, {"vendor_key", key}}.
+/// seatkeeper_open in seatkeeper.h lists the names.
 using options = std::vector<std::pair<std::string, std::string>>;
 
-/// What was granted, and by which licence: see seatkeeper_detail.
+/// The properties of a seat and its license. seatkeeper_detail in seatkeeper.h describes them.
 struct seat_details {
     std::string feature, version;
     int count = 0;
@@ -84,7 +96,8 @@ using shared_session = std::shared_ptr<handle<seatkeeper_close>>;
 
 } // namespace detail
 
-/// A granted seat, given back by its destructor. It keeps its session open.
+/// A checked-out seat, which the library renews in the background. The destructor releases it. A
+/// seat can be moved but not copied, and keeps its session open.
 class seat {
 public:
     seat(seat &&) noexcept = default;
@@ -95,36 +108,41 @@ public:
         return *this;
     }
     ~seat() {
-        session_.reset(); // first: if this closes the session, one request gives back all
+        session_.reset(); // reset first, because closing a session releases all seats at once
     }
 
-    /// Whether the program may go on. Reads the clock, not the network.
+    /// Returns whether the program may use the seat now. It reads the local clock and does not use
+    /// the network.
     [[nodiscard]] bool valid() const noexcept { return seatkeeper_valid(handle_.get()); }
 
-    /// Throws why the seat is not valid.
+    /// Throws an error that explains why the seat is not valid. Does nothing if it is valid.
     void ensure_valid() const { detail::checked(valid()); }
 
+    /// Returns the current state of the seat.
     seat_state state() const noexcept { return wait_for_change(seat_state::lost, {}); }
 
-    /// How long the seat stays valid if nothing more is heard from the cluster.
+    /// Returns how long the seat stays valid without further contact with the cluster.
     std::chrono::milliseconds remaining() const noexcept {
         return std::chrono::milliseconds(seatkeeper_remaining_ms(handle_.get()));
     }
 
-    /// Returns the state once it differs from known, the seat is closed or the time is over.
+    /// Waits until the state differs from known, the seat is closed or the timeout has passed, and
+    /// returns the current state. A negative timeout waits indefinitely.
     seat_state wait_for_change(seat_state known, std::chrono::milliseconds timeout =
                                                      std::chrono::milliseconds(-1)) const noexcept {
         return static_cast<seat_state>(seatkeeper_wait(
             handle_.get(), static_cast<seatkeeper_state>(known), timeout.count(), nullptr));
     }
 
-    /// Calls back with the present state and each new one, on a thread of the library. The
-    /// callback must not throw. Unlike the other members, this is for one thread at a time.
+    /// Registers a callback that is called with the current state, and then after each change. The
+    /// callback runs on one of the library's threads and must not throw. Unlike the other member
+    /// functions, on_change must not be called from several threads at once.
     void on_change(std::function<void(seat_state)> callback) {
         listeners_.push_back(std::make_shared<listener::element_type>(std::move(callback)));
         detail::checked(seatkeeper_on_change(handle_.get(), notify, &listeners_.back(), nullptr));
     }
 
+    /// Returns the properties of the seat and its license. Throws error if the seat is closed.
     seat_details details() const {
         return {text("feature"),
                 text("version"),
@@ -139,18 +157,21 @@ public:
                 text("expires")};
     }
 
-    /// Renews the seat now, or takes a lost one again.
+    /// Renews the seat immediately, or checks it out again if it was lost. Throws error on failure,
+    /// for example if an operator revoked the seat.
     void renew() { detail::checked(seatkeeper_renew(handle_.get(), nullptr)); }
 
-    /// Makes the seat usable without network, in this run and later ones.
+    /// Borrows the seat, so that this and later runs of the program can use it offline for term.
+    /// Throws error on failure, for example if the license does not allow borrowing.
     void borrow(std::chrono::milliseconds term) {
         detail::checked(seatkeeper_borrow(handle_.get(), term.count(), nullptr));
     }
 
-    /// Gives a borrowed seat back before its end, and closes it.
+    /// Returns a borrowed seat to the cluster early, and closes it. Throws error on failure.
     void return_borrowed() { detail::checked(seatkeeper_return(handle_.get(), nullptr)); }
 
-    /// Gives the seat back now. If the cluster is away, it comes back by expiry.
+    /// Releases the seat now. If the cluster is unreachable, the seat becomes free when its lease
+    /// expires. A borrowed seat stays borrowed.
     void close() noexcept { handle_.close(); }
 
 private:
@@ -162,7 +183,7 @@ private:
 
     static void notify(seatkeeper_seat, seatkeeper_state now, void *context) noexcept {
         const listener kept =
-            *static_cast<listener *>(context); // the callback may destroy its seat
+            *static_cast<listener *>(context); // copied, because the callback may destroy its seat
         (*kept)(static_cast<seat_state>(now));
     }
 
@@ -174,18 +195,22 @@ private:
 
     detail::shared_session session_;
     std::list<listener> listeners_;
-    detail::handle<seatkeeper_checkin> handle_; // last, so that it ends before the listeners
+    detail::handle<seatkeeper_checkin> handle_; // declared last, so destroyed before listeners_
 };
 
-/// Several seats with one heartbeat. It ends with its last copy and its last seat.
+/// A session holds any number of seats and renews them with one heartbeat. Copies refer to the same
+/// session, which is closed when its last copy and its last seat have been destroyed.
 class session {
 public:
+    /// Opens a session without using the network. Throws error if an option is invalid.
     explicit session(const options &settings = {})
         : handle_(std::make_shared<detail::handle<seatkeeper_close>>(open(settings))) {}
-    session(const session &) = default; // in place of a move, which would leave no handle
+    session(const session &) = default; // copy only; a move would leave a null handle_
     session &operator=(const session &) = default;
 
-    /// Takes seats of "feature" or "feature:least version", and queues for up to wait.
+    /// Checks out count seats of a feature. feature is a name such as "cad", optionally with a
+    /// minimum version, as in "cad:2026.1". If no seat is free, the call waits in the queue for up
+    /// to wait. Throws error if the checkout fails.
     [[nodiscard]] seat checkout(const std::string &feature, int count = 1,
                                 std::chrono::milliseconds wait = {}) const {
         return seat(handle_,
@@ -193,7 +218,7 @@ public:
                                                         count, wait.count(), nullptr)));
     }
 
-    /// Gives back all seats now, and ends the checkouts that wait in other threads.
+    /// Releases all seats now, and cancels checkouts that are waiting in other threads.
     void close() noexcept { handle_->close(); }
 
 private:
@@ -209,11 +234,13 @@ private:
     detail::shared_session handle_;
 };
 
-/// The whole licence check: one seat, in a session of its own.
+/// Checks out one seat of a feature in a new session, which is closed when the seat is destroyed.
+/// Throws error if the checkout fails. To hold several features or to wait for a seat, use session.
 [[nodiscard]] inline seat checkout(const std::string &feature, const options &settings = {}) {
     return session(settings).checkout(feature);
 }
 
+/// Returns the library's version, which matches the server release that it was built with.
 inline std::string version() { return seatkeeper_version(); }
 
 } // namespace seatkeeper

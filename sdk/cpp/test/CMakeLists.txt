@@ -2,7 +2,7 @@ cmake_minimum_required(VERSION 3.16)
 project(seatkeeper_test CXX)
 
 set(CMAKE_CXX_STANDARD 17)
-set(CMAKE_NO_SYSTEM_FROM_IMPORTED ON) # warnings in our headers count
+set(CMAKE_NO_SYSTEM_FROM_IMPORTED ON) # report warnings in the SDK's headers too
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
 
 find_package(Seatkeeper REQUIRED)

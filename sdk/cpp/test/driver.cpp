@@ -1,4 +1,4 @@
-// Carries out the commands that ../../conformance/doc_test.go describes.
+// Conformance test driver. ../../conformance/doc_test.go describes its commands.
 #include <future>
 #include <iostream>
 #include <map>

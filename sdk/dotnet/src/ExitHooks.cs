@@ -2,7 +2,9 @@ using System.Runtime.InteropServices;
 
 namespace Seatkeeper;
 
-/// <summary>Gives seats back where the runtime ends a process without the exit hooks of C.</summary>
+/// <summary>
+/// Releases all seats in the cases where .NET terminates the process without running C exit handlers.
+/// </summary>
 internal static class ExitHooks
 {
     private static readonly Lazy<PosixSignalRegistration> CtrlC = new(() =>

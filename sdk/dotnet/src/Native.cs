@@ -2,19 +2,22 @@ using System.Runtime.InteropServices;
 
 namespace Seatkeeper;
 
-/// <summary>libseatkeeper through P/Invoke. A bool of C is a byte here.</summary>
+/// <summary>P/Invoke bindings to libseatkeeper. A C bool is mapped to a byte.</summary>
 internal static partial class Native
 {
     internal const SeatState Pending = (SeatState)3;
     internal const int DetailSize = 1024;
 
-    /// <summary>How long a wait goes without a look at its seat or its cancellation.</summary>
+    /// <summary>The longest interval at which an asynchronous wait polls the state of its seat.</summary>
     internal const int LongestPauseMs = 100;
 
     private const string Library = "libseatkeeper";
-    private const int MessageOffset = 64; // in seatkeeper_error
+    private const int MessageOffset = 64; // offset of message in the C struct seatkeeper_error
 
-    /// <summary>The error of this thread's last call, so no await may lie between the two.</summary>
+    /// <summary>
+    /// Returns the calling thread's last error. Do not await between the failed call and this method, because the code
+    /// may resume on another thread.
+    /// </summary>
     internal static SeatkeeperException LastError()
     {
         var error = seatkeeper_last_error();

@@ -4,7 +4,10 @@ using static Seatkeeper.Native;
 
 namespace Seatkeeper;
 
-/// <summary>A granted seat, kept until it is disposed or the program ends. Thread-safe.</summary>
+/// <summary>
+/// A checked-out seat. It is renewed in the background until you dispose it or the program exits. This class is
+/// thread-safe.
+/// </summary>
 public sealed class Seat : IDisposable, IAsyncDisposable
 {
     private readonly ulong _handle;
@@ -12,16 +15,30 @@ public sealed class Seat : IDisposable, IAsyncDisposable
 
     internal Seat(ulong handle) => _handle = handle;
 
-    /// <summary>Whether the program may go on. Reads the clock, not the network.</summary>
+    /// <summary>
+    /// Gets whether the program may use the seat now. The check reads the local clock and does not use the network.
+    /// </summary>
     public bool IsValid => seatkeeper_valid(_handle) != 0;
 
-    /// <summary>The state at this moment.</summary>
+    /// <summary>Gets the current state of the seat.</summary>
     public SeatState State => seatkeeper_wait(_handle, SeatState.Lost, 0);
 
-    /// <summary>How long the seat stays valid if nothing more is heard from the cluster.</summary>
+    /// <summary>Gets how long the seat stays valid without further contact with the cluster.</summary>
     public TimeSpan Remaining => TimeSpan.FromMilliseconds(seatkeeper_remaining_ms(_handle));
 
-    /// <summary>The whole licence check: one seat, in a session that ends with it.</summary>
+    /// <summary>
+    /// Checks out one seat in a new session, which is closed when the seat is disposed. To hold several seats or to
+    /// wait for a free one, use a <see cref="Session"/>.
+    /// </summary>
+    /// <param name="feature">
+    /// A feature name such as "cad", optionally with a minimum version, as in "cad:2026.1".
+    /// </param>
+    /// <param name="options">The options for the session, or null to use the environment and the defaults.</param>
+    /// <param name="cancellationToken">Cancels the checkout.</param>
+    /// <returns>The seat, which the caller must dispose.</returns>
+    /// <exception cref="SeatkeeperException">
+    /// The checkout failed. The reason is <c>no_seats</c> if all seats are in use.
+    /// </exception>
     public static async Task<Seat> CheckoutAsync(
         string feature, SessionOptions? options = null, CancellationToken cancellationToken = default)
     {
@@ -39,10 +56,14 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         }
     }
 
-    /// <summary>Throws why the seat is not valid.</summary>
+    /// <summary>Checks that the seat is valid.</summary>
+    /// <exception cref="SeatkeeperException">The seat is not valid. The exception explains why.</exception>
     public void EnsureValid() => Checked(IsValid);
 
-    /// <summary>Returns the state once it is not <paramref name="known"/>, or the seat is disposed.</summary>
+    /// <summary>Waits until the state differs from <paramref name="known"/> or the seat is disposed.</summary>
+    /// <param name="known">The state that the caller last saw.</param>
+    /// <param name="cancellationToken">Cancels the wait.</param>
+    /// <returns>The current state.</returns>
     public async Task<SeatState> WaitForChangeAsync(SeatState known, CancellationToken cancellationToken = default)
     {
         while (true)
@@ -53,7 +74,8 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns what was granted, and by which licence.</summary>
+    /// <summary>Returns the properties of the seat and its license.</summary>
+    /// <exception cref="SeatkeeperException">The seat has been disposed.</exception>
     public SeatDetails GetDetails() => new(
         Detail("feature"),
         Detail("version"),
@@ -67,20 +89,30 @@ public sealed class Seat : IDisposable, IAsyncDisposable
         Detail("variant"),
         Detail("expires") is { Length: > 0 } end ? DateTimeOffset.Parse(end, InvariantCulture) : null);
 
-    /// <summary>Renews the seat now, or takes a lost one again.</summary>
+    /// <summary>
+    /// Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed automatically, so
+    /// you mainly need this method after the machine has been asleep or offline.
+    /// </summary>
+    /// <exception cref="SeatkeeperException">The renewal failed, or an operator revoked the seat.</exception>
     public Task RenewAsync() => Task.Run(() => Checked(seatkeeper_renew(_handle)));
 
-    /// <summary>Makes the seat usable without network, in this run and later ones.</summary>
+    /// <summary>Borrows the seat, so that this and later runs of the program can use it offline.</summary>
+    /// <param name="term">How long to borrow the seat for.</param>
+    /// <exception cref="SeatkeeperException">Borrowing was denied, or the cluster is unreachable.</exception>
     public Task BorrowAsync(TimeSpan term) => Task.Run(() => Checked(seatkeeper_borrow(_handle, Milliseconds(term))));
 
-    /// <summary>Gives a borrowed seat back before its end, and disposes it.</summary>
+    /// <summary>Returns a borrowed seat to the cluster early, and disposes it.</summary>
+    /// <exception cref="SeatkeeperException">The seat is not borrowed, or the cluster is unreachable.</exception>
     public Task ReturnBorrowedAsync() => Task.Run(() =>
     {
         Checked(seatkeeper_return(_handle));
         Dispose();
     });
 
-    /// <summary>Gives the seat back. If the cluster is away, it comes back by expiry.</summary>
+    /// <summary>
+    /// Releases the seat. If the cluster is unreachable, the seat becomes free when its lease expires. A borrowed seat
+    /// stays borrowed.
+    /// </summary>
     public void Dispose()
     {
         if (_ownSession is null) seatkeeper_checkin(_handle);

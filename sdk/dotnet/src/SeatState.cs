@@ -1,14 +1,14 @@
 namespace Seatkeeper;
 
-/// <summary>What may be believed of a seat.</summary>
+/// <summary>The state of a seat.</summary>
 public enum SeatState
 {
-    /// <summary>Run out, taken back or disposed.</summary>
+    /// <summary>The seat has expired, was revoked or was disposed. The program must stop using it.</summary>
     Lost = 0,
 
-    /// <summary>The last heartbeat was answered in time.</summary>
+    /// <summary>The seat is valid, and the last heartbeat succeeded in time.</summary>
     Active = 1,
 
-    /// <summary>A heartbeat was missed; the program may go on during the grace.</summary>
+    /// <summary>The seat was not renewed in time, but is still valid during its grace period.</summary>
     Expiring = 2,
 }

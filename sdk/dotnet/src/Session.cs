@@ -3,12 +3,16 @@ using static Seatkeeper.Native;
 
 namespace Seatkeeper;
 
-/// <summary>Several seats with one heartbeat. Thread-safe.</summary>
+/// <summary>
+/// A session holds any number of seats and renews them with one heartbeat. This class is thread-safe.
+/// </summary>
 public sealed class Session : IDisposable, IAsyncDisposable
 {
     private readonly ulong _handle;
 
-    /// <summary>Opens a session, without using the network.</summary>
+    /// <summary>Opens a session. It does not use the network until the first checkout.</summary>
+    /// <param name="options">The options for the session, or null to use the environment and the defaults.</param>
+    /// <exception cref="SeatkeeperException">An option is invalid.</exception>
     public Session(SessionOptions? options = null)
     {
         options ??= new();
@@ -16,10 +20,22 @@ public sealed class Session : IDisposable, IAsyncDisposable
         _handle = Checked(seatkeeper_open([.. options.Spell().Select(CString), null]));
     }
 
-    /// <summary>The release of the library, which is that of the server it was built with.</summary>
+    /// <summary>Gets the library's version, which matches the server release that it was built with.</summary>
     public static string LibraryVersion => Marshal.PtrToStringUTF8(seatkeeper_version())!;
 
-    /// <summary>Takes seats of "feature" or "feature:least version", and queues for up to <paramref name="wait"/>.</summary>
+    /// <summary>
+    /// Checks out seats of a feature. A matching seat that is borrowed on this machine is used first.
+    /// </summary>
+    /// <param name="feature">
+    /// A feature name such as "cad", optionally with a minimum version, as in "cad:2026.1".
+    /// </param>
+    /// <param name="count">The number of seats.</param>
+    /// <param name="wait">How long to wait in the queue if no seat is free.</param>
+    /// <param name="cancellationToken">Cancels the checkout and removes it from the queue.</param>
+    /// <returns>The seat, which the caller must dispose.</returns>
+    /// <exception cref="SeatkeeperException">
+    /// The checkout failed. The reason is <c>no_seats</c> if all seats are in use.
+    /// </exception>
     public async Task<Seat> CheckoutAsync(
         string feature, int count = 1, TimeSpan wait = default, CancellationToken cancellationToken = default)
     {
@@ -40,7 +56,16 @@ public sealed class Session : IDisposable, IAsyncDisposable
         }
     }
 
-    /// <inheritdoc cref="CheckoutAsync"/>
+    /// <summary>Checks out seats like <see cref="CheckoutAsync"/>, but blocks the calling thread.</summary>
+    /// <param name="feature">
+    /// A feature name such as "cad", optionally with a minimum version, as in "cad:2026.1".
+    /// </param>
+    /// <param name="count">The number of seats.</param>
+    /// <param name="wait">How long to wait in the queue if no seat is free.</param>
+    /// <returns>The seat, which the caller must dispose.</returns>
+    /// <exception cref="SeatkeeperException">
+    /// The checkout failed. The reason is <c>no_seats</c> if all seats are in use.
+    /// </exception>
     public Seat Checkout(string feature, int count = 1, TimeSpan wait = default)
     {
         var seat = Request(feature, count, wait);
@@ -56,7 +81,7 @@ public sealed class Session : IDisposable, IAsyncDisposable
         }
     }
 
-    /// <summary>Gives back all seats, and ends the checkouts that wait.</summary>
+    /// <summary>Releases all seats of the session, and cancels its pending checkouts.</summary>
     public void Dispose() => seatkeeper_close(_handle);
 
     /// <inheritdoc cref="Dispose"/>

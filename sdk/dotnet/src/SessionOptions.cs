@@ -1,69 +1,91 @@
 namespace Seatkeeper;
 
-/// <summary>Settings of a session. What is left out comes from the environment.</summary>
+/// <summary>
+/// Options for opening a <see cref="Session"/>. Connection settings that you omit are read from the environment.
+/// </summary>
 public sealed class SessionOptions
 {
-    /// <summary>If there are any, only seats of licences that one of them signed are accepted.</summary>
+    /// <summary>Your public keys. If set, a seat is accepted only if its license was signed with one of them.</summary>
     public IReadOnlyList<string> VendorKeys { get; init; } = [];
 
-    /// <summary>How long a call tries to reach the cluster.</summary>
+    /// <summary>How long a call tries to reach the cluster. Defaults to 30 seconds.</summary>
     public TimeSpan? Timeout { get; init; }
 
-    /// <summary>The nodes, with commas between.</summary>
+    /// <summary>
+    /// The addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800". Defaults to
+    /// SEATKEEPER_ADDR.
+    /// </summary>
     public string? Servers { get; init; }
 
-    /// <summary>Whether licences that are not bound to their cluster are refused.</summary>
+    /// <summary>Whether to reject licenses that are not bound to their cluster. Requires vendor keys.</summary>
     public bool RequireBound { get; init; }
 
-    /// <summary>Whether a cluster that was copied or set back is refused.</summary>
+    /// <summary>
+    /// Whether to reject a cluster that was copied or rolled back to an earlier state. Requires vendor keys.
+    /// </summary>
     public bool RefuseForked { get; init; }
 
-    /// <summary>A name under which the next run finds the seats of one that crashed.</summary>
+    /// <summary>
+    /// A name under which the session is saved, so that the program gets the same seats back if it restarts after a
+    /// crash.
+    /// </summary>
     public string? Application { get; init; }
 
-    /// <summary>A file in which the next run finds the seats of one that crashed.</summary>
+    /// <summary>The file in which the session is saved for crash recovery. It overrides the application name.</summary>
     public string? StateFile { get; init; }
 
-    /// <summary>The vendor's own variables: ACME reads ACME_LICENSE_SERVERS and so on first.</summary>
+    /// <summary>
+    /// The prefix of your own environment variables. With "ACME", ACME_LICENSE_SERVERS, ACME_LICENSE_TOKEN and so on
+    /// take precedence over the SEATKEEPER_ variables.
+    /// </summary>
     public string? EnvPrefix { get; init; }
 
-    /// <summary>The access token.</summary>
+    /// <summary>The access token. Defaults to SEATKEEPER_TOKEN.</summary>
     public string? Token { get; init; }
 
-    /// <summary>The tenant whose licences are used.</summary>
+    /// <summary>The tenant whose licenses are used. Defaults to SEATKEEPER_TENANT.</summary>
     public string? Tenant { get; init; }
 
-    /// <summary>The PEM file of the authority that signed the servers' certificates.</summary>
+    /// <summary>The PEM file of the CA that signed the servers' certificates. Defaults to SEATKEEPER_CACERT.</summary>
     public string? CaCert { get; init; }
 
-    /// <summary>The PEM file of this client's certificate.</summary>
+    /// <summary>The PEM file of the client certificate, for mutual TLS. Defaults to SEATKEEPER_CLIENT_CERT.</summary>
     public string? ClientCert { get; init; }
 
-    /// <summary>The PEM file of this client's key.</summary>
+    /// <summary>The PEM file of the client certificate's private key. Defaults to SEATKEEPER_CLIENT_KEY.</summary>
     public string? ClientKey { get; init; }
 
-    /// <summary>Whether the servers are behind a load balancer.</summary>
+    /// <summary>
+    /// Whether followers forward requests to the leader instead of redirecting the client. Enable it if the servers are
+    /// behind a load balancer.
+    /// </summary>
     public bool Forward { get; init; }
 
-    /// <summary>The holder's name, in place of this process's user.</summary>
+    /// <summary>The user name to check out seats for. Defaults to the user of this process.</summary>
     public string? User { get; init; }
 
-    /// <summary>The holder's host, in place of this machine's name.</summary>
+    /// <summary>The host name to check out seats for. Defaults to the name of this machine.</summary>
     public string? Host { get; init; }
 
-    /// <summary>The project that the use is counted for.</summary>
+    /// <summary>The project that usage is attributed to.</summary>
     public string? Project { get; init; }
 
-    /// <summary>A stable identity of the workload.</summary>
+    /// <summary>A stable identifier of the workload, such as a pod or virtual machine.</summary>
     public string? InstanceId { get; init; }
 
-    /// <summary>The booking whose seats are used.</summary>
+    /// <summary>The name of the booking whose seats are used. Defaults to SEATKEEPER_BOOKING.</summary>
     public string? Booking { get; init; }
 
-    /// <summary>Where borrowed seats are kept.</summary>
+    /// <summary>
+    /// The directory in which borrowed seats are stored. Defaults to SEATKEEPER_BORROW_FOLDER, or else to a directory
+    /// in the user's configuration directory.
+    /// </summary>
     public string? BorrowFolder { get; init; }
 
-    /// <summary>Whether signals are left alone, as a program that survives Ctrl-C needs.</summary>
+    /// <summary>
+    /// Whether to leave signal handling unchanged. By default, Ctrl-C releases all seats, so enable this option if your
+    /// program cancels Ctrl-C and keeps running.
+    /// </summary>
     public bool KeepSignals { get; init; }
 
     internal string[] Spell() =>

@@ -1,4 +1,4 @@
-// Carries out the commands that ../../conformance/doc_test.go describes.
+// Conformance test driver. ../../conformance/doc_test.go describes its commands.
 using Seatkeeper;
 
 Console.OutputEncoding = new System.Text.UTF8Encoding(false);
@@ -54,7 +54,7 @@ async Task<string> Cancel(string feature)
     return waiting.IsCanceled ? "ok" : "not cancelled";
 }
 
-// The runtime needs signals for null references, and to stop threads for a collection.
+// The runtime uses signals to detect null references and to pause threads for garbage collection.
 static void Strain(Seat seat, string? nothing)
 {
     seat.EnsureValid();

@@ -12,7 +12,7 @@ import java.util.Map;
 import java.util.Scanner;
 import java.util.concurrent.FutureTask;
 
-/** Carries out the commands that ../../conformance/doc_test.go describes. */
+/** Conformance test driver. ../../conformance/doc_test.go describes its commands. */
 class Driver {
   static final Duration HOUR = Duration.ofHours(1);
   static final Scanner input = new Scanner(System.in, UTF_8);
@@ -77,7 +77,7 @@ class Driver {
     waiting.join();
   }
 
-  /** The JVM finds the end of a stack by SIGSEGV. */
+  /** The JVM detects a stack overflow with SIGSEGV, so this checks that its handler is intact. */
   static void strain() {
     try {
       descend();

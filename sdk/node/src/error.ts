@@ -1,9 +1,12 @@
-/** A call failed. `message` is a sentence for people. */
+/**
+ * The error that a failed call throws. `message` is a description for users, and can change between
+ * releases. Use `reason` to handle an error in code.
+ */
 export class SeatkeeperError extends Error {
   override readonly name = "SeatkeeperError";
 
   constructor(
-    /** A word that never changes: "no_seats", "no_feature", "unreachable", "not_genuine"… */
+    /** A stable code, such as "no_seats", "no_feature", "unreachable" or "not_genuine". */
     readonly reason: string,
     message: string,
   ) {

@@ -6,5 +6,5 @@ export type { CheckoutOptions, SessionOptions } from "./options.js";
 export { type Details, Seat, type State } from "./seat.js";
 export { checkout, Session } from "./session.js";
 
-/** The release of the library, which is that of the server it was built with. */
+/** The library's version, which matches the server release that it was built with. */
 export const version: string = native.version();

@@ -1,4 +1,4 @@
-// libseatkeeper through Koffi.
+// Bindings to libseatkeeper, using the Koffi FFI library.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -7,7 +7,7 @@ import { SeatkeeperError } from "./error.js";
 
 export const PENDING = 3;
 export const DETAIL_SIZE = 1024;
-// The layout of seatkeeper_error.
+// These constants match the layout of the C struct seatkeeper_error.
 const ERROR_SIZE = 1024;
 const MESSAGE_OFFSET = 64;
 
@@ -52,7 +52,7 @@ function readError(error: Buffer): SeatkeeperError {
   return new SeatkeeperError(readString(error), readString(error, MESSAGE_OFFSET));
 }
 
-/** Calls a function that answers at once and reports failure as zero. */
+/** Calls a non-blocking C function, and throws its error if it returns zero. */
 export function call(fn: KoffiFunction, ...args: unknown[]): number {
   const error = Buffer.alloc(ERROR_SIZE);
   const result: number = fn(...args, error);
@@ -60,12 +60,12 @@ export function call(fn: KoffiFunction, ...args: unknown[]): number {
   return result;
 }
 
-// Koffi throws when too many calls are under way, so the others wait here.
+// Koffi throws if too many asynchronous calls are in flight, so excess calls wait in a queue.
 const MAX_IN_POOL = 32;
 let inPool = 0;
 const waiting: (() => void)[] = [];
 
-/** Calls a function that uses the network, on the thread pool. Resolves to its error, if any. */
+/** Runs a blocking C function on the thread pool. Resolves to its error, if it fails. */
 export async function attempt(
   fn: KoffiFunction,
   ...args: unknown[]

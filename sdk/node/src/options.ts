@@ -1,49 +1,95 @@
 import { SeatkeeperError } from "./error.js";
 
-/** What is left out comes from the environment. */
+/**
+ * Options for opening a session. Connection settings that you omit are read from the environment.
+ */
 export interface SessionOptions {
-  /** The nodes, with commas between. */
+  /**
+   * The addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800".
+   * Defaults to SEATKEEPER_ADDR.
+   */
   servers?: string;
-  /** Accept only seats of licences that one of these keys signed. */
+  /**
+   * Your public keys. If set, a seat is accepted only if its license was signed with one of them.
+   */
   vendorKeys?: readonly string[];
+  /** Whether to reject licenses that are not bound to their cluster. Requires vendor keys. */
   requireBound?: boolean;
+  /**
+   * Whether to reject a cluster that was copied or rolled back to an earlier state. Requires vendor
+   * keys.
+   */
   refuseForked?: boolean;
-  /** A name under which the next run finds the seats of one that crashed. */
+  /**
+   * A name under which the session is saved, so that the program gets the same seats back if it
+   * restarts after a crash.
+   */
   application?: string;
+  /**
+   * The file in which the session is saved for crash recovery. It overrides the application name.
+   */
   stateFile?: string;
+  /**
+   * The prefix of your own environment variables. With "ACME", ACME_LICENSE_SERVERS,
+   * ACME_LICENSE_TOKEN and so on take precedence over the SEATKEEPER_ variables.
+   */
   envPrefix?: string;
+  /** The access token. Defaults to SEATKEEPER_TOKEN. */
   token?: string;
+  /** The tenant whose licenses are used. Defaults to SEATKEEPER_TENANT. */
   tenant?: string;
+  /**
+   * The PEM file of the CA that signed the servers' certificates. Defaults to SEATKEEPER_CACERT.
+   */
   caCert?: string;
+  /** The PEM file of the client certificate, for mutual TLS. Defaults to SEATKEEPER_CLIENT_CERT. */
   clientCert?: string;
+  /** The PEM file of the client certificate's private key. Defaults to SEATKEEPER_CLIENT_KEY. */
   clientKey?: string;
+  /**
+   * Whether followers forward requests to the leader instead of redirecting the client. Enable it
+   * if the servers are behind a load balancer.
+   */
   forward?: boolean;
+  /** The user name to check out seats for. Defaults to the user of this process. */
   user?: string;
+  /** The host name to check out seats for. Defaults to the name of this machine. */
   host?: string;
+  /** The project that usage is attributed to. */
   project?: string;
+  /** A stable identifier of the workload, such as a pod or virtual machine. */
   instanceId?: string;
+  /** The name of the booking whose seats are used. Defaults to SEATKEEPER_BOOKING. */
   booking?: string;
+  /**
+   * The directory in which borrowed seats are stored. Defaults to SEATKEEPER_BORROW_FOLDER, or else
+   * to a directory in the user's configuration directory.
+   */
   borrowFolder?: string;
-  /** How long a call tries to reach the cluster. */
+  /** How many milliseconds a call tries to reach the cluster. Defaults to 30000. */
   timeoutMs?: number;
-  /** Install no signal handler. */
+  /**
+   * Whether to leave signal handling unchanged. By default, the library releases all seats before a
+   * signal terminates the process.
+   */
   keepSignals?: boolean;
 }
 
+/** Options for one checkout. */
 export interface CheckoutOptions {
-  /** How many seats; 1 by default. */
+  /** The number of seats. Defaults to 1. */
   count?: number;
-  /** How long to queue if no seat is free; 0 by default. */
+  /** How many milliseconds to wait in the queue if no seat is free. Defaults to 0. */
   waitMs?: number;
-  /** Cancels the checkout, and gives up its place in the queue. */
+  /** Cancels the checkout and removes it from the queue. */
   signal?: AbortSignal;
 }
 
-/** Writes the options as seatkeeper_open reads them. */
+/** Converts the options to the "name=value" strings that seatkeeper_open accepts. */
 export function spell(options: SessionOptions): string[] {
   return Object.entries(options).flatMap(([name, value]) => {
     if (name === "vendorKeys") {
-      // A missing key must not turn the check off.
+      // Reject a missing key, which would otherwise silently disable license verification.
       if (!Array.isArray(value) || value.length === 0) {
         throw new SeatkeeperError("invalid", "vendorKeys: want an array of one or more keys");
       }

@@ -4,28 +4,51 @@ import { call, callAsync, DETAIL_SIZE, milliseconds, native, readString } from "
 
 const STATES = ["lost", "active", "expiring"] as const;
 
-/** "expiring": a heartbeat was missed, and the program may go on during the grace. */
+/**
+ * The state of a seat.
+ *
+ * - "active": the seat is valid, and the last heartbeat succeeded in time.
+ * - "expiring": the seat was not renewed in time, but is still valid during its grace period.
+ * - "lost": the seat has expired, was revoked or was closed.
+ */
 export type State = (typeof STATES)[number];
 
-/** Long waits look at the state this often: a blocking call would starve the thread pool. */
+/** The polling interval of long waits. A blocking call would tie up a thread of the pool. */
 export const LONGEST_PAUSE_MS = 100;
 
-/** What was granted, and by which licence. */
+/** The properties of a seat and its license. */
 export interface Details {
+  /** The name of the feature. */
   feature: string;
+  /** The highest version of the feature that the license covers. */
   version: string;
+  /** The number of seats. */
   count: number;
+  /** The ID of the lease. */
   leaseId: bigint;
+  /**
+   * A number that increases with each grant. A service can verify it, together with the lease ID,
+   * to check that the lease is current.
+   */
   fencingToken: bigint;
+  /** Whether the seat is borrowed for offline use. */
   borrowed: boolean;
+  /** The ID of the license. */
   licenseId: string;
+  /** The customer that the license was issued to. */
   customer: string;
+  /** The vendor that issued the license. */
   vendor: string;
+  /** Free text from the vendor, such as an edition. */
   variant: string;
+  /** When the license expires, or `undefined` if it never does. */
   expires: Date | undefined;
 }
 
-/** A granted seat. It is renewed also while the event loop is busy, and keeps no process alive. */
+/**
+ * A checked-out seat. It is renewed on a background thread, even while the event loop is busy,
+ * until you close it or the process exits. An open seat does not keep the process alive.
+ */
 export class Seat implements Disposable, AsyncDisposable {
   readonly #handle: number;
   readonly #owned: Disposable & AsyncDisposable;
@@ -36,26 +59,37 @@ export class Seat implements Disposable, AsyncDisposable {
     this.#owned = owned;
   }
 
-  /** Whether the program may go on. Reads the clock, not the network. */
+  /**
+   * Whether the program may use the seat now. The check reads the local clock and does not use the
+   * network.
+   */
   get valid(): boolean {
     return native.valid(this.#handle);
   }
 
-  /** Throws why the seat is not valid. */
+  /**
+   * Checks that the seat is valid.
+   *
+   * @throws {@link SeatkeeperError} if it is not. The error explains why.
+   */
   ensureValid(): void {
     call(native.wait, this.#handle, 0, 0);
   }
 
+  /** The current state of the seat. */
   get state(): State {
     return STATES[native.wait(this.#handle, 0, 0, null)];
   }
 
-  /** How long the seat stays valid if nothing more is heard from the cluster. */
+  /** How many milliseconds the seat stays valid without further contact with the cluster. */
   get remainingMs(): number {
     return native.remainingMs(this.#handle);
   }
 
-  /** Resolves to the state once it is not `known`, or the seat is closed. */
+  /**
+   * Waits until the state differs from `known` or the seat is closed, and resolves to the current
+   * state. Rejects with an `AbortError` if `signal` is aborted.
+   */
   async waitForChange(known: State, { signal }: { signal?: AbortSignal } = {}): Promise<State> {
     for (;;) {
       try {
@@ -69,6 +103,11 @@ export class Seat implements Disposable, AsyncDisposable {
     }
   }
 
+  /**
+   * Returns the properties of the seat and its license.
+   *
+   * @throws {@link SeatkeeperError} if the seat is closed.
+   */
   details(): Details {
     const buffer = Buffer.alloc(DETAIL_SIZE);
     const text = (name: string) => {
@@ -91,32 +130,50 @@ export class Seat implements Disposable, AsyncDisposable {
     };
   }
 
-  /** Renews the seat now, or takes a lost one again. */
+  /**
+   * Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed
+   * automatically, so you mainly need this after the machine has been asleep or offline.
+   *
+   * @throws {@link SeatkeeperError} if the renewal fails, or if an operator revoked the seat.
+   */
   async renew(): Promise<void> {
     await callAsync(native.renew, this.#handle);
   }
 
-  /** Makes the seat usable without network, in this run and later ones. */
+  /**
+   * Borrows the seat, so that this and later runs of the program can use it offline for `termMs`
+   * milliseconds.
+   *
+   * @throws {@link SeatkeeperError} if borrowing is denied or the cluster is unreachable.
+   */
   async borrow(termMs: number): Promise<void> {
     await callAsync(native.borrow, this.#handle, milliseconds(termMs));
   }
 
-  /** Gives a borrowed seat back before its end, and closes it. */
+  /**
+   * Returns a borrowed seat to the cluster early, and closes it.
+   *
+   * @throws {@link SeatkeeperError} if the seat is not borrowed or the cluster is unreachable.
+   */
   async returnBorrowed(): Promise<void> {
     await callAsync(native.return, this.#handle);
     await this.close();
   }
 
-  /** Gives the seat back. If the cluster is away, it comes back by expiry. */
+  /**
+   * Releases the seat. If the cluster is unreachable, the seat becomes free when its lease expires.
+   * A borrowed seat stays borrowed.
+   */
   async close(): Promise<void> {
     await this.#owned[Symbol.asyncDispose]();
   }
 
+  /** Calls {@link close} at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Blocks for up to two seconds: prefer `await using`. */
+  /** Releases the seat synchronously. This can block for two seconds, so prefer `await using`. */
   [Symbol.dispose](): void {
     this.#owned[Symbol.dispose]();
   }

@@ -13,9 +13,10 @@ process.on("exit", () => {
   else for (const session of openSessions) session[Symbol.dispose]();
 });
 
-// Without a listener, Node's own handler ends the process. A listener of ours would keep Ctrl-C
-// from ending a busy event loop, so the library goes in front of that handler instead. On Windows
-// it could not step aside for a listener that is added later.
+// If a signal has no listener, Node's default handler terminates the process. Adding a JavaScript
+// listener would stop Ctrl-C from working while the event loop is busy, so the native library
+// releases the seats before the default handler runs. This is skipped on Windows, where the
+// library cannot detect a listener that the program adds later.
 function closeOnSignals(): void {
   if (!isMainThread || process.platform === "win32") return;
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
@@ -23,17 +24,32 @@ function closeOnSignals(): void {
   }
 }
 
-/** Several seats with one heartbeat. Opening it uses no network. */
+/**
+ * A session holds any number of seats and renews them with one heartbeat. For a single feature, the
+ * {@link checkout} function is simpler.
+ */
 export class Session implements Disposable, AsyncDisposable {
   readonly #handle: number;
 
+  /**
+   * Opens a session. It does not use the network until the first checkout.
+   *
+   * @throws {@link SeatkeeperError} if an option is invalid.
+   */
   constructor(options: SessionOptions = {}) {
     this.#handle = call(native.open, [...spell(options).map(cString), null]);
     openSessions.add(this);
     if (!options.keepSignals) closeOnSignals();
   }
 
-  /** Takes seats of "feature" or "feature:least version". */
+  /**
+   * Checks out seats of a feature. A matching seat that is borrowed on this machine is used first.
+   *
+   * @param feature - A feature name such as "cad", optionally with a minimum version, as in
+   * "cad:2026.1".
+   * @throws {@link SeatkeeperError} if the checkout fails. The reason is "no_seats" if all seats
+   * are in use.
+   */
   async checkout(feature: string, options: CheckoutOptions = {}): Promise<Seat> {
     const seat = await this.grant(feature, options);
     return new Seat(seat, {
@@ -70,24 +86,38 @@ export class Session implements Disposable, AsyncDisposable {
     }
   }
 
-  /** Gives back all seats, and ends the checkouts that wait. */
+  /** Releases all seats of the session, and cancels its pending checkouts. */
   async close(): Promise<void> {
     await attempt(native.close, this.#handle);
     openSessions.delete(this);
   }
 
+  /** Calls {@link close} at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Blocks for up to two seconds: prefer `await using`. */
+  /** Closes the session synchronously. This can block for two seconds, so prefer `await using`. */
   [Symbol.dispose](): void {
     native.close(this.#handle, null);
     openSessions.delete(this);
   }
 }
 
-/** The whole licence check: {@link Session.checkout} in a session that ends with the seat. */
+/**
+ * Checks out seats of a feature in a new session, which is closed together with the seat. To hold
+ * several features, use a {@link Session}.
+ *
+ * @param feature - A feature name such as "cad", optionally with a minimum version, as in
+ * "cad:2026.1".
+ * @throws {@link SeatkeeperError} if the checkout fails. The reason is "no_seats" if all seats are
+ * in use.
+ * @example
+ * ```ts
+ * await using seat = await checkout("cad");
+ * while (seat.valid) await work();
+ * ```
+ */
 export async function checkout(
   feature: string,
   { count, waitMs, signal, ...options }: CheckoutOptions & SessionOptions = {},

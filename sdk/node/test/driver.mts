@@ -1,4 +1,4 @@
-// Carries out the commands that ../../conformance/doc_test.go describes.
+// Conformance test driver. ../../conformance/doc_test.go describes its commands.
 import { rejects } from "node:assert/strict";
 import { createInterface } from "node:readline";
 import { type Seat, SeatkeeperError, Session } from "seatkeeper";
@@ -34,7 +34,7 @@ const commands: Record<string, (feature: string) => unknown> = {
     controller.abort();
     await rejects(waiting, { name: "AbortError" });
   },
-  // More calls at once than the thread pool, or Koffi, takes.
+  // Makes more concurrent calls than the thread pool or Koffi can handle.
   async strain(feature) {
     await Promise.all(Array.from({ length: 300 }, () => seats[feature].renew()));
   },

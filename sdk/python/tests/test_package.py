@@ -1,4 +1,4 @@
-"""What only Python has. ../../conformance runs it, with a cluster in the environment."""
+"""Python-specific tests. ../../conformance runs them with SEATKEEPER_ADDR set to a cluster."""
 
 import asyncio
 import json

@@ -1,6 +1,13 @@
-"""Floating licence seats from a Seatkeeper cluster.
+"""Client for the Seatkeeper floating license server.
 
-Begin with `checkout`, or with `Session` for several features. `seatkeeper.aio` is for asyncio.
+Call `checkout` to get a seat from the cluster that SEATKEEPER_ADDR names:
+
+    with seatkeeper.checkout("cad") as seat:
+        while seat.valid:
+            work()
+
+Use a `Session` to hold several features with one heartbeat, and `seatkeeper.aio` with asyncio.
+Failed calls raise `SeatkeeperError` or one of its subclasses.
 """
 
 from ._blocking import Seat, Session, checkout

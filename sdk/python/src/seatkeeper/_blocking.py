@@ -12,15 +12,24 @@ from ._options import Options
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
 
-# Python runs signal handlers, and so raises KeyboardInterrupt, only between calls into C.
+# The longest single wait in C. Python runs signal handlers, which raise KeyboardInterrupt, only
+# between calls into C.
 _SLICE_MS = 100
 
 
 class Seat(SeatHandle):
-    """A granted seat, kept until it is closed or the program ends. Thread-safe."""
+    """A checked-out seat, which is renewed in the background until it is closed.
+
+    Use it in a `with` statement to release it automatically. A seat is true in a boolean context
+    while it is valid. Seats are thread-safe, but cannot be pickled or used in another process.
+    """
 
     def wait_for_change(self, known: State, timeout: float | timedelta = math.inf) -> State:
-        """Return the state once it is not `known`, the seat is closed or the seconds are over."""
+        """Wait until the state differs from `known`, and return the current state.
+
+        The method also returns when the seat is closed or `timeout` has passed. `timeout` is in
+        seconds or a timedelta.
+        """
         deadline = time.monotonic() + milliseconds(timeout) / 1000
         while (left := milliseconds(deadline - time.monotonic())) > 0:
             if (state := self._change(known, min(left, _SLICE_MS))) is not None:
@@ -28,20 +37,42 @@ class Seat(SeatHandle):
         return self.state
 
     def renew(self) -> None:
-        """Renew the seat now, or take a lost one again."""
+        """Renew the seat immediately, or check it out again if it was lost.
+
+        Valid seats are renewed automatically, so you mainly need this method after the machine has
+        been asleep or offline.
+
+        Raises:
+            SeatkeeperError: The renewal failed, or an operator revoked the seat.
+        """
         call("renew", self._number)
 
     def borrow(self, term: float | timedelta) -> None:
-        """Make the seat usable without network for so many seconds, also in later runs."""
+        """Borrow the seat, so that this and later runs of the program can use it offline.
+
+        Args:
+            term: How long to borrow the seat for, in seconds or as a timedelta.
+
+        Raises:
+            SeatkeeperError: Borrowing was denied, or the cluster is unreachable.
+        """
         call("borrow", self._number, milliseconds(term))
 
     def return_borrowed(self) -> None:
-        """Give a borrowed seat back before its end, and close it."""
+        """Return a borrowed seat to the cluster early, and close it.
+
+        Raises:
+            SeatkeeperError: The seat is not borrowed, or the cluster is unreachable.
+        """
         call("return", self._number)
         self.close()
 
     def close(self) -> None:
-        """Give the seat back. If the cluster is away, it comes back by expiry."""
+        """Release the seat.
+
+        If the cluster is unreachable, the seat becomes free when its lease expires. A borrowed seat
+        stays borrowed.
+        """
         self._close()
 
     def __enter__(self) -> Self:
@@ -52,10 +83,28 @@ class Seat(SeatHandle):
 
 
 class Session(SessionHandle):
-    """Several seats with one heartbeat. Opening it uses no network. Thread-safe."""
+    """A session holds any number of seats and renews them with one heartbeat.
+
+    The keyword arguments are described in `seatkeeper.Options`. A session does not use the network
+    until its first checkout. Use it in a `with` statement to close it automatically. Sessions are
+    thread-safe.
+    """
 
     def checkout(self, feature: str, *, count: int = 1, wait: float | timedelta = 0) -> Seat:
-        """Take seats of "feature" or "feature:least version"; queue for up to `wait` seconds."""
+        """Check out seats of a feature.
+
+        A matching seat that is borrowed on this machine is used first.
+
+        Args:
+            feature: A feature name such as "cad", optionally with a minimum version, as in
+                "cad:2026.1".
+            count: The number of seats.
+            wait: How long to wait in the queue if no seat is free, in seconds or as a timedelta.
+
+        Raises:
+            NoSeatsError: All seats are in use.
+            SeatkeeperError: The checkout failed for another reason.
+        """
         seat = Seat(self._request(feature, count, wait))
         try:
             while not seat._granted(_SLICE_MS):
@@ -66,7 +115,7 @@ class Session(SessionHandle):
         return seat
 
     def close(self) -> None:
-        """Give back all seats, and end the checkouts that wait."""
+        """Release all seats of the session, and cancel its pending checkouts."""
         self._close()
 
     def __enter__(self) -> Self:
@@ -79,7 +128,24 @@ class Session(SessionHandle):
 def checkout(
     feature: str, *, count: int = 1, wait: float | timedelta = 0, **options: Unpack[Options]
 ) -> Seat:
-    """Do the whole licence check: `Session.checkout` in a session that ends with the seat."""
+    """Check out seats of a feature in a new session, which is closed together with the seat.
+
+    Example:
+        with seatkeeper.checkout("cad") as seat:
+            while seat.valid:
+                work()
+
+    Args:
+        feature: A feature name such as "cad", optionally with a minimum version, as in
+            "cad:2026.1".
+        count: The number of seats.
+        wait: How long to wait in the queue if no seat is free, in seconds or as a timedelta.
+        **options: Options for the session. See `seatkeeper.Options`.
+
+    Raises:
+        NoSeatsError: All seats are in use.
+        SeatkeeperError: The checkout failed for another reason.
+    """
     session = Session(**options)
     try:
         seat = session.checkout(feature, count=count, wait=wait)

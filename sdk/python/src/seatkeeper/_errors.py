@@ -1,8 +1,13 @@
 class SeatkeeperError(Exception):
-    """A call failed. `reason` is a word that never changes; `message` is for people."""
+    """The base class of the errors that a failed call raises.
+
+    Attributes:
+        reason: A stable code for programs, such as "no_seats" or "unreachable".
+        message: A description for users. It can change between releases.
+    """
 
     def __init__(self, reason: str, message: str) -> None:
-        super().__init__(reason, message)  # both, so that it can be pickled
+        super().__init__(reason, message)  # pass both, so that the error can be pickled
         self.reason = reason
         self.message = message
 
@@ -11,19 +16,19 @@ class SeatkeeperError(Exception):
 
 
 class NoSeatsError(SeatkeeperError):
-    """All seats are in use."""
+    """All seats of the feature are in use."""
 
 
 class NoFeatureError(SeatkeeperError):
-    """There is no licence for the feature."""
+    """No license includes the feature."""
 
 
 class UnreachableError(SeatkeeperError):
-    """No server answers."""
+    """The license server could not be reached."""
 
 
 class NotGenuineError(SeatkeeperError):
-    """None of the vendor's keys has signed the licence."""
+    """The license was not signed with any of the keys in `vendor_keys`."""
 
 
 BY_REASON: dict[str, type[SeatkeeperError]] = {

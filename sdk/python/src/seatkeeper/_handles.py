@@ -1,4 +1,4 @@
-"""What the blocking classes and those for asyncio share."""
+"""Base classes that the blocking and asyncio interfaces share."""
 
 from __future__ import annotations
 
@@ -17,15 +17,34 @@ if TYPE_CHECKING:
 
 
 class State(enum.Enum):
+    """The state of a seat."""
+
     LOST = 0
+    """The seat has expired, was revoked or was closed. The program must stop using it."""
     ACTIVE = 1
+    """The seat is valid, and the last heartbeat succeeded in time."""
     EXPIRING = 2
-    """A heartbeat was missed; the program may go on during the grace."""
+    """The seat was not renewed in time, but is still valid during its grace period."""
 
 
 @dataclass(frozen=True)
 class Details:
-    """What was granted, and by which licence."""
+    """The properties of a seat and its license.
+
+    Attributes:
+        feature: The name of the feature.
+        version: The highest version of the feature that the license covers.
+        count: The number of seats.
+        lease_id: The ID of the lease.
+        fencing_token: A number that increases with each grant. A service can verify it, together
+            with the lease ID, to check that the lease is current.
+        borrowed: Whether the seat is borrowed for offline use.
+        license_id: The ID of the license.
+        customer: The customer that the license was issued to.
+        vendor: The vendor that issued the license.
+        variant: Free text from the vendor, such as an edition.
+        expires: When the license expires, or None if it never does.
+    """
 
     feature: str
     version: str
@@ -44,7 +63,7 @@ class Handle:
     _number: int
 
     def __reduce__(self) -> str:
-        # In another process the number would name another seat.
+        # In another process, the handle would refer to a different seat or session.
         raise TypeError("seats and sessions cannot be copied: check out in each process")
 
 
@@ -69,27 +88,35 @@ class SeatHandle(Handle):
 
     @property
     def valid(self) -> bool:
-        """Whether the program may go on. Reads the clock, not the network."""
+        """Whether the program may use the seat now.
+
+        The check reads the local clock and does not use the network.
+        """
         return bool(library().seatkeeper_valid(self._number))
 
     def __bool__(self) -> bool:
         return self.valid
 
     def ensure_valid(self) -> None:
-        """Raise why the seat is not valid."""
+        """Raise a `SeatkeeperError` that explains why the seat is not valid, unless it is valid."""
         call("wait", self._number, 0, 0)
 
     @property
     def state(self) -> State:
+        """The current state of the seat."""
         return State(library().seatkeeper_wait(self._number, 0, 0, None))
 
     @property
     def remaining(self) -> timedelta:
-        """How long the seat stays valid if nothing more is heard from the cluster."""
+        """How long the seat stays valid without further contact with the cluster."""
         return timedelta(milliseconds=library().seatkeeper_remaining_ms(self._number))
 
     def details(self) -> Details:
-        """Return what was granted, and by which licence."""
+        """Return the properties of the seat and its license.
+
+        Raises:
+            SeatkeeperError: The seat is closed.
+        """
         expires = self._detail("expires").replace("Z", "+00:00")
         return Details(
             feature=self._detail("feature"),
@@ -114,7 +141,7 @@ class SeatHandle(Handle):
         return call("wait", self._number, PENDING, within_ms) != PENDING
 
     def _change(self, known: State, within_ms: int) -> State | None:
-        """Return the state if there is nothing more to wait for."""
+        """Return the state if it differs from `known` or can no longer change, else None."""
         try:
             state = State(call("wait", self._number, known.value, within_ms))
         except SeatkeeperError as error:

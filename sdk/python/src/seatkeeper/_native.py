@@ -1,4 +1,4 @@
-"""libseatkeeper through ctypes."""
+"""ctypes bindings to libseatkeeper."""
 
 import atexit
 import ctypes
@@ -43,19 +43,19 @@ _SIGNATURES: dict[str, tuple[type | None, list[type]]] = {
 
 @functools.cache
 def library() -> ctypes.CDLL:
-    """Load at first use, so that a program may import the package and then fork."""
+    """Load the library on first use, so that a program can import the package and then fork."""
     suffix = {"win32": "dll", "darwin": "dylib"}.get(sys.platform, "so")
     loaded = ctypes.CDLL(str(Path(__file__).with_name(f"libseatkeeper.{suffix}")))
     for name, signature in _SIGNATURES.items():
         function = getattr(loaded, f"seatkeeper_{name}")
         function.restype, function.argtypes = signature
-    # After a KeyboardInterrupt, Python ends without the exit hooks of C.
+    # After a KeyboardInterrupt, Python exits without running C exit handlers.
     atexit.register(loaded.seatkeeper_close_all)
     return loaded
 
 
 def call(name: str, *arguments: object) -> int:
-    """Call a function that reports failure as zero, and raise its error."""
+    """Call a C function, and raise its error if it returns zero."""
     error = Error()
     result: int = getattr(library(), f"seatkeeper_{name}")(*arguments, error)
     if not result:
@@ -66,14 +66,14 @@ def call(name: str, *arguments: object) -> int:
 def encode(text: str) -> bytes:
     if "\0" in text:
         raise SeatkeeperError("invalid", "a name or option contains a NUL character")
-    return text.encode(errors="surrogatepass")  # the library refuses what is not UTF-8
+    return text.encode(errors="surrogatepass")  # let the library reject invalid UTF-8
 
 
 def milliseconds(time: float | timedelta) -> int:
     seconds = time.total_seconds() if isinstance(time, timedelta) else time
-    return math.ceil(max(min(seconds * 1000, 2**62), -1))  # ctypes would wrap around
+    return math.ceil(max(min(seconds * 1000, 2**62), -1))  # clamp, or ctypes would overflow
 
 
 def version() -> str:
-    """Return the release of the library, which is that of the server it was built with."""
+    """Return the library's version, which matches the server release that it was built with."""
     return bytes(library().seatkeeper_version()).decode()

@@ -8,16 +8,53 @@ from ._native import milliseconds
 
 
 class Options(TypedDict, total=False):
-    """Keyword arguments of a session. What is left out comes from the environment."""
+    """The keyword arguments of `checkout` and `Session`.
+
+    All of them are optional. Connection settings that you omit are read from the environment.
+
+    Attributes:
+        servers: The addresses of the nodes, separated by commas, such as
+            "https://a:7800,https://b:7800". Defaults to SEATKEEPER_ADDR.
+        vendor_keys: Your public keys. If set, a seat is accepted only if its license was signed
+            with one of them.
+        require_bound: Whether to reject licenses that are not bound to their cluster. Requires
+            vendor keys.
+        refuse_forked: Whether to reject a cluster that was copied or rolled back to an earlier
+            state. Requires vendor keys.
+        application: A name under which the session is saved, so that the program gets the same
+            seats back if it restarts after a crash.
+        state_file: The file in which the session is saved for crash recovery. It overrides the
+            application name.
+        env_prefix: The prefix of your own environment variables. With "ACME", ACME_LICENSE_SERVERS,
+            ACME_LICENSE_TOKEN and so on take precedence over the SEATKEEPER_ variables.
+        token: The access token. Defaults to SEATKEEPER_TOKEN.
+        tenant: The tenant whose licenses are used. Defaults to SEATKEEPER_TENANT.
+        ca_cert: The PEM file of the CA that signed the servers' certificates. Defaults to
+            SEATKEEPER_CACERT.
+        client_cert: The PEM file of the client certificate, for mutual TLS. Defaults to
+            SEATKEEPER_CLIENT_CERT.
+        client_key: The PEM file of the client certificate's private key. Defaults to
+            SEATKEEPER_CLIENT_KEY.
+        forward: Whether followers forward requests to the leader instead of redirecting the client.
+            Enable it if the servers are behind a load balancer.
+        user: The user name to check out seats for. Defaults to the user of this process.
+        host: The host name to check out seats for. Defaults to the name of this machine.
+        project: The project that usage is attributed to.
+        instance_id: A stable identifier of the workload, such as a pod or virtual machine.
+        booking: The name of the booking whose seats are used. Defaults to SEATKEEPER_BOOKING.
+        borrow_folder: The directory in which borrowed seats are stored. Defaults to
+            SEATKEEPER_BORROW_FOLDER, or else to a directory in the user's configuration directory.
+        timeout: How long a call tries to reach the cluster, in seconds or as a timedelta. Defaults
+            to 30 seconds.
+        keep_signals: Whether to leave signal handling unchanged. By default, the library releases
+            all seats before SIGTERM or SIGHUP terminates the process.
+    """
 
     servers: str
-    """The nodes, with commas between."""
     vendor_keys: Sequence[str]
-    """Accept only seats of licences that one of these keys signed."""
     require_bound: bool
     refuse_forked: bool
     application: str
-    """A name under which the next run finds the seats of one that crashed."""
     state_file: str | PathLike[str]
     env_prefix: str
     token: str
@@ -33,17 +70,16 @@ class Options(TypedDict, total=False):
     booking: str
     borrow_folder: str | PathLike[str]
     timeout: float | timedelta
-    """How many seconds a call tries to reach the cluster."""
     keep_signals: bool
-    """Install no handler for SIGTERM and SIGHUP."""
 
 
 def spell(options: Options) -> Iterator[str]:
-    """Write the options as seatkeeper_open reads them."""
+    """Convert the options to the "name=value" strings that seatkeeper_open accepts."""
     for name, value in options.items():
         if name == "vendor_keys":
             keys = options["vendor_keys"]
-            if not keys or isinstance(keys, str):  # a missing key must not turn the check off
+            # Reject a missing key, which would otherwise silently disable license verification.
+            if not keys or isinstance(keys, str):
                 raise SeatkeeperError("invalid", "vendor_keys: want a list of one or more keys")
             yield from (f"vendor_key={key}" for key in keys)
         elif value is None:

@@ -1,4 +1,7 @@
-"""Seats for asyncio. Waiting occupies no thread, and can be cancelled."""
+"""The asyncio interface of Seatkeeper.
+
+Waiting for a seat does not occupy a thread. To cancel the wait, cancel its task.
+"""
 
 from __future__ import annotations
 
@@ -17,34 +20,59 @@ if TYPE_CHECKING:
 
 __all__ = ["Seat", "Session", "checkout"]
 
-# Seconds between two looks at a seat's state. Most checkouts are answered at once.
+# Polling intervals in seconds. The first is short, because most checkouts finish immediately.
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.001, 0.1
 
 
 class Seat(SeatHandle):
-    """A granted seat, kept until it is closed or the program ends."""
+    """A checked-out seat, which is renewed in the background until it is closed.
+
+    Use it in an `async with` statement to release it automatically.
+    """
 
     async def wait_for_change(self, known: State) -> State:
-        """Return the state once it is not `known`, or the seat is closed."""
+        """Wait until the state differs from `known` or the seat is closed, and return the state."""
         while (state := self._change(known, 0)) is None:
             await asyncio.sleep(_LONGEST_PAUSE)
         return state
 
     async def renew(self) -> None:
-        """Renew the seat now, or take a lost one again."""
+        """Renew the seat immediately, or check it out again if it was lost.
+
+        Valid seats are renewed automatically, so you mainly need this method after the machine has
+        been asleep or offline.
+
+        Raises:
+            SeatkeeperError: The renewal failed, or an operator revoked the seat.
+        """
         await asyncio.to_thread(call, "renew", self._number)
 
     async def borrow(self, term: float | timedelta) -> None:
-        """Make the seat usable without network for so many seconds, also in later runs."""
+        """Borrow the seat, so that this and later runs of the program can use it offline.
+
+        Args:
+            term: How long to borrow the seat for, in seconds or as a timedelta.
+
+        Raises:
+            SeatkeeperError: Borrowing was denied, or the cluster is unreachable.
+        """
         await asyncio.to_thread(call, "borrow", self._number, milliseconds(term))
 
     async def return_borrowed(self) -> None:
-        """Give a borrowed seat back before its end, and close it."""
+        """Return a borrowed seat to the cluster early, and close it.
+
+        Raises:
+            SeatkeeperError: The seat is not borrowed, or the cluster is unreachable.
+        """
         await asyncio.to_thread(call, "return", self._number)
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Give the seat back. If the cluster is away, it comes back by expiry."""
+        """Release the seat.
+
+        If the cluster is unreachable, the seat becomes free when its lease expires. A borrowed seat
+        stays borrowed.
+        """
         await asyncio.shield(asyncio.to_thread(self._close))
 
     async def __aenter__(self) -> Self:
@@ -55,10 +83,27 @@ class Seat(SeatHandle):
 
 
 class Session(SessionHandle):
-    """Several seats with one heartbeat. Opening it uses no network."""
+    """A session holds any number of seats and renews them with one heartbeat.
+
+    The keyword arguments are described in `seatkeeper.Options`. A session does not use the network
+    until its first checkout. Use it in an `async with` statement to close it automatically.
+    """
 
     async def checkout(self, feature: str, *, count: int = 1, wait: float | timedelta = 0) -> Seat:
-        """Take seats of "feature" or "feature:least version"; queue for up to `wait` seconds."""
+        """Check out seats of a feature.
+
+        A matching seat that is borrowed on this machine is used first.
+
+        Args:
+            feature: A feature name such as "cad", optionally with a minimum version, as in
+                "cad:2026.1".
+            count: The number of seats.
+            wait: How long to wait in the queue if no seat is free, in seconds or as a timedelta.
+
+        Raises:
+            NoSeatsError: All seats are in use.
+            SeatkeeperError: The checkout failed for another reason.
+        """
         seat = Seat(self._request(feature, count, wait))
         try:
             pause = _FIRST_PAUSE
@@ -71,7 +116,7 @@ class Session(SessionHandle):
         return seat
 
     async def aclose(self) -> None:
-        """Give back all seats, and end the checkouts that wait."""
+        """Release all seats of the session, and cancel its pending checkouts."""
         await asyncio.shield(asyncio.to_thread(self._close))
 
     async def __aenter__(self) -> Self:
@@ -85,6 +130,23 @@ class Session(SessionHandle):
 async def checkout(
     feature: str, *, count: int = 1, wait: float | timedelta = 0, **options: Unpack[Options]
 ) -> AsyncIterator[Seat]:
-    """Do the whole licence check: `async with checkout("cad") as seat`."""
+    """Check out seats of a feature for the duration of an `async with` block.
+
+    Example:
+        async with aio.checkout("cad") as seat:
+            while seat.valid:
+                await work()
+
+    Args:
+        feature: A feature name such as "cad", optionally with a minimum version, as in
+            "cad:2026.1".
+        count: The number of seats.
+        wait: How long to wait in the queue if no seat is free, in seconds or as a timedelta.
+        **options: Options for the session. See `seatkeeper.Options`.
+
+    Raises:
+        NoSeatsError: All seats are in use.
+        SeatkeeperError: The checkout failed for another reason.
+    """
     async with Session(**options) as session:
         yield await session.checkout(feature, count=count, wait=wait)

@@ -10,9 +10,9 @@ import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.function.ToLongFunction;
 
-/** libseatkeeper through JNA, which finds it in the jar. */
+/** Bindings to libseatkeeper. JNA loads the native library from the jar. */
 final class Core {
-  /** A bool of C is a byte here: JNA's boolean has 32 bits. */
+  /** The C functions. A C bool is mapped to byte, because JNA's boolean has 32 bits. */
   interface Functions extends Library {
     String seatkeeper_version();
 
@@ -50,15 +50,16 @@ final class Core {
   static final int PENDING = 3;
   static final int DETAIL_SIZE = 1024;
 
-  // The layout of seatkeeper_error.
+  // These constants match the layout of the C struct seatkeeper_error.
   private static final int ERROR_SIZE = 1024;
   private static final int MESSAGE_OFFSET = 64;
 
-  /** A thread notices an interrupt only between calls into C. */
+  /** The longest single wait in C, because a thread notices an interrupt only between calls. */
   private static final long SLICE_MS = 100;
 
   static {
-    // Elsewhere the library's own hook runs later, so the program's hooks still have their seats.
+    // Only Windows needs this hook. On other systems, the library's own exit handler runs after
+    // the JVM's shutdown hooks, so those hooks can still use their seats.
     if (Platform.isWindows()) {
       Runtime.getRuntime().addShutdownHook(new Thread(C::seatkeeper_close_all, "seatkeeper"));
     }
@@ -66,7 +67,7 @@ final class Core {
 
   private Core() {}
 
-  /** Calls a function that reports failure as zero. */
+  /** Calls a C function, and throws its error if it returns zero. */
   static long call(ToLongFunction<byte[]> function) throws SeatkeeperException {
     byte[] error = new byte[ERROR_SIZE];
     long result = function.applyAsLong(error);
@@ -77,7 +78,9 @@ final class Core {
     return result;
   }
 
-  /** Waits for one slice at most and returns the state; throws if that is lost. */
+  /**
+   * Waits at most SLICE_MS for a state change and returns the state. Throws if the seat is lost.
+   */
   static int waitBriefly(long seat, int known, long mostMs)
       throws SeatkeeperException, InterruptedException {
     if (Thread.interrupted()) {
@@ -96,7 +99,7 @@ final class Core {
     }
   }
 
-  /** Unlike toMillis, this does not overflow. */
+  /** Converts a duration to milliseconds. Unlike Duration.toMillis, it does not overflow. */
   static long millis(Duration time) {
     return TimeUnit.MILLISECONDS.convert(time);
   }

@@ -6,114 +6,156 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 
-/** Settings of a session. What is left out comes from the environment. */
+/**
+ * Options for opening a {@link Session}. Each setter returns this object, so that calls can be
+ * chained. Connection settings that you omit are read from the environment.
+ *
+ * <pre>{@code
+ * new Options().application("cad").vendorKey(KEY)
+ * }</pre>
+ */
 public final class Options {
   private final List<String> texts = new ArrayList<>();
 
-  /** Begins with nothing set. */
+  /** Creates options with all settings at their defaults. */
   public Options() {}
 
-  /** Adds a key: only seats of licences that one of them signed are accepted. */
+  /**
+   * Adds one of your public keys. If any keys are set, a seat is accepted only if its license was
+   * signed with one of them.
+   */
   public Options vendorKey(String key) {
     return set("vendor_key", key);
   }
 
-  /** Sets how long a call tries to reach the cluster. */
+  /** Sets how long a call tries to reach the cluster. Defaults to 30 seconds. */
   public Options timeout(Duration time) {
     return set("timeout_ms", Core.millis(time));
   }
 
-  /** Sets the nodes, with commas between. */
+  /**
+   * Sets the addresses of the nodes, separated by commas, such as "https://a:7800,https://b:7800".
+   * Defaults to SEATKEEPER_ADDR.
+   */
   public Options servers(String value) {
     return set("servers", value);
   }
 
-  /** Sets whether licences that are not bound to their cluster are refused. */
+  /** Sets whether to reject licenses that are not bound to their cluster. Requires vendor keys. */
   public Options requireBound(boolean on) {
     return set("require_bound", on);
   }
 
-  /** Sets whether a cluster that was copied or set back is refused. */
+  /**
+   * Sets whether to reject a cluster that was copied or rolled back to an earlier state. Requires
+   * vendor keys.
+   */
   public Options refuseForked(boolean on) {
     return set("refuse_forked", on);
   }
 
-  /** Sets a name under which the next run finds the seats of one that crashed. */
+  /**
+   * Sets a name under which the session is saved, so that the program gets the same seats back if
+   * it restarts after a crash.
+   */
   public Options application(String value) {
     return set("application", value);
   }
 
-  /** Sets a file in which the next run finds the seats of one that crashed. */
+  /**
+   * Sets the file in which the session is saved for crash recovery. It overrides the application
+   * name.
+   */
   public Options stateFile(Path path) {
     return set("state_file", path);
   }
 
-  /** Sets the vendor's own variables: ACME reads ACME_LICENSE_SERVERS and so on first. */
+  /**
+   * Sets the prefix of your own environment variables. With "ACME", ACME_LICENSE_SERVERS,
+   * ACME_LICENSE_TOKEN and so on take precedence over the SEATKEEPER_ variables.
+   */
   public Options envPrefix(String value) {
     return set("env_prefix", value);
   }
 
-  /** Sets the access token. */
+  /** Sets the access token. Defaults to SEATKEEPER_TOKEN. */
   public Options token(String value) {
     return set("token", value);
   }
 
-  /** Sets the tenant whose licences are used. */
+  /** Sets the tenant whose licenses are used. Defaults to SEATKEEPER_TENANT. */
   public Options tenant(String value) {
     return set("tenant", value);
   }
 
-  /** Sets the PEM file of the authority that signed the servers' certificates. */
+  /**
+   * Sets the PEM file of the CA that signed the servers' certificates. Defaults to
+   * SEATKEEPER_CACERT.
+   */
   public Options caCert(Path path) {
     return set("ca_cert", path);
   }
 
-  /** Sets the PEM file of this client's certificate. */
+  /**
+   * Sets the PEM file of the client certificate, for mutual TLS. Defaults to
+   * SEATKEEPER_CLIENT_CERT.
+   */
   public Options clientCert(Path path) {
     return set("client_cert", path);
   }
 
-  /** Sets the PEM file of this client's key. */
+  /**
+   * Sets the PEM file of the client certificate's private key. Defaults to SEATKEEPER_CLIENT_KEY.
+   */
   public Options clientKey(Path path) {
     return set("client_key", path);
   }
 
-  /** Sets whether the servers are behind a load balancer. */
+  /**
+   * Sets whether followers forward requests to the leader instead of redirecting the client. Enable
+   * it if the servers are behind a load balancer.
+   */
   public Options forward(boolean on) {
     return set("forward", on);
   }
 
-  /** Sets the holder's name, in place of this process's user. */
+  /** Sets the user name to check out seats for. Defaults to the user of this process. */
   public Options user(String value) {
     return set("user", value);
   }
 
-  /** Sets the holder's host, in place of this machine's name. */
+  /** Sets the host name to check out seats for. Defaults to the name of this machine. */
   public Options host(String value) {
     return set("host", value);
   }
 
-  /** Sets the project that the use is counted for. */
+  /** Sets the project that usage is attributed to. */
   public Options project(String value) {
     return set("project", value);
   }
 
-  /** Sets a stable identity of the workload. */
+  /** Sets a stable identifier of the workload, such as a pod or virtual machine. */
   public Options instanceId(String value) {
     return set("instance_id", value);
   }
 
-  /** Sets the booking whose seats are used. */
+  /** Sets the name of the booking whose seats are used. Defaults to SEATKEEPER_BOOKING. */
   public Options booking(String value) {
     return set("booking", value);
   }
 
-  /** Sets where borrowed seats are kept. */
+  /**
+   * Sets the directory in which borrowed seats are stored. Defaults to SEATKEEPER_BORROW_FOLDER, or
+   * else to a directory in the user's configuration directory.
+   */
   public Options borrowFolder(Path path) {
     return set("borrow_folder", path);
   }
 
-  /** Sets whether signals are left alone. */
+  /**
+   * Sets whether to leave signal handling unchanged. By default, the library releases all seats
+   * before a signal terminates the process.
+   */
   public Options keepSignals(boolean on) {
     return set("keep_signals", on);
   }

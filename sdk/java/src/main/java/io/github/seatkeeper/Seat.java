@@ -6,19 +6,37 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.Optional;
 
-/** A granted seat, kept until it is closed or the program ends. Thread-safe. */
+/**
+ * A checked-out seat. It is renewed in the background until you close it or the program exits. This
+ * class is thread-safe.
+ */
 public final class Seat implements AutoCloseable {
-  /** The states, in the order of their numbers in C. */
+  /** The state of a seat. The ordinals match the values of {@code seatkeeper_state} in C. */
   public enum State {
-    /** Run out, taken back or closed. */
+    /** The seat has expired, was revoked or was closed. The program must stop using it. */
     LOST,
-    /** The last heartbeat was answered in time. */
+    /** The seat is valid, and the last heartbeat succeeded in time. */
     ACTIVE,
-    /** A heartbeat was missed; the program may go on during the grace. */
+    /** The seat was not renewed in time, but is still valid during its grace period. */
     EXPIRING
   }
 
-  /** What was granted, and by which licence. Lease id and fencing token are unsigned. */
+  /**
+   * The properties of a seat and its license. The lease ID and the fencing token are unsigned.
+   *
+   * @param feature the name of the feature
+   * @param version the highest version of the feature that the license covers
+   * @param count the number of seats
+   * @param leaseId the ID of the lease
+   * @param fencingToken a number that increases with each grant, which a service can verify
+   *     together with the lease ID to check that the lease is current
+   * @param borrowed whether the seat is borrowed for offline use
+   * @param licenseId the ID of the license
+   * @param customer the customer that the license was issued to
+   * @param vendor the vendor that issued the license
+   * @param variant free text from the vendor, such as an edition
+   * @param expires when the license expires, or empty if it never does
+   */
   public record Details(
       String feature,
       String version,
@@ -40,27 +58,41 @@ public final class Seat implements AutoCloseable {
     this.giveBack = giveBack;
   }
 
-  /** Returns whether the program may go on. Reads the clock, not the network. */
+  /**
+   * Returns whether the program may use the seat now. The check reads the local clock and does not
+   * use the network.
+   */
   public boolean isValid() {
     return C.seatkeeper_valid(handle) != 0;
   }
 
-  /** Throws why the seat is not valid. */
+  /**
+   * Checks that the seat is valid.
+   *
+   * @throws SeatkeeperException if the seat is not valid; the exception explains why
+   */
   public void ensureValid() throws SeatkeeperException {
     Core.call(error -> C.seatkeeper_wait(handle, 0, 0, error));
   }
 
-  /** Returns the state at this moment. */
+  /** Returns the current state of the seat. */
   public State state() {
     return State.values()[C.seatkeeper_wait(handle, 0, 0, null)];
   }
 
-  /** Returns how long the seat stays valid if nothing more is heard from the cluster. */
+  /** Returns how long the seat stays valid without further contact with the cluster. */
   public Duration remaining() {
     return Duration.ofMillis(C.seatkeeper_remaining_ms(handle));
   }
 
-  /** Returns the state once it is not {@code known}, the seat is closed or the time is over. */
+  /**
+   * Waits until the state differs from {@code known}, the seat is closed or the timeout has passed.
+   *
+   * @param known the state that the caller last saw
+   * @param timeout the longest time to wait
+   * @return the current state
+   * @throws InterruptedException if the thread is interrupted while it waits
+   */
   public State waitForChange(State known, Duration timeout) throws InterruptedException {
     long began = System.nanoTime();
     long left = Core.millis(timeout);
@@ -80,7 +112,11 @@ public final class Seat implements AutoCloseable {
     return state();
   }
 
-  /** Returns what was granted, and by which licence. */
+  /**
+   * Returns the properties of the seat and its license.
+   *
+   * @throws SeatkeeperException if the seat is closed
+   */
   public Details details() throws SeatkeeperException {
     return new Details(
         detail("feature"),
@@ -102,23 +138,40 @@ public final class Seat implements AutoCloseable {
     return Core.read(buffer);
   }
 
-  /** Renews the seat now, or takes a lost one again. */
+  /**
+   * Renews the seat immediately, or checks it out again if it was lost. Valid seats are renewed
+   * automatically, so you mainly need this method after the machine has been asleep or offline.
+   *
+   * @throws SeatkeeperException if the renewal fails, or if an operator revoked the seat
+   */
   public void renew() throws SeatkeeperException {
     Core.call(error -> C.seatkeeper_renew(handle, error));
   }
 
-  /** Makes the seat usable without network, in this run and later ones. */
+  /**
+   * Borrows the seat, so that this and later runs of the program can use it offline.
+   *
+   * @param term how long to borrow the seat for
+   * @throws SeatkeeperException if borrowing is denied or the cluster is unreachable
+   */
   public void borrow(Duration term) throws SeatkeeperException {
     Core.call(error -> C.seatkeeper_borrow(handle, Core.millis(term), error));
   }
 
-  /** Gives a borrowed seat back before its end, and closes it. */
+  /**
+   * Returns a borrowed seat to the cluster early, and closes it.
+   *
+   * @throws SeatkeeperException if the seat is not borrowed or the cluster is unreachable
+   */
   public void returnBorrowed() throws SeatkeeperException {
     Core.call(error -> C.seatkeeper_return(handle, error));
     close();
   }
 
-  /** Gives the seat back. If the cluster is away, it comes back by expiry. */
+  /**
+   * Releases the seat. If the cluster is unreachable, the seat becomes free when its lease expires.
+   * A borrowed seat stays borrowed.
+   */
   @Override
   public void close() {
     giveBack.run();

@@ -1,15 +1,45 @@
 package io.github.seatkeeper;
 
-/** The whole licence check in one call. {@link Session} takes several seats, or waits for one. */
+/**
+ * Checks out a single seat in one call. To hold several seats or to wait for a free one, use a
+ * {@link Session}.
+ *
+ * <pre>{@code
+ * try (Seat seat = Seatkeeper.checkout("cad")) {
+ *   while (seat.isValid()) {
+ *     work();
+ *   }
+ * }
+ * }</pre>
+ */
 public final class Seatkeeper {
   private Seatkeeper() {}
 
-  /** Takes one seat of "feature" or "feature:least version" from the environment's cluster. */
+  /**
+   * Checks out one seat from the cluster that {@code SEATKEEPER_ADDR} names.
+   *
+   * @param feature a feature name such as "cad", optionally with a minimum version, as in
+   *     "cad:2026.1"
+   * @return the seat, which the caller must close
+   * @throws SeatkeeperException if the checkout fails; the reason is {@code no_seats} if all seats
+   *     are in use
+   * @throws InterruptedException if the thread is interrupted, which cancels the checkout
+   */
   public static Seat checkout(String feature) throws SeatkeeperException, InterruptedException {
     return checkout(feature, new Options());
   }
 
-  /** Takes one seat, in a session that ends with it. */
+  /**
+   * Checks out one seat in a new session, which is closed together with the seat.
+   *
+   * @param feature a feature name such as "cad", optionally with a minimum version, as in
+   *     "cad:2026.1"
+   * @param options the options for the session
+   * @return the seat, which the caller must close
+   * @throws SeatkeeperException if the checkout fails; the reason is {@code no_seats} if all seats
+   *     are in use
+   * @throws InterruptedException if the thread is interrupted, which cancels the checkout
+   */
   public static Seat checkout(String feature, Options options)
       throws SeatkeeperException, InterruptedException {
     Session session = new Session(options);
@@ -21,7 +51,7 @@ public final class Seatkeeper {
     }
   }
 
-  /** Returns the release of the library, which is that of the server it was built with. */
+  /** Returns the library's version, which matches the server release that it was built with. */
   public static String version() {
     return Core.C.seatkeeper_version();
   }

@@ -1,6 +1,9 @@
 package io.github.seatkeeper;
 
-/** A call failed. The message is a sentence for people. */
+/**
+ * Thrown when a call fails. The message is a description for users, and can change between
+ * releases. Use {@link #reason()} to handle an error in code.
+ */
 public final class SeatkeeperException extends Exception {
   private static final long serialVersionUID = 1;
 
@@ -11,7 +14,7 @@ public final class SeatkeeperException extends Exception {
     this.reason = reason;
   }
 
-  /** Returns a word that never changes, such as {@code no_seats} or {@code unreachable}. */
+  /** Returns a stable error code, such as {@code no_seats} or {@code unreachable}. */
   public String reason() {
     return reason;
   }

@@ -4,11 +4,19 @@ import static io.github.seatkeeper.Core.C;
 
 import java.time.Duration;
 
-/** Several seats with one heartbeat. Thread-safe. */
+/**
+ * A session holds any number of seats and renews them with one heartbeat. This class is
+ * thread-safe.
+ */
 public final class Session implements AutoCloseable {
   private final long handle;
 
-  /** Opens a session, without using the network. */
+  /**
+   * Opens a session. It does not use the network until the first checkout.
+   *
+   * @param options the options for the session
+   * @throws SeatkeeperException if an option is invalid
+   */
   public Session(Options options) throws SeatkeeperException {
     String[] texts = options.spell();
     for (String text : texts) {
@@ -17,12 +25,32 @@ public final class Session implements AutoCloseable {
     handle = Core.call(error -> C.seatkeeper_open(texts, error));
   }
 
-  /** Takes one seat of "feature" or "feature:least version". */
+  /**
+   * Checks out one seat, without waiting if none is free.
+   *
+   * @param feature a feature name such as "cad", optionally with a minimum version, as in
+   *     "cad:2026.1"
+   * @return the seat, which the caller must close
+   * @throws SeatkeeperException if the checkout fails; the reason is {@code no_seats} if all seats
+   *     are in use
+   * @throws InterruptedException if the thread is interrupted, which cancels the checkout
+   */
   public Seat checkout(String feature) throws SeatkeeperException, InterruptedException {
     return checkout(feature, 1, Duration.ZERO);
   }
 
-  /** Takes seats, and queues for up to {@code wait}. An interrupt gives up the place. */
+  /**
+   * Checks out seats of a feature. A matching seat that is borrowed on this machine is used first.
+   *
+   * @param feature a feature name such as "cad", optionally with a minimum version, as in
+   *     "cad:2026.1"
+   * @param count the number of seats
+   * @param wait how long to wait in the queue if no seat is free
+   * @return the seat, which the caller must close
+   * @throws SeatkeeperException if the checkout fails; the reason is {@code no_seats} if all seats
+   *     are in use
+   * @throws InterruptedException if the thread is interrupted, which cancels the checkout
+   */
   public Seat checkout(String feature, int count, Duration wait)
       throws SeatkeeperException, InterruptedException {
     long seat = grant(feature, count, Core.millis(wait));
@@ -45,7 +73,7 @@ public final class Session implements AutoCloseable {
     }
   }
 
-  /** Gives back all seats, and ends the checkouts that wait. */
+  /** Releases all seats of the session, and cancels its pending checkouts. */
   @Override
   public void close() {
     C.seatkeeper_close(handle, null);
