@@ -4,7 +4,7 @@
   <artifactId>seatkeeper</artifactId>
   <!-- "make sdk" replaces this with the server's version and adds the native libraries. -->
   <version>0.0.0</version>
-  <description>Floating licence seats from a Seatkeeper cluster</description>
+  <description>Client library for the Seatkeeper floating license server</description>
 
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
