@@ -58,7 +58,7 @@ stage = rm -rf $(STAGE)/$1 && mkdir -p $(STAGE)/$1 && cp -R $(addprefix sdk/$1/,
 bundle = $(foreach p,$(CLIENT_PLATFORMS),to=$(subst %,$(word $1,$(names.$p)),$2); mkdir -p $$to; cp $(call library,$p) $$to;)
 
 .PHONY: sdk sdk-c sdk-python sdk-node sdk-java sdk-dotnet sdk-lint sdk-test always
-sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, Node, Java and .NET packages into bin/clients (for one: sdk-c, sdk-python, ...)
+sdk: sdk-c sdk-python sdk-node sdk-java sdk-dotnet ## build the C/C++, Python, Node, Java and .NET packages into bin/clients (to build only one, use sdk-c, sdk-python, ...)
 
 sdk-c: $(CLIENT_PLATFORMS:%=library-%)
 
@@ -146,5 +146,5 @@ $(NODE_TOOLS): sdk/node/package-lock.json
 
 # Debian does not package the .NET SDK, so install it from conda-forge.
 $(CURDIR)/$(TOOLS)/dotnet/lib/dotnet/dotnet:
-	@command -v micromamba >/dev/null || { echo 'dotnet is missing: install the .NET 8 SDK, or micromamba, which fetches it' >&2; exit 1; }
+	@command -v micromamba >/dev/null || { echo 'dotnet is missing: install the .NET 8 SDK, or install micromamba so that make can download the SDK' >&2; exit 1; }
 	@micromamba create --quiet --yes --prefix $(CURDIR)/$(TOOLS)/dotnet --channel conda-forge dotnet-sdk=8

@@ -77,7 +77,7 @@ func New(cfg Config) (*Agent, error) {
 		return nil, err
 	}
 	for _, d := range damaged {
-		a.log.Error("a session of an earlier run cannot be read and is set aside; its seats come back by expiry", "file", d)
+		a.log.Error("cannot read a saved session; the file was renamed to *.damaged and its leases will expire", "file", d)
 	}
 	a.resumeAll(records)
 	return a, nil
@@ -122,7 +122,7 @@ func (a *Agent) resumeAll(records []record) {
 		})
 	}
 	if len(records) > 0 {
-		a.log.Info("resuming sessions of an earlier run", "sessions", len(records))
+		a.log.Info("resuming sessions from the previous run", "sessions", len(records))
 	}
 }
 
@@ -136,7 +136,7 @@ func (a *Agent) resume(h *holder) {
 	for told := false; err != nil && ctx.Err() == nil; session, err = h.reopen(ctx) { // such as a full disk or an expired access token
 		if !told {
 			told = true
-			a.log.Error("a session cannot be resumed yet: trying again", "session", h.id, "error", err)
+			a.log.Error("failed to resume a session; retrying", "session", h.id, "error", err)
 		}
 		select {
 		case <-time.After(resumePause):
@@ -148,7 +148,7 @@ func (a *Agent) resume(h *holder) {
 			return // the agent is stopping, so leave the record for its next run
 		}
 		a.metrics.resumed.WithLabelValues("failed").Inc()
-		a.log.Error("a session could not be resumed: its seats come back by expiry", "session", h.id, "error", err)
+		a.log.Error("gave up resuming a session; its leases will expire", "session", h.id, "error", err)
 		a.end(h, whyGivenUp)
 		a.drop(h)
 		close(h.ready)
@@ -239,7 +239,7 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 		if !have.ownedBy(c) {
 			return nil, false, notYours(id)
 		}
-		return nil, false, &refusal{reason: client.Unreachable, message: "the seats of this session are being given back: ask again", retryMS: 200}
+		return nil, false, &refusal{reason: client.Unreachable, message: "this session's seats are still being released: try again shortly", retryMS: 200}
 	}
 	if have := a.holders[id]; have != nil {
 		if err := have.checkReuse(c, k, p, r, principal); err != nil {
@@ -275,7 +275,7 @@ func (a *Agent) claim(c caller, k kind, r *checkoutRequest) (h *holder, made boo
 func (a *Agent) checkSessionLimits(c caller) error {
 	if len(a.holders)+len(a.leaving) >= a.set.Sessions {
 		a.metrics.refused.WithLabelValues("sessions").Inc()
-		return &refusal{reason: lease.Overloaded, message: "the agent keeps all the sessions that it may (agent.sessions)", retryMS: 1000}
+		return &refusal{reason: lease.Overloaded, message: "the agent has reached its session limit (agent.sessions)", retryMS: 1000}
 	}
 	own := 0
 	for _, h := range a.holders {
@@ -285,7 +285,7 @@ func (a *Agent) checkSessionLimits(c caller) error {
 	}
 	if own >= a.set.UserSessions && !c.privileged {
 		a.metrics.refused.WithLabelValues("sessions_per_user").Inc()
-		return &refusal{reason: lease.Overloaded, message: "you have all the sessions that one user may have (agent.sessions_per_user)", retryMS: 1000}
+		return &refusal{reason: lease.Overloaded, message: "you have reached the session limit for one user (agent.sessions_per_user)", retryMS: 1000}
 	}
 	return nil
 }
@@ -297,11 +297,11 @@ func (h *holder) checkReuse(c caller, k kind, p process, r *checkoutRequest, pri
 	case !h.ownedBy(c):
 		return notYours(h.id)
 	case h.rec.Kind != k:
-		return refuse(lease.Invalid, "session %s lives by %s, not by %s", h.id, h.rec.Kind, k)
+		return refuse(lease.Invalid, "session %s is a %s session, but this request needs a %s session: use another session_id", h.id, h.rec.Kind, k)
 	case k == byProcess && h.rec.Process != p:
-		return refuse(lease.Invalid, "session %s is of process %d", h.id, h.rec.Process.PID)
+		return refuse(lease.Invalid, "session %s belongs to process %d", h.id, h.rec.Process.PID)
 	case r.User != "" && principal.User != of.User || r.Host != "" && principal.Host != of.Host:
-		return refuse(lease.Invalid, "session %s is %s's on %s, not %s's on %s: return its seats first, or ask for another session_id", h.id, of.User, of.Host, principal.User, principal.Host)
+		return refuse(lease.Invalid, "session %s belongs to %s on %s, not to %s on %s: check in its seats first, or use another session_id", h.id, of.User, of.Host, principal.User, principal.Host)
 	}
 	return nil
 }
@@ -313,18 +313,18 @@ func (h *holder) ownedBy(c caller) bool {
 }
 
 // errStopping is the response while the agent shuts down. It does not imply that any lease was lost.
-var errStopping = &refusal{reason: client.Unreachable, message: "the agent is stopping: ask again", retryMS: 1000}
+var errStopping = &refusal{reason: client.Unreachable, message: "the agent is stopping: try again after it restarts", retryMS: 1000}
 
 // notYours returns the same error for another user's session as for a session that does not exist, so that
 // callers cannot probe for session IDs.
 func notYours(id string) error {
-	return refuse(lease.SessionUnknown, "no such session of yours: %.40s (check out again)", id)
+	return refuse(lease.SessionUnknown, "you have no session with the ID %.40s: check out again", id)
 }
 
 // find returns the caller's holder with the given session ID or, if id is empty, the given process ID.
 func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	if id == "" && pid == 0 {
-		return nil, refuse(lease.Invalid, "which session? give session_id, or the pid it was taken for")
+		return nil, refuse(lease.Invalid, "no session was specified: set session_id, or the pid that was used for the checkout")
 	}
 	var p process
 	if id == "" {
@@ -344,7 +344,7 @@ func (a *Agent) find(c caller, id string, pid int) (*holder, error) {
 	}
 	if h == nil || !h.ownedBy(c) {
 		if id == "" {
-			return nil, refuse(lease.SessionUnknown, "process %d holds nothing here: check out again", pid)
+			return nil, refuse(lease.SessionUnknown, "process %d has no session with this agent: check out again", pid)
 		}
 		return nil, notYours(id)
 	}
@@ -403,7 +403,7 @@ func (a *Agent) returnSeats(h *holder) {
 	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
 	defer cancel()
 	if err := h.session.Close(ctx); err != nil {
-		a.log.Warn("seats not given back", "session", h.id, "error", err)
+		a.log.Warn("failed to release a session's seats", "session", h.id, "error", err)
 	}
 	a.drop(h)
 }
@@ -413,7 +413,7 @@ func (a *Agent) drop(h *holder) {
 	h.disk.Lock()
 	defer h.disk.Unlock()
 	if err := a.store.remove(h.id); err != nil {
-		a.log.Error("the record of an ended session stays; the next run will end it", "session", h.id, "error", err)
+		a.log.Error("failed to delete the file of a closed session; the agent's next run will clean it up", "session", h.id, "error", err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -472,7 +472,7 @@ func (a *Agent) Stop(ctx context.Context) {
 	select {
 	case <-done:
 	case <-ctx.Done():
-		a.log.Warn("not all seats were given back in time; they come back by expiry")
+		a.log.Warn("timed out releasing seats; the remaining leases will expire")
 	}
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -82,13 +82,13 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 	p := lease.Principal{User: c.user, Host: a.cfg.Host, Display: r.Display, VendorDefined: r.VendorDefined, Project: r.Project}
 	if r.User != "" && r.User != p.User {
 		if !c.trusted {
-			return p, refuse(lease.Forbidden, "you are %s: leave out user, or ask for %s to be one of agent.trusted_users", c.user, c.user)
+			return p, refuse(lease.Forbidden, "you are %s and cannot check out for another user: omit user, or ask an administrator to add %s to agent.trusted_users", c.user, c.user)
 		}
 		p.User = r.User
 	}
 	if r.Host != "" && r.Host != p.Host {
 		if !c.trusted {
-			return p, refuse(lease.Forbidden, "this host is %s: leave out host, or ask for %s to be one of agent.trusted_users", p.Host, c.user)
+			return p, refuse(lease.Forbidden, "this host is %s, and you cannot check out for another host: omit host, or ask an administrator to add %s to agent.trusted_users", p.Host, c.user)
 		}
 		p.Host = r.Host
 	}
@@ -105,14 +105,14 @@ func (a *Agent) principal(c caller, r *checkoutRequest) (lease.Principal, error)
 // calling process or belong to the same user.
 func (c caller) resolveProcess(pid int) (process, error) {
 	if pid < 0 {
-		return process{}, refuse(lease.Invalid, "pid %d: want the number of a process", pid)
+		return process{}, refuse(lease.Invalid, "pid %d is not a valid process ID", pid)
 	}
 	if c.process.PID == 0 && c.uid != noUID {
-		return process{}, refuse(lease.Invalid, "this agent cannot see your processes (they are in another container): use POST /v1/hold, or ttl_ms instead of pid")
+		return process{}, refuse(lease.Invalid, "this agent cannot see your processes, because they are in another container: use POST /v1/hold, or ttl_ms instead of pid")
 	}
 	if c.inner != c.process.PID {
 		if pid != c.inner {
-			return process{}, refuse(lease.Invalid, "pid %d: from within a container only your own pid (%d) can be named; use POST /v1/hold, or ttl_ms, for others", pid, c.inner)
+			return process{}, refuse(lease.Invalid, "cannot watch pid %d, because a caller in a container can only name its own pid (%d): use POST /v1/hold or ttl_ms for other processes", pid, c.inner)
 		}
 		return c.process, nil
 	}
@@ -121,7 +121,7 @@ func (c caller) resolveProcess(pid int) (process, error) {
 		return process{}, refuse(lease.Invalid, "pid %d: %v", pid, err)
 	}
 	if uid != c.uid && !c.privileged && p != c.process { // a process that changed its user appears in /proc as root's
-		return process{}, refuse(lease.Forbidden, "process %d is not yours", pid)
+		return process{}, refuse(lease.Forbidden, "process %d belongs to another user", pid)
 	}
 	return p, nil
 }

@@ -122,19 +122,19 @@ type Config struct {
 func (c *Config) Validate() error {
 	var errs []error
 	if c.Client == nil || c.Face == nil || c.Logger == nil || c.Registerer == nil || c.Gatherer == nil {
-		errs = append(errs, errors.New("client, face, logger and registry must be given"))
+		errs = append(errs, errors.New("the Client, Face, Logger, Registerer and Gatherer fields must be set"))
 	}
 	if c.StateDir == "" {
-		errs = append(errs, errors.New("state_dir: must name a folder"))
+		errs = append(errs, errors.New("state_dir must be set to a directory"))
 	}
 	if c.DefaultTTL != 0 && (c.DefaultTTL < MinTTL || c.DefaultTTL > MaxTTL) {
-		errs = append(errs, fmt.Errorf("default_ttl %v: use %v to %v", c.DefaultTTL, MinTTL, MaxTTL))
+		errs = append(errs, fmt.Errorf("default_ttl %v is out of range: use %v to %v", c.DefaultTTL, MinTTL, MaxTTL))
 	}
 	if c.Rejoin < 0 || c.Rejoin > MaxTTL {
-		errs = append(errs, fmt.Errorf("rejoin %v: use 0 to %v", c.Rejoin, MaxTTL))
+		errs = append(errs, fmt.Errorf("rejoin %v is out of range: use 0 to %v", c.Rejoin, MaxTTL))
 	}
 	if len(c.Host) > lease.MaxNameLen || strings.ContainsAny(c.Host, " \t\r\n") {
-		errs = append(errs, fmt.Errorf("host %.40q: want a host name", c.Host))
+		errs = append(errs, fmt.Errorf("host %.40q is not a valid host name", c.Host))
 	}
 	return errors.Join(errs...)
 }

@@ -24,7 +24,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 		}
 		who, err := l.a.callerAt(conn)
 		if err != nil {
-			l.a.log.Warn("a caller cannot be told, and is cut", "error", err)
+			l.a.log.Warn("cannot identify a caller; closing its connection", "error", err)
 			_ = conn.Close()
 			continue
 		}
@@ -52,7 +52,7 @@ func (a *Agent) callerAt(conn net.Conn) (caller, error) {
 }
 
 // tooManyConnections is the response body for a connection that exceeds a limit.
-const tooManyConnections = `{"code":"RESOURCE_EXHAUSTED","message":"too many connections (agent.connections, agent.connections_per_user): ask again","reason":"overloaded","final":false,"retry_after_ms":1000}` + "\n"
+const tooManyConnections = `{"code":"RESOURCE_EXHAUSTED","message":"too many connections (agent.connections, agent.connections_per_user): try again later","reason":"overloaded","final":false,"retry_after_ms":1000}` + "\n"
 
 // reject sends an error response to an excess connection and closes it. If maxRejecting such responses are
 // already in progress, it only closes the connection. It reads the start of the request first, because a

@@ -98,7 +98,7 @@ func (h *holder) save() error {
 	over := h.over != ""
 	h.mu.Unlock()
 	if over {
-		return errors.New("the session has ended")
+		return errors.New("the session is closed")
 	}
 	began := time.Now()
 	defer func() { h.a.metrics.writes.Observe(time.Since(began).Seconds()) }()
@@ -237,7 +237,7 @@ func (h *holder) checkout(ctx context.Context, wait time.Duration, items []clien
 	session := h.session
 	h.mu.Unlock()
 	if session == nil {
-		return refuse(lease.SessionUnknown, "the session has ended: check out again")
+		return refuse(lease.SessionUnknown, "the session is closed: check out again")
 	}
 	granted, err := session.CheckoutWait(ctx, wait, items...)
 	if err != nil {
@@ -294,7 +294,7 @@ func (h *holder) noteLeases() {
 // restarted agent does not need that list to resume the session.
 func (h *holder) saveLeases() {
 	if err := h.save(); err != nil && h.ctx.Err() == nil {
-		h.a.log.Warn("the leases of a session are not on the disk", "session", h.id, "error", err)
+		h.a.log.Warn("failed to save a session's leases to disk", "session", h.id, "error", err)
 	}
 }
 
@@ -307,7 +307,7 @@ func (h *holder) checkin(ctx context.Context, ids []uint64) ([]lostView, error) 
 		i := slices.IndexFunc(h.leases, func(l held) bool { return l.view.ID == id })
 		if i < 0 {
 			h.mu.Unlock()
-			return nil, refuse(lease.Fenced, "lease %d is not one of this session", id)
+			return nil, refuse(lease.Fenced, "lease %d does not belong to this session", id)
 		}
 		back = append(back, h.leases[i])
 	}
@@ -411,12 +411,12 @@ func (h *holder) waitReady(ctx context.Context) error {
 	select {
 	case <-h.ready:
 	case <-ctx.Done():
-		return &refusal{reason: client.Unreachable, message: "the session is being resumed after a restart of the agent, and that has not come about yet (the agent's log says why): ask again", retryMS: 1000}
+		return &refusal{reason: client.Unreachable, message: "the agent has restarted and is still resuming this session: try again, or check the agent's log for the cause", retryMS: 1000}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.over != "" {
-		return refuse(lease.SessionUnknown, "the session has ended (%s): check out again", h.over)
+		return refuse(lease.SessionUnknown, "the session is closed (%s): check out again", h.over)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (a *Agent) handler(token string) http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(a.cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("ok\n")) })
 	mux.Handle("/", a.endpoint("other", func(_ http.ResponseWriter, r *http.Request, _ caller) (any, error) {
-		return nil, refuse(lease.Invalid, "%s %.100s: there are POST /v1/checkout, /v1/renew, /v1/checkin, /v1/hold and GET /v1/session, /v1/watch, /v1/status, /metrics", r.Method, r.URL.Path)
+		return nil, refuse(lease.Invalid, "unknown endpoint %s %.100s: use POST /v1/checkout, /v1/renew, /v1/checkin, /v1/hold or GET /v1/session, /v1/watch, /v1/status, /metrics", r.Method, r.URL.Path)
 	}))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if token != "" && !a.authenticate(w, r, token) {
@@ -65,7 +65,7 @@ func (a *Agent) authenticate(w http.ResponseWriter, r *http.Request, token strin
 	if r.Header.Get("Origin") == "" && subtle.ConstantTimeCompare([]byte(shown), []byte(token)) == 1 {
 		return true
 	}
-	a.fail(w, &refusal{reason: client.Unauthenticated, message: "show the token of the agent's token_file: Authorization: Bearer …"})
+	a.fail(w, &refusal{reason: client.Unauthenticated, message: "authentication failed: send the token from the agent's token_file as a bearer token in the Authorization header (requests from browsers are not allowed)"})
 	return false
 }
 
@@ -86,7 +86,7 @@ func (a *Agent) endpoint(path string, do call) http.Handler {
 		if !a.calls.enter(c.uid, set.InFlight, set.UserInFlight) {
 			a.metrics.refused.WithLabelValues("in_flight").Inc()
 			a.metrics.requests.WithLabelValues(name, "429").Inc()
-			a.fail(w, &refusal{reason: lease.Overloaded, message: "too many calls at once: ask again", retryMS: 200})
+			a.fail(w, &refusal{reason: lease.Overloaded, message: "too many concurrent requests: try again shortly", retryMS: 200})
 			return
 		}
 		out := once(func() { a.calls.leave(c.uid) })
@@ -117,7 +117,7 @@ func (a *Agent) waiting(r *http.Request, c caller) (done func(), err error) {
 	set := a.settings()
 	if !a.waits.enter(c.uid, set.Waiting, c.userLimit(set.UserWaiting)) {
 		a.metrics.refused.WithLabelValues("waiting").Inc()
-		return nil, &refusal{reason: lease.Overloaded, message: "too many calls wait already (agent.waiting, agent.waiting_per_user)", retryMS: 1000}
+		return nil, &refusal{reason: lease.Overloaded, message: "too many requests are already waiting (agent.waiting, agent.waiting_per_user)", retryMS: 1000}
 	}
 	if out, ok := r.Context().Value(leaveKey{}).(func()); ok {
 		out()
@@ -144,7 +144,7 @@ func (a *Agent) fail(w http.ResponseWriter, err error) int {
 	case errors.As(err, &own):
 		p = problem{Reason: string(own.reason), Message: own.message, Final: own.retryMS == 0, RetryAfterMS: own.retryMS}
 	case client.ReasonOf(err) == client.Closed: // another request closed the session in the meantime
-		p = problem{Reason: string(lease.SessionUnknown), Message: "the session has ended: check out again", Final: true}
+		p = problem{Reason: string(lease.SessionUnknown), Message: "the session is closed: check out again", Final: true}
 	case errors.As(err, &theirs):
 		p = problem{Reason: string(theirs.Reason), Message: theirs.Message, Final: theirs.Final, RetryAfterMS: uint32(theirs.RetryAfter.Milliseconds())}
 		if p.Message == "" {
@@ -256,11 +256,11 @@ func (a *Agent) begin(h *holder) error {
 	if err != nil {
 		a.end(h, whyGivenUp)
 		a.drop(h)
-		return refuse(lease.Overloaded, "the session cannot be remembered: %v", err)
+		return refuse(lease.Overloaded, "cannot save the session to disk: %v", err)
 	}
 	if over {
 		a.work.Go(func() { a.returnSeats(h) })
-		return refuse(lease.SessionUnknown, "the session has ended")
+		return refuse(lease.SessionUnknown, "the session is closed")
 	}
 	if h.rec.Kind == byProcess {
 		a.watchProcess(h, h.rec.Process)
@@ -326,7 +326,7 @@ func (a *Agent) checkinCall(w http.ResponseWriter, r *http.Request, c caller) (a
 	for _, s := range req.LeaseIDs {
 		id, err := strconv.ParseUint(s, 10, 64)
 		if err != nil {
-			return nil, refuse(lease.Invalid, "lease_ids: %.40q is no lease id", s)
+			return nil, refuse(lease.Invalid, "lease_ids: %.40q is not a valid lease ID", s)
 		}
 		ids = append(ids, id)
 	}
@@ -345,7 +345,7 @@ func (a *Agent) holdCall(w http.ResponseWriter, r *http.Request, c caller) (any,
 		return nil, err
 	}
 	if req.PID != 0 || req.TTLMS != 0 {
-		return nil, refuse(lease.Invalid, "a hold lives by its connection: leave out pid and ttl_ms")
+		return nil, refuse(lease.Invalid, "a hold lasts as long as its connection: omit pid and ttl_ms")
 	}
 	h, done, err := a.take(r, c, byConnection, &req)
 	if err != nil {
@@ -408,7 +408,7 @@ func (a *Agent) holderFromQuery(r *http.Request, c caller) (*holder, error) {
 	if s := q.Get("pid"); s != "" {
 		var err error
 		if pid, err = strconv.Atoi(s); err != nil {
-			return nil, refuse(lease.Invalid, "pid %.20q: want a number", s)
+			return nil, refuse(lease.Invalid, "pid %.20q is not a number", s)
 		}
 	}
 	h, err := a.find(c, q.Get("session_id"), pid)
@@ -432,12 +432,12 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 	q := r.URL.Query()
 	since, err := strconv.ParseUint(q.Get("since"), 10, 64)
 	if err != nil {
-		return nil, refuse(lease.Invalid, "since %.20q: give the revision of the last answer", q.Get("since"))
+		return nil, refuse(lease.Invalid, "since %.20q is invalid: use the revision from the last response", q.Get("since"))
 	}
 	limit := int64(30_000)
 	if s := q.Get("timeout_ms"); s != "" {
 		if limit, err = strconv.ParseInt(s, 10, 64); err != nil || limit < 0 || limit > maxWatch.Milliseconds() {
-			return nil, refuse(lease.Invalid, "timeout_ms %.20q: use 0 to %d", s, maxWatch.Milliseconds())
+			return nil, refuse(lease.Invalid, "timeout_ms %.20q is invalid: use 0 to %d", s, maxWatch.Milliseconds())
 		}
 	}
 	h, err := a.holderFromQuery(r, c)
@@ -456,7 +456,7 @@ func (a *Agent) watchCall(w http.ResponseWriter, r *http.Request, c caller) (any
 		changed, now, over := h.changed, h.revision, h.over
 		h.mu.Unlock()
 		if over != "" {
-			return nil, refuse(lease.SessionUnknown, "the session has ended (%s): check out again", over)
+			return nil, refuse(lease.SessionUnknown, "the session is closed (%s): check out again", over)
 		}
 		if now != since {
 			return h.checkedView()

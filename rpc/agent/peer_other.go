@@ -9,5 +9,5 @@ import (
 
 // peerOf always fails on this platform, where the agent must listen on a TCP port with a bearer token.
 func peerOf(*net.UnixConn) (caller, error) {
-	return caller{}, errors.New("this system does not say who is at the other end of a socket")
+	return caller{}, errors.New("this platform does not support peer credentials on Unix sockets: listen on a TCP port instead")
 }

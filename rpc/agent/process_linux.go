@@ -43,7 +43,7 @@ func identify(pid int) (process, int, error) {
 	_, rest, _ := cutLast(string(data), ")")
 	fields := strings.Fields(rest)
 	if len(fields) < 20 {
-		return process{}, 0, fmt.Errorf("%s/stat cannot be read", dir)
+		return process{}, 0, fmt.Errorf("cannot parse %s/stat", dir)
 	}
 	// A process whose main thread has exited appears as a zombie, but is still running if it has other
 	// threads. Field 20 is the thread count.

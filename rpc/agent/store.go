@@ -50,7 +50,7 @@ type savedSession struct {
 func (s savedSession) sdk() (client.SavedSession, error) {
 	id, err := lease.ParseSessionID(s.ID)
 	if err != nil || s.Secret == "" || s.Incarnation == 0 {
-		return client.SavedSession{}, errors.New("no session in it")
+		return client.SavedSession{}, errors.New("the session credentials are missing or invalid")
 	}
 	return client.SavedSession{ID: id, Secret: s.Secret, Incarnation: s.Incarnation}, nil
 }
@@ -70,7 +70,7 @@ func openStore(dir string) (*store, error) {
 		return nil, fmt.Errorf("state_dir: %w", err)
 	}
 	if runtime.GOOS != "windows" && info.Mode().Perm()&0o077 != 0 {
-		return nil, fmt.Errorf("state_dir %s can be read by others (mode %04o), and secrets will be in it: chmod 700 %s", dir, info.Mode().Perm(), dir)
+		return nil, fmt.Errorf("state_dir %s stores secrets but is accessible to other users (mode %04o): run chmod 700 %s", dir, info.Mode().Perm(), dir)
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -78,7 +78,7 @@ func openStore(dir string) (*store, error) {
 	}
 	if err := filelock.TryLock(lock); err != nil {
 		_ = lock.Close()
-		return nil, fmt.Errorf("state_dir %s is used by another agent: give each its own --state-dir and --socket", dir)
+		return nil, fmt.Errorf("state_dir %s is used by another agent: give each agent its own --state-dir and --socket", dir)
 	}
 	return &store{dir: dir, lock: lock}, nil
 }
@@ -106,7 +106,7 @@ func (s *store) load() (records []record, damaged []string, err error) {
 		}
 		r, err := readRecord(name)
 		if err == nil && r.ID != id {
-			err = errors.New("it is another holder's")
+			err = errors.New("the session ID in the file does not match the file name")
 		}
 		if err != nil {
 			damaged = append(damaged, fmt.Sprintf("%s: %v", name, err))
@@ -124,7 +124,7 @@ func readRecord(name string) (r record, err error) {
 		return r, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxRecord {
-		return r, errors.New("not a record")
+		return r, errors.New("not a regular file, or too large")
 	}
 	data, err := os.ReadFile(name)
 	if err != nil {
@@ -134,10 +134,10 @@ func readRecord(name string) (r record, err error) {
 		return r, err
 	}
 	if r.Version != recordVersion {
-		return r, fmt.Errorf("version %d, want %d", r.Version, recordVersion)
+		return r, fmt.Errorf("unsupported format version %d (expected %d)", r.Version, recordVersion)
 	}
 	if !r.Kind.known() {
-		return r, fmt.Errorf("kind %.20q", r.Kind)
+		return r, fmt.Errorf("unknown session kind %.20q", r.Kind)
 	}
 	_, err = r.Session.sdk()
 	return r, err
@@ -151,7 +151,7 @@ func (s *store) save(r record) error {
 		return err
 	}
 	if err := atomicfile.Write(s.path(r.ID), append(data, '\n')); err != nil {
-		return fmt.Errorf("state: %w", err)
+		return fmt.Errorf("cannot write to state_dir: %w", err)
 	}
 	return nil
 }

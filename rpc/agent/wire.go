@@ -190,16 +190,16 @@ func decode(w http.ResponseWriter, r *http.Request, into any) error {
 	}
 	var tooLarge *http.MaxBytesError
 	if errors.As(err, &tooLarge) {
-		return refuse(lease.Invalid, "the request has more than %d bytes", maxBody)
+		return refuse(lease.Invalid, "the request is larger than %d bytes", maxBody)
 	}
 	if errors.Is(err, io.EOF) {
 		return refuse(lease.Invalid, `the request is empty: send a JSON object, such as {"feature":"cad","pid":1234}`)
 	}
 	var kind *json.UnmarshalTypeError
 	if errors.As(err, &kind) {
-		return refuse(lease.Invalid, "%s: want %s, not %s", cmp.Or(kind.Field, "the request"), jsonWord(kind.Type.Kind()), kind.Value)
+		return refuse(lease.Invalid, "%s must be %s, not a JSON %s", cmp.Or(kind.Field, "the request"), jsonWord(kind.Type.Kind()), kind.Value)
 	}
-	return refuse(lease.Invalid, "the request cannot be read: %s", strings.TrimPrefix(err.Error(), "json: "))
+	return refuse(lease.Invalid, "cannot parse the request: %s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
 // jsonWord describes a Go kind in JSON terms, for use in error messages.
@@ -226,17 +226,17 @@ func (r *checkoutRequest) items() ([]client.Item, error) {
 	list := r.Items
 	if r.Feature != "" {
 		if len(list) > 0 {
-			return nil, refuse(lease.Invalid, "give feature or items, not both")
+			return nil, refuse(lease.Invalid, "set either feature or items, not both")
 		}
 		list = []item{{r.Feature, r.Version, r.Count}}
 	}
 	if len(list) == 0 || len(list) > lease.MaxItems {
-		return nil, refuse(lease.Invalid, "name 1 to %d features", lease.MaxItems)
+		return nil, refuse(lease.Invalid, "a checkout must request 1 to %d features", lease.MaxItems)
 	}
 	var items []client.Item
 	for _, it := range list {
 		if it.Feature == "" || it.Count < 0 {
-			return nil, refuse(lease.Invalid, "an item needs a feature, and a count of 1 or more")
+			return nil, refuse(lease.Invalid, "each item needs a feature and a count of at least 1")
 		}
 		items = append(items, client.Item{Feature: it.Feature, Version: it.Version, Count: max(it.Count, 1)})
 	}
@@ -253,7 +253,7 @@ func checkNonce(nonce string) error {
 // wait validates and returns the request's wait time.
 func (r *checkoutRequest) wait() (time.Duration, error) {
 	if r.WaitMS < 0 || r.WaitMS > maxWait.Milliseconds() {
-		return 0, refuse(lease.Invalid, "wait_ms %d: use 0 to %d, and ask again", r.WaitMS, maxWait.Milliseconds())
+		return 0, refuse(lease.Invalid, "wait_ms %d is out of range: use 0 to %d, and repeat the request to wait longer", r.WaitMS, maxWait.Milliseconds())
 	}
 	return time.Duration(r.WaitMS) * time.Millisecond, nil
 }
@@ -266,7 +266,7 @@ func (r *checkoutRequest) ttl(std time.Duration) (time.Duration, error) {
 	case r.TTLMS == 0:
 		return 0, nil // the holder has no TTL and lasts until its process exits
 	case r.TTLMS < MinTTL.Milliseconds() || r.TTLMS > MaxTTL.Milliseconds():
-		return 0, refuse(lease.Invalid, "ttl_ms %d: use %d to %d", r.TTLMS, MinTTL.Milliseconds(), MaxTTL.Milliseconds())
+		return 0, refuse(lease.Invalid, "ttl_ms %d is out of range: use %d to %d", r.TTLMS, MinTTL.Milliseconds(), MaxTTL.Milliseconds())
 	}
 	return time.Duration(r.TTLMS) * time.Millisecond, nil
 }

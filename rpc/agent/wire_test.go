@@ -11,11 +11,11 @@ import (
 
 func TestARequestOfTheWrongKindIsToldInTheCallersWords(t *testing.T) {
 	for body, want := range map[string]string{
-		`{"feature":"cad","pid":"4711"}`:         "pid: want a whole number, not string",
-		`{"feature":"cad","count":1.5}`:          "count: want a whole number, not number 1.5",
-		`{"items":[{"feature":7}]}`:              "items.feature: want a string, not number",
-		`{"items":{"feature":"cad"}}`:            "items: want a list, not object",
-		`["cad"]`:                                "the request: want an object, not array",
+		`{"feature":"cad","pid":"4711"}`:         "pid must be a whole number, not a JSON string",
+		`{"feature":"cad","count":1.5}`:          "count must be a whole number, not a JSON number 1.5",
+		`{"items":[{"feature":7}]}`:              "items.feature must be a string, not a JSON number",
+		`{"items":{"feature":"cad"}}`:            "items must be a list, not a JSON object",
+		`["cad"]`:                                "the request must be an object, not a JSON array",
 		`{"feature":"cad","usr":"ann"}`:          `unknown field "usr"`,
 		`{"feature":"cad"} {"feature":"solver"}`: "more than one JSON object",
 	} {

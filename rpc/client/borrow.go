@@ -53,7 +53,7 @@ func (l *Lease) Borrow(ctx context.Context, term time.Duration, folder string) (
 	s.mu.Lock()
 	if l.closed || s.over != nil || l.state(s.c.now()) == Lost {
 		s.mu.Unlock()
-		return nil, &Error{Reason: lease.Fenced, Message: "the lease is over; there is nothing to borrow", Final: true}
+		return nil, &Error{Reason: lease.Fenced, Message: "cannot borrow a lease that is lost or closed", Final: true}
 	}
 	if h := l.h; h.borrowed != nil {
 		s.mu.Unlock()
@@ -177,7 +177,7 @@ func (cfg *BorrowConfig) recordRequest(ctx context.Context, c *Client) (*Borrowe
 	}
 	if err != nil {
 		_ = s.forget()
-		return nil, fmt.Errorf("the seat could not be kept, so it was not borrowed: %w", err)
+		return nil, fmt.Errorf("the seat was not borrowed, because it cannot be saved to disk: %w", err)
 	}
 	return s, nil
 }
@@ -207,7 +207,7 @@ func (s *BorrowedSeat) takeOver() error {
 	var now savedSeat
 	if data, err := disk.Read(s.path, maxSeatFile); err != nil || json.Unmarshal(data, &now) != nil || now.Token != "" {
 		s.Release()
-		return &offline.Error{Code: offline.InUse, Message: "the answer for the seat of " + s.Claims.Feature + " has come just now: try again"}
+		return &offline.Error{Code: offline.InUse, Message: "another program has just completed the borrow request for " + s.Claims.Feature + ": try again"}
 	}
 	return nil
 }
@@ -256,13 +256,13 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 		c, err = offline.Read(token, keys)
 	}
 	if err != nil {
-		return fmt.Errorf("the cluster answered with a token that cannot be verified: %w", err)
+		return fmt.Errorf("cannot verify the borrow token that the cluster sent: %w", err)
 	}
 	if err := disk.WriteLine(filepath.Join(filepath.Dir(s.path), keysFile), []byte(jwks)); err != nil {
-		return fmt.Errorf("keys of borrowed seats: %w", err)
+		return fmt.Errorf("cannot save the public keys for borrowed seats: %w", err)
 	}
 	if err := s.saveProof(token, proofOf(r.GetProof())); err != nil {
-		return fmt.Errorf("proof of the borrowed seat: %w", err)
+		return fmt.Errorf("cannot save the proof of the borrowed seat: %w", err)
 	}
 	err = s.save(func() {
 		s.renewed(c)
@@ -278,7 +278,7 @@ func (s *BorrowedSeat) saveToken(r borrowResponse, sent time.Time) error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("file of the borrowed seat: %w", err)
+		return fmt.Errorf("cannot save the borrowed seat: %w", err)
 	}
 	return nil
 }
@@ -340,7 +340,7 @@ func (c *Client) CheckBorrowed(ctx context.Context, s *BorrowedSeat) error {
 		return err
 	}
 	if err := s.save(func() { s.saved.Revoked, s.until = true, 0 }); err != nil {
-		return fmt.Errorf("file of the borrowed seat: %w", err)
+		return fmt.Errorf("cannot save the borrowed seat: %w", err)
 	}
 	return s.verify(offline.Holder{}, s.wall())
 }
@@ -380,7 +380,7 @@ func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 		s.saved.Returning, s.until = true, 0
 	})
 	if err != nil {
-		return fmt.Errorf("file of the borrowed seat: %w", err)
+		return fmt.Errorf("cannot save the borrowed seat: %w", err)
 	}
 	_, err = c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: s.token()})
 	switch {
@@ -390,7 +390,7 @@ func (c *Client) ReturnBorrowed(ctx context.Context, s *BorrowedSeat) error {
 		return err
 	}
 	if e := s.save(func() { s.saved.Returning, s.until = was, until }); e != nil {
-		return fmt.Errorf("file of the borrowed seat: %w", e)
+		return fmt.Errorf("cannot save the borrowed seat: %w", e)
 	}
 	return err
 }

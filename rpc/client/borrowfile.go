@@ -43,7 +43,7 @@ func BorrowFolder() (string, error) {
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("no folder for borrowed seats: %w", err)
+		return "", fmt.Errorf("cannot determine the directory for borrowed seats (%w): set SEATKEEPER_BORROW_FOLDER", err)
 	}
 	return filepath.Join(dir, "seatkeeper", "borrowed"), nil
 }
@@ -176,7 +176,7 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	saved := s.saved
 	s.mu.Unlock()
 	if saved.Token == "" {
-		return &offline.Error{Code: offline.Unanswered, Message: "whether the seat of " + saved.Asked.Feature + " was borrowed is not known: borrow it again, or return it"}
+		return &offline.Error{Code: offline.Unanswered, Message: "the request to borrow " + saved.Asked.Feature + " got no response, so its outcome is unknown: borrow the seat again, or return it"}
 	}
 	c, err := s.readToken()
 	if err != nil {
@@ -185,11 +185,11 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	end := s.Until()
 	switch {
 	case saved.Returning:
-		return &offline.Error{Code: offline.Expired, Message: "the seat of " + c.Feature + " is being returned; borrow it again"}
+		return &offline.Error{Code: offline.Expired, Message: "the borrowed seat of " + c.Feature + " is being returned: borrow it again to use it"}
 	case saved.Revoked:
-		return &offline.Error{Code: offline.Revoked, Message: "the cluster has ended or revoked the seat of " + c.Feature + ": it may not be used any more"}
+		return &offline.Error{Code: offline.Revoked, Message: "the borrowed seat of " + c.Feature + " was revoked or has expired on the cluster, and can no longer be used"}
 	case now.Before(saved.Seen.Add(-clockSlack)):
-		return &offline.Error{Code: offline.ClockBack, Message: fmt.Sprintf("the clock shows %s, but it was %s before: set it right", now.UTC().Format(time.RFC3339), saved.Seen.UTC().Format(time.RFC3339))}
+		return &offline.Error{Code: offline.ClockBack, Message: fmt.Sprintf("the system clock shows %s, but it has already shown %s: correct the clock", now.UTC().Format(time.RFC3339), saved.Seen.UTC().Format(time.RFC3339))}
 	}
 	if err := c.At(now); err != nil {
 		return err
@@ -202,7 +202,7 @@ func (s *BorrowedSeat) verify(h offline.Holder, now time.Time) error {
 	}
 	if now.After(saved.Seen.Add(seenStep)) {
 		if err := s.amend(func(f *savedSeat) { f.Seen = later(f.Seen, now) }); err != nil {
-			return &offline.Error{Code: offline.Unreadable, Message: "the time cannot be remembered, which a borrowed seat needs: " + err.Error()}
+			return &offline.Error{Code: offline.Unreadable, Message: "cannot use the borrowed seat, because the current time cannot be saved to its file: " + err.Error()}
 		}
 	}
 	return nil
@@ -304,12 +304,12 @@ func (s *BorrowedSeat) use(count int) error {
 		case err == nil:
 			s.using = append(s.using, lock)
 		case !errors.Is(err, ErrStateInUse):
-			return &offline.Error{Code: offline.Unreadable, Message: "whether another program uses the seat cannot be seen: " + err.Error()}
+			return &offline.Error{Code: offline.Unreadable, Message: "cannot lock the borrowed seat: " + err.Error()}
 		}
 	}
 	if len(s.using) < max(1, count) {
 		s.release()
-		return &offline.Error{Code: offline.InUse, Message: "another program on this machine uses the seat of " + s.Claims.Feature + ": end it, or borrow one more"}
+		return &offline.Error{Code: offline.InUse, Message: "another program on this machine is using the borrowed seat of " + s.Claims.Feature + ": close that program, or borrow another seat"}
 	}
 	return nil
 }
@@ -380,7 +380,7 @@ func (s *BorrowedSeat) reload(h offline.Holder) error {
 	case err != nil:
 		return &offline.Error{Code: offline.Unreadable, Message: err.Error()}
 	case !same:
-		return &offline.Error{Code: offline.Expired, Message: "the seat of " + s.Feature() + " was returned"}
+		return &offline.Error{Code: offline.Expired, Message: "the borrowed seat of " + s.Feature() + " was returned"}
 	}
 	return s.Verify(h)
 }

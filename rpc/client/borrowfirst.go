@@ -26,7 +26,7 @@ const (
 // checkout satisfies items from borrowed seats where possible, and requests the rest from the cluster.
 func (s *Session) checkout(ctx context.Context, wait time.Duration, partial bool, items []Item) ([]*Lease, []Refused, error) {
 	if len(items) == 0 || len(items) > lease.MaxItems {
-		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout names 1 to 64 features", Final: true}
+		return nil, nil, &Error{Reason: lease.Invalid, Message: "a checkout must request 1 to 64 features", Final: true}
 	}
 	if s.cfg.BorrowFolder == "" || !s.cfg.BookingOptional {
 		return s.fromCluster(ctx, wait, partial, items)

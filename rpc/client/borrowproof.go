@@ -63,7 +63,7 @@ func (s *BorrowedSeat) readToken() (offline.Claims, error) {
 	} else if c, seat, err = s.examiner.Borrowed(s.Proof()); err != nil {
 		err = proofError(err)
 	} else if c.Ref() != was.Ref() || !covers(c, Item{Feature: was.Feature, Version: was.Version, Count: was.Count}) {
-		err = proofError(errors.New("the proof of the borrowed seat of " + was.Feature + " is that of another seat: borrow it again"))
+		err = proofError(errors.New("the proof of the borrowed seat of " + was.Feature + " belongs to a different seat: borrow the seat again"))
 	}
 	if err != nil {
 		return c, err
@@ -91,7 +91,7 @@ func (c *Client) verifyBorrowResponse(challenge proofcheck.Challenge, r borrowRe
 	}
 	claims, _, err := c.examiner.Borrowed(r.GetToken(), proofOf(r.GetProof()))
 	if err == nil && !covers(claims, want) {
-		err = errors.New("the licence server has lent another seat than that of " + want.Feature)
+		err = errors.New("the license server sent a borrow token that does not match the request for " + want.Feature)
 	}
 	if err == nil {
 		challenge.Nonce = proof.Hash(r.GetToken())

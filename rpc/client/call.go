@@ -226,7 +226,7 @@ func olderNode(ctx context.Context, addr string, cc grpc.ClientConnInterface, wh
 	if err == nil && len(answer.GetNodes()) == 1 && answer.Nodes[0].GetVersion() != "" {
 		version = "version " + answer.Nodes[0].Version
 	}
-	return addr + " runs " + version + ", which does not know this request (" + what + "): upgrade it, or use a program of its version"
+	return addr + " runs " + version + ", which does not support this request (" + what + "): upgrade the node, or use a client of the same version"
 }
 
 // oneLap is a context key that limits a call to one attempt per node.

@@ -310,7 +310,7 @@ func (s *Session) checkoutOnce(ctx context.Context, left time.Duration, w *pendi
 		for _, l := range leases {
 			_ = l.CheckIn(ctx)
 		}
-		return nil, nil, &Error{Reason: lease.Fenced, Message: "a seat was taken back before the answer to the checkout arrived"}
+		return nil, nil, &Error{Reason: lease.Fenced, Message: "a lease was revoked before the checkout response arrived"}
 	}
 	if late {
 		// The response took longer than the lease's TTL, so send a heartbeat to get the current state.

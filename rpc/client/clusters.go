@@ -75,7 +75,7 @@ func (s *search) allPassed() bool {
 func (s *search) refusalOfAll() *Error {
 	unheard := slices.DeleteFunc(s.tried, func(addr string) bool { return s.c.routes.ClusterAt(addr) != "" })
 	if len(unheard) > 0 {
-		s.refusal.Message += " (no answer from " + strings.Join(unheard, ", ") + ")"
+		s.refusal.Message += " (no response from " + strings.Join(unheard, ", ") + ")"
 	}
 	return s.refusal
 }

@@ -90,7 +90,7 @@ func TestClustersAreAskedInTurn(t *testing.T) {
 		cfg.BatchHeartbeats = true
 		c, s := a.open(t, cfg, SessionConfig{})
 		_, err := s.Checkout(t.Context(), Item{Feature: "none"})
-		if !errors.Is(err, ErrNoFeature) || !strings.Contains(err.Error(), "no answer from down:1") {
+		if !errors.Is(err, ErrNoFeature) || !strings.Contains(err.Error(), "no response from down:1") {
 			t.Errorf("a feature of neither: %v", err)
 		}
 		a.set(func() { a.leader = "" })

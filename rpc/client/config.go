@@ -189,7 +189,7 @@ func (c Config) withEnv(lookup func(string) (string, bool)) (Config, error) {
 	if v, _ := lookup(EnvForward); v != "" && !c.Forward {
 		on, err := strconv.ParseBool(strings.TrimSpace(v))
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s=%.40q: want 1 or 0", EnvForward, v))
+			errs = append(errs, fmt.Errorf("%s=%.40q is invalid: use 1 or 0", EnvForward, v))
 		}
 		c.Forward = on
 	}
@@ -240,25 +240,25 @@ func (c Config) Validate() error {
 	_, err := c.endpoints()
 	errs := []error{err}
 	if len(c.Addresses) > maxAddresses {
-		errs = append(errs, fmt.Errorf("%d addresses: give at most %d", len(c.Addresses), maxAddresses))
+		errs = append(errs, fmt.Errorf("too many addresses (%d): at most %d are allowed", len(c.Addresses), maxAddresses))
 	}
 	for name, d := range map[string]time.Duration{"check interval": c.CheckInterval, "retry interval": c.RetryInterval,
 		"call timeout": c.CallTimeout, "attempt timeout": c.AttemptTimeout} {
 		if d < 0 {
-			errs = append(errs, fmt.Errorf("%s %v: must not be negative", name, d))
+			errs = append(errs, fmt.Errorf("%s %v must not be negative", name, d))
 		}
 	}
 	if c.RetryCount < 0 {
-		errs = append(errs, fmt.Errorf("retry count %d: must not be negative", c.RetryCount))
+		errs = append(errs, fmt.Errorf("retry count %d must not be negative", c.RetryCount))
 	}
 	if strings.ContainsAny(c.Token, "\r\n") {
-		errs = append(errs, errors.New("token: must not contain a line break"))
+		errs = append(errs, errors.New("the access token must not contain a line break"))
 	}
 	if (c.ClientCert == "") != (c.ClientKey == "") {
-		errs = append(errs, fmt.Errorf("client certificate and key (%s, %s) go together: one is missing", EnvClientCert, EnvClientKey))
+		errs = append(errs, fmt.Errorf("the client certificate or its key is missing: set both %s and %s, or neither", EnvClientCert, EnvClientKey))
 	}
 	if c.TLS != nil && (c.CACert != "" || c.ClientCert != "") {
-		errs = append(errs, errors.New("TLS is given twice: as a tls.Config and as files"))
+		errs = append(errs, errors.New("TLS is configured twice: set either Config.TLS or the certificate files"))
 	}
 	if len(c.VendorKeys) > 0 || c.RequireBound || c.RefuseForked {
 		_, err := proof.NewVerifier(c.VendorKeys, c.RequireBound)
@@ -284,7 +284,7 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 			continue
 		}
 		if len(list) > 0 && list[0].Secure != e.Secure {
-			errs = append(errs, fmt.Errorf("address %q: https and plain text are mixed; write https:// before all or none", a))
+			errs = append(errs, fmt.Errorf("address %q: cannot mix https and plain-text addresses; use https:// for all of them or for none", a))
 			continue
 		}
 		if !slices.Contains(list, e) {
@@ -292,7 +292,7 @@ func (c Config) endpoints() ([]route.Endpoint, error) {
 		}
 	}
 	if len(list) > 0 && !list[0].Secure && (c.CACert != "" || c.ClientCert != "" || c.TLS != nil) {
-		errs = append(errs, fmt.Errorf("certificates are given but %s is a plain-text address: write https://", list[0].HostPort))
+		errs = append(errs, fmt.Errorf("certificates are configured, but %s is a plain-text address: add https:// to it", list[0].HostPort))
 	}
 	return list, errors.Join(errs...)
 }

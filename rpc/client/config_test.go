@@ -112,9 +112,9 @@ func TestValidateSaysEachMistakeInOneLine(t *testing.T) {
 		{"zero value", Config{}, nil},
 		{"good", Config{Addresses: []string{"https://a", "https://b:1"}, TLS: &tls.Config{}}, nil},
 		{"two bad addresses", Config{Addresses: []string{"a:x", "", "ok"}}, []string{"a:x", "host is missing"}},
-		{"mixed", Config{Addresses: []string{"https://a", "b"}}, []string{"mixed"}},
-		{"certificates in plain text", Config{Addresses: []string{"a"}, CACert: "ca"}, []string{"write https://"}},
-		{"half a pair", Config{Addresses: []string{"https://a"}, ClientCert: "c"}, []string{"go together"}},
+		{"mixed", Config{Addresses: []string{"https://a", "b"}}, []string{"cannot mix"}},
+		{"certificates in plain text", Config{Addresses: []string{"a"}, CACert: "ca"}, []string{"add https://"}},
+		{"half a pair", Config{Addresses: []string{"https://a"}, ClientCert: "c"}, []string{"certificate or its key is missing"}},
 		{"negative", Config{RetryCount: -1, CallTimeout: -1}, []string{"call timeout", "retry count"}},
 		{"token with a line break", Config{Token: "a\nb"}, []string{"line break"}},
 	}

@@ -37,11 +37,11 @@ func describeConnError(addresses []string, message string) string {
 	switch {
 	case where == "", isCertificateError(message):
 	case timeoutPattern.MatchString(message):
-		return "no answer from " + where
+		return "no response from " + where
 	case isNoServerError(message):
-		return "no licence server answers at " + where + " (" + noServerPattern.FindString(message) + ")"
+		return "cannot connect to the license server at " + where + " (" + noServerPattern.FindString(message) + ")"
 	case disconnectPattern.MatchString(message):
-		return "the connection to the licence server broke off (" + where + ")"
+		return "lost the connection to the license server (" + where + ")"
 	}
 	return simplifyConnError(message)
 }
@@ -53,21 +53,21 @@ func simplifyConnError(message string) string {
 	}
 	switch {
 	case strings.Contains(message, "error reading server preface: EOF"), strings.Contains(message, "error reading server preface: read tcp"):
-		return "the server hung up: if it speaks TLS, write https:// before its address"
+		return "the server closed the connection: if it uses TLS, add https:// to its address"
 	case strings.Contains(message, "first record does not look like a TLS handshake"):
-		return "the server speaks plain text: write its address without https://"
+		return "the server does not use TLS: remove https:// from its address"
 	case strings.Contains(message, "certificate required"):
-		return "the server asks for a client certificate (tls: certificate required): set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY"
+		return "the server requires a client certificate (tls: certificate required): set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY"
 	case strings.Contains(message, "remote error: tls: expired certificate"):
-		return "the server says that your certificate (SEATKEEPER_CLIENT_CERT) has expired: make a new one with seatkeeper tls cert renew NAME"
+		return "the server rejected your client certificate (SEATKEEPER_CLIENT_CERT) because it has expired: renew it with seatkeeper tls cert renew NAME"
 	case strings.Contains(message, "remote error: tls: bad certificate"), strings.Contains(message, "remote error: tls: unknown certificate"):
-		return "the server does not accept your certificate (SEATKEEPER_CLIENT_CERT): use one that the CA of the cluster has signed"
+		return "the server rejected your client certificate (SEATKEEPER_CLIENT_CERT): use one that is signed by the cluster's CA"
 	case strings.Contains(message, "certificate has expired or is not yet valid"):
-		return "the server's certificate has expired or begins later: replace it with seatkeeper tls cert renew, and look at the clock of this machine (" + x509Detail(message) + ")"
+		return "the server's certificate has expired or is not valid yet: check this machine's clock, or renew the certificate with seatkeeper tls cert renew (" + x509Detail(message) + ")"
 	case strings.Contains(message, "x509: certificate is valid for"), strings.Contains(message, "x509: cannot validate certificate for"):
-		return "the server's certificate does not name the address you use: use one that it names, or make it anew with --host (" + x509Detail(message) + ")"
+		return "the server's certificate is not valid for this address: use an address that it lists, or create a new certificate with --host (" + x509Detail(message) + ")"
 	case strings.Contains(message, "signed by unknown authority"):
-		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the CA of the cluster"
+		return "the server's certificate is signed by an unknown authority: set SEATKEEPER_CACERT to the cluster's CA certificate"
 	}
 	return message
 }

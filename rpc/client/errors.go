@@ -220,7 +220,7 @@ func classifyCode(code codes.Code, e *Error, onWire bool) verdict {
 	}
 	if code == codes.ResourceExhausted && isMessageTooLarge(e.Message) {
 		e.Reason, e.Final = lease.Invalid, true
-		e.Message = fmt.Sprintf("the answer is too large (at most %d MiB arrive): ask for less, such as one tenant or one licence", wire.MaxAnswer>>20)
+		e.Message = fmt.Sprintf("the response is too large (the limit is %d MiB): narrow the request, for example to one tenant or one license", wire.MaxAnswer>>20)
 		return verdict{kind: refused, err: e}
 	}
 	if code == codes.ResourceExhausted {
@@ -266,7 +266,7 @@ func giveUp(last *Error, unknown bool, cause error) *Error {
 		e.Reason = UnknownOutcome
 	}
 	if e.Message == "" {
-		e.Message = "no node of the cluster answered"
+		e.Message = "no node of the cluster responded"
 	}
 	return e
 }

@@ -16,7 +16,7 @@ func Example() {
 	defer stop()
 	lic, err := client.Checkout(ctx, "cad")
 	if err != nil {
-		log.Fatal("no licence: ", err)
+		log.Fatal("no license: ", err)
 	}
 	defer lic.Close()
 	for ctx.Err() == nil && lic.Valid() {

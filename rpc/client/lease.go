@@ -56,7 +56,7 @@ type Lease struct {
 	owned bool
 }
 
-// confirm updates the record from the response to a request that was sent at the time sent.
+// confirm updates the record from a response. sent is when the request was sent.
 func (h *leaseRecord) confirm(sent Instant, l *pb.Lease) {
 	h.handle = lease.Handle(l.Handle)
 	if h.proven == nil {
@@ -355,7 +355,7 @@ func (l *Lease) Retake(ctx context.Context) error {
 	case state != Lost:
 		return nil
 	case string(reason) == lease.ReleasedByAdmin.String(), string(reason) == lease.ReleasedTimeout.String():
-		return &Error{Reason: reason, Message: "the seat of " + item.Feature + " was taken back on purpose: check out anew", Final: true}
+		return &Error{Reason: reason, Message: "the lease for " + item.Feature + " was revoked by an operator or the idle timeout: start a new checkout", Final: true}
 	}
 	leases, err := s.Checkout(ctx, item)
 	if err != nil {
@@ -370,7 +370,7 @@ func (l *Lease) Retake(ctx context.Context) error {
 	s.mu.Unlock()
 	_ = spare.Close() // if the check-in fails, the session retries it
 	if !l.Valid() {
-		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the seat of " + item.Feature + " was lost again at once"}
+		return &Error{Reason: cmp.Or(l.Reason(), Closed), Message: "the lease for " + item.Feature + " was lost again immediately after the checkout"}
 	}
 	return nil
 }

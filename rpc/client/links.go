@@ -95,7 +95,7 @@ func newLinks(creds credentials.TransportCredentials, dial func(context.Context,
 // refuseOversized is an interceptor that rejects requests larger than maxRequest without sending them.
 func refuseOversized(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, send grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	if m, ok := req.(proto.Message); ok && wire.Size(m) > maxRequest {
-		return status.Errorf(codes.InvalidArgument, "the request has %d bytes, a node takes at most %d", wire.Size(m), maxRequest)
+		return status.Errorf(codes.InvalidArgument, "the request is too large: it has %d bytes, and the limit is %d", wire.Size(m), maxRequest)
 	}
 	return send(ctx, method, req, reply, cc, opts...)
 }

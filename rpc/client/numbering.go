@@ -35,7 +35,7 @@ func (s *Session) enter(ctx context.Context) (numbering, error) {
 		if s.over != nil {
 			return numbering{}, s.over
 		}
-		return numbering{}, &Error{Reason: Unreachable, Message: "another call of the session did not end", Cause: ctx.Err()}
+		return numbering{}, &Error{Reason: Unreachable, Message: "gave up waiting for another call on this session to finish", Cause: ctx.Err()}
 	}
 	err := s.store()
 	s.mu.Lock()
@@ -81,14 +81,14 @@ func (s *Session) exit(n numbering, a answer, err error) error {
 	case s.over != nil:
 		return s.over
 	case n.gen != s.gen:
-		return &Error{Reason: lease.SessionUnknown, Message: "the session was reclaimed meanwhile"}
+		return &Error{Reason: lease.SessionUnknown, Message: "the session expired while the request was in progress"}
 	case reason == lease.SessionUnknown && !s.opened && n.seq > 1:
 		s.seq = 0 // denied requests do not open a session, so restart the sequence numbers
 	case a.unknownToOne && !s.opened:
 		// Some clusters have recorded this session's denials and others have not, so no sequence number is
 		// valid for all of them. Start again with a new session ID.
 		s.mint()
-		return &Error{Reason: lease.SessionUnknown, Message: "no cluster has opened the session"}
+		return &Error{Reason: lease.SessionUnknown, Message: "the session does not exist on any cluster"}
 	case reason == lease.SessionUnknown && s.c.now() < s.doubtUntil:
 	case reason == lease.SessionUnknown:
 		s.restart(n.gen)

@@ -26,8 +26,8 @@ func TestACallThatANodeIsTooOldForSaysSo(t *testing.T) {
 	for name, c := range map[string]struct {
 		version, want string
 	}{
-		"that tells its version": {"v0.1.0", "a:1 runs version v0.1.0, which does not know this request (unknown service seatkeeper.v1.Tenants)"},
-		"that does not":          {"", "a:1 runs an older version, which does not know this request"},
+		"that tells its version": {"v0.1.0", "a:1 runs version v0.1.0, which does not support this request (unknown service seatkeeper.v1.Tenants)"},
+		"that does not":          {"", "a:1 runs an older version, which does not support this request"},
 	} {
 		t.Run("a node "+name, func(t *testing.T) {
 			l, srv := bufconn.Listen(1<<16), grpc.NewServer()
@@ -40,7 +40,7 @@ func TestACallThatANodeIsTooOldForSaysSo(t *testing.T) {
 			}
 			defer cl.Close(context.WithoutCancel(t.Context()))
 			_, err = cl.Tenants().TenantList(t.Context(), &pb.TenantListRequest{})
-			if ReasonOf(err) != NotUpgraded || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "upgrade it") {
+			if ReasonOf(err) != NotUpgraded || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "upgrade the node") {
 				t.Errorf("answered %v", err)
 			}
 		})

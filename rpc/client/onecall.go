@@ -111,7 +111,7 @@ func checkoutAlone(ctx context.Context, c *Client, o checkoutOptions, item Item)
 		return nil, err
 	}
 	if len(leases) != 1 {
-		return nil, &Error{Reason: UnknownOutcome, Message: fmt.Sprintf("the node answered one feature with %d leases", len(leases))}
+		return nil, &Error{Reason: UnknownOutcome, Message: fmt.Sprintf("the server returned %d leases for one feature; expected exactly one", len(leases))}
 	}
 	leases[0].owned = true
 	return leases[0], nil
@@ -122,7 +122,7 @@ func ParseItem(s string) (Item, error) {
 	item := Item{Count: 1}
 	item.Feature, item.Version = lease.SplitItem(s)
 	if item.Feature == "" {
-		return Item{}, &Error{Reason: lease.Invalid, Message: fmt.Sprintf("%.60q: the feature is missing", s), Final: true}
+		return Item{}, &Error{Reason: lease.Invalid, Message: fmt.Sprintf("%.60q has no feature name: use FEATURE or FEATURE:VERSION", s), Final: true}
 	}
 	return item, nil
 }

@@ -80,7 +80,7 @@ func TestStartAndCloseAreQuickWithoutAServer(t *testing.T) {
 		c.Disconnect()
 		began := time.Now()
 		message := refused(t, client.ErrUnreachable, c.Option())
-		if took := time.Since(began); took > 2*time.Second || message != "no licence server answers at clienttest.invalid:7800 (connection refused)" {
+		if took := time.Since(began); took > 2*time.Second || message != "cannot connect to the license server at clienttest.invalid:7800 (connection refused)" {
 			t.Errorf("after %v: %s", took, message)
 		}
 		began = time.Now()

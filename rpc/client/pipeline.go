@@ -236,7 +236,7 @@ func (p *Pipeline) end(err error) {
 // the stream's error, because a redirect or denial of the stream does not prove that the call was not
 // applied.
 func unanswered(err error) error {
-	return status.Errorf(codes.Unknown, "the stream ended before the answer: %s", status.Convert(err).Message())
+	return status.Errorf(codes.Unknown, "the stream closed before the response arrived: %s", status.Convert(err).Message())
 }
 
 // do sends one call and waits for its response. If limit is not 0, it is the timeout. sent reports whether
@@ -244,7 +244,7 @@ func unanswered(err error) error {
 func (p *Pipeline) do(ctx context.Context, call *pb.PipelineCall, limit time.Duration) (a *pb.PipelineAnswer, sent bool, err error) {
 	size := wire.Size(call)
 	if size > maxRequest-16 {
-		return nil, false, status.Errorf(codes.InvalidArgument, "the request has %d bytes, a node takes at most %d", size, maxRequest-16)
+		return nil, false, status.Errorf(codes.InvalidArgument, "the request is too large: it has %d bytes, and the limit is %d", size, maxRequest-16)
 	}
 	x, err := p.put(call, size)
 	if err != nil {

@@ -69,7 +69,7 @@ type proven struct {
 	missing bool
 }
 
-// prove records a verified seat from st, which answers a request that was sent at the time sent.
+// prove records a verified seat from the statement st. sent is when its request was sent.
 func (h *leaseRecord) prove(sent Instant, st *proof.Statement, seat proof.Seat) {
 	due := sent.Add(proveEvery)
 	h.proven = &proven{seat: seat, due: due, until: due.Add(proveSlack + proofcheck.Life(st, seat.ID))}
@@ -158,7 +158,7 @@ func (s *Session) passesProof(h *leaseRecord, l *pb.Lease, sent Instant, ev evid
 }
 
 // reject checks in the leases of a checkout whose proof failed. Another vendor's cluster can have a feature
-// with the same name, so a session that holds no other leases goes on to try the remaining clusters.
+// with the same name, so a session that holds no other leases then tries the remaining clusters.
 func (s *Session) reject(ctx context.Context, gen uint64, w *pendingCheckout, resp *pb.CheckoutResponse, why error) *Error {
 	s.mu.Lock()
 	for _, l := range resp.Leases {

@@ -22,11 +22,11 @@ var ErrStateInUse = statefile.ErrInUse
 func StatePath(application string) (string, error) {
 	if application == "" || application == "." || application == ".." || len(application) > lease.MaxNameLen ||
 		strings.ContainsAny(application, `/\:*?"<>|`+"\x00") {
-		return "", &Error{Reason: lease.Invalid, Message: fmt.Sprintf("application name %.40q: want a plain file name", application), Final: true}
+		return "", &Error{Reason: lease.Invalid, Message: fmt.Sprintf("application name %.40q is invalid: it must be a file name without a directory or special characters", application), Final: true}
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("no folder for the state file (%w): name the file as StateFile", err)
+		return "", fmt.Errorf("cannot determine the directory for the state file (%w): set StateFile", err)
 	}
 	return filepath.Join(dir, "seatkeeper", "sessions", application+".json"), nil
 }

@@ -295,7 +295,7 @@ func (s *Session) closeAtCluster(ctx context.Context) error {
 	select {
 	case s.calls <- struct{}{}:
 	case <-ctx.Done():
-		return &Error{Reason: Unreachable, Message: "another call of the session did not end", Cause: ctx.Err()}
+		return &Error{Reason: Unreachable, Message: "gave up waiting for another call on this session to finish", Cause: ctx.Err()}
 	}
 	defer func() { <-s.calls }()
 	s.mu.Lock()
@@ -320,7 +320,7 @@ func (s *Session) closeAtCluster(ctx context.Context) error {
 		_, err = s.c.do(ctx, p, send)
 	}
 	if err != nil {
-		return fmt.Errorf("seats come back by expiry: %w", err)
+		return fmt.Errorf("cannot release the seats, so they stay in use until their leases expire: %w", err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case written:
-			return &localError{&Error{Reason: Unreachable, Message: "the transfer broke off", Cause: err}}
+			return &localError{&Error{Reason: Unreachable, Message: "the backup transfer was interrupted", Cause: err}}
 		}
 		return err
 	})

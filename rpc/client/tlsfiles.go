@@ -20,7 +20,7 @@ func tlsFileCredentials(caFile, certFile, keyFile string) (credentials.Transport
 	if certFile != "" {
 		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 		if err != nil {
-			return nil, fmt.Errorf("client certificate: %w", err)
+			return nil, fmt.Errorf("cannot load the client certificate: %w", err)
 		}
 		t.GetClientCertificate = renewedPair(certFile, keyFile, pair)
 	}
@@ -37,11 +37,11 @@ func tlsFileCredentials(caFile, certFile, keyFile string) (credentials.Transport
 func readRoots(file string) (*x509.CertPool, error) {
 	pem, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("CA certificate: %w", err)
+		return nil, fmt.Errorf("cannot read the CA certificate: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("CA certificate %s: no PEM certificate in it", file)
+		return nil, fmt.Errorf("CA certificate file %s contains no PEM certificate", file)
 	}
 	return roots, nil
 }

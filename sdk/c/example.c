@@ -6,7 +6,7 @@ int main(void) {
     seatkeeper_session session = seatkeeper_open(NULL, &error);
     seatkeeper_seat seat = session ? seatkeeper_checkout(session, "cad", 1, 0, &error) : 0;
     if (!seat) {
-        fprintf(stderr, "no licence: %s\n", error.message);
+        fprintf(stderr, "no license: %s\n", error.message);
         return 1;
     }
     for (int step = 0; step < 3 && seatkeeper_valid(seat); step++)

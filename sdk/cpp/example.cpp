@@ -7,7 +7,7 @@ int main() {
         for (int step = 0; step < 3 && seat.valid(); step++)
             std::cout << "working\n";
     } catch (const seatkeeper::error &error) {
-        std::cerr << "no licence: " << error.what() << '\n';
+        std::cerr << "no license: " << error.what() << '\n';
         return 1;
     }
 }

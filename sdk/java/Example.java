@@ -9,7 +9,7 @@ class Example {
         System.out.println("working");
       }
     } catch (SeatkeeperException e) {
-      System.err.println("no licence: " + e.getMessage());
+      System.err.println("no license: " + e.getMessage());
       System.exit(1);
     }
   }

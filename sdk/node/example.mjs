@@ -5,6 +5,6 @@ try {
   for (let step = 0; step < 3 && seat.valid; step++) console.log("working");
   await seat.close();
 } catch (error) {
-  console.error(`no licence: ${error.message}`);
+  console.error(`no license: ${error.message}`);
   process.exitCode = 1;
 }

@@ -6,4 +6,4 @@ try:
             seat.ensure_valid()
             print("working")
 except seatkeeper.SeatkeeperError as error:
-    raise SystemExit(f"no licence: {error}") from None
+    raise SystemExit(f"no license: {error}") from None

@@ -79,7 +79,7 @@ func (p Program) find(body []byte) (a answer, l shownLease, err error) {
 			}
 		}
 	}
-	return a, l, notGenuine("the agent's answer has no seat of " + p.Item.Feature)
+	return a, l, notGenuine("the agent's response contains no lease for " + p.Item.Feature)
 }
 
 func (p Program) borrowed(l shownLease, now time.Time) (proof.Seat, error) {
@@ -88,7 +88,7 @@ func (p Program) borrowed(l shownLease, now time.Time) (proof.Seat, error) {
 		return proof.Seat{}, err
 	}
 	if c.Feature != p.Item.Feature || lease.CompareVersions(c.Version, p.Item.Version) < 0 || c.Count < p.Item.Count {
-		return proof.Seat{}, notGenuine("the borrowed seat is not the one of " + p.Item.Feature + " that was asked for")
+		return proof.Seat{}, notGenuine("the borrowed seat does not match the request for " + p.Item.Feature)
 	}
 	if err := cmp.Or(c.At(now), c.For(p.Holder)); err != nil {
 		return proof.Seat{}, notGenuine(err.Error())

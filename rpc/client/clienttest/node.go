@@ -95,7 +95,7 @@ func (n *node) prove(r proof.Request, leases []lease.Lease) *pb.Proof {
 func (n *node) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
 	defer n.lock()()
 	if n.refusal != "" {
-		return nil, refusal(&pb.Problem{Reason: string(n.refusal), Message: "the test refuses it"})
+		return nil, refusal(&pb.Problem{Reason: string(n.refusal), Message: "the checkout was denied by clienttest.Cluster.Refuse"})
 	}
 	cmd := lease.Checkout{Tenant: lease.DefaultTenant, Session: sessionOf(r, r.Seq), Principal: principalOf(r), InstanceID: r.InstanceId,
 		Wait: time.Duration(r.QueueMs) * time.Millisecond, Booking: r.Booking, Partial: r.Partial}
@@ -173,7 +173,7 @@ func (n *node) lend(cmd lease.Command) (*pb.BorrowResponse, error) {
 		return nil, err
 	}
 	if len(reply.Leases) != 1 || reply.Lent == nil {
-		return nil, refusal(&pb.Problem{Reason: string(lease.Fenced), Message: "the borrowed seat has ended", Final: true})
+		return nil, refusal(&pb.Problem{Reason: string(lease.Fenced), Message: "the borrowed seat has expired or was returned", Final: true})
 	}
 	l, issued := reply.Leases[0], reply.Lent.Issued.Time().Unix()
 	encode := base64.RawURLEncoding.EncodeToString

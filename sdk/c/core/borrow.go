@@ -18,7 +18,7 @@ func (s *seat) borrow(term time.Duration) error {
 		return err
 	}
 	if term <= 0 {
-		return invalid("the time to borrow for must be above 0")
+		return invalid("the borrow period must be greater than 0")
 	}
 	s.session.borrowing.Lock()
 	defer s.session.borrowing.Unlock()

@@ -134,7 +134,7 @@ func executeForSeat(c *C.call, s *seat) error {
 			return err
 		}
 		if c.buffer == nil || c.size <= C.size_t(len(text)) {
-			return invalid("the detail needs a buffer of %d bytes", len(text)+1)
+			return invalid("the buffer is too small: this detail needs %d bytes", len(text)+1)
 		}
 		writeString(unsafe.Slice(c.buffer, len(text)+1), text)
 	}

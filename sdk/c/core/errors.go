@@ -14,7 +14,7 @@ import (
 var (
 	errSessionClosed = &client.Error{Reason: client.Closed, Message: "the session is closed, or was never opened"}
 	errSeatClosed    = &client.Error{Reason: client.Closed, Message: "the seat is closed, or was never granted"}
-	errPending       = &client.Error{Reason: lease.InQueue, Message: "the seat is not granted yet"}
+	errPending       = &client.Error{Reason: lease.InQueue, Message: "the seat has not been granted yet"}
 )
 
 func invalid(format string, args ...any) error {
@@ -27,17 +27,17 @@ func describe(err error) (reason, message string) {
 	reason, message = cmp.Or(string(offline.CodeOf(err)), "system"), err.Error()
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		reason, message = string(e.Reason), cmp.Or(e.Message, message)
-		message = strings.NewReplacer("context deadline exceeded", "no answer in time", "context canceled", "cancelled").Replace(message)
+		message = strings.NewReplacer("context deadline exceeded", "timed out", "context canceled", "cancelled").Replace(message)
 	}
 	return reason, strings.ReplaceAll(message, "\n", "; ")
 }
 
 var lossMessages = map[string]string{
-	lease.ReleasedMissedHeartbeat.String(): "the licence server was not reached in time",
-	lease.ReleasedByAdmin.String():         "an operator took it back",
-	string(lease.SessionUnknown):           "the licence server no longer knows this program",
-	string(lease.Fenced):                   "another run of the program took it over",
-	string(offline.Expired):                "the time that it was borrowed for is over",
+	lease.ReleasedMissedHeartbeat.String(): "the license server could not be reached in time to renew it",
+	lease.ReleasedByAdmin.String():         "an operator revoked it",
+	string(lease.SessionUnknown):           "this program's session no longer exists on the license server",
+	string(lease.Fenced):                   "another instance of the program took it over",
+	string(offline.Expired):                "its borrow period has expired",
 	string(offline.ClockBack):              "this machine's clock was set back",
 }
 
@@ -47,5 +47,5 @@ func loss(l *client.Lease) error {
 	// after missed heartbeats.
 	reason := cmp.Or(string(l.Reason()), lease.ReleasedMissedHeartbeat.String())
 	why := cmp.Or(lossMessages[reason], strings.ReplaceAll(reason, "_", " "))
-	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " is lost: " + why}
+	return &client.Error{Reason: lease.Reason(reason), Message: "the seat of " + l.Feature() + " was lost: " + why}
 }

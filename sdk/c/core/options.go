@@ -35,7 +35,7 @@ func parseOptions(options []string) (set settings, err error) {
 	for i, option := range options {
 		name, value, ok := strings.Cut(option, "=")
 		if !ok || !utf8.ValidString(option) {
-			return set, invalid("option %d: want name=value in UTF-8", i+1) // do not quote it; it may hold a secret
+			return set, invalid("option %d must be a UTF-8 string of the form name=value", i+1) // do not quote it; it may hold a secret
 		}
 		switch field := fields[name].(type) {
 		case *string:
@@ -44,16 +44,16 @@ func parseOptions(options []string) (set settings, err error) {
 			*field = append(*field, value)
 		case *bool:
 			if *field, err = strconv.ParseBool(value); err != nil {
-				return set, invalid("option %s=%.40q: want true or false", name, value)
+				return set, invalid("option %s=%.40q is invalid: use true or false", name, value)
 			}
 		case *time.Duration:
 			millis, err := strconv.ParseInt(value, 10, 64)
 			if err != nil || millis <= 0 {
-				return set, invalid("option %s=%.40q: want a whole number above 0", name, value)
+				return set, invalid("option %s=%.40q is invalid: use a positive integer", name, value)
 			}
 			*field = duration(millis)
 		default:
-			return set, invalid("there is no option %.40q: check its spelling", name)
+			return set, invalid("unknown option %.40q: check its spelling", name)
 		}
 	}
 	c.Addresses = strings.FieldsFunc(servers, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })

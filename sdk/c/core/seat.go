@@ -164,7 +164,7 @@ func (s *seat) detail(name string) (string, error) {
 		"variant": licence.Variant, "expires": expires,
 	}[name]
 	if !known {
-		return "", invalid("there is no detail %.40q: check its spelling", name)
+		return "", invalid("unknown detail %.40q: check its spelling", name)
 	}
 	return fmt.Sprint(value), nil
 }

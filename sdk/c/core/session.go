@@ -73,11 +73,11 @@ func (s *session) request(feature string, count int, wait time.Duration) (handle
 	case err != nil:
 		return 0, err
 	case !utf8.ValidString(feature):
-		return 0, invalid("feature %.60q: want UTF-8", feature)
+		return 0, invalid("feature %.60q is not valid UTF-8", feature)
 	case count < 1:
-		return 0, invalid("count %d: want 1 or more", count)
+		return 0, invalid("count %d is invalid: it must be at least 1", count)
 	case wait < 0:
-		return 0, invalid("the time to wait is negative: want 0 or more")
+		return 0, invalid("the wait time must not be negative")
 	}
 	item.Count = count
 
@@ -108,7 +108,7 @@ func (s *session) checkout(ctx context.Context, item client.Item, wait time.Dura
 		return nil, err
 	}
 	if len(leases) != 1 {
-		return nil, &client.Error{Reason: client.UnknownOutcome, Message: "the server did not answer one feature with one lease"}
+		return nil, &client.Error{Reason: client.UnknownOutcome, Message: "the server did not return exactly one lease for the feature"}
 	}
 	return leases[0], nil
 }

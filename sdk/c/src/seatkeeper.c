@@ -30,7 +30,8 @@ static atomic_bool running;
 static _Thread_local bool in_callback, is_ending_thread;
 
 static const seatkeeper_error no_error = {"", ""};
-static const seatkeeper_error not_open = {"closed", "no session was opened"};
+static const seatkeeper_error not_open = {"closed",
+                                          "no session is open: call seatkeeper_open first"};
 static const seatkeeper_error not_started = {
     "system", "the library cannot start: raise the limits on threads, files or memory"};
 

@@ -29,7 +29,7 @@ bool seatkeeper_platform_start(void *(*serve)(void *)) {
 
 /* Windows terminates all other threads before it runs a DLL's exit handlers and destructors. */
 const seatkeeper_error *seatkeeper_platform_gone(void) {
-    static const seatkeeper_error exiting = {"closed", "the process is ending"};
+    static const seatkeeper_error exiting = {"closed", "the process is exiting"};
     return serving_thread && WaitForSingleObject(serving_thread, 0) == WAIT_OBJECT_0 ? &exiting
                                                                                      : NULL;
 }

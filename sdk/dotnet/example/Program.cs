@@ -7,6 +7,6 @@ try
 }
 catch (SeatkeeperException error)
 {
-    Console.Error.WriteLine($"no licence: {error.Message}");
+    Console.Error.WriteLine($"no license: {error.Message}");
     Environment.Exit(1);
 }

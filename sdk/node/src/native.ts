@@ -22,7 +22,7 @@ const file = join(
 if (!existsSync(file)) {
   throw new SeatkeeperError(
     "system",
-    `this package has no library for ${platform}: run "make sdk" there`,
+    `this package has no native library for ${platform}: build it with "make sdk" on that platform`,
   );
 }
 const library = load(file);
@@ -98,6 +98,6 @@ export function cString(text: string): string {
 
 export function milliseconds(time: number): number {
   if (!(time >= 0))
-    throw new SeatkeeperError("invalid", `time ${time}: want milliseconds, 0 or more`);
+    throw new SeatkeeperError("invalid", `invalid duration ${time}: use 0 or more milliseconds`);
   return Math.ceil(Math.min(time, Number.MAX_SAFE_INTEGER));
 }

@@ -91,7 +91,7 @@ export function spell(options: SessionOptions): string[] {
     if (name === "vendorKeys") {
       // Reject a missing key, which would otherwise silently disable license verification.
       if (!Array.isArray(value) || value.length === 0) {
-        throw new SeatkeeperError("invalid", "vendorKeys: want an array of one or more keys");
+        throw new SeatkeeperError("invalid", "vendorKeys must be an array of one or more keys");
       }
       return value.map((key) => `vendor_key=${key}`);
     }

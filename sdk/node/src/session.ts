@@ -69,10 +69,10 @@ export class Session implements Disposable, AsyncDisposable {
     if (unknown)
       throw new SeatkeeperError(
         "invalid",
-        `option ${unknown}: a session's checkout takes count, waitMs and signal`,
+        `unknown option ${unknown}: Session.checkout accepts only count, waitMs and signal`,
       );
     if ((count | 0) !== count)
-      throw new SeatkeeperError("invalid", `count ${count}: want a whole number of seats`);
+      throw new SeatkeeperError("invalid", `count ${count} is invalid: it must be an integer`);
     signal?.throwIfAborted();
     const seat = call(native.request, this.#handle, cString(feature), count, milliseconds(waitMs));
     try {

@@ -16,7 +16,7 @@ func Read(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > limit {
-		return nil, fmt.Errorf("%s: not a plain file of at most %d bytes", path, limit)
+		return nil, fmt.Errorf("%s is not a regular file, or is larger than %d bytes", path, limit)
 	}
 	return os.ReadFile(path)
 }

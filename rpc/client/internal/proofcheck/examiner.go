@@ -62,7 +62,7 @@ func (e *Examiner) Granted(s *proof.Statement, session string, items []lease.Ite
 	for n, l := range leases {
 		i := slices.IndexFunc(open, func(it lease.Item) bool { return it.Feature == l.Feature })
 		if i < 0 {
-			return nil, &lease.Refusal{Reason: lease.NotGenuine, Final: true, Message: fmt.Sprintf("the licence server grants %.40q, which was not asked for", l.Feature)}
+			return nil, &lease.Refusal{Reason: lease.NotGenuine, Final: true, Message: fmt.Sprintf("the license server granted %.40q, which was not requested", l.Feature)}
 		}
 		want := proof.Want{Ref: lease.Ref{ID: lease.ID(l.Id), Token: lease.Token(l.FencingToken)}, Item: open[i], Session: session}
 		var err error

@@ -23,7 +23,7 @@ type Endpoint struct {
 func ParseAddress(s string) (Endpoint, error) {
 	s = strings.TrimSpace(s)
 	fail := func(why string) (Endpoint, error) {
-		return Endpoint{}, fmt.Errorf("address %.100q: %s; write https://host:port, host:port or port@host", s, why)
+		return Endpoint{}, fmt.Errorf("address %.100q: %s; use https://host:port, host:port or port@host", s, why)
 	}
 	var e Endpoint
 	rest, hasScheme := s, false
@@ -33,17 +33,17 @@ func ParseAddress(s string) (Endpoint, error) {
 			e.Secure = true
 		case "http":
 		default:
-			return fail("scheme is neither http nor https")
+			return fail("the scheme must be http or https")
 		}
 		rest, hasScheme = strings.TrimSuffix(after, "/"), true
 	}
 	if strings.ContainsAny(rest, "/?# \t") {
-		return fail("no path belongs here")
+		return fail("it must not contain a path, a query or spaces")
 	}
 	host, port := rest, ""
 	if before, after, ok := strings.Cut(rest, "@"); ok {
 		if hasScheme {
-			return fail("port@host takes no scheme")
+			return fail("the port@host format cannot have a scheme")
 		}
 		port, host = before, after
 		if port == "" {
@@ -52,7 +52,7 @@ func ParseAddress(s string) (Endpoint, error) {
 	} else if h, p, err := net.SplitHostPort(rest); err == nil {
 		host, port = h, p
 	} else if strings.Count(rest, ":") == 1 {
-		return fail("port is missing")
+		return fail("the port is missing")
 	} else {
 		port = strconv.Itoa(DefaultPort)
 	}
@@ -60,16 +60,16 @@ func ParseAddress(s string) (Endpoint, error) {
 		host = host[1 : len(host)-1]
 	}
 	if host == "" {
-		return fail("host is missing")
+		return fail("the host is missing")
 	}
 	if strings.ContainsAny(host, "@[]") || strings.ContainsFunc(host, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }) {
-		return fail("host is no name")
+		return fail("the host name contains invalid characters")
 	}
 	if strings.Contains(host, ":") && net.ParseIP(strings.Split(host, "%")[0]) == nil {
-		return fail("host is neither a name nor an IP address")
+		return fail("the host is neither a name nor an IP address")
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return fail("port is not a number from 1 to 65535")
+		return fail("the port is not a number from 1 to 65535")
 	}
 	e.HostPort = strings.ToLower(net.JoinHostPort(host, port))
 	return e, nil

@@ -55,7 +55,7 @@ func Open(path string) (*File, State, error) {
 		return nil, saved, err
 	}
 	if err != nil {
-		return nil, saved, fmt.Errorf("state file: %w; name one as StateFile that can be written", err)
+		return nil, saved, fmt.Errorf("cannot open the state file: %w; set StateFile to a writable path", err)
 	}
 	f := &File{path: path, lock: lock}
 	if saved, err = f.load(); err != nil {
@@ -92,7 +92,7 @@ func (f *File) load() (State, error) {
 		return State{}, fmt.Errorf("state file: %w", err)
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxStateFile {
-		return State{}, fmt.Errorf("state file %s: not a state file; remove it or name another", f.path)
+		return State{}, fmt.Errorf("%s is not a state file: remove it, or use another path", f.path)
 	}
 	data, err := os.ReadFile(f.path)
 	if err != nil {
@@ -104,7 +104,7 @@ func (f *File) load() (State, error) {
 		_, idErr = lease.ParseSessionID(s.SessionID)
 	}
 	if idErr == nil && s.Version == 0 {
-		return State{}, fmt.Errorf("state file %s: it keeps a session of seatkeeper checkout; name another file, or give that back first: seatkeeper checkin --state %s", f.path, f.path)
+		return State{}, fmt.Errorf("state file %s holds a session of seatkeeper checkout: use another file, or first release that session with seatkeeper checkin --state %s", f.path, f.path)
 	}
 	if secret, err := hex.DecodeString(s.Secret); idErr != nil || err != nil || len(secret) != SecretLen ||
 		s.Version != stateVersion || s.Incarnation == 0 {

@@ -64,7 +64,7 @@ class Handle:
 
     def __reduce__(self) -> str:
         # In another process, the handle would refer to a different seat or session.
-        raise TypeError("seats and sessions cannot be copied: check out in each process")
+        raise TypeError("seats and sessions cannot be pickled or copied: check out in each process")
 
 
 class SessionHandle(Handle):

@@ -80,7 +80,7 @@ def spell(options: Options) -> Iterator[str]:
             keys = options["vendor_keys"]
             # Reject a missing key, which would otherwise silently disable license verification.
             if not keys or isinstance(keys, str):
-                raise SeatkeeperError("invalid", "vendor_keys: want a list of one or more keys")
+                raise SeatkeeperError("invalid", "vendor_keys must be a list of one or more keys")
             yield from (f"vendor_key={key}" for key in keys)
         elif value is None:
             continue
