@@ -90,7 +90,7 @@ func TestReleasedFormsStillDecode(t *testing.T) {
 					t.Errorf("%s gives state %x, released was %s", name, hash, want)
 				}
 			}
-			if !bytes.Equal(bytesOf(t, applied), bytesOf(t, restored)) {
+			if !bytes.Equal(withoutMessages(t, bytesOf(t, applied)), withoutMessages(t, bytesOf(t, restored))) {
 				t.Error("log and snapshot give different states")
 			}
 			if filepath.Base(dir) == fixtureVersion && !bytes.Equal(bytesOf(t, applied), snap) {

@@ -19,7 +19,7 @@ func (m *importer) feature(a *LineAccount, words []flexWord) {
 		form = "name vendor from_version version expiry count"
 	}
 	if len(words) < fields {
-		a.reject(words[len(words)-1], "fields are missing: want %s %s", a.Keyword, form)
+		a.reject(words[len(words)-1], "fields are missing: expected %s %s", a.Keyword, form)
 		return
 	}
 	f := &flexFeature{account: a, first: a.Keyword == "FEATURE", source: m.source, rank: defaultRank}
@@ -74,7 +74,7 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 		return bad(words[2], err)
 	}
 	if a.Keyword == "UPGRADE" && lease.CompareVersions(f.from, e.Version) >= 0 {
-		a.reject(words[2], "it upgrades from %s to %s, which is not newer", f.from, e.Version)
+		a.reject(words[2], "the upgrade from %s to %s is invalid: the target version must be newer", f.from, e.Version)
 		return false
 	}
 	day, never, note, err := flexDate(words[3].text)
@@ -86,7 +86,7 @@ func (m *importer) positional(f *flexFeature, words []flexWord) bool {
 	}
 	if !never {
 		if day.Year() < firstYear {
-			a.reject(words[3], "it expired on %s", day.Format(dateLayout))
+			a.reject(words[3], "the line expired on %s", day.Format(dateLayout))
 			return false
 		}
 		e.Expiry = zoned(lease.CalendarOf(day.AddDate(0, 0, 1)), m.options.Zone)
@@ -130,13 +130,13 @@ func anyHost(id string) bool {
 // flexVariant lists the keys that put seats into separate pools in FlexNet. Seatkeeper separates the pools too,
 // but does not enforce the keys. Each value is a note for the import report about what is not enforced.
 var flexVariant = map[string]string{
-	"HOSTID":        "Seatkeeper ties no seat to a machine: a policy can (INCLUDE feature HOST name)",
-	"FLOAT_OK":      "Seatkeeper knows no dongles: the seats float",
-	"USER_BASED":    "seats are not tied to named users here: a policy can (INCLUDE feature GROUP name)",
-	"HOST_BASED":    "seats are not tied to named hosts here: a policy can (INCLUDE feature HOST_GROUP name)",
-	"PLATFORMS":     "Seatkeeper does not look at the platform of clients",
-	"VM_PLATFORMS":  "Seatkeeper does not look for virtual machines",
-	"TZ":            "Seatkeeper does not look at the time zone of clients",
+	"HOSTID":        "Seatkeeper does not lock seats to a machine, but a policy rule can (INCLUDE feature HOST name)",
+	"FLOAT_OK":      "Seatkeeper does not support dongles, so these are floating seats",
+	"USER_BASED":    "Seatkeeper does not assign seats to named users, but a policy rule can (INCLUDE feature GROUP name)",
+	"HOST_BASED":    "Seatkeeper does not assign seats to named hosts, but a policy rule can (INCLUDE feature HOST_GROUP name)",
+	"PLATFORMS":     "Seatkeeper does not check the client's platform",
+	"VM_PLATFORMS":  "Seatkeeper does not detect virtual machines",
+	"TZ":            "Seatkeeper does not check the client's time zone",
 	"VENDOR_STRING": "",
 }
 
@@ -154,7 +154,7 @@ func unknownWord(w flexWord) error {
 	if directive.MatchString(w.text) {
 		return fmt.Errorf("another %s starts in the middle of this line: insert a line break before it", strings.ToUpper(w.text))
 	}
-	return fmt.Errorf("%q is not understood, and may restrict the licence: correct it, or remove it if the vendor agrees", printable(w.text))
+	return fmt.Errorf("%q is not recognized and may restrict the license: correct it, or remove it if the vendor agrees", printable(w.text))
 }
 
 // take parses one word. It returns an error if the word prevents the line from being imported.
@@ -228,7 +228,7 @@ func (l *flexAttributes) set(key, value string, keyed bool, w flexWord) (err err
 		}
 	case "DUP_GROUP":
 		if e.Share, l.feature.site, err = flexShare(value); err == nil && e.Share.By != 0 {
-			l.account.note(w, "at most %d sessions share one seat; the next one takes another", lease.MaxShareSessions)
+			l.account.note(w, "at most %d sessions share one seat; further sessions take another seat", lease.MaxShareSessions)
 		}
 	case "SUITE_DUP_GROUP":
 		l.feature.suite, err = suiteShare(l.account, value, w)
@@ -266,7 +266,7 @@ func (l *flexAttributes) other(key, value string, keyed bool, w flexWord) error 
 			l.variant = append(l.variant, key)
 		}
 		if remark != "" {
-			l.account.note(w, "%s: %s; these seats are kept in a pool of their own", key, remark)
+			l.account.note(w, "%s: %s; these seats are kept in a separate pool", key, remark)
 		}
 	case slices.Contains(flexSilent, key) || isSignature(key):
 	case slices.Contains(oldHostIDs, key):
@@ -300,7 +300,7 @@ func (l *flexAttributes) hours(key, value string, w flexWord) (int, error) {
 		return 0, fmt.Errorf("%s: %q is not a number of hours", key, printable(value))
 	}
 	if n > lease.MaxBorrowHours {
-		l.account.note(w, "%d hours are more than the %d of a licence, which count", n, lease.MaxBorrowHours)
+		l.account.note(w, "the borrow period of %d hours was reduced to the maximum of %d", n, lease.MaxBorrowHours)
 		n = lease.MaxBorrowHours
 	}
 	return n, nil
@@ -325,7 +325,7 @@ func (l *flexAttributes) finish(o ImportOptions) {
 		e.BorrowHours = l.borrowMax
 	}
 	if f.site && !e.Uncounted {
-		l.account.note(l.account.start(), "DUP_GROUP=SITE lets the whole site share one seat: it is uncounted here")
+		l.account.note(l.account.start(), "DUP_GROUP=SITE lets the whole site share one seat, so the feature is imported as uncounted")
 		e.Count, e.Uncounted = 0, true
 	}
 	if e.Uncounted && e.Overdraft > 0 {

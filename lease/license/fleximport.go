@@ -190,7 +190,7 @@ func (m *importer) line(file string, l flexLine) {
 	case "VENDOR", "DAEMON":
 		m.vendorLine(a, l.words)
 	case "USE_SERVER":
-		a.Outcome, a.Became = NotNeeded, "every client asks the cluster"
+		a.Outcome, a.Became = NotNeeded, "clients always contact the cluster"
 	case "FEATURESET":
 		a.Outcome, a.Became = NotNeeded, "an obsolete checksum over the file"
 	case "FEATURE", "INCREMENT", "UPGRADE":
@@ -204,9 +204,9 @@ func (m *importer) line(file string, l flexLine) {
 }
 
 func (m *importer) server(a *LineAccount, words []flexWord) {
-	a.Outcome, a.Became = NotNeeded, "clients find the cluster by SEATKEEPER_ADDR"
+	a.Outcome, a.Became = NotNeeded, "clients find the cluster through SEATKEEPER_ADDR"
 	if len(words) < 3 {
-		a.note(words[len(words)-1], "a SERVER line has a host and a host id")
+		a.note(words[len(words)-1], "a SERVER line needs a host and a host ID")
 		return
 	}
 	for _, w := range words[3:] {
@@ -219,7 +219,7 @@ func (m *importer) server(a *LineAccount, words []flexWord) {
 func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 	a.Outcome, a.Became = NotNeeded, "no daemon is needed"
 	if len(words) < 2 {
-		a.note(words[0], "a %s line has the vendor's name", a.Keyword)
+		a.note(words[0], "a %s line needs a vendor name", a.Keyword)
 		return
 	}
 	a.Became = "no daemon is needed; the key of vendor " + a.Name + " signs the document"
@@ -227,10 +227,10 @@ func (m *importer) vendorLine(a *LineAccount, words []flexWord) {
 		key, value, keyed := strings.Cut(w.text, "=")
 		switch {
 		case keyed && strings.EqualFold(key, "options"):
-			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", printable(value))
+			a.note(w, "import the options file %s with seatkeeper policy apply --from-options", printable(value))
 		case keyed && strings.EqualFold(key, "port"), keyed && strings.EqualFold(key, "path"), isDigits(w.text), n == 0:
 		case n == 1:
-			a.note(w, "the options file %s is taken over by seatkeeper policy apply --from-options", printable(w.text))
+			a.note(w, "import the options file %s with seatkeeper policy apply --from-options", printable(w.text))
 		default:
 			a.note(w, "%q is not recognized on this line", printable(w.text))
 		}
@@ -317,7 +317,7 @@ func (m *importer) keepFirstFeatures() {
 			continue
 		}
 		if x := same[f.identical]; x != nil {
-			f.replaced("the same as %s: it counts once", x.account.place())
+			f.replaced("duplicate of %s, counted only once", x.account.place())
 			continue
 		}
 		same[f.identical] = f
@@ -340,7 +340,7 @@ func (m *importer) keepFirstFeatures() {
 			default:
 				why = ", issued later"
 			}
-			f.replaced("only the first FEATURE of a name counts, which is %s%s; INCREMENT lines add", x.account.place(), why)
+			f.replaced("only the first FEATURE line for a name takes effect, which is %s%s; use INCREMENT to add seats", x.account.place(), why)
 			continue
 		}
 		first[k] = append(first[k], f)
@@ -388,10 +388,10 @@ func (m *importer) upgrade() {
 		}
 		switch {
 		case found == 0:
-			up.rejected("no line before it licenses version %s up to below %s of %s: there is nothing to upgrade", up.from, up.e.Version, up.e.Feature)
+			up.rejected("nothing to upgrade: no earlier line licenses a version from %s to below %s of %s", up.from, up.e.Version, up.e.Feature)
 		case !up.e.Uncounted && found < want:
 			up.e.Count = found
-			up.account.note(up.account.start(), "only %d of %d seats were there to upgrade", found, want)
+			up.account.note(up.account.start(), "only %d of %d seats were available to upgrade", found, want)
 		}
 	}
 }
@@ -443,7 +443,7 @@ func (m *importer) write() error {
 func formatImported(header lease.Licence, lines []*flexFeature) []byte {
 	var b bytes.Buffer
 	formatHeader(&b, &header)
-	b.WriteString("\n# Imported from FlexNet licence lines, whose signatures were not checked.\n")
+	b.WriteString("\n# Imported from FlexNet license lines, whose signatures were not checked.\n")
 	for _, f := range lines {
 		fmt.Fprintf(&b, "\n# %s of %s\n", f.account.Keyword, printable(f.account.place()))
 		for _, n := range f.account.Notes {

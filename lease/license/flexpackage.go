@@ -23,7 +23,7 @@ type flexPackage struct {
 // pack reads a PACKAGE line.
 func (m *importer) pack(a *LineAccount, words []flexWord) {
 	if len(words) < 4 {
-		a.reject(words[len(words)-1], "fields are missing: want PACKAGE name vendor [version] COMPONENTS=\"feature ...\"")
+		a.reject(words[len(words)-1], "fields are missing: expected PACKAGE name vendor [version] COMPONENTS=\"feature ...\"")
 		return
 	}
 	name, vendor := words[1], words[2]
@@ -63,7 +63,7 @@ func (m *importer) pack(a *LineAccount, words []flexWord) {
 	k := [2]string{vendor.text, name.text}
 	switch old := findPackage(m.packages[k], p.version); {
 	case old != nil && p.issued <= old.issued:
-		a.Outcome, a.Became = Replaced, "the package of "+old.account.place()+" counts: it is first, or issued later"
+		a.Outcome, a.Became = Replaced, "superseded by the package at "+old.account.place()+", which comes first or was issued later"
 		return
 	case old != nil:
 		old.account.Outcome, old.account.Became = Replaced, "superseded by "+a.place()+", issued later"
@@ -108,7 +108,7 @@ func (p *flexPackage) take(w flexWord) (err error) {
 				p.suite = true
 			case "SUITE_RESERVED":
 				p.suite = true
-				p.account.note(w, "SUITE_RESERVED is taken as SUITE")
+				p.account.note(w, "SUITE_RESERVED is treated as SUITE")
 			default:
 				return fmt.Errorf("the option %s is not recognized and may restrict the package: ask the vendor", printable(option))
 			}
@@ -152,7 +152,7 @@ func (m *importer) open() {
 		case len(list) == 0:
 			continue
 		default:
-			f.account.note(f.account.start(), "the package %s of %s has version %s: it is licensed by this name alone", f.e.Feature, list[0].account.place(), list[0].version)
+			f.account.note(f.account.start(), "the package %s at %s has a different version (%s), so this line is imported as a plain feature without components", f.e.Feature, list[0].account.place(), list[0].version)
 			continue
 		}
 		p.used = true

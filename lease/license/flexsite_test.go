@@ -80,7 +80,7 @@ func TestALicenceLineCountsWholeOrNotAtAll(t *testing.T) {
 		"no backslash":              {tower + "uncounted\n HOSTID=0011 SIGN=0A", "", "uncounted and node-locked"},
 		"double spaced":             {tower + "uncounted \\\n\n HOSTID=0011", "", "uncounted and node-locked"},
 		"a comment between":         {tower + "uncounted\n# page 2\nHOSTID=0011", "", "uncounted and node-locked"},
-		"text between":              {tower + "uncounted\nPage 2\nHOSTID=0011", "", `"Page" is not understood`},
+		"text between":              {tower + "uncounted\nPage 2\nHOSTID=0011", "", `"Page" is not recognized`},
 		"lower case":                {tower + "uncounted hostid=0011", "", "uncounted and node-locked"},
 		"old host id":               {tower + "0 0123456789AB \"\" HOSTNAME=ws1", "", "uncounted and node-locked"},
 		"misspelt key":              {tower + "uncounted HOSTD=0011", "", "may restrict"},

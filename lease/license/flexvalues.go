@@ -16,7 +16,7 @@ var flexMonths = []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug"
 // flexDate parses a date of the form d-mmm-yyyy. "permanent" and the year 0 mean that the line never expires.
 // If the year has only two digits, note says which century was assumed.
 func flexDate(s string) (day time.Time, never bool, note string, err error) {
-	bad := fmt.Errorf("%q is not a date: want 31-dec-2027, or permanent", printable(s))
+	bad := fmt.Errorf("%q is not a valid date: use a date such as 31-dec-2027, or permanent", printable(s))
 	if strings.EqualFold(s, "permanent") {
 		return day, true, "", nil
 	}
@@ -39,10 +39,10 @@ func flexDate(s string) (day time.Time, never bool, note string, err error) {
 		return day, true, "", nil
 	case year < 100 && year >= 70:
 		year += 1900
-		note = fmt.Sprintf("the year of %s is taken as %d", s, year)
+		note = fmt.Sprintf("the year of %s is interpreted as %d", s, year)
 	case year < 100:
 		year += 2000
-		note = fmt.Sprintf("the year of %s is taken as %d", s, year)
+		note = fmt.Sprintf("the year of %s is interpreted as %d", s, year)
 	}
 	day = time.Date(int(year), time.Month(month), int(d), 0, 0, 0, 0, time.UTC)
 	if day.Day() != int(d) {
@@ -59,7 +59,7 @@ func flexVersion(s string) (string, error) {
 	}
 	v = strings.TrimSuffix(v, ".")
 	if checkVersion(v) != nil {
-		return "", fmt.Errorf("version %q is not a decimal number, and others cannot be compared", printable(s))
+		return "", fmt.Errorf("version %q is not supported: only decimal numbers can be compared", printable(s))
 	}
 	return v, nil
 }
@@ -72,9 +72,9 @@ func flexCount(s string) (n int, uncounted bool, err error) {
 	n, err = strconv.Atoi(s)
 	switch {
 	case err != nil || n < 0:
-		return 0, false, fmt.Errorf("%q is not a number of seats, nor \"uncounted\"", printable(s))
+		return 0, false, fmt.Errorf("%q is not a number of seats or \"uncounted\"", printable(s))
 	case n > lease.MaxCount:
-		return 0, false, fmt.Errorf("%d seats are more than the %d of one line", n, lease.MaxCount)
+		return 0, false, fmt.Errorf("%d seats exceed the limit of %d per line", n, lease.MaxCount)
 	}
 	return n, n == 0, nil
 }
@@ -90,7 +90,7 @@ func flexShare(s string) (rule lease.ShareRule, site bool, err error) {
 	for _, r := range strings.ToUpper(s) {
 		at := strings.IndexRune("UHDV", r)
 		if at < 0 {
-			return rule, false, fmt.Errorf("DUP_GROUP %q is neither NONE nor SITE nor some of UHDV", printable(s))
+			return rule, false, fmt.Errorf("DUP_GROUP %q is not valid: use NONE, SITE or a combination of U, H, D and V", printable(s))
 		}
 		rule.By |= []lease.Mask{lease.MaskUser, lease.MaskHost, lease.MaskDisplay, lease.MaskVendor}[at]
 	}

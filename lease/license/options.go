@@ -142,10 +142,10 @@ var options = map[string]option{
 // notUsed maps FlexNet keywords that have no effect in Seatkeeper to an explanation.
 var notUsed = map[string]string{
 	"DEBUGLOG":                 "the debug log is set in the config file",
-	"REPORTLOG":                "usage records take its place: seatkeeper usage",
-	"NOLOG":                    "what is logged is set in the config file",
+	"REPORTLOG":                "replaced by usage records: see seatkeeper usage",
+	"NOLOG":                    "logging is configured in the config file",
 	"MAX_CONNECTIONS":          "connections are limited in the config file",
-	"AUTOMATIC_REREAD":         "nothing is read again: license apply and policy apply work at once",
+	"AUTOMATIC_REREAD":         "not needed: license apply and policy apply take effect immediately",
 	"DAEMON_SELECT_TIMEOUT":    "there is no vendor daemon",
 	"MAX_CONSUMABLE":           "consumable licenses are not supported",
 	"SUSPENDED_HOST":           "Seatkeeper has no equivalent setting",
@@ -196,13 +196,13 @@ func (r *optionsReader) line(logical flexLine) {
 	case idle:
 		l.Fate, l.Becomes = NotUsed, why
 	case strings.HasPrefix(keyword, notUsedPrefix) || strings.HasSuffix(keyword, notUsedSuffix):
-		l.Fate, l.Becomes = NotUsed, "there is no activation of this kind"
+		l.Fate, l.Becomes = NotUsed, "Seatkeeper does not support FlexNet activation"
 	case mayRestrict(words):
 		fail(words[0], "unknown option %s may be a mistyped restriction: correct the line, or comment it out with #", shorten(words[0].text, 40))
 	case r.afterGroup:
 		fail(words[0], "unknown option %s: if this line lists more group members, end the previous line with a backslash", shorten(words[0].text, 40))
 	default:
-		l.Fate, l.Becomes = Unknown, fmt.Sprintf("no such option as %s", shorten(words[0].text, 40))
+		l.Fate, l.Becomes = Unknown, fmt.Sprintf("unknown option %s", shorten(words[0].text, 40))
 	}
 	r.Lines, r.afterGroup = append(r.Lines, l), isGroup
 }
@@ -234,9 +234,9 @@ func (r *optionsReader) group(l *OptionsLine, words []flexWord, hosts bool, fail
 	for _, w := range words[2:] {
 		g.Members = append(g.Members, w.text)
 	}
-	l.Becomes = fmt.Sprintf("%s %s with %d member(s)", what, shorten(name, 40), len(words)-2)
+	l.Becomes = fmt.Sprintf("%s %s (members: %d)", what, shorten(name, 40), len(words)-2)
 	if known {
-		l.Becomes = fmt.Sprintf("%d more member(s) of %s %s, %d by now", len(words)-2, what, shorten(name, 40), len(g.Members))
+		l.Becomes = fmt.Sprintf("adds %d to the members of %s %s (total: %d)", len(words)-2, what, shorten(name, 40), len(g.Members))
 	}
 }
 
@@ -248,10 +248,10 @@ func (r *optionsReader) foldCase(l *OptionsLine, words []flexWord, fail failure)
 	switch strings.ToUpper(words[1].text) {
 	case "ON":
 		r.Policy.FoldCase = true
-		l.Becomes = "names are compared without regard to case"
+		l.Becomes = "names are case-insensitive"
 	case "OFF":
 		r.Policy.FoldCase = false
-		l.Becomes = "names are compared with regard to case"
+		l.Becomes = "names are case-sensitive"
 	default:
 		fail(words[1], "%q is neither ON nor OFF", shorten(words[1].text, 40))
 	}
@@ -288,7 +288,7 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 			}
 			n, err := strconv.Atoi(w.text)
 			if err != nil || n < 0 || n > maxOptionNumber {
-				fail(w, "%q is no whole number from 0 to %d", shorten(w.text, 40), maxOptionNumber)
+				fail(w, "%q is not a whole number from 0 to %d", shorten(w.text, 40), maxOptionNumber)
 				return
 			}
 			if part == 'n' {
@@ -302,7 +302,7 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 				return
 			}
 			if x.Who.Type, ok = subjectType(kind.text); !ok {
-				fail(kind, "%q is no type: want USER, HOST, DISPLAY, INTERNET, PROJECT, GROUP or HOST_GROUP", shorten(kind.text, 40))
+				fail(kind, "%q is not a valid type: use USER, HOST, DISPLAY, INTERNET, PROJECT, GROUP or HOST_GROUP", shorten(kind.text, 40))
 				return
 			}
 			name, ok := take("the name")
@@ -313,7 +313,7 @@ func (r *optionsReader) rule(l *OptionsLine, o option, words []flexWord, fail fa
 		}
 	}
 	if len(rest) > 0 {
-		fail(rest[0], "%q is one word too many", shorten(rest[0].text, 40))
+		fail(rest[0], "unexpected extra word %q", shorten(rest[0].text, 40))
 		return
 	}
 	if everyone[x.Who] && x.Kind != lease.RuleMax {

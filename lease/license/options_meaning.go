@@ -116,7 +116,7 @@ func (r *optionsReader) hostMatching(l *OptionsLine, words []flexWord, fail fail
 	case len(words) != 2 || mode != "exact" && mode != "lenient":
 		fail(words[0], "expected exact or lenient after the keyword")
 	case mode == "exact":
-		r.lenient, l.Fate, l.Becomes = false, NotUsed, "host names are compared exactly anyway"
+		r.lenient, l.Fate, l.Becomes = false, NotUsed, "host names are compared exactly by default"
 	default:
 		r.lenient, l.Becomes = true, "host names match with and without their domain"
 	}
