@@ -5,13 +5,13 @@ SHELL := bash
 .DEFAULT_GOAL := help
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo devel)
-# Packages want a number first: v1.2.3 is 1.2.3, anything else is before 0.0.1.
+# Package versions must start with a digit. v1.2.3 becomes 1.2.3, and any other version sorts before 0.0.1.
 PACKAGE_VERSION = $(patsubst v%,%,$(if $(filter v0% v1% v2% v3% v4% v5% v6% v7% v8% v9%,$(VERSION)),$(VERSION),v0.0.0-git.$(VERSION)))
-# The date of everything in packages and images: that of the source.
+# The timestamp of all files in packages and images. It is the commit date, so that builds are reproducible.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 LDFLAGS := -s -w -X main.version=$(VERSION)
-# The same for builds, tests and tools, so that they share what is compiled. The tag has Raft and
-# memberlist use hashicorp/go-metrics in place of the abandoned armon/go-metrics.
+# Builds, tests and tools use the same flags, so that they share the build cache. The tag makes Raft and
+# memberlist use hashicorp/go-metrics instead of the abandoned armon/go-metrics.
 export GOFLAGS := -trimpath -tags=hashicorpmetrics $(GOFLAGS)
 SEEDS ?= 25
 # Test two packages at a time, because the cluster tests run real elections with real timeouts.
@@ -30,11 +30,11 @@ SHORTENED = $(filter-out $(E2E)/,$(sort $(dir $(shell grep -rlF --include='*_tes
 SMOKE_TESTS := TestFiftyClientsSurviveALeaderKill|TestTranscripts|TestNothingIsMissingFromTheReleasedSurface
 TOOLS := bin/tools
 WEB_TOOLS := tools/web/node_modules
-# What so many calls carry that their encoding has generated code.
+# The messages in this file are on the hot path, so they get generated encoders (vtprotobuf).
 HOT_PROTO := rpc/proto/seatkeeper/v1/seats.proto
 GO_FILES = $(shell git ls-files -co --exclude-standard -- '*.go')
 PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
-# 0 for root, who can do what asks for another root folder.
+# ROOT is 0 if make runs as root, and empty otherwise. Only root can run the tests that need a chroot.
 ROOT := $(filter 0,$(shell id -u))
 # -race needs cgo and a C compiler.
 HAVE_CC := $(shell command -v gcc >/dev/null 2>&1 || command -v cc >/dev/null 2>&1 || command -v clang >/dev/null 2>&1 && echo yes)
@@ -94,7 +94,7 @@ sim-rules: ## simulate 240 runs of 20 virtual minutes, most with policies, queue
 test-crash-points: ## simulate a power failure at about 3,000 points in log and snapshot writes
 	@go test ./cluster/sim -count=1 -timeout 60m -v -run TestNoCrashPointLosesAnything -points 3150 -trails $(CURDIR)/bin/trails
 
-# What depends on the log's version, and what holds it together, in the build that tests upgrade to.
+# The tests that test-next-version runs: those that depend on the log version, and those of the log, snapshots and backups.
 NEXT_TESTS := Version|Upgrade|Kind|Released|Fixture|Snapshot|Backup|Restore|Log
 
 .PHONY: test-next-version
@@ -166,7 +166,7 @@ test-slurm: ## run JOBS=500 Slurm jobs that compete for five seats, native and m
 chart-check: image ## validate the Helm chart and the Compose file, and run their documented steps (needs root)
 	@cd tools/chart && go vet . && go test -count=1 .
 
-# A folder with kube-apiserver and etcd.
+# The directory that contains the kube-apiserver and etcd binaries.
 KUBERNETES ?= bin/kubernetes/bin
 
 .PHONY: test-kubernetes
@@ -268,7 +268,7 @@ stories: test-e2e
 clean: ## remove the build output
 	@rm -rf bin
 
-# Tools are built from tools/*/go.mod, whose versions are pinned apart from ours.
+# Each tool is built from its own tools/*/go.mod, which pins its versions separately from the main module.
 $(TOOLS)/buf: tools/buf/go.mod tools/buf/go.sum
 	@mkdir -p $(TOOLS)
 	@cd tools/buf && CGO_ENABLED=0 go build -o $(CURDIR)/$@ github.com/bufbuild/buf/cmd/buf

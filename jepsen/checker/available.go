@@ -10,11 +10,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckAvailable is C9: the longest time without an answer, for clients that reach a
-// majority and ask, in and right after each fault, is within the limit. A fault that
-// leaves no majority is judged from its end on. Reads of a node's own state do not count.
+// CheckAvailable is C9. It checks that during and right after each fault, the longest time without a response
+// stays within the limit. It considers only clients that can reach a quorum and have a request pending. If a
+// fault leaves no quorum, the measurement starts when the fault ends. Stale reads do not count as responses.
 func CheckAvailable(r *Run) Verdict {
-	j := newJury("C9", "the service stays available")
+	vb := newVerdictBuilder("C9", "the service stays available")
 	var served []history.Pair
 	for _, p := range r.Pairs {
 		if p.OK() && !isStale(p.Done) && p.Invoke.F != history.FWrite {
@@ -27,27 +27,27 @@ func CheckAvailable(r *Run) Verdict {
 		w := &r.Faults[i]
 		gap, at, ok := r.longestGap(w, served)
 		if !ok {
-			continue // nobody who could be served asked: C0 counts that
+			continue // no client that could be served sent a request; C0 checks for that
 		}
-		j.judged++
+		vb.checked++
 		longest[w.Family] = max(longest[w.Family], gap)
 		limit := r.Limits.GapNS
 		if x, ok := r.Limits.GapsNS[w.Family]; ok {
 			limit = x
 		}
 		if limit > 0 && gap > limit {
-			j.guilty("fault %s (%s): no answer for %s from %s on; at most %s is promised", w.ID, w.Family, seconds(gap), seconds(at), seconds(limit))
+			vb.violation("fault %s (%s): no answer for %s from %s on; at most %s is promised", w.ID, w.Family, seconds(gap), seconds(at), seconds(limit))
 		}
 	}
 	var parts []string
 	for _, family := range slices.Sorted(maps.Keys(longest)) {
 		parts = append(parts, fmt.Sprintf("%s %s", family, seconds(longest[family])))
 	}
-	return j.done("longest gap: %s", strings.Join(parts, ", "))
+	return vb.done("longest gap: %s", strings.Join(parts, ", "))
 }
 
-// Gaps gives the longest gap in service of each fault, in the order of r.Faults; -1 where
-// nobody who could be served asked.
+// Gaps returns the longest outage for each fault, in the order of r.Faults. The value is -1 if no client that
+// could be served sent a request.
 func Gaps(r *Run) []int64 {
 	var served []history.Pair
 	for _, p := range r.Pairs {
@@ -66,8 +66,8 @@ func Gaps(r *Run) []int64 {
 	return list
 }
 
-// longestGap looks at the time from the fault's start (its end, if it leaves no majority)
-// to the first answer after its end.
+// longestGap finds the longest outage between the start of a fault and the first response after its end. If
+// the fault leaves no quorum, the search starts at its end.
 func (r *Run) longestGap(w *Window, served []history.Pair) (gap, at int64, ok bool) {
 	from := w.From
 	if w.NoMajority {
@@ -98,7 +98,7 @@ func (r *Run) longestGap(w *Window, served []history.Pair) (gap, at int64, ok bo
 	return gap, at, ok
 }
 
-// majorityBack is the end of the last fault without a majority that meets [from, to].
+// majorityBack returns when the quorum was restored after the last fault that removed it during [from, to].
 func (r *Run) majorityBack(from, to int64) int64 {
 	t := from
 	for i := range r.Faults {
@@ -109,10 +109,9 @@ func (r *Run) majorityBack(from, to int64) int64 {
 	return t
 }
 
-// demand is the first moment in [from, to] at which somebody who reaches a majority waits
-// for an answer.
+// demand returns the first moment in [from, to] at which a client that can reach a quorum is waiting for a response.
 func (r *Run) demand(from, to int64) (at int64, ok bool) {
-	const longest = int64(60e9) // no operation waits longer
+	const longest = int64(60e9) // upper bound on the duration of an operation
 	begin, _ := slices.BinarySearchFunc(r.Pairs, from-longest, func(p history.Pair, t int64) int { return cmp.Compare(p.Invoke.Time, t) })
 	for _, p := range r.Pairs[begin:] {
 		if p.Invoke.Time > to {
@@ -130,7 +129,7 @@ func (r *Run) demand(from, to int64) (at int64, ok bool) {
 	return 0, false
 }
 
-// cutOff says whether the client could not reach a majority for part of the operation.
+// cutOff reports whether the client was unable to reach a quorum during any part of the operation.
 func (r *Run) cutOff(p history.Pair) bool {
 	until := p.Invoke.Time
 	if p.Done != nil {

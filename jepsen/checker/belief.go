@@ -7,23 +7,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckBelief is C3: at any instant of real time at most one client, or one share group,
-// believes that it holds a seat, and no seat beyond the licensed ones is believed in. A
-// lease that an operator took back is left out from the moment that was asked: nobody
-// promises anything of it but the fencing token.
+// CheckBelief is C3. It checks that at any instant of real time, at most one client or share group believes
+// that it holds a seat, and that the seat is licensed. A lease that an operator revoked is ignored from the
+// moment of the operator's request, because only its fencing token protects the seat after that.
 func CheckBelief(r *Run) Verdict {
-	j := newJury("C3", "each seat has at most one holder at a time")
+	vb := newVerdictBuilder("C3", "each seat has at most one holder at a time")
 	type seat struct {
 		feature, version string
 		number           int
 	}
-	type stay struct {
+	type claim struct {
 		from, to int64
 		group    string
 		b        *history.Belief
 	}
 	kills := r.kills()
-	seats := map[seat][]stay{}
+	seats := map[seat][]claim{}
 	var order []seat
 	for i := range r.Beliefs {
 		b := &r.Beliefs[i]
@@ -40,22 +39,22 @@ func CheckBelief(r *Run) Verdict {
 			continue
 		}
 		for _, n := range b.Lease.Seats {
-			j.judged++
+			vb.checked++
 			if pool != nil && (n < 1 || n > pool.Total) {
-				j.guilty("%s believes in seat %d of %s from %s on; %d are licensed", b.Client, n, b.Lease.Feature, seconds(b.From), pool.Total)
+				vb.violation("%s believes in seat %d of %s from %s on; %d are licensed", b.Client, n, b.Lease.Feature, seconds(b.From), pool.Total)
 			}
 			k := seat{b.Lease.Feature, b.Lease.Version, n}
 			if seats[k] == nil {
 				order = append(order, k)
 			}
-			seats[k] = append(seats[k], stay{b.From, to, group, b})
+			seats[k] = append(seats[k], claim{b.From, to, group, b})
 		}
 	}
 	for _, k := range order {
 		list := seats[k]
-		slices.SortStableFunc(list, func(a, b stay) int { return cmp.Compare(a.from, b.from) })
-		// first is the stay that lasts longest so far, other the longest of another group.
-		var first, other *stay
+		slices.SortStableFunc(list, func(a, b claim) int { return cmp.Compare(a.from, b.from) })
+		// first is the claim that ends last so far. other is the claim that ends last among the other groups.
+		var first, other *claim
 		for i := range list {
 			s := &list[i]
 			rival := first
@@ -63,7 +62,7 @@ func CheckBelief(r *Run) Verdict {
 				rival = other
 			}
 			if rival != nil && rival.to > s.from {
-				j.guilty("seat %d of %s: %s (lease %d, token %d) and %s (lease %d, token %d) both believe in it from %s to %s", k.number, k.feature,
+				vb.violation("seat %d of %s: %s (lease %d, token %d) and %s (lease %d, token %d) both believe in it from %s to %s", k.number, k.feature,
 					rival.b.Client, rival.b.Lease.ID, rival.b.Lease.Token, s.b.Client, s.b.Lease.ID, s.b.Lease.Token, seconds(s.from), seconds(min(rival.to, s.to)))
 			}
 			switch {
@@ -76,17 +75,18 @@ func CheckBelief(r *Run) Verdict {
 			}
 		}
 	}
-	return j.done("%d beliefs in %d seats", len(r.Beliefs), len(order))
+	return vb.done("%d beliefs in %d seats", len(r.Beliefs), len(order))
 }
 
-// killed says from when on leases were taken back by the operator's word.
+// killed records when an operator asked to revoke each lease.
 type killed struct {
 	byID      map[uint64]int64
-	selectors []*history.Op // kills by selector
+	selectors []*history.Op // kills that select leases by anything other than their IDs
 }
 
-// kills collects them. What a kill says that it took back is not all: an earlier try of it,
-// whose answer was lost with a leader, may have taken the rest. All that it means is gone.
+// kills collects the operator's kill requests. A response may not list every revoked lease, because an
+// earlier attempt whose response was lost may have revoked the others. Therefore all leases that a request
+// selects count as revoked.
 func (r *Run) kills() killed {
 	k := killed{byID: map[uint64]int64{}}
 	note := func(id uint64, t int64) {
@@ -118,7 +118,7 @@ func (r *Run) kills() killed {
 	return k
 }
 
-// of says from when on the lease, held since from, may have been taken back.
+// of returns the earliest time at which an operator may have revoked a lease that was held since from.
 func (k *killed) of(x *history.Lease, from int64) (at int64, ok bool) {
 	at, ok = k.byID[x.ID]
 	for _, op := range k.selectors {

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-func judge(t *testing.T, m *mini, only ...string) (*Run, Report) {
+func validate(t *testing.T, m *mini, only ...string) (*Run, Report) {
 	t.Helper()
 	test, ops, audits := m.run()
 	r, err := NewRun(test, ops, audits)
@@ -50,7 +50,7 @@ func TestAGoodRunIsValid(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			_, rep := judge(t, newMini(seed))
+			_, rep := validate(t, newMini(seed))
 			if rep.Exit() != ExitValid {
 				show(t, rep)
 				t.Errorf("exit %d", rep.Exit())
@@ -63,7 +63,7 @@ func TestAGoodRunIsValid(t *testing.T) {
 // while the fault lasts, and for one term after it.
 func TestAFastClockIsExcusedByItsFault(t *testing.T) {
 	for seed := range uint64(6) {
-		_, rep := judge(t, newMini(seed, "fast", "clock fault"))
+		_, rep := validate(t, newMini(seed, "fast", "clock fault"))
 		if bad := red(rep); len(bad) > 0 {
 			show(t, rep)
 			t.Errorf("seed %d: %v", seed, bad)
@@ -185,9 +185,9 @@ func TestJudgingIsDeterministic(t *testing.T) {
 		times = 1
 	}
 	for _, bug := range []string{"none", "capacity", "forget", "early"} {
-		_, first := judge(t, newMini(5, bug))
+		_, first := validate(t, newMini(5, bug))
 		for range times {
-			_, again := judge(t, newMini(5, bug))
+			_, again := validate(t, newMini(5, bug))
 			if a, b := string(history.MarshalEDN(first)), string(history.MarshalEDN(again)); a != b {
 				t.Errorf("%s:\n%s\n%s", bug, a, b)
 			}

@@ -8,40 +8,41 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckTime is C11: cluster time never goes back, never moves by more than one step at
-// once, never runs faster than real time, and moves while nothing is wrong.
+// CheckTime is C11. It checks that cluster time never goes backward, never jumps by more than the maximum
+// step, never runs faster than real time, and advances when there is no fault.
 func CheckTime(r *Run) Verdict {
-	j := newJury("C11", "cluster time advances correctly")
-	r.timeInLogs(j)
-	r.timeShown(j)
-	r.timeNotFast(j)
-	healthy := r.timeMoves(j)
-	return j.done("%d entries and answers looked at, %d healthy stretches", j.judged, healthy)
+	vb := newVerdictBuilder("C11", "cluster time advances correctly")
+	r.timeInLogs(vb)
+	r.timeShown(vb)
+	r.timeNotFast(vb)
+	healthy := r.timeMoves(vb)
+	return vb.done("%d entries and answers looked at, %d healthy stretches", vb.checked, healthy)
 }
 
-func (r *Run) timeInLogs(j *jury) {
+func (r *Run) timeInLogs(vb *verdictBuilder) {
 	for _, a := range sortedAudits(r.Audits) {
 		for i := 1; i < len(a.Entries); i++ {
 			e, last := &a.Entries[i], &a.Entries[i-1]
 			if e.Index <= last.Index {
-				continue // the node was started again, and tells entries twice
+				continue // the node restarted and reports these entries again
 			}
-			j.judged++
+			vb.checked++
 			step, next := e.NowNS-last.NowNS, !r.log.between(last.Index, e.Index)
 			switch {
 			case step < 0:
-				j.guilty("%s, entry %d: cluster time goes back by %s", a.Node, e.Index, seconds(-step))
+				vb.violation("%s, entry %d: cluster time goes back by %s", a.Node, e.Index, seconds(-step))
 			case e.Lead != nil && step > 0 && next:
-				j.guilty("%s, entry %d: the start of an epoch moves cluster time by %s", a.Node, e.Index, seconds(step))
+				vb.violation("%s, entry %d: the start of an epoch moves cluster time by %s", a.Node, e.Index, seconds(step))
 			case r.Limits.MaxStepNS > 0 && step > r.Limits.MaxStepNS && !e.Snapshot && !last.Snapshot && next:
-				j.guilty("%s, entry %d: cluster time jumps by %s", a.Node, e.Index, seconds(step))
+				vb.violation("%s, entry %d: cluster time jumps by %s", a.Node, e.Index, seconds(step))
 			}
 		}
 	}
 }
 
-// timeShown: a status that was asked after another was answered shows no earlier time.
-func (r *Run) timeShown(j *jury) {
+// timeShown checks that a status response never shows an earlier cluster time than one that completed before
+// it was requested.
+func (r *Run) timeShown(vb *verdictBuilder) {
 	var asked []history.Pair
 	for _, p := range r.Pairs {
 		if v, ok := statusOf(p); ok && !v.Stale && v.ClusterTimeMS > 0 {
@@ -57,9 +58,9 @@ func (r *Run) timeShown(j *jury) {
 			v, _ := statusOf(answered[next])
 			high = max(high, v.ClusterTimeMS)
 		}
-		j.judged++
+		vb.checked++
 		if v, _ := statusOf(p); v.ClusterTimeMS < high {
-			j.guilty("operation %d shows cluster time %d ms after %d ms were shown", p.Done.Index, v.ClusterTimeMS, high)
+			vb.violation("operation %d shows cluster time %d ms after %d ms were shown", p.Done.Index, v.ClusterTimeMS, high)
 		}
 	}
 }
@@ -72,10 +73,10 @@ func statusOf(p history.Pair) (*history.Status, bool) {
 	return v, ok && v.Result == history.Done
 }
 
-// timeNotFast: from one entry to a later one cluster time moves by no more than real time
-// from asking for the first to the answer that rests on the second.
-func (r *Run) timeNotFast(j *jury) {
-	base := int64(math.MaxInt64) // least of cluster time minus real time at an earlier entry
+// timeNotFast checks that cluster time does not run faster than real time. Between two entries, it may
+// advance by at most the real time from the request for the first to the response for the second.
+func (r *Run) timeNotFast(vb *verdictBuilder) {
+	base := int64(math.MaxInt64) // minimum of cluster time minus real time over the earlier entries
 	for _, a := range r.acks {
 		if r.clockBroken(a.pair.Invoke.Time, a.pair.Done.Time) {
 			base = math.MaxInt64
@@ -88,18 +89,18 @@ func (r *Run) timeNotFast(j *jury) {
 		if !a.read {
 			base = min(base, now-a.pair.Invoke.Time)
 		}
-		j.judged++
+		vb.checked++
 		if base != math.MaxInt64 && now-a.pair.Done.Time > base+rounding {
-			j.guilty("operation %d: by entry %d cluster time ran %s ahead of real time", a.pair.Done.Index, a.index, seconds(now-a.pair.Done.Time-base))
-			base = now - a.pair.Done.Time // told once, not for ever after
+			vb.violation("operation %d: by entry %d cluster time ran %s ahead of real time", a.pair.Done.Index, a.index, seconds(now-a.pair.Done.Time-base))
+			base = now - a.pair.Done.Time // report each jump only once
 		}
 	}
 }
 
-// timeMoves: in each stretch without a fault, cluster time keeps nine tenths of real
-// time's pace, but for one step per change of leader.
-func (r *Run) timeMoves(j *jury) (healthy int) {
-	for _, s := range r.quietStretches() {
+// timeMoves checks that in each interval without faults, cluster time advances at 90% of real time or faster.
+// Each leader change may lose one step and one election.
+func (r *Run) timeMoves(vb *verdictBuilder) (healthy int) {
+	for _, s := range r.faultFreeIntervals() {
 		var first, last *ack
 		for i := range r.acks {
 			a := &r.acks[i]
@@ -120,7 +121,7 @@ func (r *Run) timeMoves(j *jury) (healthy int) {
 			continue
 		}
 		healthy++
-		j.judged++
+		vb.checked++
 		passed := last.pair.Invoke.Time - first.pair.Done.Time
 		lost := r.Limits.MaxStepNS + 2*r.Limits.TickNS
 		for _, e := range r.log.Entries {
@@ -129,17 +130,17 @@ func (r *Run) timeMoves(j *jury) (healthy int) {
 			}
 		}
 		if t1-t0 < passed*9/10-lost {
-			j.guilty("between operations %d and %d cluster time moved by %s in %s without a fault", first.pair.Done.Index, last.pair.Done.Index, seconds(t1-t0), seconds(passed))
+			vb.violation("between operations %d and %d cluster time moved by %s in %s without a fault", first.pair.Done.Index, last.pair.Done.Index, seconds(t1-t0), seconds(passed))
 		}
 	}
 	if healthy == 0 {
-		j.missing("no stretch without faults is long enough to see cluster time move")
+		vb.inconclusive("no stretch without faults is long enough to see cluster time move")
 	}
 	return healthy
 }
 
-// quietStretches are the times without a fault, less an election after each.
-func (r *Run) quietStretches() [][2]int64 {
+// faultFreeIntervals returns the intervals without a fault. Each starts one election time after the preceding fault.
+func (r *Run) faultFreeIntervals() [][2]int64 {
 	faults := slices.Clone(r.Faults)
 	slices.SortStableFunc(faults, func(a, b Window) int { return cmp.Compare(a.From, b.From) })
 	var list [][2]int64
@@ -156,10 +157,10 @@ func (r *Run) quietStretches() [][2]int64 {
 	return list
 }
 
-// CheckReads is C12: a read that is not explicitly stale has seen everything that was
-// answered before it was asked.
+// CheckReads is C12. It checks that a read reflects every operation that completed before it started, unless
+// the client asked for a stale read.
 func CheckReads(r *Run) Verdict {
-	j := newJury("C12", "reads are never stale")
+	vb := newVerdictBuilder("C12", "reads are never stale")
 	acks := make([]ack, 0, len(r.acks))
 	for _, a := range r.acks {
 		if !isStale(a.pair.Done) {
@@ -180,11 +181,11 @@ func CheckReads(r *Run) Verdict {
 		if !a.read {
 			continue
 		}
-		j.judged++
+		vb.checked++
 		if a.index < high.index {
-			j.guilty("operation %d (%s on %s) read at %d, and operation %d had been answered at %d before it was asked",
+			vb.violation("operation %d (%s on %s) read at %d, and operation %d had been answered at %d before it was asked",
 				a.pair.Done.Index, a.pair.Done.F, a.pair.Done.Node, a.index, high.pair.Done.Index, high.index)
 		}
 	}
-	return j.done("%d reads", j.judged)
+	return vb.done("%d reads", vb.checked)
 }

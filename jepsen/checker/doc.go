@@ -1,36 +1,34 @@
-// Package checker judges a run of the chaos harness: its history, the logs its nodes
-// applied, and what is known of the run (pools, limits, faults).
+// Package checker validates a run of the chaos harness. Its inputs are the history, the logs that the nodes
+// applied, and the parameters of the run (pools, limits and faults).
 //
-// Each checker, C0 to C12, is a function of a Run and gives a Verdict: valid, invalid
-// with evidence, or unknown when it saw too little to say. A run is passed only if every
-// verdict is valid; a run in which nothing happened is unknown, never valid. The checkers
-// are deterministic and take linear or n·log n time, but for C2, whose search is bounded
-// by steps.
+// Each checker is a function from a Run to a Verdict. A verdict is valid, invalid (with evidence), or unknown
+// if there was too little data. A run passes only if every verdict is valid, so a run without activity never
+// passes. The checkers are deterministic. They take O(n log n) time at most, except for C2, whose search has
+// a step limit.
 //
-//	C0   enough happened: operations, results, faults that bit, health before and after
-//	C1   the log, replayed through an independent model, gives the answers that were given
-//	C2   the answers of each pool are linearizable (porcupine), with the log and without
-//	C3   at any real instant at most one client or share group believes in a seat
-//	C4   fencing tokens grow per seat; a guarded resource never accepts an older one
-//	C5   nothing leaks: seats in use are seats believed in, and none after all was closed
-//	C6   a request takes its seats once, whatever was retried or reconnected
-//	C7   replicas have equal hashes at equal log positions
-//	C8   what was acknowledged is in the final log of a majority
-//	C9   no gap in service is longer than promised, for clients that reach a majority
-//	C10  no lease ends early
-//	C11  cluster time never goes back, never outruns real time, and moves
-//	C12  a read is never older than what completed before it
+//	C0   the run had enough operations and effective faults, and was healthy before and after them
+//	C1   replaying the log in an independent model gives the responses that clients received
+//	C2   each pool is linearizable (checked with Porcupine), both with and without the log
+//	C3   at any instant, at most one client or share group believes that it holds a seat
+//	C4   fencing tokens increase for each seat, and a guarded resource never accepts an older one
+//	C5   no seat leaks: only seats that clients hold are in use, and none after all sessions close
+//	C6   a request takes effect once, despite retries and reconnections
+//	C7   replicas have equal hashes at equal log indexes
+//	C8   every acknowledged write is in the final logs of a quorum
+//	C9   no outage exceeds its limit for clients that can reach a quorum
+//	C10  no lease expires early
+//	C11  cluster time advances, never goes backward, and never runs faster than real time
+//	C12  a read reflects every operation that completed before it started
 //
-// A run of the rules workload (Test.Ruled) is also judged by
+// A run of the rules workload (Test.Ruled) has five more checkers:
 //
-//	R1   never more seats are promised than there are: in hands, booked, reserved
-//	R2   nobody overtakes in the queue, and nobody waits for what is there
-//	R3   a borrowed seat is nobody else's before its end or return
-//	R4   a booking is honoured
-//	R5   a policy in force is obeyed
+//	R1   the seats in use, booked and reserved never exceed the licensed count
+//	R2   no request overtakes a waiter, and no waiter waits while seats are available to it
+//	R3   a borrowed seat is not granted to anyone else until it expires or is returned
+//	R4   a job gets its booked seats
+//	R5   every grant complies with the current policy
 //
-// What a verdict rests on: the harness's clock is monotonic and one for all clients; an
-// invocation is stamped before it is sent and a completion after it arrived; the audits
-// are what the nodes really applied (C7 compares them with the hashes that nodes showed
-// while they ran).
+// The verdicts rely on three assumptions. All clients share the harness's monotonic clock. An invocation is
+// timestamped before the request is sent, and a completion after the response arrives. The audit logs show
+// what the nodes really applied (C7 compares them with the hashes that the running nodes reported).
 package checker

@@ -8,17 +8,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckEnough is C0: whether so much happened that the other verdicts mean something. It
-// never finds a run invalid, only not conclusive.
+// CheckEnough is C0. It checks that the run had enough activity for the other verdicts to be meaningful. Its
+// verdict is valid or inconclusive, but never invalid.
 func CheckEnough(r *Run) Verdict {
-	j := newJury("C0", "the run has enough activity")
+	vb := newVerdictBuilder("C0", "the run has enough activity")
 	need := func(where, what string, have, want int) {
-		if j.judged++; have < want {
-			j.missing("%s%s: %d, but at least %d are required", where, what, have, want)
+		if vb.checked++; have < want {
+			vb.inconclusive("%s%s: %d, but at least %d are required", where, what, have, want)
 		}
 	}
 	r.enoughAnswers(need)
-	r.enoughFaults(need, j)
+	r.enoughFaults(need, vb)
 	answered := 0
 	for _, p := range r.Pairs {
 		if p.OK() {
@@ -26,20 +26,20 @@ func CheckEnough(r *Run) Verdict {
 		}
 	}
 	if len(r.Pools) == 0 {
-		j.missing("the run has no pools")
+		vb.inconclusive("the run has no pools")
 	}
 	if len(r.Audits) < len(r.Nodes) || len(r.Audits) == 0 {
-		j.missing("only %d of %d nodes have an audit log", len(r.Audits), len(r.Nodes))
+		vb.inconclusive("only %d of %d nodes have an audit log", len(r.Audits), len(r.Nodes))
 	}
 	for _, phase := range []string{history.PhaseHealed, history.PhaseClosed} {
 		if _, ok := r.Phases[phase]; !ok {
-			j.missing("the run did not reach the phase %q", phase)
+			vb.inconclusive("the run did not reach the phase %q", phase)
 		}
 	}
-	return j.done("%d operations, %d completed, %d faults", len(r.Pairs), answered, len(r.Faults))
+	return vb.done("%d operations, %d completed, %d faults", len(r.Pairs), answered, len(r.Faults))
 }
 
-// Lacks says of which answers a run, as far as it has come, has too few.
+// Lacks lists the kinds of response that the run does not have enough of yet.
 func (r *Run) Lacks() (list []string) {
 	r.enoughAnswers(func(where, what string, have, want int) {
 		if have < want {
@@ -62,11 +62,11 @@ func (r *Run) enoughAnswers(need func(where, what string, have, want int)) {
 	}
 }
 
-// enoughFaults looks at the faults: each family bit, people were at work meanwhile, and
-// all was well before and after.
-func (r *Run) enoughFaults(need func(where, what string, have, want int), j *jury) {
+// enoughFaults checks that each kind of fault took effect, that clients were active during each fault, and
+// that the cluster served requests before the first fault and after the last.
+func (r *Run) enoughFaults(need func(where, what string, have, want int), vb *verdictBuilder) {
 	if len(r.Faults) == 0 {
-		j.missing("no fault was injected")
+		vb.inconclusive("no fault was injected")
 		return
 	}
 	bit := map[string]int{}
@@ -89,7 +89,7 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), j *jur
 	inside := make([]int, len(r.Faults))
 	before, after := 0, 0
 	healed := r.healed()
-	invoked := make([]int64, len(r.Pairs)) // ascending, as the pairs are
+	invoked := make([]int64, len(r.Pairs)) // sorted, because the pairs are in invocation order
 	for n, p := range r.Pairs {
 		invoked[n] = p.Invoke.Time
 		if p.OK() && p.Done.Time < first {
@@ -109,7 +109,7 @@ func (r *Run) enoughFaults(need func(where, what string, have, want int), j *jur
 	need("after the last fault: ", "completed operations", after, r.Require.Healthy)
 }
 
-// tally counts answers by "f/result", also by "feature f/result" where a feature is named.
+// tally counts the responses by "f/result", and also by "feature f/result" if they name a feature.
 func (r *Run) tally() map[string]int {
 	count := map[string]int{}
 	for _, p := range r.Pairs {
@@ -125,7 +125,7 @@ func (r *Run) tally() map[string]int {
 	return count
 }
 
-// featuresOf names the features an answer is about, each once.
+// featuresOf returns the distinct features that a response refers to.
 func featuresOf(op *history.Op) []string {
 	var list []string
 	add := func(f string) {

@@ -4,29 +4,32 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// missed is the release reason of a lease that nobody renewed.
+// missed is the release reason of a lease that expired because it was not renewed.
 const missed = "missed_heartbeat"
 
-// rounding is what milliseconds in answers and two readings of clocks may be off.
+// rounding is the tolerance for millisecond rounding in responses and for the delay between two clock readings.
 const rounding = int64(3e6)
 
-// CheckExpiry is C10: no lease is reclaimed early. In the log: not before its session's
-// last renewal plus lifespan and grace, in cluster time, and (from when that renewal was
-// asked to when somebody had an answer that came after) in real time. In the answers:
-// nobody is told "missed heartbeat" before what an answer promised has passed. Where seats are shared, another
-// session of the group may take the place of one that is past its deadline and in grace.
+// CheckExpiry is C10. It checks that no lease is reclaimed early.
+//
+// In the log, the TTL plus the grace period must have passed since the session's last renewal. This must hold
+// in cluster time, and also in real time, measured from the renewal request to the first response that
+// reflects the expiry. In the responses, no client may be told "missed heartbeat" before the time that an
+// earlier response guaranteed.
+//
+// If seats are shared, another session of the group may replace a lease during its grace period.
 func CheckExpiry(r *Run) Verdict {
-	j := newJury("C10", "no lease expires early")
-	inLog := r.expiryInLog(j)
-	told := r.expiryTold(j)
-	return j.done("%d leases reclaimed in the log, %d told as lost", inLog, told)
+	vb := newVerdictBuilder("C10", "no lease expires early")
+	inLog := r.expiryInLog(vb)
+	told := r.expiryInResponses(vb)
+	return vb.done("%d leases reclaimed in the log, %d told as lost", inLog, told)
 }
 
-// watched is a lease as C10 follows it.
+// watched is a lease that C10 tracks.
 type watched struct {
 	session     string
 	life, grace int64
-	group       string // with the pool; empty: it shares with nobody
+	group       string // feature and share group; empty if the lease is not shared
 }
 
 type renewal struct {
@@ -34,35 +37,35 @@ type renewal struct {
 	index uint64
 }
 
-func (r *Run) expiryInLog(j *jury) int {
+func (r *Run) expiryInLog(vb *verdictBuilder) int {
 	leases := map[uint64]watched{}
 	renewed := map[string]renewal{}
-	joined := map[string]bool{} // groups of which the entry grants a session something
+	joined := map[string]bool{} // share groups that get a new lease in the current entry
 	n := 0
-	judge := func(e *history.Entry, id uint64, renewed map[string]renewal) {
+	validate := func(e *history.Entry, id uint64, renewed map[string]renewal) {
 		x, ok := leases[id]
 		if !ok {
 			return
 		}
 		delete(leases, id)
 		n++
-		j.judged++
+		vb.checked++
 		last, term := renewed[x.session], x.life+x.grace
 		if joined[x.group] {
 			term = x.life
 		}
 		if e.NowNS < last.now+term {
-			j.guilty("entry %d: lease %d is reclaimed %s early in cluster time", e.Index, id, seconds(last.now+term-e.NowNS))
+			vb.violation("entry %d: lease %d is reclaimed %s early in cluster time", e.Index, id, seconds(last.now+term-e.NowNS))
 			return
 		}
 		after, by := r.appliedAfter(last.index), r.appliedBy(e.Index)
 		if by-after < term-rounding && !r.clockBroken(after, by) {
-			j.guilty("entry %d: lease %d is reclaimed at most %s after it was renewed; it was promised %s", e.Index, id, seconds(by-after), seconds(term))
+			vb.violation("entry %d: lease %d is reclaimed at most %s after it was renewed; it was promised %s", e.Index, id, seconds(by-after), seconds(term))
 		}
 	}
 	for _, e := range r.log.Entries {
-		// What was reclaimed in passing may have gone before the entry renewed its session;
-		// not if that renewal still showed it.
+		// A lease that was reclaimed to serve a checkout may have ended before the same entry renewed its
+		// session, unless the result of that renewal still lists it.
 		before, shown := map[string]renewal{}, map[uint64]bool{}
 		clear(joined)
 		renew := func(session string) {
@@ -107,7 +110,7 @@ func (r *Run) expiryInLog(j *jury) int {
 					}
 				}
 			case history.KindExpire:
-				judge(e, c.ID, renewed)
+				validate(e, c.ID, renewed)
 			}
 		}
 		for _, x := range r.log.ended[e.Index] {
@@ -116,7 +119,7 @@ func (r *Run) expiryInLog(j *jury) int {
 				if _, twice := before[leases[x.ID].session]; twice && !shown[x.ID] {
 					last = before
 				}
-				judge(e, x.ID, last)
+				validate(e, x.ID, last)
 			}
 			delete(leases, x.ID)
 		}
@@ -124,8 +127,8 @@ func (r *Run) expiryInLog(j *jury) int {
 	return n
 }
 
-// expiryTold compares what clients were told with what they had been promised.
-func (r *Run) expiryTold(j *jury) int {
+// expiryInResponses checks that no client is told of an expiry before the deadline that it was given.
+func (r *Run) expiryInResponses(vb *verdictBuilder) int {
 	promised := map[uint64]int64{}
 	for _, p := range r.Pairs {
 		if !p.OK() {
@@ -134,7 +137,7 @@ func (r *Run) expiryTold(j *jury) int {
 		for _, x := range leasesIn(p.Done) {
 			grace := x.GraceMS
 			if pool := r.pool(x.Feature, x.Version); pool != nil && pool.ShareBy != "" {
-				grace = 0 // another may have its place by then
+				grace = 0 // another session may replace the lease during its grace period
 			}
 			if x.RemainingMS > 0 {
 				promised[x.ID] = max(promised[x.ID], p.Invoke.Time+(x.RemainingMS+grace)*1e6)
@@ -155,9 +158,9 @@ func (r *Run) expiryTold(j *jury) int {
 				continue
 			}
 			n++
-			j.judged++
+			vb.checked++
 			if early := promised[x.ID] - rounding - p.Done.Time; early > 0 && !r.clockBroken(p.Invoke.Time, p.Done.Time) {
-				j.guilty("operation %d: lease %d is told as lost by a missed heartbeat %s before its time", p.Done.Index, x.ID, seconds(early))
+				vb.violation("operation %d: lease %d is told as lost by a missed heartbeat %s before its time", p.Done.Index, x.ID, seconds(early))
 			}
 		}
 	}

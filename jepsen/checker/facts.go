@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Test is what a run was set up with; it is written to test.edn.
+// Test holds the parameters of a run. It is stored in test.edn.
 type Test struct {
 	Seed        uint64            `edn:"seed"`
 	Name        string            `edn:"name,omitempty"`
@@ -18,30 +18,32 @@ type Test struct {
 	Workload    string            `edn:"workload,omitempty"`
 	Nemesis     []string          `edn:"nemesis,omitempty"`
 	Pools       []Pool            `edn:"pools"`
-	// Ruled: the workload used the queue, bookings, borrowing and policies.
+	// Ruled is true for the rules workload, which uses the wait queue, bookings, borrowing and policies.
 	Ruled   bool    `edn:"ruled,omitempty"`
 	Limits  Limits  `edn:"limits"`
 	Require Require `edn:"require"`
 }
 
-// Pool is one pool as it was licensed.
+// Pool holds the license terms of one pool.
 type Pool struct {
-	Tenant     string `edn:"tenant,omitempty"` // empty: default
+	Tenant     string `edn:"tenant,omitempty"` // empty for the default tenant
 	Feature    string `edn:"feature"`
 	Version    string `edn:"version,omitempty"`
 	Total      int    `edn:"total"`
 	LifespanNS int64  `edn:"lifespan-ns"`
 	GraceNS    int64  `edn:"grace-ns"`
-	// ShareBy is any of the letters u, h, d, v; ShareMax the most sessions on a seat, ShareTotal of a group.
+	// ShareBy is any combination of the letters u, h, d and v, as in history.Entitlement. ShareMax limits the
+	// sessions on one seat, and ShareTotal limits the sessions in one share group.
 	ShareBy    string `edn:"share-by,omitempty"`
 	ShareMax   int    `edn:"share-max,omitempty"`
 	ShareTotal int    `edn:"share-total,omitempty"`
 }
 
-// term is how long a lease is charged after its last heartbeat.
+// term returns how long a lease stays in use after its last heartbeat, which is the TTL plus the grace period.
 func (p *Pool) term() int64 { return p.LifespanNS + p.GraceNS }
 
-// group names who counts as one holder in the pool: its share group, or the session.
+// group returns the identity that counts as one holder in the pool: the share group if there is one, and
+// otherwise the session.
 func (p *Pool) group(user, host, session string) string {
 	if p.ShareBy == "" || strings.Trim(p.ShareBy, "uh") != "" {
 		return "session " + session
@@ -60,36 +62,35 @@ func (p *Pool) group(user, host, session string) string {
 	return "group " + strings.Join(parts, "@")
 }
 
-// Limits are the service's promises in nanoseconds.
+// Limits are the timing guarantees of the service, in nanoseconds.
 type Limits struct {
-	TickNS    int64 `edn:"tick-ns"`     // how often time moves and expirations are looked for
-	MaxStepNS int64 `edn:"max-step-ns"` // the most that cluster time moves at once
-	// ElectionNS is how long a change of leader may take, from the loss of one to the
-	// first answer of the next.
+	TickNS    int64 `edn:"tick-ns"`     // how often the leader advances cluster time and expires leases
+	MaxStepNS int64 `edn:"max-step-ns"` // the largest single advance of cluster time
+	// ElectionNS is how long a failover may take, from the loss of a leader to the first response of the next one.
 	ElectionNS int64 `edn:"election-ns"`
-	// GapNS is the longest allowed gap in service, GapsNS that of certain fault families.
+	// GapNS is the longest outage allowed. GapsNS overrides it for individual kinds of fault.
 	GapNS  int64            `edn:"gap-ns"`
 	GapsNS map[string]int64 `edn:"gaps-ns,omitempty"`
 }
 
-// DefaultLimits are those of a cluster with default timers on a local network. The gap
-// allows for a client's retries after an election.
+// DefaultLimits returns the limits for a cluster with default timers on a local network. The outage limit
+// leaves time for a client's retries after an election.
 func DefaultLimits() Limits {
 	const second = int64(1e9)
 	return Limits{TickNS: second, MaxStepNS: 3 * second, ElectionNS: 5 * second, GapNS: 15 * second}
 }
 
-// Require is how much must have happened for a run to be conclusive. Keys are
+// Require is the minimum activity of a conclusive run. The keys of PerPool and Overall have the form
 // "f/result", as in "checkout/no_seats".
 type Require struct {
 	PerPool  map[string]int `edn:"per-pool,omitempty"`  // in each pool of Test.Pools
 	Overall  map[string]int `edn:"overall,omitempty"`   // in the whole run
-	Faults   map[string]int `edn:"faults,omitempty"`    // faults that bit, by family; a family that was tried must have bitten once
-	PerFault int            `edn:"per-fault,omitempty"` // operations invoked in each fault's window
-	Healthy  int            `edn:"healthy,omitempty"`   // operations answered before the first fault, and after the last
+	Faults   map[string]int `edn:"faults,omitempty"`    // faults that took effect, by kind; at least one for each kind that was tried
+	PerFault int            `edn:"per-fault,omitempty"` // operations invoked during each fault
+	Healthy  int            `edn:"healthy,omitempty"`   // operations completed before the first fault, and again after the last
 }
 
-// DefaultRequire asks for enough of everything in a short run.
+// DefaultRequire returns minimums that a short run can reach.
 func DefaultRequire() Require {
 	return Require{
 		PerPool:  map[string]int{"checkout/granted": 20, "checkout/no_seats": 3, "renew/done": 20, "checkin/done": 10},
@@ -99,21 +100,21 @@ func DefaultRequire() Require {
 	}
 }
 
-// Window is a fault from its start to its stop.
+// Window is a fault with its start and end times.
 type Window struct {
 	history.Fault
 	From, To int64
 }
 
-// Facts are Test and what the nemesis and the runner noted in the history.
+// Facts combines the parameters of a run with the faults and phases recorded in its history.
 type Facts struct {
 	Test
 	Faults []Window
-	Phases map[string]int64 // name to time
+	Phases map[string]int64 // start time by phase name
 	End    int64
 }
 
-// FactsOf collects the facts. A fault without a stop lasts to the end of the run.
+// FactsOf extracts the faults and phases from a history. A fault without a stop record lasts until the end of the run.
 func FactsOf(t Test, ops []history.Op) (Facts, error) {
 	f := Facts{Test: t, Phases: map[string]int64{}}
 	open := map[string]int{}
@@ -147,7 +148,7 @@ func FactsOf(t Test, ops []history.Op) (Facts, error) {
 	return f, nil
 }
 
-// healed is when the last fault was over; 0 without any.
+// healed returns when the last fault ended, or 0 if there were no faults.
 func (f *Facts) healed() int64 {
 	var t int64
 	for i := range f.Faults {
@@ -156,8 +157,8 @@ func (f *Facts) healed() int64 {
 	return t
 }
 
-// clockBroken says whether [from, to] meets a fault that suspends the promises that rest
-// on clocks. What such a fault did may last for one term of a lease.
+// clockBroken reports whether [from, to] overlaps a fault that suspends the guarantees that depend on clocks.
+// The effect of such a fault can outlast it by one TTL plus grace period.
 func (f *Facts) clockBroken(from, to int64) bool {
 	var after int64
 	for i := range f.Pools {
@@ -172,8 +173,8 @@ func (f *Facts) clockBroken(from, to int64) bool {
 	return false
 }
 
-// pool finds the pool of a feature; nil if the run does not know it, or has several
-// versions of it and none is named.
+// pool returns the pool of a feature. It returns nil if the feature is unknown, or if it has several versions
+// and version does not select one.
 func (f *Facts) pool(feature, version string) *Pool {
 	var found *Pool
 	for i := range f.Pools {

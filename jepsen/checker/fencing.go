@@ -12,18 +12,18 @@ type seatKey struct {
 	number           int
 }
 
-// CheckFencing is C4: every new grant of a seat has a higher token than all before it, in
-// the log and as clients saw it; and the toy resource, which knows tokens only, never
-// accepted one that was older than one it had accepted.
+// CheckFencing is C4. It checks that each grant of a seat has a higher fencing token than all earlier grants,
+// both in the log and in the responses. It also checks that the mock resource, which sees only tokens, never
+// accepted a token lower than one it had already accepted.
 func CheckFencing(r *Run) Verdict {
-	j := newJury("C4", "fencing tokens increase")
-	grants := r.tokensInLog(j)
-	r.tokensAnswered(j)
-	writes := r.writes(j)
-	return j.done("%d grants in the log, %d writes to guarded resources", grants, writes)
+	vb := newVerdictBuilder("C4", "fencing tokens increase")
+	grants := r.tokensInLog(vb)
+	r.tokensInResponses(vb)
+	writes := r.writes(vb)
+	return vb.done("%d grants in the log, %d writes to guarded resources", grants, writes)
 }
 
-func (r *Run) tokensInLog(j *jury) int {
+func (r *Run) tokensInLog(vb *verdictBuilder) int {
 	last := map[seatKey]uint64{}
 	known := map[uint64]bool{}
 	grants := 0
@@ -39,11 +39,11 @@ func (r *Run) tokensInLog(j *jury) int {
 				}
 				known[x.ID] = true
 				grants++
-				j.judged++
+				vb.checked++
 				for _, n := range x.Seats {
 					k := seatKey{x.Feature, x.Version, n}
 					if x.Token <= last[k] {
-						j.guilty("entry %d: seat %d of %s is granted with token %d after %d", e.Index, n, x.Feature, x.Token, last[k])
+						vb.violation("entry %d: seat %d of %s is granted with token %d after %d", e.Index, n, x.Feature, x.Token, last[k])
 					}
 					last[k] = max(last[k], x.Token)
 				}
@@ -53,8 +53,8 @@ func (r *Run) tokensInLog(j *jury) int {
 	return grants
 }
 
-// tokensAnswered compares grants of which one was answered before the other was asked.
-func (r *Run) tokensAnswered(j *jury) {
+// tokensInResponses compares the fencing tokens of two grants if one completed before the other was requested.
+func (r *Run) tokensInResponses(vb *verdictBuilder) {
 	type grant struct {
 		asked, answered int64
 		x               history.Lease
@@ -70,7 +70,7 @@ func (r *Run) tokensAnswered(j *jury) {
 			continue
 		}
 		for _, x := range v.Leases {
-			j.judged++
+			vb.checked++
 			for _, n := range x.Seats {
 				k := seatKey{x.Feature, x.Version, n}
 				if bySeat[k] == nil {
@@ -81,7 +81,7 @@ func (r *Run) tokensAnswered(j *jury) {
 		}
 	}
 	for _, k := range order {
-		asked := bySeat[k] // by the time they were asked, as the pairs are
+		asked := bySeat[k] // in invocation order, like the pairs
 		answered := slices.Clone(asked)
 		slices.SortStableFunc(answered, func(a, b grant) int { return cmp.Compare(a.answered, b.answered) })
 		var high grant
@@ -93,14 +93,14 @@ func (r *Run) tokensAnswered(j *jury) {
 				}
 			}
 			if g.x.ID != high.x.ID && g.x.Token <= high.x.Token {
-				j.guilty("seat %d of %s: lease %d was granted with token %d after lease %d with %d", k.number, k.feature, g.x.ID, g.x.Token, high.x.ID, high.x.Token)
+				vb.violation("seat %d of %s: lease %d was granted with token %d after lease %d with %d", k.number, k.feature, g.x.ID, g.x.Token, high.x.ID, high.x.Token)
 			}
 		}
 	}
 }
 
-// writes judges what the guarded resources did, in their own order.
-func (r *Run) writes(j *jury) int {
+// writes validates the decisions of each guarded resource, in the order in which it made them.
+func (r *Run) writes(vb *verdictBuilder) int {
 	byResource := map[string][]*history.Op{}
 	var order []string
 	for _, p := range r.Pairs {
@@ -124,12 +124,12 @@ func (r *Run) writes(j *jury) int {
 		for _, op := range list {
 			v := op.Value.(*history.Write)
 			n++
-			j.judged++
+			vb.checked++
 			if v.Result == history.Accepted && v.Token < max(high, v.Highest) {
-				j.guilty("operation %d: resource %s accepted token %d after %d", op.Index, name, v.Token, max(high, v.Highest))
+				vb.violation("operation %d: resource %s accepted token %d after %d", op.Index, name, v.Token, max(high, v.Highest))
 			}
 			if v.Result == history.Rejected && v.Highest != 0 && v.Token >= v.Highest {
-				j.guilty("operation %d: resource %s rejected token %d, the highest it saw is %d", op.Index, name, v.Token, v.Highest)
+				vb.violation("operation %d: resource %s rejected token %d, the highest it saw is %d", op.Index, name, v.Token, v.Highest)
 			}
 			if v.Result == history.Accepted {
 				high = max(high, v.Token)

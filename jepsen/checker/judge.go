@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// Checker judges one promise.
+// Checker validates one guarantee.
 type Checker func(*Run) Verdict
 
-// Options of Judge.
+// Options configures Judge.
 type Options struct {
-	// Dir is where pages are written (porcupine's); empty: none.
+	// Dir is the directory for Porcupine's visualizations of failures. If it is empty, none are written.
 	Dir string
-	// Only names the checkers to ask; empty means all.
+	// Only names the checkers to run. If it is empty, all of them run.
 	Only []string
 }
 
-// Report is the judgement of a run; it is written to results.edn.
+// Report holds the verdicts of a run. It is stored in results.edn.
 type Report struct {
 	Result   Result    `edn:"result"`
 	Verdicts []Verdict `edn:"verdicts"`
@@ -30,7 +30,7 @@ const (
 	ExitNotConclusive = 2
 )
 
-// Exit is the exit code: invalid before not conclusive.
+// Exit returns the exit code for the report's result.
 func (r *Report) Exit() int {
 	switch r.Result {
 	case Valid:
@@ -41,7 +41,7 @@ func (r *Report) Exit() int {
 	return ExitNotConclusive
 }
 
-// Of gives the verdict of one checker by name.
+// Of returns the verdict of the named checker, or nil.
 func (r *Report) Of(name string) *Verdict {
 	for i := range r.Verdicts {
 		if r.Verdicts[i].Name == name {
@@ -51,12 +51,12 @@ func (r *Report) Of(name string) *Verdict {
 	return nil
 }
 
-// plainOnly are the checkers that know seats which are taken and given back, and nothing
-// that reserves, books, lends or queues them.
+// plainOnly lists the checkers that understand only checkouts and check-ins, and not reservations, bookings,
+// borrowing or the wait queue.
 var plainOnly = []string{"C2", "C5", "C10"}
 
-// Judge asks all checkers. C0 comes first in the report and is asked last: it also says
-// whether the others knew.
+// Judge runs the checkers. C0 comes first in the report but runs last, because it also lists the other
+// checkers that were inconclusive.
 func Judge(r *Run, o Options) Report {
 	var rep Report
 	asked := func(name string) bool { return len(o.Only) == 0 || slices.Contains(o.Only, name) }
@@ -85,7 +85,7 @@ func Judge(r *Run, o Options) Report {
 	return rep
 }
 
-// enough puts C0 first.
+// enough runs C0 and inserts its verdict at the start of the report.
 func (rep *Report) enough(r *Run) {
 	v := CheckEnough(r)
 	var unsure []string

@@ -7,69 +7,68 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// stretch is a time in which a seat may be, or certainly is, in somebody's hands.
-type stretch struct {
+// holdInterval is an interval during which a client holds, or may hold, a seat.
+type holdInterval struct {
 	feature  string
-	seat     int // 0: a seat nobody knows the number of
-	count    int // of such seats
+	seat     int // 0 if the seat number is unknown
+	count    int // number of seats
 	from, to int64
-	certain  bool // a client believes in it all that time
+	certain  bool // a client believes that it holds the seat for the whole interval
 }
 
-// CheckLeaks is C5: once the faults are over and every lease that nobody holds had time
-// to run out (lifespan, grace, two ticks and an election), the seats in use are those
-// that clients have in their hands, no more and no less; and after all sessions were
-// closed, none.
+// CheckLeaks is C5. It checks that the seats in use are exactly those that clients hold, and that none are in
+// use after all sessions have closed. It starts checking when the faults are over and abandoned leases have
+// had time to expire (the TTL, the grace period, two ticks and an election).
 func CheckLeaks(r *Run) Verdict {
-	j := newJury("C5", "no seat leaks")
+	vb := newVerdictBuilder("C5", "no seat leaks")
 	healed, ok := r.Phases[history.PhaseHealed]
 	if !ok {
-		j.missing("the run never came to the phase %q", history.PhaseHealed)
-		return j.done("")
+		vb.inconclusive("the run never came to the phase %q", history.PhaseHealed)
+		return vb.done("")
 	}
 	healed = max(healed, r.healed())
 	closed, hasClosed := r.Phases[history.PhaseClosed]
-	stretches := r.stretches()
+	holdIntervals := r.holdIntervals()
 	empty := map[string]int{}
 	for i := range r.Pools {
 		p := &r.Pools[i]
 		wait := p.term() + p.term()/100 + 2*r.Limits.TickNS + r.Limits.ElectionNS
-		var mine []stretch
-		for _, s := range stretches {
+		var mine []holdInterval
+		for _, s := range holdIntervals {
 			if s.feature == p.Feature {
 				mine = append(mine, s)
 			}
 		}
-		for _, pair := range r.Pairs { // ascending by invocation
+		for _, pair := range r.Pairs { // in invocation order
 			in, ok := usedBy(pair, p)
 			if !ok || pair.Invoke.Time < healed+wait {
 				continue
 			}
-			j.judged++
+			vb.checked++
 			asked, answered := pair.Invoke.Time, pair.Done.Time
-			mine = slices.DeleteFunc(mine, func(s stretch) bool { return s.to < asked-wait })
-			low, high := inHands(mine, asked, answered, wait)
+			mine = slices.DeleteFunc(mine, func(s holdInterval) bool { return s.to < asked-wait })
+			low, high := heldBounds(mine, asked, answered, wait)
 			if in > high {
-				j.guilty("operation %d: %d seats of %s are in use at %s, at most %d can be in anybody's hands", pair.Done.Index, in, p.Feature, seconds(answered), high)
+				vb.violation("operation %d: %d seats of %s are in use at %s, at most %d can be in anybody's hands", pair.Done.Index, in, p.Feature, seconds(answered), high)
 			}
 			if in < low {
-				j.guilty("operation %d: %d seats of %s are in use at %s, clients believe in %d", pair.Done.Index, in, p.Feature, seconds(answered), low)
+				vb.violation("operation %d: %d seats of %s are in use at %s, clients believe in %d", pair.Done.Index, in, p.Feature, seconds(answered), low)
 			}
 			if hasClosed && asked >= max(closed, healed)+wait {
 				empty[p.Feature]++
 				if in != 0 {
-					j.guilty("operation %d: %d seats of %s are in use %s after all sessions were closed", pair.Done.Index, in, p.Feature, seconds(asked-closed))
+					vb.violation("operation %d: %d seats of %s are in use %s after all sessions were closed", pair.Done.Index, in, p.Feature, seconds(asked-closed))
 				}
 			}
 		}
 		if empty[p.Feature] == 0 {
-			j.missing("pool %s was not looked at %s after all sessions were closed", p.Feature, seconds(wait))
+			vb.inconclusive("pool %s was not looked at %s after all sessions were closed", p.Feature, seconds(wait))
 		}
 	}
-	return j.done("%d looks at pools after healing", j.judged)
+	return vb.done("%d looks at pools after healing", vb.checked)
 }
 
-// usedBy is what a consistent status answer says of the pool.
+// usedBy returns how many seats of the pool are in use according to a consistent status response.
 func usedBy(pair history.Pair, p *Pool) (n int, ok bool) {
 	if !pair.OK() {
 		return 0, false
@@ -86,9 +85,9 @@ func usedBy(pair history.Pair, p *Pool) (n int, ok bool) {
 	return n, ok
 }
 
-// inHands bounds the seats that are in somebody's hands from asked to answered. A seat
-// that was let go less than wait ago may still be charged.
-func inHands(list []stretch, asked, answered, wait int64) (low, high int) {
+// heldBounds returns lower and upper bounds for the number of seats that clients hold between asked and
+// answered. A seat that was abandoned less than wait ago may still be in use.
+func heldBounds(list []holdInterval, asked, answered, wait int64) (low, high int) {
 	sure, may := map[int]bool{}, map[int]bool{}
 	hidden := 0
 	for _, s := range list {
@@ -107,9 +106,9 @@ func inHands(list []stretch, asked, answered, wait int64) (low, high int) {
 	return len(sure), len(may) + hidden
 }
 
-// stretches collects who may have had what, by their beginning.
-func (r *Run) stretches() []stretch {
-	var list []stretch
+// holdIntervals returns all intervals during which a client may have held a seat, sorted by start time.
+func (r *Run) holdIntervals() []holdInterval {
+	var list []holdInterval
 	kills := r.kills()
 	for i := range r.Beliefs {
 		b := &r.Beliefs[i]
@@ -118,7 +117,7 @@ func (r *Run) stretches() []stretch {
 			to = min(to, at)
 		}
 		for _, n := range b.Lease.Seats {
-			list = append(list, stretch{b.Lease.Feature, n, 1, b.From, to, true})
+			list = append(list, holdInterval{b.Lease.Feature, n, 1, b.From, to, true})
 		}
 	}
 	for _, p := range r.Pairs {
@@ -127,8 +126,8 @@ func (r *Run) stretches() []stretch {
 			if !p.Unknown() {
 				break
 			}
-			for _, it := range v.Items { // it may hold seats that nobody was told of
-				list = append(list, stretch{it.Feature, 0, it.Count, p.Invoke.Time, p.Invoke.Time, false})
+			for _, it := range v.Items { // the checkout may have been granted without the client's knowledge
+				list = append(list, holdInterval{it.Feature, 0, it.Count, p.Invoke.Time, p.Invoke.Time, false})
 			}
 			continue
 		}
@@ -137,15 +136,15 @@ func (r *Run) stretches() []stretch {
 		}
 		for _, x := range leasesIn(p.Done) {
 			for _, n := range x.Seats {
-				list = append(list, stretch{x.Feature, n, 1, p.Invoke.Time, p.Done.Time, false})
+				list = append(list, holdInterval{x.Feature, n, 1, p.Invoke.Time, p.Done.Time, false})
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b stretch) int { return cmp.Compare(a.from, b.from) })
+	slices.SortStableFunc(list, func(a, b holdInterval) int { return cmp.Compare(a.from, b.from) })
 	return list
 }
 
-// leasesIn are the leases that an answer shows as held by whoever asked.
+// leasesIn returns the caller's leases that a response lists.
 func leasesIn(op *history.Op) []history.Lease {
 	switch v := op.Value.(type) {
 	case *history.Checkout:

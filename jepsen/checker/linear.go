@@ -12,58 +12,58 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Bounds of the search for a linearization.
+// Limits of the search for a linearization.
 const (
-	// chunk is how many operations of the patched history are searched at once. The log
-	// gives the state at each cut, and C1 that the cuts agree with real time.
+	// chunk is how many operations of the patched history are searched at a time. The log provides the state
+	// at each chunk boundary, and C1 checks that the boundaries agree with real time.
 	chunk = 400
-	// windowOps and windowProcesses bound what is searched without the log: beyond them
-	// the search explodes.
+	// windowOps and windowProcesses limit a window that is searched without the log. Larger windows make the
+	// search too slow.
 	windowOps, windowProcesses = 300, 10
-	// smallWindow is where halving a window that is too hard ends.
+	// smallWindow is the smallest size that a window is halved to when its search is too hard.
 	smallWindow = 16
-	// searchSteps bounds one search.
+	// searchSteps limits the steps of one search.
 	searchSteps = 60_000
-	// mostPages is how many visualisations are written.
-	mostPages = 10
+	// maxPages limits how many visualizations are written.
+	maxPages = 10
 )
 
-// forever is the return of an operation that was never answered.
+// forever is the return time of an operation that never got a response.
 const forever = math.MaxInt64 / 2
 
-// CheckLinear is C2: the answers about each pool are those of one pool used by one client
-// at a time. It is searched for twice with porcupine: patched, that is with what the log
-// says of unanswered operations and of leases that ran out, over the whole history; and
-// black-box, from answers alone, in windows. dir is where pages about failures go.
+// CheckLinear is C2. It uses Porcupine to check that the responses for each pool are linearizable, in two
+// ways. The first search covers the whole history, patched with what the log shows about operations without a
+// response and about expired leases. The second is a black-box search that uses only the responses and works
+// on windows of the history. Visualizations of failures are written to dir.
 func CheckLinear(r *Run, dir string) Verdict {
-	l := &linear{r: r, j: newJury("C2", "each pool is linearizable"), dir: dir}
-	until := r.licencesStill()
+	l := &linear{r: r, vb: newVerdictBuilder("C2", "each pool is linearizable"), dir: dir}
+	until := r.firstLicenseChange()
 	patched, windows, crowded, vague := 0, 0, 0, 0
 	steps := l.patch()
 	for i := range r.Pools {
 		p := &r.Pools[i]
 		if r.pool(p.Feature, "") != p {
-			l.j.note("pool %s has several versions: left to C1", p.Feature)
-			l.j.v.Cases--
+			l.vb.note("pool %s has several versions: left to C1", p.Feature)
+			l.vb.v.Cases--
 			continue
 		}
 		patched += l.whole(p, steps[p.Feature], until)
 		w := l.windows(p, min(until, l.r.beforeRestores()))
 		windows, crowded, vague = windows+w.searched, crowded+w.crowded, vague+w.vague
 		if w.searched <= w.vague {
-			l.j.missing("pool %s: without the log %d windows could be searched, %d had more than %d processes and in %d too much was unanswered",
+			l.vb.inconclusive("pool %s: without the log %d windows could be searched, %d had more than %d processes and in %d too much was unanswered",
 				p.Feature, w.searched, w.crowded, windowProcesses, w.vague)
 		}
 		if len(steps[p.Feature]) == 0 {
-			l.j.missing("pool %s: the log says nothing of it", p.Feature)
+			l.vb.inconclusive("pool %s: the log says nothing of it", p.Feature)
 		}
 	}
-	return l.j.done("%d operations with the log; %d windows without it (left out: %d with too many processes, %d with too much unanswered)", patched, windows, crowded, vague)
+	return l.vb.done("%d operations with the log; %d windows without it (left out: %d with too many processes, %d with too much unanswered)", patched, windows, crowded, vague)
 }
 
 type linear struct {
 	r     *Run
-	j     *jury
+	vb    *verdictBuilder
 	dir   string
 	pages int
 }
@@ -71,18 +71,18 @@ type linear struct {
 // timed is a step with the interval in which it took effect.
 type timed struct {
 	step
-	call, ret int64
-	process   int
-	op        int64 // line of the history, -1 for entries of the log
-	began     int64 // when it was asked; call may be later, in a window
-	settled   int64 // when a later answer shows what became of it (windows)
-	sdk       bool  // asked by the SDK, which gives back by itself what nobody was told of
-	toldAgain bool  // its answer may be that to an earlier try (windows)
+	call, ret     int64
+	process       int
+	op            int64 // index in the history, or -1 if the step comes only from the log
+	began         int64 // when the request was sent; a window may move call later
+	settled       int64 // when a later response revealed the outcome (windows only)
+	sdk           bool  // sent by the SDK, which releases unreported grants by itself
+	maybeReplayed bool  // the response may repeat the result of an earlier attempt (windows only)
 }
 
-// licencesStill is when a licence was first changed while clients were at work: pools
-// are not of constant size from then on, and are left to C1.
-func (r *Run) licencesStill() int64 {
+// firstLicenseChange returns when a license first changed while clients were active. Pool sizes are not
+// constant after that, so only C1 checks the rest of the run.
+func (r *Run) firstLicenseChange() int64 {
 	used := false
 	for _, p := range r.Pairs {
 		switch p.Invoke.F {
@@ -97,7 +97,7 @@ func (r *Run) licencesStill() int64 {
 	return math.MaxInt64
 }
 
-// search looks for a linearization. A search that is given up is Unknown.
+// search looks for a linearization. It returns Unknown if it reaches the step limit.
 func (l *linear) search(p *Pool, from poolState, ops []timed, name string) Result {
 	var list []porcupine.Operation
 	for _, o := range ops {
@@ -110,19 +110,19 @@ func (l *linear) search(p *Pool, from poolState, ops []timed, name string) Resul
 	case over():
 		return Unknown
 	}
-	if l.dir != "" && l.pages < mostPages {
+	if l.dir != "" && l.pages < maxPages {
 		l.pages++
 		m, _ := p.porcupineModel(from, searchSteps)
 		_, info := porcupine.CheckOperationsVerbose(m, list, 0)
 		file := fmt.Sprintf("porcupine-%s-%s.html", p.Feature, name)
 		if err := porcupine.VisualizePath(m, info, filepath.Join(l.dir, file)); err == nil {
-			l.j.v.Files = append(l.j.v.Files, file)
+			l.vb.v.Files = append(l.vb.v.Files, file)
 		}
 	}
 	return Invalid
 }
 
-// whole searches the patched history chunk by chunk, in the order of the log.
+// whole searches the patched history one chunk at a time, in log order.
 func (l *linear) whole(p *Pool, ops []timed, until int64) int {
 	state := newState(nil)
 	n := 0
@@ -139,22 +139,22 @@ func (l *linear) whole(p *Pool, ops []timed, until int64) int {
 			}
 			next = s
 		}
-		l.j.judged++
+		l.vb.checked++
 		n += len(part)
 		verdict := l.search(p, state, part, fmt.Sprintf("log-%d", at))
 		switch {
 		case verdict == Invalid, verdict == Unknown && !inOrder:
-			l.j.guilty("pool %s: operations %d to %d of the patched history cannot be put in order", p.Feature, at, at+len(part)-1)
+			l.vb.violation("pool %s: operations %d to %d of the patched history cannot be put in order", p.Feature, at, at+len(part)-1)
 		case verdict == Unknown && !inTime(part):
-			l.j.missing("pool %s: the search of operations %d to %d was given up", p.Feature, at, at+len(part)-1)
+			l.vb.inconclusive("pool %s: the search of operations %d to %d was given up", p.Feature, at, at+len(part)-1)
 		}
 		state = next
 	}
 	return n
 }
 
-// inTime says whether the order of the steps contradicts no real time: then, if it is
-// legal too, it is itself what the search looks for.
+// inTime reports whether the order of the steps is consistent with real time. If that order is also legal, it
+// is a linearization.
 func inTime(ops []timed) bool {
 	var latest int64
 	for _, o := range ops {
@@ -165,16 +165,16 @@ func inTime(ops []timed) bool {
 	return true
 }
 
-// patch makes the steps of each pool out of the log, with the intervals of the answers
-// where there were some, and of what is known of the log's times where not.
+// patch builds the steps of each pool from the log. A step takes its time interval from the client operation
+// if there was a response, and otherwise from the time bounds of its log entry.
 func (l *linear) patch() map[string][]timed {
 	r := l.r
 	out := map[string][]timed{}
 	if !r.log.Whole {
-		l.j.missing("the history cannot be patched: %s", r.log.Why)
+		l.vb.inconclusive("the history cannot be patched: %s", r.log.Why)
 		return out
 	}
-	where := map[uint64]string{} // lease to feature
+	where := map[uint64]string{} // feature by lease ID
 	next := 0
 	for _, e := range r.log.Entries {
 		first := next
@@ -185,8 +185,8 @@ func (l *linear) patch() map[string][]timed {
 		}
 		here := r.acks[first:next]
 		used := make([]bool, len(here))
-		// How many steps a lease's feature had before this entry, or before the restore in it
-		// that took the lease.
+		// For each lease that ends in this entry, count the steps that its feature had before the entry, or
+		// before the restore that removed the lease.
 		before := map[uint64]int{}
 		for _, x := range r.log.ended[e.Index] {
 			before[x.ID] = len(out[where[x.ID]])
@@ -203,7 +203,7 @@ func (l *linear) patch() map[string][]timed {
 			t := timed{op: -1}
 			t.call, t.ret = r.span(e.Index)
 			for n, a := range here {
-				if !used[n] && !a.read && a.index == e.Index && meant(a.pair, c) && differs(a.pair.Done, c) == "" {
+				if !used[n] && !a.read && a.index == e.Index && matchesCommand(a.pair, c) && differs(a.pair.Done, c) == "" {
 					used[n] = true
 					t.call, t.ret, t.op, t.process = a.pair.Invoke.Time, a.pair.Done.Time, a.pair.Done.Index, int(a.pair.Invoke.Process)
 					break
@@ -226,26 +226,26 @@ func (l *linear) patch() map[string][]timed {
 	return out
 }
 
-// span is when an entry took effect, as far as answers tell. Where they contradict each
-// other C1 says so, and the span is wide.
+// span returns the interval in which an entry took effect, as far as the responses show. If the responses
+// contradict each other, C1 reports that, and span returns the interval between the two bounds.
 func (r *Run) span(index uint64) (call, ret int64) {
 	call, ret = r.appliedAfter(index), min(r.appliedBy(index), forever)
 	return min(call, ret), max(call, ret)
 }
 
-// look adds a read of a pool's use.
+// look adds a step for each pool in a status response.
 func (l *linear) look(out map[string][]timed, a ack) {
 	v, ok := a.pair.Done.Value.(*history.Status)
 	if !ok || v.Stale || v.Result != history.Done {
 		return
 	}
 	for _, p := range v.Pools {
-		out[p.Feature] = append(out[p.Feature], timed{step: step{kind: stepLook, used: p.InUse},
+		out[p.Feature] = append(out[p.Feature], timed{step: step{kind: stepStatus, used: p.InUse},
 			call: a.pair.Invoke.Time, ret: a.pair.Done.Time, process: int(a.pair.Invoke.Process), op: a.pair.Done.Index})
 	}
 }
 
-// logged adds the steps that one command of the log is.
+// logged adds the steps for one command in the log.
 func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history.Entry, c *history.Command, t timed) {
 	if e.Stale {
 		return
@@ -258,7 +258,7 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 	switch c.Kind {
 	case history.KindCheckout:
 		if reason := c.Result.Reason; reason != "" {
-			if p := r.soleDenied(c.Items, reason); p != nil && !c.Result.Replayed {
+			if p := r.deniedPool(c.Items, reason); p != nil && !c.Result.Replayed {
 				add(p.Feature, step{kind: stepDeny, session: session, group: p.group(c.User, c.Host, c.Session), count: c.Items[0].Count, reason: reason})
 			}
 			return
@@ -286,12 +286,12 @@ func (r *Run) logged(out map[string][]timed, where map[uint64]string, e *history
 	}
 }
 
-// reclaimed adds the leases that ended in the entry without a command that says so. They
-// made room for a checkout, or a restore took them, so they go before what the entry did
-// to their pool.
+// reclaimed adds release steps for leases that ended in the entry without an explicit command. Such a lease
+// was reclaimed to serve a checkout or removed by a restore, so its step goes before the entry's other steps
+// for that pool.
 func (r *Run) reclaimed(out map[string][]timed, where map[uint64]string, e *history.Entry, before map[uint64]int) {
 	ended := slices.Clone(r.log.ended[e.Index])
-	// The last place first: then none moves another.
+	// Insert at the highest position first, so that no insertion shifts a later one.
 	slices.SortStableFunc(ended, func(a, b history.AuditEnded) int { return cmp.Compare(before[b.ID], before[a.ID]) })
 	for _, x := range ended {
 		id := x.ID
@@ -305,8 +305,8 @@ func (r *Run) reclaimed(out map[string][]timed, where map[uint64]string, e *hist
 	}
 }
 
-// soleDenied is the pool that a denial is about; nil if it can be about several things.
-func (r *Run) soleDenied(items []history.Item, reason string) *Pool {
+// deniedPool returns the pool that a denial refers to, or nil if that is ambiguous.
+func (r *Run) deniedPool(items []history.Item, reason string) *Pool {
 	if len(items) != 1 || reason != "no_seats" && reason != "sessions_exceeded" {
 		return nil
 	}

@@ -322,7 +322,7 @@ func TestServiceBugsAreFoundInOtherRunsToo(t *testing.T) {
 				seeds = 1
 			}
 			for seed := range seeds {
-				if _, rep := judge(t, newMini(100+seed, c.bug), c.name); rep.Of(c.name).Result != Invalid {
+				if _, rep := validate(t, newMini(100+seed, c.bug), c.name); rep.Of(c.name).Result != Invalid {
 					t.Errorf("seed %d: %s is %s", 100+seed, c.name, rep.Of(c.name).Result)
 				}
 			}

@@ -9,21 +9,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckOnce is C6: a request takes its seats once. Linearizability cannot see a second
-// seat after a reconnect, because two grants to two strangers are a legal history; who
-// asked, and how often, has to be counted. In the log: one effect for each session,
-// incarnation and number; one lease per session and pool, of the size that was asked;
-// and for each logical client (which signs as the session's instance) no more grants
-// than it ever asked for. In the answers: one lease per request, and another one only if
-// the first had ended when the client came back as a new run and asked again.
+// CheckOnce is C6. It checks that a request takes effect only once. A linearizability check cannot detect a
+// duplicate grant after a reconnection, because two grants to two different clients form a legal history.
+// This checker therefore counts the requests of each client.
+//
+// In the log, each combination of session, incarnation and sequence number takes effect once. A session has
+// at most one lease per pool, with the requested count. A logical client, identified by the session's
+// instance ID, gets no more grants than it requested.
+//
+// In the responses, each request gets one lease. It may get a second one only if the first had ended when the
+// restarted client repeated the request.
 func CheckOnce(r *Run) Verdict {
-	j := newJury("C6", "each request takes effect once")
-	again := r.onceAnswered(j)
-	grants := r.onceInLog(j, again)
-	return j.done("%d grants counted against who asked for them", grants)
+	vb := newVerdictBuilder("C6", "each request takes effect once")
+	again := r.onceInResponses(vb)
+	grants := r.onceInLog(vb, again)
+	return vb.done("%d grants counted against who asked for them", grants)
 }
 
-// holder is one session in one pool.
+// holder identifies one session's lease in one pool.
 type holder struct{ session, feature, version string }
 
 type numbered struct {
@@ -34,18 +37,18 @@ type numbered struct {
 // perClient is a logical client and a feature.
 type perClient struct{ client, feature string }
 
-// granted is a lease and the entry that made it.
+// granted is a lease and the log entry that created it.
 type granted struct{ entry, lease uint64 }
 
-func (r *Run) onceInLog(j *jury, again map[perClient]int) int {
+func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 	effects := map[numbered]uint64{}
 	held := map[holder]uint64{}
 	where := map[uint64]holder{}
 	grants := map[perClient][]granted{}
-	wishes, got := r.wishes(), map[perWish]uint64{}
+	clientRequests, got := r.clientRequests(), map[clientRequest]uint64{}
 	total := 0
 	for _, e := range r.log.Entries {
-		release(r.log.ended[e.Index], held, where) // what was reclaimed went first
+		release(r.log.ended[e.Index], held, where) // reclaimed leases end before the entry's grants
 		for i := range e.Commands {
 			c := &e.Commands[i]
 			if c.Kind == history.KindCheckout && c.Result.Reason == "" && !e.Stale {
@@ -57,28 +60,28 @@ func (r *Run) onceInLog(j *jury, again map[perClient]int) int {
 					fresh++
 					h := holder{c.Session, x.Feature, x.Version}
 					if other, ok := held[h]; ok {
-						j.guilty("entry %d: session %s gets lease %d of %s and holds lease %d of it", e.Index, c.Session, x.ID, x.Feature, other)
+						vb.violation("entry %d: session %s gets lease %d of %s and holds lease %d of it", e.Index, c.Session, x.ID, x.Feature, other)
 					}
 					if n < len(c.Items) && (x.Count != c.Items[n].Count || len(x.Seats) != c.Items[n].Count) {
-						j.guilty("entry %d: session %s asked for %d of %s and got %d", e.Index, c.Session, c.Items[n].Count, x.Feature, max(x.Count, len(x.Seats)))
+						vb.violation("entry %d: session %s asked for %d of %s and got %d", e.Index, c.Session, c.Items[n].Count, x.Feature, max(x.Count, len(x.Seats)))
 					}
 					held[h], where[x.ID] = x.ID, h
-					if w, ok := wishes[numbered{c.Session, c.Incarnation, c.Seq}]; ok {
+					if w, ok := clientRequests[numbered{c.Session, c.Incarnation, c.Seq}]; ok {
 						w.feature = x.Feature
 						if other := got[w]; other != 0 && held[where[other]] == other {
-							j.guilty("entry %d: request %s of client %s gets lease %d of %s and has got lease %d, which lasts", e.Index, w.request, w.client, x.ID, x.Feature, other)
+							vb.violation("entry %d: request %s of client %s gets lease %d of %s and has got lease %d, which lasts", e.Index, w.request, w.client, x.ID, x.Feature, other)
 						}
 						got[w] = x.ID
 					}
 					if k := (perClient{c.InstanceID, x.Feature}); !r.log.undone(e.Index, math.MaxUint64) {
-						grants[k] = append(grants[k], granted{e.Index, x.ID}) // what a restore took back may be asked for again
+						grants[k] = append(grants[k], granted{e.Index, x.ID}) // a grant that a restore undid may be requested again
 					}
 				}
 				total += fresh
-				j.judged++
+				vb.checked++
 				if k := (numbered{c.Session, c.Incarnation, c.Seq}); c.Seq != 0 && fresh > 0 {
 					if at, twice := effects[k]; twice && !r.log.undone(at, e.Index) {
-						j.guilty("entry %d: request %d of session %s takes seats again; it did at entry %d", e.Index, c.Seq, c.Session, at)
+						vb.violation("entry %d: request %d of session %s takes seats again; it did at entry %d", e.Index, c.Seq, c.Session, at)
 					}
 					effects[k] = e.Index
 				}
@@ -87,19 +90,19 @@ func (r *Run) onceInLog(j *jury, again map[perClient]int) int {
 		}
 		release(r.log.ended[e.Index], held, where)
 	}
-	r.perClient(j, grants, again)
+	r.perClient(vb, grants, again)
 	return total
 }
 
-// perWish is what a logical client wants of a feature, however it asks for it.
-type perWish struct{ client, request, feature string }
+// clientRequest identifies one request of a logical client for a feature, across retries and sessions.
+type clientRequest struct{ client, request, feature string }
 
-// wishes says which request of which client a numbered command of a session was.
-func (r *Run) wishes() map[numbered]perWish {
-	list := map[numbered]perWish{}
+// clientRequests maps each numbered command of a session to the client request that caused it.
+func (r *Run) clientRequests() map[numbered]clientRequest {
+	list := map[numbered]clientRequest{}
 	for _, p := range r.Pairs {
 		if op := p.Invoke; op.F == history.FCheckout && op.Session != "" && op.Seq != 0 && op.Request != "" {
-			list[numbered{op.Session, op.Incarnation, op.Seq}] = perWish{client: op.Client, request: op.Request}
+			list[numbered{op.Session, op.Incarnation, op.Seq}] = clientRequest{client: op.Client, request: op.Request}
 		}
 	}
 	return list
@@ -113,11 +116,11 @@ func release(list []history.AuditEnded, held map[holder]uint64, where map[uint64
 	}
 }
 
-// perClient compares the grants to each client with what it can have been granted: one
-// for each request that was not certainly refused, and those of again.
-func (r *Run) perClient(j *jury, grants map[perClient][]granted, again map[perClient]int) {
+// perClient checks that no client got more grants than it could have. The limit is one grant for each request
+// that was not definitely refused, plus the legitimate second grants counted in again.
+func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, again map[perClient]int) {
 	asked := map[perClient]map[string]bool{}
-	refused := map[perClient]map[string]bool{} // every answer so far was a refusal
+	refused := map[perClient]map[string]bool{} // requests with an attempt that was definitely refused
 	for _, p := range r.Pairs {
 		v, ok := p.Invoke.Value.(*history.Checkout)
 		if !ok || p.Invoke.Client == "" {
@@ -150,13 +153,13 @@ func (r *Run) perClient(j *jury, grants map[perClient][]granted, again map[perCl
 	})
 	for _, k := range keys {
 		if n, most := len(grants[k]), len(asked[k])+again[k]; n > most {
-			j.guilty("client %s was granted %s %d times; it asked %d times%s", k.client, k.feature, n, most, r.untold(grants[k]))
+			vb.violation("client %s was granted %s %d times; it asked %d times%s", k.client, k.feature, n, most, r.unreportedLeases(grants[k]))
 		}
 	}
 }
 
-// untold names those of the leases that no answer to a checkout showed.
-func (r *Run) untold(list []granted) string {
+// unreportedLeases describes the leases in list that appear in no checkout response.
+func (r *Run) unreportedLeases(list []granted) string {
 	told := map[uint64]bool{}
 	for _, p := range r.Pairs {
 		if v, ok := p.Invoke.Value.(*history.Checkout); ok && v != nil && p.OK() {
@@ -174,24 +177,24 @@ func (r *Run) untold(list []granted) string {
 	return text
 }
 
-// neverGranted says whether an answer means that its request took nothing. "Fenced" does
-// not: it is also the answer to a grant that was not heard of and has ended since.
+// neverGranted reports whether a result proves that the request got no seats. Fenced does not prove it,
+// because it is also the result when a grant's response was lost and the lease has since ended.
 func neverGranted(r history.Result) bool { return r.Refused() && r != history.Fenced }
 
-// onceAnswered: the answers to one request name one lease for each feature. again counts
-// the second leases of requests whose first one had ended.
-func (r *Run) onceAnswered(j *jury) (again map[perClient]int) {
+// onceInResponses checks that all responses to one request name the same lease for each feature. The result
+// counts the second leases that were granted after the first one had ended.
+func (r *Run) onceInResponses(vb *verdictBuilder) (again map[perClient]int) {
 	again = map[perClient]int{}
-	ended := map[uint64]uint64{} // lease to the entry in which it ended
+	ended := map[uint64]uint64{} // index of the entry in which each lease ended
 	for index, list := range r.log.ended {
 		for _, x := range list {
-			if x.Reason != "normal" { // after a check-in it has no reason to ask for the same
+			if x.Reason != "normal" { // a client does not repeat a request after checking in its lease
 				ended[x.ID] = index
 			}
 		}
 	}
-	type wish struct{ client, request, feature, version string }
-	first := map[wish]history.Lease{}
+	type requestKey struct{ client, request, feature, version string }
+	first := map[requestKey]history.Lease{}
 	for _, p := range r.Pairs {
 		if !p.OK() || p.Invoke.Request == "" {
 			continue
@@ -206,21 +209,21 @@ func (r *Run) onceAnswered(j *jury) (again map[perClient]int) {
 		}
 		got := 0
 		for _, x := range v.Leases {
-			j.judged++
+			vb.checked++
 			got += max(x.Count, len(x.Seats))
-			k := wish{p.Invoke.Client, p.Invoke.Request, x.Feature, x.Version}
+			k := requestKey{p.Invoke.Client, p.Invoke.Request, x.Feature, x.Version}
 			old, ok := first[k]
 			switch end := ended[old.ID]; {
 			case !ok || old.ID == x.ID:
-			case end != 0 && end <= p.Done.RaftIndex: // killed, say, while the client was away
+			case end != 0 && end <= p.Done.RaftIndex: // for example, an operator revoked it while the client was down
 				again[perClient{p.Invoke.Client, x.Feature}]++
 			default:
-				j.guilty("operation %d: request %s of %s got lease %d of %s, it had got lease %d", p.Done.Index, p.Invoke.Request, p.Invoke.Client, x.ID, x.Feature, old.ID)
+				vb.violation("operation %d: request %s of %s got lease %d of %s, it had got lease %d", p.Done.Index, p.Invoke.Request, p.Invoke.Client, x.ID, x.Feature, old.ID)
 			}
 			first[k] = x
 		}
 		if got > asked {
-			j.guilty("operation %d: %s asked for %d seats and got %d", p.Done.Index, p.Invoke.Client, asked, got)
+			vb.violation("operation %d: %s asked for %d seats and got %d", p.Done.Index, p.Invoke.Client, asked, got)
 		}
 	}
 	return again

@@ -8,24 +8,24 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
-// bookingLate is how much cluster time after its end a booking may still keep its seats: the
-// leader looks every tick, and a new one needs its time.
+// bookingLate is how long after its deadline, in cluster time, a booking may still hold its seats. The leader
+// expires bookings once per tick, and a failover adds further delay.
 const bookingLate = int64(6e9)
 
-// CheckQueue is R2: nothing of a pool overtakes an older request of at least its priority
-// where that could delay it, and nobody waits for what is there. In the log: after a grant
-// or booking the seats that are free and kept for nobody suffice for all that wait before
-// it; and no command leaves somebody waiting who could be served beside all who are ahead.
-// For the clients: nobody who asked after another was told to wait is served, and answered,
-// while that one still waits.
+// CheckQueue is R2. It checks that no request delays an older waiter of equal or higher priority, and that no
+// waiter waits while seats are available to it.
 //
-// Left out: those whom a cap may hold up, who claim nothing then; seats of reservations and
-// bookings, which those who wait could not have; and several items in one request.
+// In the log, after each grant or booking, enough unclaimed seats must remain for all waiters ahead of it. No command
+// may leave a waiter in the queue who could be served without delaying those ahead. In the responses, a request that
+// starts after another client was queued must not be granted while that client is still waiting.
+//
+// The check ignores waiters that a cap may block, because they claim no seats. It also ignores reserved and
+// booked seats, which the waiters could not get, and requests with several items.
 func CheckQueue(r *Run) Verdict {
-	j := newJury("R2", "the queue is fair")
+	vb := newVerdictBuilder("R2", "the queue is fair")
 	grants := 0
 	var acc *model.Account
-	// claimed is what those want who are ahead of somebody.
+	// claimed returns how many seats are needed by the waiters that before selects.
 	claimed := func(feature string, before func(x *model.Place) bool) (n int) {
 		for _, x := range acc.Queue() {
 			if before(x) && !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && x.Booking == "" {
@@ -34,10 +34,10 @@ func CheckQueue(r *Run) Verdict {
 		}
 		return n
 	}
-	loose := func(feature string, late int64) int {
+	unclaimed := func(feature string, late int64) int {
 		return acc.Pools[feature].Total - acc.Charged(feature) - acc.Kept(feature, late) - acc.Unfilled(feature)
 	}
-	judge := func(what, feature string, before func(x *model.Place) bool) {
+	validate := func(what, feature string, before func(x *model.Place) bool) {
 		if acc.Pools[feature] == nil {
 			return
 		}
@@ -46,12 +46,12 @@ func CheckQueue(r *Run) Verdict {
 		if n == 0 {
 			return
 		}
-		j.judged++
-		if free := loose(feature, 0); free < n {
-			j.guilty("entry %d: %s gets %s; those before it wait for %d seats, %d are free", acc.At.Index, what, feature, n, max(free, 0))
+		vb.checked++
+		if free := unclaimed(feature, 0); free < n {
+			vb.violation("entry %d: %s gets %s; those before it wait for %d seats, %d are free", acc.At.Index, what, feature, n, max(free, 0))
 		}
 	}
-	// ahead selects the places before own, or before a newcomer if the user has not waited.
+	// ahead selects the queue entries ahead of own. If own is nil, it selects those ahead of a new request by the user.
 	ahead := func(user string, own *model.Place) func(x *model.Place) bool {
 		if own == nil {
 			own = &model.Place{Priority: model.Priority(acc.Policy, user), Ticket: math.MaxUint64}
@@ -63,18 +63,18 @@ func CheckQueue(r *Run) Verdict {
 	acc = r.newAccount(model.Hooks{
 		Queued: func(x *model.Place) {
 			if want := model.Priority(acc.Policy, x.User); x.Priority != want {
-				j.guilty("entry %d: %s waits with priority %d, its groups say %d", acc.At.Index, x.User, x.Priority, want)
+				vb.violation("entry %d: %s waits with priority %d, its groups say %d", acc.At.Index, x.User, x.Priority, want)
 			}
 		},
 		Granted: func(p *model.Lease, _ *history.Command, _ int) {
 			if p.Booked > 0 || acc.Named("reserve", p.Feature, p.User) {
-				return // it has what was kept for it
+				return // the seats were booked or reserved for this user
 			}
-			judge(p.User, p.Feature, ahead(p.User, p.Place))
+			validate(p.User, p.Feature, ahead(p.User, p.Place))
 		},
 		Booked: func(x *model.Booking, feature string, _ int) {
 			if !acc.Named("reserve", feature, x.User) {
-				judge("booking "+x.ID, feature, ahead(x.User, x.Place))
+				validate("booking "+x.ID, feature, ahead(x.User, x.Place))
 			}
 		},
 		After: func(*history.Command) {
@@ -83,32 +83,32 @@ func CheckQueue(r *Run) Verdict {
 				return
 			}
 			for feature := range acc.Pools {
-				left := loose(feature, bookingLate)
+				left := unclaimed(feature, bookingLate)
 				for _, x := range line {
 					n := acc.Wants(x, feature)
 					if n > 0 && n <= left && len(x.Items) == 1 && x.Booking == "" && acc.MayHave(x, feature) {
-						j.guilty("entry %d: %s waits (ticket %d) for %d seats of %s, and %d are free beside those ahead", acc.At.Index, x.User, x.Ticket, n, feature, left)
+						vb.violation("entry %d: %s waits (ticket %d) for %d seats of %s, and %d are free beside those ahead", acc.At.Index, x.User, x.Ticket, n, feature, left)
 					}
 					left -= n
 				}
 			}
-			j.judged++
+			vb.checked++
 		},
 	})
-	r.follow(acc, j)
-	seen := r.overtaken(acc, j)
-	return j.done("%d grants and bookings in the log, %d waits seen by clients", grants, seen)
+	r.follow(acc, vb)
+	seen := r.overtaken(acc, vb)
+	return vb.done("%d grants and bookings in the log, %d waits seen by clients", grants, seen)
 }
 
-// vigil is what a client saw of one wait: it was told to wait, and told so again and again.
-type vigil struct {
+// observedWait is one wait as the client observed it: a series of "queued" responses to the same request.
+type observedWait struct {
 	client, feature string
-	told            int64 // when it was first told
-	asked           int64 // when it asked the last time that it was told so
+	told            int64 // when the first "queued" response arrived
+	asked           int64 // when the last request that got a "queued" response was sent
 	last            *history.Op
 }
 
-// had notes leases as shown, and says whether all of them were before.
+// had adds the leases to shown, and reports whether all of them were already there.
 func had(shown map[history.Ref]bool, leases []history.Lease) bool {
 	all := len(leases) > 0
 	for _, x := range leases {
@@ -119,17 +119,17 @@ func had(shown map[history.Ref]bool, leases []history.Lease) bool {
 	return all
 }
 
-// taking is when an operator asked for the end of a lease of a session; empty: of any.
-type taking struct {
+// revocation is an operator's request to revoke a lease of a session. An empty session means any session.
+type revocation struct {
 	at      int64
 	session string
 }
 
-type takings []taking
+type revocations []revocation
 
-// takings collects the kills that took something, or may have. Whose lease one without an
-// answer named may stand in a listing.
-func (r *Run) takings() (list takings) {
+// revocations collects the kill requests that revoked a lease or may have done so. If a kill got no response,
+// the lease's session is looked up in the lease listings.
+func (r *Run) revocations() (list revocations) {
 	owner := map[uint64]string{}
 	for _, p := range r.Pairs {
 		if p.Invoke.F != history.FLeases || !p.OK() {
@@ -146,53 +146,52 @@ func (r *Run) takings() (list takings) {
 		}
 		if p.OK() {
 			for _, x := range p.Done.Value.(*history.Kill).Killed {
-				list = append(list, taking{p.Invoke.Time, x.Session})
+				list = append(list, revocation{p.Invoke.Time, x.Session})
 			}
 			continue
 		}
 		for _, id := range asked.IDs {
-			list = append(list, taking{p.Invoke.Time, owner[id]})
+			list = append(list, revocation{p.Invoke.Time, owner[id]})
 		}
 		if len(asked.IDs) == 0 {
-			list = append(list, taking{p.Invoke.Time, asked.Session})
+			list = append(list, revocation{p.Invoke.Time, asked.Session})
 		}
 	}
 	return list
 }
 
-// from says whether something of a session may have been taken that it got after one time
-// and missed before another.
-func (list takings) from(session string, after, before int64) bool {
-	return slices.ContainsFunc(list, func(x taking) bool {
+// from reports whether an operator may have revoked a lease of the session between after and before.
+func (list revocations) from(session string, after, before int64) bool {
+	return slices.ContainsFunc(list, func(x revocation) bool {
 		return (x.session == "" || x.session == session) && x.at >= after && x.at <= before
 	})
 }
 
-// overtaken judges by what clients saw.
-func (r *Run) overtaken(acc *model.Account, j *jury) int {
-	type wish struct{ client, request string }
-	open := map[wish]*vigil{}
-	// A session that asks for the same again has the place it had, also for another wish.
+// overtaken checks the queue order using only the responses that clients received.
+func (r *Run) overtaken(acc *model.Account, vb *verdictBuilder) int {
+	type requestKey struct{ client, request string }
+	open := map[requestKey]*observedWait{}
+	// A session that asks for the same seats again keeps its queue position, even under a new request ID.
 	type asker struct {
 		client, session, feature string
 		count                    int
 	}
-	first := map[asker]int64{} // when it asked first since it was served
-	var vigils []*vigil
+	first := map[asker]int64{} // time of the first request since the last grant
+	var observedWaits []*observedWait
 	type served struct {
 		feature, user string
-		asked         int64 // first
+		asked         int64 // time of the first request
 		op            *history.Op
 	}
 	var got []served
-	shown := map[history.Ref]bool{} // leases that somebody was told of
-	taken := r.takings()
+	shown := map[history.Ref]bool{} // leases that have appeared in a response
+	taken := r.revocations()
 	for _, p := range r.Pairs {
 		v, ok := p.Invoke.Value.(*history.Checkout)
 		if !ok || p.Failed() || len(v.Items) != 1 || v.Booking != "" {
 			continue
 		}
-		k, feature := wish{p.Invoke.Client, p.Invoke.Request}, v.Items[0].Feature
+		k, feature := requestKey{p.Invoke.Client, p.Invoke.Request}, v.Items[0].Feature
 		who := asker{p.Invoke.Client, p.Invoke.Session, feature, v.Items[0].Count}
 		if _, asked := first[who]; !asked {
 			first[who] = p.Invoke.Time
@@ -202,7 +201,7 @@ func (r *Run) overtaken(acc *model.Account, j *jury) int {
 		}
 		answer := p.Done.Value.(*history.Checkout)
 		switch x := open[k]; {
-		// Whoever asks again for what it holds is shown its lease: nobody is passed by that.
+		// A client that requests seats it already holds gets its existing lease, which overtakes no one.
 		case answer.Result == history.Granted && had(shown, answer.Leases):
 			delete(first, who)
 		case answer.Result == history.Granted && !answer.Replayed:
@@ -210,14 +209,14 @@ func (r *Run) overtaken(acc *model.Account, j *jury) int {
 			delete(first, who)
 		case answer.Result != history.Queued:
 			delete(open, k)
-		// A place is over when it was served. What it got ends after one lifespan if its client,
-		// cut off, does not hear of it, or an operator took it back before.
+		// Treat this as the same wait only if the entry cannot have been served in between. A grant could have gone
+		// unnoticed if it expired after one TTL while the client was cut off, or if an operator revoked it.
 		case x != nil && p.Done.Time-x.asked < acc.Pools[feature].LifespanNS && !taken.from(p.Invoke.Session, x.asked, p.Done.Time):
 			x.asked, x.last = p.Invoke.Time, p.Done
 		default:
-			x = &vigil{client: p.Invoke.Client, feature: feature, told: p.Done.Time, asked: p.Invoke.Time, last: p.Done}
+			x = &observedWait{client: p.Invoke.Client, feature: feature, told: p.Done.Time, asked: p.Invoke.Time, last: p.Done}
 			open[k] = x
-			vigils = append(vigils, x)
+			observedWaits = append(observedWaits, x)
 		}
 	}
 	for _, b := range got {
@@ -225,16 +224,16 @@ func (r *Run) overtaken(acc *model.Account, j *jury) int {
 		if acc.EverNamed("reserve", b.feature, b.user) {
 			continue
 		}
-		for _, a := range vigils {
+		for _, a := range observedWaits {
 			least, _ := acc.Priorities(a.client)
 			if a.feature != b.feature || a.told >= b.asked || a.asked <= b.op.Time || least < most || a.client == b.user ||
 				acc.EverNamed("max", a.feature, a.client) || acc.EverNamed("include", a.feature, a.client) || acc.EverNamed("exclude", a.feature, a.client) || r.clockBroken(a.told, a.last.Time) {
 				continue
 			}
-			j.guilty("operation %d: %s, which asked at %s, is served %s; %s waits for it since %s and was told to wait on at operation %d", b.op.Index, b.user, seconds(b.asked),
+			vb.violation("operation %d: %s, which asked at %s, is served %s; %s waits for it since %s and was told to wait on at operation %d", b.op.Index, b.user, seconds(b.asked),
 				b.feature, a.client, seconds(a.told), a.last.Index)
 		}
 	}
-	j.judged += len(vigils)
-	return len(vigils)
+	vb.checked += len(observedWaits)
+	return len(observedWaits)
 }

@@ -7,11 +7,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// CheckReplicas is C7: all nodes have the same chain hash at the same log position, in
-// what they show and tell while they run, in their snapshots, and in a fresh replay of
-// their log (which an audit is).
+// CheckReplicas is C7. It checks that all nodes have the same chain hash at the same log index. It compares
+// the hashes from running nodes, from their snapshots, and from a fresh replay of their logs (the audit).
 func CheckReplicas(r *Run) Verdict {
-	j := newJury("C7", "replicas are equal")
+	vb := newVerdictBuilder("C7", "replicas are equal")
 	type seen struct{ hash, by string }
 	known := map[uint64]seen{}
 	compared := 0
@@ -25,28 +24,28 @@ func CheckReplicas(r *Run) Verdict {
 			return
 		}
 		compared++
-		j.judged++
+		vb.checked++
 		if old.hash != hash {
-			j.guilty("at %d %s has the hash %.16s and %s has %.16s", index, old.by, old.hash, by, hash)
+			vb.violation("at %d %s has the hash %.16s and %s has %.16s", index, old.by, old.hash, by, hash)
 		}
 	}
 	first := map[uint64]*history.Entry{}
 	for _, a := range sortedAudits(r.Audits) {
 		for i := range a.Entries {
 			e := &a.Entries[i]
-			if !e.Stale { // a stale entry leaves the hash of another position
+			if !e.Stale { // a stale entry repeats the hash of an earlier index
 				look(e.Index, e.Hash, a.Node)
 			}
 			if e.Snapshot {
 				continue
 			}
 			if e.Told != "" {
-				j.guilty("entry %d gave %s the hash %.16s when it applied it, and %.16s when its log was replayed", e.Index, a.Node, e.Told, e.Hash)
+				vb.violation("entry %d gave %s the hash %.16s when it applied it, and %.16s when its log was replayed", e.Index, a.Node, e.Told, e.Hash)
 			}
 			if o := first[e.Index]; o == nil {
 				first[e.Index] = e
 			} else if o.Term != e.Term || o.Stale != e.Stale || o.NowNS != e.NowNS || len(o.Commands) != len(e.Commands) {
-				j.guilty("entry %d differs on %s: term %d, stale %t, time %d, %d commands; elsewhere %d, %t, %d, %d",
+				vb.violation("entry %d differs on %s: term %d, stale %t, time %d, %d commands; elsewhere %d, %t, %d, %d",
 					e.Index, a.Node, e.Term, e.Stale, e.NowNS, len(e.Commands), o.Term, o.Stale, o.NowNS, len(o.Commands))
 			}
 		}
@@ -65,23 +64,23 @@ func CheckReplicas(r *Run) Verdict {
 			}
 		}
 	}
-	return j.done("%d hashes of %d nodes compared, %d of them shown by running nodes", compared, len(r.Audits), shown)
+	return vb.done("%d hashes of %d nodes compared, %d of them shown by running nodes", compared, len(r.Audits), shown)
 }
 
-// CheckDurable is C8: what was acknowledged stands in the final log of a majority of the
-// nodes, at the index and in the term of the answer. A node whose log begins after a
-// snapshot has what came before if its chain hash agrees where its log begins.
+// CheckDurable is C8. It checks that every acknowledged write is in the final logs of a quorum, at the index
+// and term given in the response. If a node's log starts after a snapshot, the node counts as having the
+// earlier entries if the snapshot's chain hash matches.
 func CheckDurable(r *Run) Verdict {
-	j := newJury("C8", "acknowledged writes are durable")
+	vb := newVerdictBuilder("C8", "acknowledged writes are durable")
 	majority := len(r.Nodes)/2 + 1
 	if len(r.Audits) < majority {
-		j.missing("final logs of %d nodes; a majority of %d is %d", len(r.Audits), len(r.Nodes), majority)
-		return j.done("")
+		vb.inconclusive("final logs of %d nodes; a majority of %d is %d", len(r.Audits), len(r.Nodes), majority)
+		return vb.done("")
 	}
 	type holding struct {
 		node    string
 		entries map[uint64]*history.Entry
-		before  uint64 // all entries up to here are in its snapshot
+		before  uint64 // the node's snapshot covers all entries up to this index
 	}
 	var nodes []holding
 	for _, a := range sortedAudits(r.tails) {
@@ -102,7 +101,7 @@ func CheckDurable(r *Run) Verdict {
 		if a.read {
 			continue
 		}
-		j.judged++
+		vb.checked++
 		have := 0
 		for _, n := range nodes {
 			e := n.entries[a.index]
@@ -111,9 +110,9 @@ func CheckDurable(r *Run) Verdict {
 			}
 		}
 		if have < majority {
-			j.guilty("operation %d (%s of %s) was answered at %d in term %d; %d of %d nodes have it", a.pair.Done.Index, a.pair.Done.F,
+			vb.violation("operation %d (%s of %s) was answered at %d in term %d; %d of %d nodes have it", a.pair.Done.Index, a.pair.Done.F,
 				a.pair.Done.Client, a.index, a.pair.Done.Term, have, len(r.Nodes))
 		}
 	}
-	return j.done("%d acknowledged operations looked for on %d nodes", j.judged, len(r.Audits))
+	return vb.done("%d acknowledged operations looked for on %d nodes", vb.checked, len(r.Audits))
 }

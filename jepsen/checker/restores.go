@@ -2,15 +2,15 @@ package checker
 
 import "math"
 
-// A restore takes back what was acknowledged between the backup and it. The entries that
-// were taken back stay in the log, and so does what was answered of them: C1, C7, C8, C11
-// and C12 hold as ever, and so do C3 and C4. Leases that it took away are among the
-// entry's ended ones. This file has what the others need to know.
+// A restore undoes the writes that were acknowledged after the backup was taken. The undone entries stay in
+// the log and their responses stay in the history, so C1, C3, C4, C7, C8, C11 and C12 need no special
+// handling. Leases that a restore removes are listed among the ended leases of its entry. This file has the
+// helpers that the other checkers need.
 
-// restore is an entry that made the state after the entry at to the current one.
+// restore describes the log entry at index "at", which restored the state as of index "to".
 type restore struct{ at, to uint64 }
 
-// undone says whether what happened at one entry was taken back before another.
+// undone reports whether a restore at or before the index before undid the given entry.
 func (l *Log) undone(entry, before uint64) bool {
 	for _, x := range l.restores {
 		if x.to < entry && entry < x.at && x.at <= before {
@@ -20,8 +20,7 @@ func (l *Log) undone(entry, before uint64) bool {
 	return false
 }
 
-// beforeRestores is a time before which no operation was asked that can have met a
-// restore.
+// beforeRestores returns a time such that no operation invoked earlier can have been affected by a restore.
 func (r *Run) beforeRestores() int64 {
 	if len(r.log.restores) == 0 {
 		return math.MaxInt64

@@ -16,37 +16,36 @@ func (r *Run) newAccount(h model.Hooks) *model.Account {
 	return model.NewAccount(r.log.Entries, pools, h)
 }
 
-// follow takes an account through the log, and reports whether it came to the end.
-func (r *Run) follow(acc *model.Account, j *jury) bool {
+// follow replays the log in acc, and reports whether it reached the end.
+func (r *Run) follow(acc *model.Account, vb *verdictBuilder) bool {
 	if !r.log.Whole {
-		j.missing("the log cannot be followed: %s", r.log.Why)
+		vb.inconclusive("the log cannot be followed: %s", r.log.Why)
 		return false
 	}
 	err := acc.Walk()
 	if err != nil {
-		j.missing("%v", err)
+		vb.inconclusive("%v", err)
 	}
 	return err == nil
 }
 
-// CheckPromised is R1: never more seats are promised than there are. Seats in hands
-// (borrowed and quarantined ones too), booked, and reserved and not filled: no grant and no
-// booking makes their sum larger than the licence, unless it takes what was kept for it.
-// What is read of a pool is what the log says.
+// CheckPromised is R1. It checks that no pool is overcommitted. The commitments of a pool are its seats in use
+// (including borrowed and quarantined seats), its booked seats and its unfilled reservations. No grant or booking may
+// increase their sum beyond the licensed count. It also checks that status responses agree with the log.
 func CheckPromised(r *Run) Verdict {
-	j := newJury("R1", "no pool is overcommitted")
+	vb := newVerdictBuilder("R1", "no pool is overcommitted")
 	var acc *model.Account
-	judge := func(what, feature string, before int) {
+	validate := func(what, feature string, before int) {
 		pool := acc.Pools[feature]
 		if pool == nil {
 			return
 		}
-		j.judged++
+		vb.checked++
 		if n := acc.Charged(feature); n > pool.Total {
-			j.guilty("entry %d: with %s %d seats of %s are in use, %d are licensed", acc.At.Index, what, n, feature, pool.Total)
+			vb.violation("entry %d: with %s %d seats of %s are in use, %d are licensed", acc.At.Index, what, n, feature, pool.Total)
 		}
 		if n := acc.Promised(feature); n > pool.Total && n > before {
-			j.guilty("entry %d: with %s %d seats of %s are promised (%d in use, %d booked, %d reserved), %d are licensed", acc.At.Index, what,
+			vb.violation("entry %d: with %s %d seats of %s are promised (%d in use, %d booked, %d reserved), %d are licensed", acc.At.Index, what,
 				n, feature, acc.Charged(feature), acc.Kept(feature, 0), acc.Unfilled(feature), pool.Total)
 		}
 	}
@@ -58,35 +57,38 @@ func CheckPromised(r *Run) Verdict {
 				reads++
 				for _, p := range v.Pools {
 					if n := acc.Charged(p.Feature); acc.Pools[p.Feature] != nil && n != p.InUse {
-						j.guilty("operation %d: %d seats of %s are in use, the log says %d", a.pair.Done.Index, p.InUse, p.Feature, n)
+						vb.violation("operation %d: %d seats of %s are in use, the log says %d", a.pair.Done.Index, p.InUse, p.Feature, n)
 					}
 				}
 			}
 		}
 	}
 	acc = r.newAccount(model.Hooks{
-		Entry:   func(e *history.Entry) { read(e.Index) },
-		Granted: func(p *model.Lease, _ *history.Command, before int) { judge("the lease of "+p.User, p.Feature, before) },
-		Booked:  func(x *model.Booking, feature string, before int) { judge("booking "+x.ID, feature, before) },
+		Entry: func(e *history.Entry) { read(e.Index) },
+		Granted: func(p *model.Lease, _ *history.Command, before int) {
+			validate("the lease of "+p.User, p.Feature, before)
+		},
+		Booked: func(x *model.Booking, feature string, before int) { validate("booking "+x.ID, feature, before) },
 	})
-	if r.follow(acc, j) {
+	if r.follow(acc, vb) {
 		read(math.MaxUint64)
 	}
-	return j.done("%d grants and bookings, %d reads compared", j.judged, reads)
+	return vb.done("%d grants and bookings, %d reads compared", vb.checked, reads)
 }
 
-// CheckBorrowed is R3: a borrowed seat is nobody else's until its end in cluster time or its
-// return, and one that was revoked until its end, whatever becomes of the session and
-// whoever asks. C3 says the same in real time, by what borrowers believe.
+// CheckBorrowed is R3. It checks that a borrowed seat is not granted to anyone else until the borrow period
+// ends in cluster time or the seat is returned. A revoked seat must stay in quarantine until the period ends.
+// This holds regardless of what happens to the borrower's session. C3 checks the same in real time, from the
+// borrowers' point of view.
 func CheckBorrowed(r *Run) Verdict {
-	j := newJury("R3", "borrowed seats stay in use")
+	vb := newVerdictBuilder("R3", "borrowed seats stay in use")
 	lent := 0
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{
 		Granted: func(p *model.Lease, _ *history.Command, _ int) {
 			for _, o := range acc.Leases {
 				if o != p && o.Feature == p.Feature && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) }) {
-					j.guilty("entry %d: lease %d is given seats %v of %s; lease %d of %s has %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
+					vb.violation("entry %d: lease %d is given seats %v of %s; lease %d of %s has %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
 				}
 			}
 		},
@@ -95,38 +97,38 @@ func CheckBorrowed(r *Run) Verdict {
 				return
 			}
 			lent++
-			j.judged++
+			vb.checked++
 			named := slices.ContainsFunc(c.Refs, func(x history.Ref) bool { return x.ID == p.ID })
 			switch {
 			case acc.Now >= p.End:
 			case named && c.Kind == history.KindReturn:
 			case named && c.Kind == history.KindRevoke && c.Borrow != nil && c.Borrow.AtOnce:
 			default:
-				j.guilty("entry %d: the seat of lease %d, borrowed by %s, comes free by %s %s before its end", acc.At.Index, p.ID, p.User, c.Kind, seconds(p.End-acc.Now))
+				vb.violation("entry %d: the seat of lease %d, borrowed by %s, comes free by %s %s before its end", acc.At.Index, p.ID, p.User, c.Kind, seconds(p.End-acc.Now))
 			}
 		},
-		After: func(c *history.Command) { // the end of what is borrowed never comes nearer
+		After: func(c *history.Command) { // revoking a borrow must not free the seat early
 			if c.Kind == history.KindRevoke && c.Result.Reason == "" && len(c.Refs) == 1 && (c.Borrow == nil || !c.Borrow.AtOnce) {
-				j.judged++
+				vb.checked++
 				if acc.Leases[c.Refs[0].ID] == nil {
-					j.guilty("entry %d: lease %d was revoked, and is not in quarantine", acc.At.Index, c.Refs[0].ID)
+					vb.violation("entry %d: lease %d was revoked, and is not in quarantine", acc.At.Index, c.Refs[0].ID)
 				}
 			}
 		},
 	})
-	r.follow(acc, j)
-	return j.done("%d borrowed seats came free", lent)
+	r.follow(acc, vb)
+	return vb.done("%d borrowed seats came free", lent)
 }
 
-// noSeat are the refusals that say that there is no seat.
+// noSeat lists the refusals that mean that no seat is available.
 var noSeat = []string{"no_seats", string(history.Queued), "reserved_for_others", "booking_unknown"}
 
-// CheckBooked is R4: a booking that was acknowledged is honoured. In the log: whoever names
-// it within its time and asks for no more than is left of it is not told that there is no
-// seat. For the clients: neither is the first to use it, from the acknowledgement on until
-// as much real time has passed since it was first asked for.
+// CheckBooked is R4. It checks that an acknowledged booking is honored. In the log, a checkout that names an
+// unexpired booking and fits its remaining seats must not be refused for lack of seats. In the responses, the
+// same holds for the first use of a booking, from its acknowledgment until its duration has passed in real
+// time since it was first requested.
 func CheckBooked(r *Run) Verdict {
-	j := newJury("R4", "bookings are honored")
+	vb := newVerdictBuilder("R4", "bookings are honored")
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{Ask: func(c *history.Command) {
 		x := acc.Bookings[c.Booking]
@@ -138,23 +140,23 @@ func CheckBooked(r *Run) Verdict {
 				return
 			}
 		}
-		j.judged++
+		vb.checked++
 		if slices.Contains(noSeat, c.Result.Reason) {
-			j.guilty("entry %d: %s asks for %v of booking %s, which keeps %v of which %v are used, and is refused: %s", acc.At.Index, acc.User[c.Session], c.Items,
+			vb.violation("entry %d: %s asks for %v of booking %s, which keeps %v of which %v are used, and is refused: %s", acc.At.Index, acc.User[c.Session], c.Items,
 				x.ID, x.Count, x.Used, c.Result.Reason)
 		}
 	}})
-	r.follow(acc, j)
-	told := r.bookedAnswered(j)
-	return j.done("%d uses in the log, %d answers", j.judged-told, told)
+	r.follow(acc, vb)
+	told := r.bookedInResponses(vb)
+	return vb.done("%d uses in the log, %d answers", vb.checked-told, told)
 }
 
-// bookedAnswered judges by what clients saw.
-func (r *Run) bookedAnswered(j *jury) (n int) {
+// bookedInResponses checks bookings using only the responses that clients received.
+func (r *Run) bookedInResponses(vb *verdictBuilder) (n int) {
 	type job struct{ asked, acked, until, cancelled int64 }
 	jobs := map[string]*job{}
 	used := map[string]bool{}
-	for _, p := range r.Pairs { // ascending by invocation
+	for _, p := range r.Pairs { // in invocation order
 		switch v := p.Invoke.Value.(type) {
 		case *history.Book:
 			x := jobs[v.ID]
@@ -179,9 +181,9 @@ func (r *Run) bookedAnswered(j *jury) (n int) {
 				continue
 			}
 			n++
-			j.judged++
+			vb.checked++
 			if result := history.ResultOf(p.Done.Value); slices.Contains(noSeat, string(result)) {
-				j.guilty("operation %d: %s is refused (%s) what booking %s keeps for it, %s before its end", p.Done.Index, p.Invoke.Client, result, v.Booking,
+				vb.violation("operation %d: %s is refused (%s) what booking %s keeps for it, %s before its end", p.Done.Index, p.Invoke.Client, result, v.Booking,
 					seconds(x.until-p.Done.Time))
 			}
 		}
@@ -189,25 +191,25 @@ func (r *Run) bookedAnswered(j *jury) (n int) {
 	return n
 }
 
-// CheckPolicy is R5: no grant breaks a rule that is in force at its entry: who is excluded
-// gets nothing, and a cap is never exceeded, unless the seat is reserved for its holder.
+// CheckPolicy is R5. It checks that no grant violates the policy in force at its log entry. An excluded user
+// gets no seats, and a cap is never exceeded unless the seat is reserved for its holder.
 func CheckPolicy(r *Run) Verdict {
-	j := newJury("R5", "the policy is enforced")
+	vb := newVerdictBuilder("R5", "the policy is enforced")
 	capped := 0
 	var acc *model.Account
 	acc = r.newAccount(model.Hooks{Granted: func(p *model.Lease, _ *history.Command, _ int) {
 		if acc.Policy == nil {
 			return
 		}
-		j.judged++
+		vb.checked++
 		if acc.Named("exclude", p.Feature, p.User) {
-			j.guilty("entry %d: %s is granted %s (lease %d), and is excluded", acc.At.Index, p.User, p.Feature, p.ID)
+			vb.violation("entry %d: %s is granted %s (lease %d), and is excluded", acc.At.Index, p.User, p.Feature, p.ID)
 		}
 		if acc.Named("reserve", p.Feature, p.User) {
-			return // a seat that is reserved for it neither cap nor list stops
+			return // caps and include lists do not apply to a user's reserved seats
 		}
 		if len(model.Rules(acc.Policy, "include", p.Feature)) > 0 && !acc.Named("include", p.Feature, p.User) {
-			j.guilty("entry %d: %s is granted %s (lease %d), which is for others only", acc.At.Index, p.User, p.Feature, p.ID)
+			vb.violation("entry %d: %s is granted %s (lease %d), which is for others only", acc.At.Index, p.User, p.Feature, p.ID)
 		}
 		for _, x := range model.Rules(acc.Policy, "max", p.Feature) {
 			if !model.Means(acc.Policy, x, p.User) || p.Booked == p.Count { // booked seats were checked when they were booked
@@ -215,19 +217,19 @@ func CheckPolicy(r *Run) Verdict {
 			}
 			capped++
 			if n := acc.Held(x, p.Feature); n > x.Seats {
-				j.guilty("entry %d: with lease %d of %s, %s %s holds %d seats of %s, at most %d may be", acc.At.Index, p.ID, p.User, x.WhoType, x.Who, n, p.Feature, x.Seats)
+				vb.violation("entry %d: with lease %d of %s, %s %s holds %d seats of %s, at most %d may be", acc.At.Index, p.ID, p.User, x.WhoType, x.Who, n, p.Feature, x.Seats)
 			}
 		}
 	}, Booked: func(b *model.Booking, feature string, _ int) {
 		for _, x := range model.Rules(acc.Policy, "max", feature) {
 			if n := acc.Held(x, feature); n > x.Seats && model.Means(acc.Policy, x, b.User) && !acc.Named("reserve", feature, b.User) {
-				j.guilty("entry %d: with booking %s, %s %s has %d seats of %s, but the cap is %d", acc.At.Index, b.ID, x.WhoType, x.Who, n, feature, x.Seats)
+				vb.violation("entry %d: with booking %s, %s %s has %d seats of %s, but the cap is %d", acc.At.Index, b.ID, x.WhoType, x.Who, n, feature, x.Seats)
 			}
 		}
 	}})
-	r.follow(acc, j)
+	r.follow(acc, vb)
 	if capped == 0 {
-		j.missing("nobody was granted a seat under a cap")
+		vb.inconclusive("nobody was granted a seat under a cap")
 	}
-	return j.done("%d grants under a policy, %d of them under a cap", j.judged, capped)
+	return vb.done("%d grants under a policy, %d of them under a cap", vb.checked, capped)
 }

@@ -107,10 +107,10 @@ func ruledRun(t *testing.T, ops []history.Op, steps ...any) *Run {
 
 func TestSmallRuledRuns(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		steps  []any
-		check  Checker
-		guilty bool
+		name      string
+		steps     []any
+		check     Checker
+		violation bool
 	}{
 		{"all seats are taken", []any{took(1, "ann", 1, 2), took(2, "bob", 3)}, CheckPromised, false},
 		{"one more is taken", []any{took(1, "ann", 1, 2), took(2, "bob", 3), took(3, "cid", 4)}, CheckPromised, true},
@@ -178,7 +178,7 @@ func TestSmallRuledRuns(t *testing.T) {
 		{"somebody not included is served", []any{policy(rule("include", "bob", 0)), took(1, "ann", 1)}, CheckPolicy, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if v := c.check(ruledRun(t, nil, c.steps...)); (v.Result == Invalid) != c.guilty {
+			if v := c.check(ruledRun(t, nil, c.steps...)); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
 		})
@@ -218,10 +218,10 @@ func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 		return ops
 	}
 	for _, c := range []struct {
-		name   string
-		ops    [][]history.Op
-		steps  []any
-		guilty bool
+		name      string
+		ops       [][]history.Op
+		steps     []any
+		violation bool
 	}{
 		{"in order", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 0, "ann", "granted"), ask(5, 6, 1, "bob", "granted")}, nil, false},
 		{"passed while it waits", [][]history.Op{ask(1, 2, 0, "ann", "queued"), ask(3, 4, 1, "bob", "granted"), ask(5, 6, 0, "ann", "queued")}, nil, true},
@@ -242,7 +242,7 @@ func TestClientsSeeAQueueThatIsNotFair(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := ruledRun(t, slices.Concat(c.ops...), c.steps...)
 			r.Pools[0].LifespanNS = 6 * sec // room for what happens in one
-			if v := CheckQueue(r); (v.Result == Invalid) != c.guilty {
+			if v := CheckQueue(r); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
 		})
@@ -264,9 +264,9 @@ func TestClientsSeeABookingThatIsNotHonoured(t *testing.T) {
 	}
 	cancelled := op(2, history.FCancel, &history.Book{ID: "j"}, &history.Book{ID: "j", Result: history.Done})
 	for _, c := range []struct {
-		name   string
-		ops    [][]history.Op
-		guilty bool
+		name      string
+		ops       [][]history.Op
+		violation bool
 	}{
 		{"honoured", [][]history.Op{booked, use(5, history.Granted)}, false},
 		{"refused", [][]history.Op{booked, use(5, "no_seats")}, true},
@@ -276,7 +276,7 @@ func TestClientsSeeABookingThatIsNotHonoured(t *testing.T) {
 		{"used before", [][]history.Op{booked, use(3, history.Granted), use(5, "no_seats")}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if v := CheckBooked(ruledRun(t, slices.Concat(c.ops...))); (v.Result == Invalid) != c.guilty {
+			if v := CheckBooked(ruledRun(t, slices.Concat(c.ops...))); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
 		})

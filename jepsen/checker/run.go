@@ -9,30 +9,31 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
-// Run is everything that is judged.
+// Run is the input of the checkers.
 type Run struct {
 	Facts
 	Ops     []history.Op
 	Pairs   []history.Pair
 	Beliefs []history.Belief
-	// Audits are what the nodes applied; what is uncertain in their logs is in tails.
+	// Audits holds the entries that each node applied. tails also includes the entries that are not known to
+	// be committed.
 	Audits []*history.Audit
 	tails  []*history.Audit
 
 	log   Log
-	acks  []ack // answered operations by raft index
+	acks  []ack // operations with a response, sorted by Raft index
 	early []int64
 	late  []int64
 }
 
-// ack is an answered operation with its place in the log.
+// ack is an operation that got a response, with its log index.
 type ack struct {
 	index uint64
 	pair  history.Pair
 	read  bool
 }
 
-// NewRun puts a run together; an error means that the history itself is malformed.
+// NewRun builds a Run. It returns an error if the history is malformed.
 func NewRun(t Test, ops []history.Op, audits []*history.Audit) (*Run, error) {
 	facts, err := FactsOf(t, ops)
 	if err != nil {
@@ -63,8 +64,8 @@ func NewRun(t Test, ops []history.Op, audits []*history.Audit) (*Run, error) {
 	return r, nil
 }
 
-// isRead says whether an answer rests on the log without standing in it. A kill that met
-// nothing is one.
+// isRead reports whether an operation only read the state and added no log entry. A kill that matched no
+// lease counts as a read.
 func isRead(op *history.Op) bool {
 	if v, ok := op.Value.(*history.Kill); ok {
 		return len(v.Killed) == 0
@@ -72,7 +73,7 @@ func isRead(op *history.Op) bool {
 	return op.F == history.FStatus || op.F == history.FLeases || op.F == history.FVerify
 }
 
-// isStale says whether a read asked for a node's own state.
+// isStale reports whether a read asked for the node's local state.
 func isStale(op *history.Op) bool {
 	switch v := op.Value.(type) {
 	case *history.Status:
@@ -83,8 +84,8 @@ func isStale(op *history.Op) bool {
 	return false
 }
 
-// bounds prepares appliedBy and appliedAfter. Stale reads and reads say nothing about
-// when an entry was proposed, but all show that it was applied.
+// bounds computes the tables for appliedBy and appliedAfter. Any response shows that its entry was applied,
+// but only a write shows when the entry was proposed.
 func (r *Run) bounds() {
 	n := len(r.acks)
 	r.late, r.early = make([]int64, n+1), make([]int64, n+1)
@@ -100,32 +101,33 @@ func (r *Run) bounds() {
 	}
 }
 
-// appliedBy is a time by which the entry at index was certainly committed: somebody had
-// an answer that rests on it. MaxInt64 if nobody had.
+// appliedBy returns a time by which the entry at index was certainly committed, because a client had received
+// a response that reflects it. It returns MaxInt64 if there is no such response.
 func (r *Run) appliedBy(index uint64) int64 {
 	at, _ := slices.BinarySearchFunc(r.acks, index, func(a ack, i uint64) int { return cmp.Compare(a.index, i) })
 	return r.late[at]
 }
 
-// appliedAfter is a time before which the entry at index was certainly not proposed.
+// appliedAfter returns a time before which the entry at index had certainly not been proposed.
 func (r *Run) appliedAfter(index uint64) int64 {
 	at, _ := slices.BinarySearchFunc(r.acks, index+1, func(a ack, i uint64) int { return cmp.Compare(a.index, i) })
 	return r.early[at]
 }
 
-// Log is the one log that the audits of all nodes make up.
+// Log is the cluster's log, merged from the audits of all nodes.
 type Log struct {
-	Entries []*history.Entry // by index, without markers of snapshots
+	Entries []*history.Entry // sorted by index, without snapshot markers
 	at      map[uint64]*history.Entry
 	ended   map[uint64][]history.AuditEnded // by index
-	// restores are the entries that went back to a backup, and what they went back to.
+	// restores lists the entries that restored a backup.
 	restores []restore
-	// Whole says that it begins with the first entry and has no hole.
+	// Whole is true if the log starts with the first entry and has no gaps.
 	Whole bool
-	Why   string // why it is not whole
+	Why   string // why the log is incomplete
 }
 
-// merge takes each entry as most nodes have it (C7 says if they differ).
+// merge combines the audits. If nodes disagree about an entry, it takes the most common version, and C7
+// reports the difference.
 func merge(audits []*history.Audit) Log {
 	l := Log{at: map[uint64]*history.Entry{}}
 	votes := map[uint64]map[string]int{}
@@ -172,13 +174,13 @@ func merge(audits []*history.Audit) Log {
 	return l
 }
 
-// complete adds to entries whose node did not tell it which leases ended in them, as the
-// model has it. C1 says where the two disagree.
+// complete determines which leases ended in each entry. If the node did not report them, it takes them from
+// the model. C1 reports any disagreement between the two.
 func (l *Log) complete() {
 	l.ended = map[uint64][]history.AuditEnded{}
 	house := model.New()
 	for _, e := range l.Entries {
-		if e.Recovered { // nothing is taken back; see beforeRestores
+		if e.Recovered { // a recovery undoes no entries; see beforeRestores
 			l.restores = append(l.restores, restore{at: e.Index, to: e.Index})
 		}
 		for i := range e.Commands {
@@ -198,7 +200,7 @@ func (l *Log) complete() {
 	}
 }
 
-// told collects which leases ended as the nodes told it: each command says all that it did.
+// told collects the ended leases from the commands' own events and results, without using the model.
 func (l *Log) told() {
 	l.ended = map[uint64][]history.AuditEnded{}
 	for _, e := range l.Entries {
@@ -225,13 +227,13 @@ func sortedAudits(audits []*history.Audit) []*history.Audit {
 	return list
 }
 
-// between says whether some node tells of an entry after one index and before another.
+// between reports whether the log has an entry with an index strictly between after and before.
 func (l *Log) between(after, before uint64) bool {
 	at, _ := slices.BinarySearchFunc(l.Entries, after+1, func(e *history.Entry, i uint64) int { return cmp.Compare(e.Index, i) })
 	return at < len(l.Entries) && l.Entries[at].Index < before
 }
 
-// now is cluster time after the entry at index; ok is false if it is not there.
+// now returns the cluster time after the entry at index. ok is false if the index is outside the log.
 func (l *Log) now(index uint64) (ns int64, ok bool) {
 	if e := l.at[index]; e != nil {
 		return e.NowNS, true
@@ -240,5 +242,5 @@ func (l *Log) now(index uint64) (ns int64, ok bool) {
 	if at == 0 || at == len(l.Entries) {
 		return 0, false
 	}
-	return l.Entries[at-1].NowNS, true // an index of raft's own
+	return l.Entries[at-1].NowNS, true // the index belongs to an internal Raft entry
 }

@@ -11,35 +11,35 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The sequential specification of one pool, for porcupine: who sits where, and what may
-// be answered. It knows no time: that a lease runs out is an operation of its own.
+// This file is the sequential specification of one pool, for Porcupine. It tracks who holds each seat and
+// which responses are legal. It has no clock, so the expiry of a lease is a separate operation.
 
-// stepKind tells the operations on a pool apart.
+// stepKind is the kind of an operation on a pool.
 type stepKind int
 
 const (
 	stepGrant   stepKind = iota // seats were granted
 	stepDeny                    // no_seats or sessions_exceeded
 	stepRelease                 // leases ended
-	stepHold                    // these leases were shown as held
-	stepLook                    // so many seats were shown as in use
+	stepHold                    // a heartbeat response listed leases as held
+	stepStatus                  // a status response reported the number of seats in use
 )
 
-// step is one operation on one pool with what was answered.
+// step is one operation on one pool, with its response.
 type step struct {
 	kind           stepKind
 	session, group string
-	lease, token   uint64 // grant; 0: seats that nobody was told of
+	lease, token   uint64 // grant; 0 if no response reported the lease
 	count          int
 	seats          []int
 	leases         []uint64          // release, hold
-	owners         map[uint64]string // release by another: the sessions of leases
-	gone           []uint64          // release: over when it was answered, since when is not known
-	used           int               // look
+	owners         map[uint64]string // release by an operator: the session of each lease
+	gone           []uint64          // release: leases that ended at an unknown time before the response
+	used           int               // status
 	reason         string            // deny
-	// optional: nobody knows whether or when it took effect.
+	// optional is true if it is unknown whether or when the step took effect.
 	optional bool
-	// known are the leases that their holder was told of; nil: all.
+	// known holds the leases that were reported to their holders. If it is nil, all were.
 	known map[uint64]bool
 }
 
@@ -48,7 +48,7 @@ type taken struct {
 	lease          uint64
 	session, group string
 	count          int
-	seats          []int // unknown for seats that nobody was told of
+	seats          []int // empty if no response reported the lease
 	token          uint64
 }
 
@@ -62,7 +62,7 @@ func newState(list []taken) poolState {
 	slices.SortFunc(list, func(a, b taken) int {
 		return cmp.Or(cmp.Compare(a.lease, b.lease), cmp.Compare(a.session, b.session))
 	})
-	var key []byte // the search makes millions of states: no fmt
+	var key []byte // avoid fmt, because the search creates millions of states
 	for _, t := range list {
 		key = append(strconv.AppendUint(key, t.lease, 10), '/')
 		key = append(append(key, t.session...), '/')
@@ -71,14 +71,15 @@ func newState(list []taken) poolState {
 	return poolState{list, string(key)}
 }
 
-// party is leases of one group that share their seats, by the first of these. Who sits on seats that nobody was
-// told of may be in any party, or in one of its own.
-type party struct{ seat, members, size int }
+// seatGroup is a set of leases of one share group that occupy the same seats, identified by the first seat. A
+// lease whose seats are unknown may belong to any seat group, or form its own.
+type seatGroup struct{ seat, members, size int }
 
-// used is how many seats are charged, at least and at most: of each party those of its largest lease.
+// used returns lower and upper bounds for the number of seats in use. Each seat group uses as many seats as
+// its largest lease.
 func (s poolState) used() (least, most int) {
 	for i, t := range s.list {
-		if !slices.ContainsFunc(s.list[:i], func(o taken) bool { return o.group == t.group }) { // each group once
+		if !slices.ContainsFunc(s.list[:i], func(o taken) bool { return o.group == t.group }) { // count each share group once
 			low, high, _ := s.charged(t.group)
 			least, most = least+low, most+high
 		}
@@ -86,8 +87,8 @@ func (s poolState) used() (least, most int) {
 	return least, most
 }
 
-// charged is what a group has of these, and its parties.
-func (s poolState) charged(group string) (least, most int, parties []party) {
+// charged returns bounds for the number of seats that one share group uses, and its seat groups.
+func (s poolState) charged(group string) (least, most int, seatGroups []seatGroup) {
 	largest, unseen := 0, 0
 	for _, t := range s.list {
 		if t.group != group {
@@ -97,23 +98,23 @@ func (s poolState) charged(group string) (least, most int, parties []party) {
 			unseen, most = max(unseen, t.count), most+t.count
 			continue
 		}
-		at := slices.IndexFunc(parties, func(p party) bool { return p.seat == t.seats[0] })
+		at := slices.IndexFunc(seatGroups, func(p seatGroup) bool { return p.seat == t.seats[0] })
 		if at < 0 {
-			at, parties = len(parties), append(parties, party{seat: t.seats[0]})
+			at, seatGroups = len(seatGroups), append(seatGroups, seatGroup{seat: t.seats[0]})
 		}
-		parties[at].members++
-		parties[at].size = max(parties[at].size, t.count)
+		seatGroups[at].members++
+		seatGroups[at].size = max(seatGroups[at].size, t.count)
 	}
-	for _, p := range parties {
+	for _, p := range seatGroups {
 		least, most, largest = least+p.size, most+p.size, max(largest, p.size)
 	}
-	return least + max(0, unseen-largest), most, parties
+	return least + max(0, unseen-largest), most, seatGroups
 }
 
-// needs is how many seats more a group takes for a lease of so many, at most: there may be room in none of its
-// parties.
+// needs returns an upper bound for the additional seats that a share group needs for a lease of count seats.
+// In the worst case, none of its seat groups has room.
 func (p *Pool) needs(s poolState, group string, count int) int {
-	_, _, parties := s.charged(group)
+	_, _, seatGroups := s.charged(group)
 	unseen := 0
 	for _, t := range s.list {
 		if t.group == group && len(t.seats) == 0 {
@@ -121,7 +122,7 @@ func (p *Pool) needs(s poolState, group string, count int) int {
 		}
 	}
 	need := count
-	for _, x := range parties {
+	for _, x := range seatGroups {
 		if x.members+unseen < p.ShareMax {
 			need = min(need, max(0, count-x.size))
 		}
@@ -138,7 +139,7 @@ func (s poolState) members(group string) (n int) {
 	return n
 }
 
-// find gives the place of a lease, -1 if it is not there.
+// find returns the index of the first matching lease, or -1.
 func (s poolState) find(ok func(t taken) bool) int { return slices.IndexFunc(s.list, ok) }
 
 func (s poolState) without(at int) poolState {
@@ -147,7 +148,7 @@ func (s poolState) without(at int) poolState {
 
 func (s poolState) with(t taken) poolState { return newState(append(slices.Clone(s.list), t)) }
 
-// apply carries out a step; ok is false if it cannot have been answered so.
+// apply executes a step. ok is false if the step's response is impossible in this state.
 func (p *Pool) apply(s poolState, in step) (ok bool, next poolState) {
 	switch in.kind {
 	case stepGrant:
@@ -168,7 +169,7 @@ func (p *Pool) apply(s poolState, in step) (ok bool, next poolState) {
 			}
 		}
 		return true, s
-	case stepLook:
+	case stepStatus:
 		least, most := s.used()
 		return in.optional || least <= in.used && in.used <= most, s
 	}
@@ -182,13 +183,13 @@ func (p *Pool) grant(s poolState, in step) (bool, poolState) {
 	fresh := s
 	if at := s.find(func(t taken) bool { return t.session == in.session }); at >= 0 {
 		if s.list[at].lease != 0 || in.lease == 0 {
-			return in.optional, s // it holds a lease of the pool, and gets no second one
+			return in.optional, s // a session cannot have two leases in one pool
 		}
-		fresh = s.without(at) // now the client was told of it
+		fresh = s.without(at) // this response reports a lease that was unknown so far
 	}
 	next := fresh.with(taken{in.lease, in.session, in.group, in.count, in.seats, in.token})
 	least, _ := next.used()
-	bad := least > p.Total // how many may share a seat C1 says, which knows who was heard
+	bad := least > p.Total // C1 checks the limit on sessions per seat, because it knows the heartbeats
 	for _, n := range in.seats {
 		bad = bad || n < 1 || n > p.Total
 		for _, t := range fresh.list {
@@ -206,7 +207,7 @@ func (p *Pool) release(s poolState, in step) (bool, poolState) {
 	for _, id := range in.leases {
 		at := next.find(func(t taken) bool { return t.lease == id && (id != 0 || t.session == in.session) })
 		if at < 0 && in.known != nil && !in.known[id] {
-			// Its grant was never answered: it can only be the one nobody was told of.
+			// No response reported this lease, so it can only be the session's unreported lease.
 			owner := cmp.Or(in.owners[id], in.session)
 			if at = next.find(func(t taken) bool { return t.lease == 0 && t.session == owner }); at < 0 {
 				continue
@@ -223,7 +224,7 @@ func (p *Pool) release(s poolState, in step) (bool, poolState) {
 	return true, next
 }
 
-// force carries out what a step says happened, legal or not.
+// force applies the effect of a step even if the step is illegal.
 func (p *Pool) force(s poolState, in step) poolState {
 	if ok, next := p.apply(s, in); ok {
 		return next
@@ -239,8 +240,8 @@ func (p *Pool) force(s poolState, in step) poolState {
 	return s
 }
 
-// porcupineModel is the specification from a given state on. After budget steps it
-// answers no to everything, which ends the search; over then says so.
+// porcupineModel returns the specification, starting from the given state. After budget steps the model
+// rejects everything, which ends the search, and over returns true.
 func (p *Pool) porcupineModel(from poolState, budget int) (m porcupine.Model, over func() bool) {
 	left := budget
 	return porcupine.Model{

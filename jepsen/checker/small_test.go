@@ -77,7 +77,7 @@ func TestSmallRuns(t *testing.T) {
 		return []history.Op{{Time: at, Process: history.Observer, Type: history.Info, F: history.FBelieve, Client: client, Session: client,
 			Value: &history.Believe{Lease: history.Lease{ID: id, Token: id, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{1}, User: client, Host: client}, At: at, Until: at + 100}}}
 	}
-	taking := func(k history.Kill) []history.Op { return answered(10, 20, 5, history.FKill, 0, &k) }
+	revocation := func(k history.Kill) []history.Op { return answered(10, 20, 5, history.FKill, 0, &k) }
 	// reclaimed is an entry in which a checkout took the seat of a lease that ran out, and
 	// then its session sent a heartbeat.
 	reclaimed := func(at int64, shown ...history.AuditLease) history.Entry {
@@ -95,11 +95,11 @@ func TestSmallRuns(t *testing.T) {
 	}
 	linearInLog := func(r *Run) Verdict { return CheckLinear(r, "") }
 	for _, c := range []struct {
-		name   string
-		ops    [][]history.Op
-		log    []history.Entry
-		check  Checker
-		guilty bool
+		name      string
+		ops       [][]history.Op
+		log       []history.Entry
+		check     Checker
+		violation bool
 	}{
 		{"the log follows real time", [][]history.Op{answered(0, 5, 0, history.FRenew, 9, renew), answered(10, 15, 1, history.FRenew, 10, renew)}, nil, CheckWitness, false},
 		{"the log contradicts real time", [][]history.Op{answered(0, 5, 0, history.FRenew, 10, renew), answered(10, 15, 1, history.FRenew, 9, renew)}, nil, CheckWitness, true},
@@ -112,10 +112,10 @@ func TestSmallRuns(t *testing.T) {
 		{"a request without an answer is asked again in the same session", twice, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
 		{"a request without an answer is asked again in another session", twice, []history.Entry{taken(3, 1, "a"), taken(4, 2, "b")}, CheckOnce, true},
 		{"a seat is another's while its holder believes in it", [][]history.Op{believes(0, "a", 1), believes(30, "b", 2)}, nil, CheckBelief, true},
-		{"a try of a kill whose answer was lost took the lease", [][]history.Op{believes(0, "a", 1), taking(history.Kill{IDs: []uint64{1}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
-		{"such a try took it by its user", [][]history.Op{believes(0, "a", 1), taking(history.Kill{User: "a", Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
-		{"a kill is of another lease", [][]history.Op{believes(0, "a", 1), taking(history.Kill{IDs: []uint64{7}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, true},
-		{"a kill is refused", [][]history.Op{believes(0, "a", 1), taking(history.Kill{IDs: []uint64{1}, Result: "permission_denied"}), believes(30, "b", 2)}, nil, CheckBelief, true},
+		{"a try of a kill whose answer was lost took the lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
+		{"such a try took it by its user", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{User: "a", Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, false},
+		{"a kill is of another lease", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{7}, Result: history.Done}), believes(30, "b", 2)}, nil, CheckBelief, true},
+		{"a kill is refused", [][]history.Op{believes(0, "a", 1), revocation(history.Kill{IDs: []uint64{1}, Result: "permission_denied"}), believes(30, "b", 2)}, nil, CheckBelief, true},
 		{"a request is granted, not heard of, and asked again when its lease has ended", [][]history.Op{refused("fenced")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, false},
 		{"a request is refused and granted", [][]history.Op{refused("no_seats")}, []history.Entry{taken(3, 1, "a")}, CheckOnce, true},
 		{"a heartbeat comes after the reclaim in one entry", nil, []history.Entry{taken(3, 1, "a"), reclaimed(over)}, CheckExpiry, false},
@@ -148,7 +148,7 @@ func TestSmallRuns(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if v := c.check(r); (v.Result == Invalid) != c.guilty {
+			if v := c.check(r); (v.Result == Invalid) != c.violation {
 				t.Errorf("%s: %s %v", v.Name, v.Result, v.Evidence)
 			}
 		})
@@ -184,7 +184,7 @@ func searchWindow(t *testing.T, ops []history.Op, at, size int) Result {
 		size = len(v.ops) - at
 	}
 	from, list := v.window(at, size)
-	l := &linear{r: r, j: newJury("C2", "")}
+	l := &linear{r: r, vb: newVerdictBuilder("C2", "")}
 	return l.search(&r.Pools[0], from, list, "")
 }
 
@@ -264,7 +264,7 @@ func TestWhatAKillTookIsGone(t *testing.T) {
 				at = len(v.ops) - 1
 			}
 			from, list := v.window(at, len(v.ops)-at)
-			l := &linear{r: r, j: newJury("C2", "")}
+			l := &linear{r: r, vb: newVerdictBuilder("C2", "")}
 			if got := l.search(&r.Pools[0], from, list, ""); got != c.want {
 				t.Errorf("%s (in the window: %t): %s, want %s", c.name, whole, got, c.want)
 			}
@@ -325,7 +325,7 @@ func TestAHeartbeatMayTellOfALeaseFirst(t *testing.T) {
 		for at := range 3 { // the window may begin with the checkout, the heartbeat or the look
 			v := r.view(&r.Pools[0], forever)
 			from, list := v.window(at, len(v.ops)-at)
-			l := &linear{r: r, j: newJury("C2", "")}
+			l := &linear{r: r, vb: newVerdictBuilder("C2", "")}
 			if got := l.search(&r.Pools[0], from, list, ""); got != want {
 				t.Errorf("%d in use, from step %d: %s, want %s", used, at, got, want)
 			}

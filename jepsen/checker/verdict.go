@@ -2,75 +2,76 @@ package checker
 
 import "fmt"
 
-// Result is what a checker says.
+// Result is the outcome of a checker.
 type Result string
 
-// The results, from good to bad.
+// The results, from best to worst.
 const (
 	Valid   Result = "valid"
 	Unknown Result = "unknown"
 	Invalid Result = "invalid"
 )
 
-// maxEvidence bounds what one verdict shows: the first cases tell the story.
+// maxEvidence limits the cases that a verdict lists. The first few are enough for debugging.
 const maxEvidence = 20
 
-// Verdict is the judgement of one checker.
+// Verdict is the result of one checker, with its evidence.
 type Verdict struct {
 	Name    string `edn:"name"`  // C0 … C12
-	Title   string `edn:"title"` // what it judges, in a few words
+	Title   string `edn:"title"` // a short description of the guarantee
 	Result  Result `edn:"result"`
 	Summary string `edn:"summary"`
-	// Evidence are the first cases against it, or what is missing; Cases is how many
-	// there are.
+	// Evidence lists the first violations, or the reasons why the check is inconclusive. Cases is their total number.
 	Evidence []string `edn:"evidence,omitempty"`
 	Cases    int      `edn:"cases,omitempty"`
-	// Files are pages written beside the results.
+	// Files names the visualizations that the checker wrote to the run's directory.
 	Files []string `edn:"files,omitempty"`
 }
 
-// jury collects a verdict.
-type jury struct {
-	v      Verdict
-	judged int
+// verdictBuilder accumulates the findings of a checker.
+type verdictBuilder struct {
+	v       Verdict
+	checked int
 }
 
-func newJury(name, title string) *jury { return &jury{v: Verdict{Name: name, Title: title}} }
+func newVerdictBuilder(name, title string) *verdictBuilder {
+	return &verdictBuilder{v: Verdict{Name: name, Title: title}}
+}
 
-// guilty notes a case that makes the run invalid.
-func (j *jury) guilty(format string, args ...any) {
-	if j.v.Result != Invalid {
-		j.v.Result, j.v.Evidence, j.v.Cases = Invalid, nil, 0
+// violation records a finding that makes the run invalid.
+func (vb *verdictBuilder) violation(format string, args ...any) {
+	if vb.v.Result != Invalid {
+		vb.v.Result, vb.v.Evidence, vb.v.Cases = Invalid, nil, 0
 	}
-	j.note(format, args...)
+	vb.note(format, args...)
 }
 
-// missing notes why nothing can be said, unless something worse is known.
-func (j *jury) missing(format string, args ...any) {
-	if j.v.Result == Invalid {
+// inconclusive records why the check cannot reach a conclusion. It has no effect after a violation.
+func (vb *verdictBuilder) inconclusive(format string, args ...any) {
+	if vb.v.Result == Invalid {
 		return
 	}
-	j.v.Result = Unknown
-	j.note(format, args...)
+	vb.v.Result = Unknown
+	vb.note(format, args...)
 }
 
-func (j *jury) note(format string, args ...any) {
-	if j.v.Cases++; len(j.v.Evidence) < maxEvidence {
-		j.v.Evidence = append(j.v.Evidence, fmt.Sprintf(format, args...))
+func (vb *verdictBuilder) note(format string, args ...any) {
+	if vb.v.Cases++; len(vb.v.Evidence) < maxEvidence {
+		vb.v.Evidence = append(vb.v.Evidence, fmt.Sprintf(format, args...))
 	}
 }
 
-// done ends the case. A checker that judged nothing does not know.
-func (j *jury) done(format string, args ...any) Verdict {
-	if j.judged == 0 && j.v.Result == "" {
-		j.missing("the run has no operations that this check applies to")
+// done returns the verdict with the given summary. If nothing was checked, the verdict is Unknown.
+func (vb *verdictBuilder) done(format string, args ...any) Verdict {
+	if vb.checked == 0 && vb.v.Result == "" {
+		vb.inconclusive("the run has no operations that this check applies to")
 	}
-	if j.v.Result == "" {
-		j.v.Result = Valid
+	if vb.v.Result == "" {
+		vb.v.Result = Valid
 	}
-	j.v.Summary = fmt.Sprintf(format, args...)
-	return j.v
+	vb.v.Summary = fmt.Sprintf(format, args...)
+	return vb.v
 }
 
-// seconds words a span of nanoseconds.
+// seconds formats a duration that is given in nanoseconds.
 func seconds(ns int64) string { return fmt.Sprintf("%.3f s", float64(ns)/1e9) }

@@ -8,45 +8,44 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// The black-box half of C2. A window is a stretch of one pool's history; what is known of
-// the pool at its beginning comes from answers alone. Whatever is not known (operations
-// without an answer, leases that may have run out) may happen at any later moment or
-// never, so that nothing is held against the service that could have been.
+// This file is the black-box half of C2. A window is a section of one pool's history, and the pool's state at
+// the start of a window is derived from responses alone. An uncertain event, such as an operation without a
+// response or a possible expiry, may take effect at any later time or never. This way the checker never
+// reports behavior that could have been correct.
 
-// maxInWindow bounds the doubtful things of one window; more make the search explode.
+// maxInWindow limits the uncertain events in one window. More would make the search too slow.
 const maxInWindow = 24
 
-// view is what answers say of a pool as time goes on.
+// view is the state of a pool over time, as derived from responses.
 type view struct {
 	pool  *Pool
-	ops   []timed // answered and unanswered operations, by call
+	ops   []timed // operations with and without a response, sorted by call time
 	known map[uint64]bool
-	// first is the answer that told of a lease first: that of its checkout, or of a heartbeat
-	// if that came before.
+	// first holds the first response that reported each lease. This is the checkout response, unless a
+	// heartbeat response arrived earlier.
 	first map[uint64]*history.Op
-	// dies is the earliest at which a lease may run out, by what answers promised of it. A
-	// repeated answer promises less than a lease's whole term.
-	dies map[uint64]int64
-	// doubted are requests of which some try had no answer. A refusal does not say that it repeats
-	// the answer to that try, which may have been true long before.
-	doubted map[numbered]bool
-	// broken says whether a fault breaks the clocks in a stretch of time: then a promise
-	// of time holds nobody.
+	// earliestExpiry is the earliest time at which each lease may expire, according to the responses. A
+	// replayed response guarantees less than the full TTL and grace period.
+	earliestExpiry map[uint64]int64
+	// unanswered holds the requests for which some attempt got no response. A later refusal may be a replay
+	// of that attempt's result, which may have been correct much earlier, and it is not marked as a replay.
+	unanswered map[numbered]bool
+	// broken reports whether a clock fault affects an interval. If it does, no timing guarantee applies.
 	broken func(from, to int64) bool
 
-	byReturn []int // ops by return, to be carried into the state
+	byReturn []int // indexes of ops, sorted by return time
 	next     int
 	held     []taken
 	ended    map[uint64]bool
-	open     []timed // begun before the window, and not known to be over
-	entered  int     // how many of ops went through open
+	open     []timed // operations that started before the window and may still be in progress
+	entered  int     // how many of ops have been added to open
 }
 
-// windowCount is how many windows of a pool were searched, and how many left out because
-// too many processes were at work, or too much in them was unanswered.
+// windowCount counts the windows of a pool that were searched, and those that were skipped because they had
+// too many processes (crowded) or too many unknown outcomes (vague).
 type windowCount struct{ searched, crowded, vague int }
 
-// windows searches one pool in windows.
+// windows checks one pool, window by window.
 func (l *linear) windows(p *Pool, until int64) (n windowCount) {
 	v := l.r.view(p, until)
 	for at := 0; at < len(v.ops); {
@@ -72,22 +71,22 @@ func (l *linear) windows(p *Pool, until int64) (n windowCount) {
 		}
 		switch result {
 		case Invalid:
-			l.j.guilty("pool %s: the answers from operation %d on (%d of them) cannot be put in order", p.Feature, v.ops[at].op, size)
+			l.vb.violation("pool %s: the answers from operation %d on (%d of them) cannot be put in order", p.Feature, v.ops[at].op, size)
 			n.searched++
 		case Valid:
 			n.searched++
 		default:
 			n.vague++
 		}
-		l.j.judged++
+		l.vb.checked++
 		at += size
 	}
 	return n
 }
 
-// runsOut is the earliest at which something may run out that was asked for at from and
-// promised for so long.
-func (v *view) runsOut(from, promised int64) int64 {
+// expiryBound returns the earliest expiry of a lease that was requested at from and guaranteed for the
+// promised duration.
+func (v *view) expiryBound(from, promised int64) int64 {
 	if v.broken(from, from+promised) {
 		return from
 	}
@@ -106,14 +105,14 @@ func (v *view) processes(at, size int) int {
 
 // view collects the operations on a pool.
 func (r *Run) view(p *Pool, until int64) *view {
-	v := &view{pool: p, known: map[uint64]bool{}, first: map[uint64]*history.Op{}, dies: map[uint64]int64{}, broken: r.clockBroken, ended: map[uint64]bool{}, doubted: map[numbered]bool{}}
-	of := map[string][2]string{} // session to user and host
+	v := &view{pool: p, known: map[uint64]bool{}, first: map[uint64]*history.Op{}, earliestExpiry: map[uint64]int64{}, broken: r.clockBroken, ended: map[uint64]bool{}, unanswered: map[numbered]bool{}}
+	of := map[string][2]string{} // user and host by session
 	for _, pair := range r.Pairs {
 		if c, ok := pair.Invoke.Value.(*history.Checkout); ok {
 			of[sessionOf(pair)] = [2]string{c.User, c.Host}
 		}
 		if pair.Unknown() && pair.Invoke.Seq != 0 {
-			v.doubted[numberOf(pair)] = true
+			v.unanswered[numberOf(pair)] = true
 		}
 		if pair.OK() {
 			for _, x := range leasesIn(pair.Done) {
@@ -122,7 +121,7 @@ func (r *Run) view(p *Pool, until int64) *view {
 					v.first[x.ID] = pair.Done
 				}
 				if x.Feature == p.Feature {
-					v.dies[x.ID] = max(v.dies[x.ID], v.runsOut(pair.Invoke.Time, (x.RemainingMS+x.GraceMS)*1e6))
+					v.earliestExpiry[x.ID] = max(v.earliestExpiry[x.ID], v.expiryBound(pair.Invoke.Time, (x.RemainingMS+x.GraceMS)*1e6))
 				}
 			}
 		}
@@ -143,15 +142,15 @@ func (r *Run) view(p *Pool, until int64) *view {
 		for _, s := range r.stepsOf(v, pair, op, "session "+session, of[session]) {
 			s.known = v.known
 			s.optional = s.optional || !pair.OK()
-			t.step, t.toldAgain = s, v.doubted[numberOf(pair)]
+			t.step, t.maybeReplayed = s, v.unanswered[numberOf(pair)]
 			if s.optional && s.reason == anyLease {
-				t.ret = forever // nobody knows what it took, if anything
+				t.ret = forever // it is unknown which leases, if any, the kill revoked
 			}
 			v.ops = append(v.ops, t)
 		}
 	}
 	v.settle()
-	v.ops = slices.DeleteFunc(v.ops, func(o timed) bool { return o.kind == stepDeny && o.toldAgain })
+	v.ops = slices.DeleteFunc(v.ops, func(o timed) bool { return o.kind == stepDeny && o.maybeReplayed })
 	for i := range v.ops {
 		v.byReturn = append(v.byReturn, i)
 	}
@@ -163,7 +162,7 @@ func numberOf(pair history.Pair) numbered {
 	return numbered{sessionOf(pair), pair.Invoke.Incarnation, pair.Invoke.Seq}
 }
 
-// sessionOf names the session of an operation, as far as anybody knows.
+// sessionOf returns the session of an operation, or a placeholder for its client if the session is unknown.
 func sessionOf(pair history.Pair) string {
 	switch {
 	case pair.Done != nil && pair.Done.Session != "":
@@ -174,7 +173,7 @@ func sessionOf(pair history.Pair) string {
 	return "of " + pair.Invoke.Client
 }
 
-// stepsOf says what an operation did, or may have done, to the view's pool.
+// stepsOf returns the effects that an operation had, or may have had, on the view's pool.
 func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string, who [2]string) []step {
 	p := v.pool
 	ofPool := func(feature string) bool { return feature == p.Feature }
@@ -193,7 +192,7 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 			return nil
 		}
 		if x.Result.Refused() {
-			if r.soleDenied(x.Items, string(x.Result)) == p && !x.Replayed {
+			if r.deniedPool(x.Items, string(x.Result)) == p && !x.Replayed {
 				return []step{{kind: stepDeny, session: session, group: group, count: x.Items[0].Count, reason: string(x.Result)}}
 			}
 			return nil
@@ -209,7 +208,7 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 		for i := range x.Leases {
 			switch y := &x.Leases[i]; {
 			case !ofPool(y.Feature):
-			case v.first[y.ID] == pair.Done: // its checkout was not answered before
+			case v.first[y.ID] == pair.Done: // this heartbeat is the first response that reports the lease
 				steps = append(steps, granted(y))
 			default:
 				ids = append(ids, y.ID)
@@ -227,9 +226,9 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 			}
 		}
 		if !pair.OK() || x.Replayed || x.Result.Refused() {
-			// A repeated answer tells of an effect that came before it was asked for. A
-			// refusal may be the answer to a second try: "no such session" is what a session
-			// hears that its first try has closed.
+			// A replayed response reports an effect that happened before this request was sent. A refusal may
+			// also be the response to a retry: if the first attempt closed the session, the retry gets
+			// "session unknown".
 			return []step{{kind: stepRelease, session: session, gone: ids, reason: ownLease}}
 		}
 		if len(ids) > 0 {
@@ -254,14 +253,14 @@ func (r *Run) stepsOf(v *view, pair history.Pair, op *history.Op, session string
 		return append(steps, earlierTry(x, ids)...)
 	case *history.Status:
 		if n, ok := usedBy(pair, p); ok {
-			return []step{{kind: stepLook, used: n}}
+			return []step{{kind: stepStatus, used: n}}
 		}
 	}
 	return nil
 }
 
-// earlierTry is what a kill may have taken by a try that was not answered. The answer to
-// another one names only what that took itself.
+// earlierTry returns the releases that an earlier attempt of a kill may have caused without a response. The
+// response to a retry lists only the leases that the retry itself revoked.
 func earlierTry(x *history.Kill, named []uint64) (steps []step) {
 	if x.Result.Refused() {
 		return nil
@@ -277,7 +276,7 @@ func earlierTry(x *history.Kill, named []uint64) (steps []step) {
 	return steps
 }
 
-// window gives the state before ops[at:at+size] and all that may have happened since.
+// window returns the state before ops[at:at+size], and all operations that may take effect in that window.
 func (v *view) window(at, size int) (poolState, []timed) {
 	start, end := v.ops[at].call, int64(forever)
 	if at+size < len(v.ops) {
@@ -287,24 +286,24 @@ func (v *view) window(at, size int) (poolState, []timed) {
 	var list []timed
 	add := func(o timed) {
 		if o.kind == stepGrant && v.ended[o.lease] {
-			return // told late: what took the lease away was answered before the window
+			return // a late response; the lease had already been released before the window
 		}
 		o.call = max(o.call, start)
-		if o.ret >= end { // what it met may lie beyond the window
+		if o.ret >= end { // the operation may have taken effect after the window
 			o.optional, o.ret = true, forever
 		}
-		if o.optional && (o.kind == stepHold || o.kind == stepLook || o.kind == stepDeny) {
+		if o.optional && (o.kind == stepHold || o.kind == stepStatus || o.kind == stepDeny) {
 			return
 		}
 		list = append(list, o)
 	}
 	here := v.ops[at : at+size]
 	for _, o := range v.open {
-		if o.kind == stepHold || o.kind == stepLook || o.kind == stepDeny {
-			continue // it began before the window, and may tell of what was before it
+		if o.kind == stepHold || o.kind == stepStatus || o.kind == stepDeny {
+			continue // it started before the window, so it may reflect an earlier state
 		}
 		if o.kind != stepRelease || len(o.leases) > 0 {
-			// A release may have had its effect before the window, and its seats be others'.
+			// The release may have taken effect before the window, and its seats may have new holders.
 			o.optional = o.optional || o.kind == stepRelease
 			add(o)
 		}
@@ -325,25 +324,25 @@ func (v *view) window(at, size int) (poolState, []timed) {
 			mayRelease(o, grants, add)
 		}
 	}
-	for _, o := range list { // so may one that nobody was told of
-		dies := v.runsOut(o.began, v.pool.term())
+	for _, o := range list { // a lease that no response reported may expire
+		earliestExpiry := v.expiryBound(o.began, v.pool.term())
 		if o.sdk {
-			dies = o.began
+			earliestExpiry = o.began
 		}
-		if o.kind == stepGrant && o.lease == 0 && dies < end {
-			add(timed{step: step{kind: stepRelease, session: o.session, leases: []uint64{0}, optional: true}, call: dies, ret: forever, op: -1})
+		if o.kind == stepGrant && o.lease == 0 && earliestExpiry < end {
+			add(timed{step: step{kind: stepRelease, session: o.session, leases: []uint64{0}, optional: true}, call: earliestExpiry, ret: forever, op: -1})
 		}
 	}
-	for _, t := range grants { // a lease may run out
-		if dies, ok := v.dies[t.lease]; ok && dies < end {
-			add(timed{step: step{kind: stepRelease, leases: []uint64{t.lease}, optional: true}, call: dies, ret: forever, op: -1})
+	for _, t := range grants { // any other lease may expire too
+		if earliestExpiry, ok := v.earliestExpiry[t.lease]; ok && earliestExpiry < end {
+			add(timed{step: step{kind: stepRelease, leases: []uint64{t.lease}, optional: true}, call: earliestExpiry, ret: forever, op: -1})
 		}
 	}
 	return newState(slices.Clone(v.held)), list
 }
 
-// mayRelease turns an unanswered check-in or kill into one doubtful release for each
-// lease that it may have meant.
+// mayRelease expands a check-in or kill without a response into one optional release for each lease that it
+// may have affected.
 func mayRelease(o timed, grants []taken, add func(timed)) {
 	o.optional, o.ret = true, forever
 	own := o.session
@@ -355,13 +354,13 @@ func mayRelease(o timed, grants []taken, add func(timed)) {
 	}
 }
 
-// Whose leases an unanswered release may have meant.
+// Which leases a release without a response may have affected.
 const (
 	anyLease = "any"
 	ownLease = "own"
 )
 
-// carry brings the state forward to the window that begins with ops[at] at start.
+// carry advances the state to the window that starts with ops[at] at the time start.
 func (v *view) carry(at int, start int64) {
 	for ; v.next < len(v.byReturn) && v.ops[v.byReturn[v.next]].ret < start; v.next++ {
 		o := v.ops[v.byReturn[v.next]]
@@ -379,22 +378,22 @@ func (v *view) carry(at int, start int64) {
 		v.open = append(v.open, v.ops[v.entered])
 	}
 	v.open = slices.DeleteFunc(v.open, func(o timed) bool {
-		return o.ret < start || o.optional && (o.settled < start && !v.mayStillEnd(o) || o.call < start-v.pool.term()-doubtNS)
+		return o.ret < start || o.optional && (o.settled < start && !v.mayStillEnd(o) || o.call < start-v.pool.term()-maxInFlightNS)
 	})
 }
 
-// mayStillEnd says whether an unanswered check-in may have ended a lease that still counts
-// as held: a later answer to its session that does not name the lease settles nothing.
+// mayStillEnd reports whether a check-in without a response may have released a lease that still counts as
+// held. A later response to the same session does not settle this unless it lists the lease.
 func (v *view) mayStillEnd(o timed) bool {
 	return o.kind == stepRelease && o.reason == ownLease && slices.ContainsFunc(v.held, func(x taken) bool { return x.session == o.session })
 }
 
-// doubtNS is how long after a lease's term an unanswered operation is still thought to
-// be on its way.
-const doubtNS = int64(120e9)
+// maxInFlightNS is how long an operation without a response is assumed to remain in flight, in addition to
+// the TTL and grace period.
+const maxInFlightNS = int64(120e9)
 
-// carryGrant seats a lease. Whoever sat there with a lower token is gone: the lease ran
-// out, or was given back unseen.
+// carryGrant adds a lease to the state. It removes any earlier holder of the same seats with a lower fencing
+// token, whose lease must have expired or been released without a response.
 func (v *view) carryGrant(o timed) {
 	if v.ended[o.lease] || slices.ContainsFunc(v.held, func(x taken) bool { return x.lease == o.lease }) {
 		return
@@ -410,10 +409,10 @@ func (v *view) carryGrant(o timed) {
 	v.held = append(v.held, taken{o.lease, o.session, o.group, o.count, o.seats, o.token})
 }
 
-// settle notes for each unanswered operation when a later answer to its session shows
-// what became of it: a session does one thing after the other.
+// settle records, for each operation without a response, when a later response to the same session reveals
+// its outcome. This works because a session runs its operations in sequence.
 func (v *view) settle() {
-	first := map[string]int64{} // session to the earliest later answer
+	first := map[string]int64{} // earliest later response by session
 	for i := len(v.ops) - 1; i >= 0; i-- {
 		o := &v.ops[i]
 		o.settled = forever

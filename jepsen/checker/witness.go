@@ -9,13 +9,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
-// CheckWitness is C1. The log is a witness: an order in which all that was answered is
-// said to have happened. Three things must hold: the order agrees with real time; each
-// answer is the one that stands in the log; and an independent model that carries out
-// the log comes to the same answers.
+// CheckWitness is C1. It treats the log as a witness for the order of all completed operations, and checks
+// three things. The log order must agree with real time. Each response must match the result in the log. An
+// independent model that replays the log must compute the same results.
 func CheckWitness(r *Run) Verdict {
-	j := newJury("C1", "responses match the log and the model")
-	r.realTimeOrder(j)
+	vb := newVerdictBuilder("C1", "responses match the log and the model")
+	r.realTimeOrder(vb)
 	matched := 0
 	for _, a := range r.acks {
 		if a.read {
@@ -23,33 +22,33 @@ func CheckWitness(r *Run) Verdict {
 		}
 		e := r.log.at[a.index]
 		if e == nil || a.pair.Done.Term != 0 && e.Term != a.pair.Done.Term {
-			continue // C8 says so
+			continue // C8 reports the missing entry
 		}
-		j.judged++
+		vb.checked++
 		matched++
 		if why := sameAnswer(a.pair, e); why != "" {
-			j.guilty("operation %d (%s, %s): %s", a.pair.Done.Index, a.pair.Done.F, a.pair.Done.Client, why)
+			vb.violation("operation %d (%s, %s): %s", a.pair.Done.Index, a.pair.Done.F, a.pair.Done.Client, why)
 		}
 	}
 	if !r.log.Whole {
-		j.missing("the log cannot be replayed: %s", r.log.Why)
-		return j.done("%d answers compared with the log", matched)
+		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
+		return vb.done("%d answers compared with the log", matched)
 	}
-	if r.Ruled { // R1 to R5 follow such a log, with model.Account
-		return j.done("%d answers compared with the log", matched)
+	if r.Ruled { // R1 to R5 replay this kind of log with model.Account
+		return vb.done("%d answers compared with the log", matched)
 	}
-	entries, reads := r.replay(j)
-	return j.done("%d entries replayed, %d answers and %d reads compared", entries, matched, reads)
+	entries, reads := r.replay(vb)
+	return vb.done("%d entries replayed, %d answers and %d reads compared", entries, matched, reads)
 }
 
-// realTimeOrder: what was answered before something else was asked stands before it.
-func (r *Run) realTimeOrder(j *jury) {
+// realTimeOrder checks that an operation that completed before another one started also precedes it in the log.
+func (r *Run) realTimeOrder(vb *verdictBuilder) {
 	type last struct {
 		done int64
 		op   *history.Op
 	}
-	higher := last{math.MaxInt64, nil} // earliest answer among higher indexes
-	pending := higher                  // the same, with those of the index at hand
+	higher := last{math.MaxInt64, nil} // earliest response among the higher indexes
+	pending := higher                  // earliest response including the current index
 	var index uint64
 	for i := len(r.acks) - 1; i >= 0; i-- {
 		a := r.acks[i]
@@ -60,7 +59,7 @@ func (r *Run) realTimeOrder(j *jury) {
 			index, higher = a.index, pending
 		}
 		if higher.done < a.pair.Invoke.Time {
-			j.guilty("operation %d stands at %d in the log, before operation %d (%d), which was answered before the first was asked",
+			vb.violation("operation %d stands at %d in the log, before operation %d (%d), which was answered before the first was asked",
 				a.pair.Done.Index, a.index, higher.op.Index, higher.op.RaftIndex)
 		}
 		if t := a.pair.Done.Time; t < pending.done {
@@ -69,12 +68,13 @@ func (r *Run) realTimeOrder(j *jury) {
 	}
 }
 
-// sameAnswer looks for the command in the entry that the answer tells of.
+// sameAnswer looks for a command in the entry that matches the response. It returns a description of the
+// mismatch, or "".
 func sameAnswer(p history.Pair, e *history.Entry) string {
 	why := "the entry has no such command"
 	for i := range e.Commands {
 		c := &e.Commands[i]
-		if !meant(p, c) {
+		if !matchesCommand(p, c) {
 			continue
 		}
 		if why = differs(p.Done, c); why == "" {
@@ -87,7 +87,7 @@ func sameAnswer(p history.Pair, e *history.Entry) string {
 	return fmt.Sprintf("entry %d: %s", e.Index, why)
 }
 
-// kinds are the command kinds that operations become.
+// kinds maps each kind of operation to its kind of command.
 var kinds = map[history.F]string{
 	history.FCheckout: history.KindCheckout, history.FRenew: history.KindRenew,
 	history.FCheckin: history.KindCheckin, history.FKill: history.KindKill,
@@ -96,8 +96,8 @@ var kinds = map[history.F]string{
 	history.FPolicy: history.KindPolicy,
 }
 
-// meant says whether the command can be that of the operation.
-func meant(p history.Pair, c *history.Command) bool {
+// matchesCommand reports whether the operation could have produced the command.
+func matchesCommand(p history.Pair, c *history.Command) bool {
 	if p.Invoke.F == history.FLicence {
 		v, ok := p.Done.Value.(*history.Licence)
 		return ok && (v.Remove && c.Kind == history.KindRemove && c.LicenceID == v.ID ||
@@ -111,7 +111,7 @@ func meant(p history.Pair, c *history.Command) bool {
 		(op.Seq == 0 || op.Seq == c.Seq) && (op.Incarnation == 0 || c.Incarnation == 0 || op.Incarnation == c.Incarnation)
 }
 
-// differs compares an answer with the result in the log.
+// differs compares a response with the result in the log. It returns a description of the difference, or "".
 func differs(op *history.Op, c *history.Command) string {
 	result := history.ResultOf(op.Value)
 	if reason := c.Result.Reason; result.Refused() && string(result) != reason || !result.Refused() && reason != "" {
@@ -182,8 +182,8 @@ func sameEnded(said []uint64, logged []history.AuditEnded) string {
 	return ""
 }
 
-// replay carries out the log in the model and compares the reads on the way.
-func (r *Run) replay(j *jury) (entries, reads int) {
+// replay executes the log in the model, and compares each read with the model's state at that index.
+func (r *Run) replay(vb *verdictBuilder) (entries, reads int) {
 	house := model.New()
 	next := 0
 	compare := func(below uint64) {
@@ -191,7 +191,7 @@ func (r *Run) replay(j *jury) (entries, reads int) {
 			if a := r.acks[next]; a.read && len(r.log.Entries) > 0 && a.index >= r.log.Entries[0].Index {
 				reads++
 				if why := readDiffers(house, a.pair.Done); why != "" {
-					j.guilty("operation %d (%s at %d): %s", a.pair.Done.Index, a.pair.Done.F, a.index, why)
+					vb.violation("operation %d (%s at %d): %s", a.pair.Done.Index, a.pair.Done.F, a.index, why)
 				}
 			}
 		}
@@ -199,16 +199,16 @@ func (r *Run) replay(j *jury) (entries, reads int) {
 	for _, e := range r.log.Entries {
 		compare(e.Index)
 		entries++
-		j.judged++
+		vb.checked++
 		for _, p := range house.Apply(e) {
-			j.guilty("%s", p)
+			vb.violation("%s", p)
 		}
 	}
 	compare(math.MaxUint64)
 	return entries, reads
 }
 
-// readDiffers compares a read with the model as it stands.
+// readDiffers compares a read with the model's current state. It returns a description of the difference, or "".
 func readDiffers(h *model.House, op *history.Op) string {
 	switch v := op.Value.(type) {
 	case *history.Status:

@@ -16,10 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk is one node's file system. Its methods are called by one goroutine at a time,
-// except SetFaults and the readers.
+// Disk is one node's file system. Only SetFaults and the read-only methods are safe for concurrent use.
 type Disk struct {
-	// Mountpoint is where programs see it, Backing where the bytes are.
+	// Mountpoint is where the file system is mounted. Backing is the directory that stores the data.
 	Mountpoint, Backing string
 
 	journal *journal
@@ -30,11 +29,11 @@ type Disk struct {
 // immutableFlag is FS_IMMUTABLE_FL of linux/fs.h.
 const immutableFlag = 0x10
 
-// mountWait bounds mounting and unmounting.
+// mountWait is the timeout for mounting and unmounting.
 const mountWait = 10 * time.Second
 
-// New prepares a disk whose bytes are in backing/data, to be seen at mountpoint. Both
-// are made if they are not there; what backing holds is kept.
+// New prepares a disk that stores its data in backing/data and will be mounted at mountpoint. It creates both
+// directories if necessary, and keeps any existing data.
 func New(mountpoint, backing string) (*Disk, error) {
 	for _, p := range []string{mountpoint, backing} {
 		if err := os.MkdirAll(p, 0o700); err != nil {
@@ -46,15 +45,14 @@ func New(mountpoint, backing string) (*Disk, error) {
 		return nil, err
 	}
 	d := &Disk{Mountpoint: mountpoint, Backing: backing, journal: j, gate: newGate()}
-	// A server that starts before the mount must not write beneath it.
+	// Prevent a server that starts before the mount from writing to the underlying directory.
 	if err := SetImmutable(mountpoint, true); err != nil {
 		return nil, errors.Join(err, j.close())
 	}
 	return d, nil
 }
 
-// SetImmutable sets or clears the immutable flag of a directory. File systems without
-// such a flag are left as they are.
+// SetImmutable sets or clears the immutable flag of a directory. It does nothing on file systems that lack the flag.
 func SetImmutable(path string, on bool) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -75,7 +73,7 @@ func SetImmutable(path string, on bool) error {
 	return err
 }
 
-// Mount shows the disk and returns when it is there.
+// Mount mounts the disk and waits until the mount is visible.
 func (d *Disk) Mount() error {
 	if d.server != nil {
 		return nil
@@ -88,8 +86,8 @@ func (d *Disk) Mount() error {
 	root := &node{LoopbackNode: &fs.LoopbackNode{RootData: base}, d: d}
 	base.RootNode = root
 	zero := time.Duration(0)
-	// The FUSE library does not mark its end of the connection as ours alone. A server that
-	// inherited it would keep the disk connected, and itself waiting, after our end.
+	// The FUSE library does not set close-on-exec on its connection. A server that inherited the descriptor
+	// would keep the mount connected after the harness exits, and would then block on it.
 	syscall.ForkLock.RLock()
 	server, err := fs.Mount(d.Mountpoint, root, &fs.Options{
 		MountOptions: fuse.MountOptions{DirectMountStrict: true, FsName: "seatkeeper-jepsen", Name: "jepsen"},
@@ -109,7 +107,7 @@ func (d *Disk) Mount() error {
 	return nil
 }
 
-// closeOnExec keeps connections to the kernel's FUSE from child processes.
+// closeOnExec prevents child processes from inheriting the /dev/fuse descriptors.
 func closeOnExec() {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -124,14 +122,14 @@ func closeOnExec() {
 	}
 }
 
-// IsMounted asks the kernel's list, which also has mounts that nobody serves any more.
+// IsMounted reports whether path is in the kernel's mount table, which includes mounts whose FUSE server has exited.
 func IsMounted(path string) bool {
 	list, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return false
 	}
 	for line := range strings.Lines(string(list)) {
-		// Paths of runs have no blanks, which the list would spell in octal.
+		// The mount table escapes spaces in octal, but the paths of a run contain none.
 		if f := strings.Fields(line); len(f) > 4 && f[4] == path {
 			return true
 		}
@@ -139,7 +137,7 @@ func IsMounted(path string) bool {
 	return false
 }
 
-// Unmount hides the disk. Processes that use it must have ended before.
+// Unmount unmounts the disk. All processes that use it must have exited.
 func (d *Disk) Unmount() error {
 	if d.server == nil {
 		return nil
@@ -160,13 +158,13 @@ func (d *Disk) Unmount() error {
 	return err
 }
 
-// Close unmounts the disk and lets the mountpoint be removed.
+// Close unmounts the disk and clears the immutable flag, so that the mount point can be removed.
 func (d *Disk) Close() error {
 	d.gate.set(Faults{})
 	return errors.Join(d.Unmount(), SetImmutable(d.Mountpoint, false), d.journal.close())
 }
 
-// PowerFailure takes back what was not synced. The node's process must have ended.
+// PowerFailure rolls back changes that were not synced. The node's process must have exited.
 func (d *Disk) PowerFailure(mode Mode, rng *rand.Rand) (Loss, error) {
 	if err := d.Unmount(); err != nil {
 		return Loss{}, err
@@ -175,19 +173,19 @@ func (d *Disk) PowerFailure(mode Mode, rng *rand.Rand) (Loss, error) {
 	return loss, errors.Join(err, d.Mount())
 }
 
-// Settle makes every change lasting, as a disk does that has had time.
+// Settle makes all pending changes durable, as a real disk eventually does.
 func (d *Disk) Settle() { d.journal.settle(func(*record) bool { return true }) }
 
-// Pending is how many changes are not synced.
+// Pending returns how many changes have not been synced.
 func (d *Disk) Pending() int { return d.journal.Pending() }
 
-// SetFaults changes how the disk misbehaves, at once; what hangs goes on if it may.
+// SetFaults replaces the disk's faults immediately. Blocked operations resume unless f.Hang is set.
 func (d *Disk) SetFaults(f Faults) { d.gate.set(f) }
 
-// Counts is what happened to operations so far.
+// Counts returns the operation counters.
 func (d *Disk) Counts() Counts { return d.gate.counts() }
 
-// Wipe empties the disk, as when it is replaced. The node's process must have ended.
+// Wipe deletes all files, as if the disk had been replaced. The node's process must have exited.
 func (d *Disk) Wipe() (files int, err error) {
 	if err := d.Unmount(); err != nil {
 		return 0, err
@@ -206,10 +204,10 @@ func (d *Disk) Wipe() (files int, err error) {
 	return files, errors.Join(err, d.Mount())
 }
 
-// Path is where a file of the disk is in the backing directory.
+// Path returns the location of a file in the backing directory.
 func (d *Disk) Path(name string) string { return filepath.Join(d.journal.root, name) }
 
-// Faults are the present ones.
+// Faults returns the current faults.
 func (d *Disk) Faults() Faults {
 	f, _ := d.gate.get()
 	return f

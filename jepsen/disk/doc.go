@@ -1,15 +1,13 @@
-// Package disk is a file system that can lose power. It passes everything through to a
-// backing directory and remembers, for each file and each directory, how to take back
-// what was not synced yet; a power failure takes it back.
+// Package disk is a FUSE file system that can simulate a power failure. It passes all operations through to a
+// backing directory, and keeps an undo log (the journal) of the changes that have not been synced. A power
+// failure rolls those changes back.
 //
-// Its words: the backing directory holds the bytes; the journal is the undo log; a
-// record is one change that can be taken back (bytes of a file, a length, a name); an
-// fsync of a file makes the changes to its bytes lasting, an fsync of a directory those
-// to its names, and neither does the other's work.
+// A journal record is one change: a write, a truncation, or a change to a directory entry. An fsync of a file
+// makes only its contents durable. An fsync of a directory makes only its entries durable.
 //
-// Its one rule: what was synced survives and what was not may go. That is the letter of
-// POSIX; ext4 is kinder, so a program that stands this stands that.
+// Synced changes survive a power failure, and all others may be lost. This is all that POSIX guarantees. ext4
+// guarantees more, so a program that is correct on this disk is also correct on ext4.
 //
-// Beside power failures the disk can be slow, hang, fail, be full, or lie about fsync.
-// Each counts what it did.
+// The disk can also be slow, hang, return errors, be full, or ignore fsync. It counts the operations that
+// each fault affects.
 package disk

@@ -7,37 +7,37 @@ import (
 	"time"
 )
 
-// Faults is how a disk misbehaves. The zero value is a good disk.
+// Faults describes how a disk misbehaves. The zero value is a healthy disk.
 type Faults struct {
-	// WriteDelay and SyncDelay make each write and each fsync that much slower.
+	// WriteDelay is added to each write, and SyncDelay to each fsync.
 	WriteDelay, SyncDelay time.Duration
-	// Hang lets no write and no fsync return until it is taken off.
+	// Hang blocks all writes and fsyncs until it is cleared.
 	Hang bool
-	// Lie makes fsync say yes and do nothing.
+	// Lie makes fsync report success without making anything durable.
 	Lie bool
-	// WriteError and SyncError fail with EIO.
+	// WriteError and SyncError make writes and fsyncs fail with EIO.
 	WriteError, SyncError bool
 	// Full fails every write with ENOSPC, as a copy-on-write file system does, and
 	// reports no free space.
 	Full bool
 }
 
-// Counts is what the disk's faults did.
+// Counts holds the number of disk operations, and how many of them each fault affected.
 type Counts struct {
 	Writes, Syncs                       uint64
 	Delayed, Hung, Lied, Failed, NoRoom uint64
 }
 
-// Touched is how many operations suffered.
+// Touched returns how many operations a fault affected.
 func (c Counts) Touched() uint64 { return c.Delayed + c.Hung + c.Lied + c.Failed + c.NoRoom }
 
-// Minus is what came on top of an earlier reading.
+// Minus returns the increase since the earlier reading o.
 func (c Counts) Minus(o Counts) Counts {
 	return Counts{c.Writes - o.Writes, c.Syncs - o.Syncs, c.Delayed - o.Delayed, c.Hung - o.Hung, c.Lied - o.Lied,
 		c.Failed - o.Failed, c.NoRoom - o.NoRoom}
 }
 
-// gate is what every write and fsync passes.
+// gate applies the current faults to every write and fsync.
 type gate struct {
 	mu      sync.Mutex
 	faults  Faults
@@ -67,7 +67,7 @@ func (g *gate) counts() Counts {
 		Lied: g.lied.Load(), Failed: g.failed.Load(), NoRoom: g.noRoom.Load()}
 }
 
-// write is passed by everything that changes something.
+// write applies the faults to an operation that modifies the disk.
 func (g *gate) write() syscall.Errno {
 	g.writes.Add(1)
 	f := g.wait()
@@ -86,7 +86,7 @@ func (g *gate) write() syscall.Errno {
 	return 0
 }
 
-// sync is passed by every fsync; lie is true when it must do nothing.
+// sync applies the faults to an fsync. If lie is true, the fsync must do nothing.
 func (g *gate) sync() (lie bool, errno syscall.Errno) {
 	g.syncs.Add(1)
 	f := g.wait()
@@ -104,7 +104,7 @@ func (g *gate) sync() (lie bool, errno syscall.Errno) {
 	return f.Lie, 0
 }
 
-// wait returns the faults once the disk does not hang.
+// wait blocks while the disk hangs, and then returns the current faults.
 func (g *gate) wait() Faults {
 	f, changed := g.get()
 	if f.Hang {

@@ -10,7 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// node is a file or directory. What it does not say itself, the loopback does.
+// node is a file or directory. The embedded loopback node handles the operations that it does not override.
 type node struct {
 	*fs.LoopbackNode
 	d *Disk
@@ -23,7 +23,7 @@ func (n *node) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEmbedd
 
 func (n *node) path() string { return filepath.Join(n.RootData.Path, n.Path(n.Root())) }
 
-// changeName opens the directory, lets the gate judge, and does the work.
+// changeName applies the write faults, opens the directory, and calls do to change its entries.
 func (n *node) changeName(do func(*dir) syscall.Errno) syscall.Errno {
 	if errno := n.d.gate.write(); errno != 0 {
 		return errno
@@ -98,7 +98,7 @@ func (n *node) Rename(_ context.Context, name string, newParent fs.InodeEmbedder
 		return syscall.EXDEV
 	}
 	if flags != 0 {
-		return syscall.EINVAL // exchange and no-replace: nothing here needs them
+		return syscall.EINVAL // the server does not use RENAME_EXCHANGE or RENAME_NOREPLACE
 	}
 	return n.changeName(func(from *dir) syscall.Errno {
 		target, err := openDir(to.path())
@@ -110,7 +110,7 @@ func (n *node) Rename(_ context.Context, name string, newParent fs.InodeEmbedder
 	})
 }
 
-// Link, Symlink and Mknod are refused: the journal does not know them.
+// Link, Symlink and Mknod fail, because the journal cannot undo them.
 func (n *node) Link(context.Context, fs.InodeEmbedder, string, *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	return nil, syscall.EPERM
 }
@@ -125,8 +125,8 @@ func (n *node) Mknod(context.Context, string, uint32, uint32, *fuse.EntryOut) (*
 	return nil, syscall.EPERM
 }
 
-// Open implements fs.NodeOpener. The file is opened for both ways, so that the journal
-// can read what a write replaces; the kernel has checked the permission.
+// Open implements fs.NodeOpener. It always opens the file for reading and writing, so that the journal can
+// read the bytes that a write replaces. The kernel has already checked the permissions.
 func (n *node) Open(_ context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	f, err := os.OpenFile(n.path(), os.O_RDWR, 0)
 	if err != nil {
@@ -142,8 +142,8 @@ func (n *node) Open(_ context.Context, flags uint32) (fs.FileHandle, uint32, sys
 	return h, 0, 0
 }
 
-// Setattr implements fs.NodeSetattrer. Only lengths are journalled: modes and times do
-// not carry anybody's data.
+// Setattr implements fs.NodeSetattrer. Only size changes are journaled, because modes and times hold no
+// application data.
 func (n *node) Setattr(ctx context.Context, fh fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	if size, ok := in.GetSize(); ok {
 		h, open := fh.(*handle)
@@ -222,8 +222,8 @@ func (h *dirHandle) Fsyncdir(context.Context, uint32) syscall.Errno {
 	return errno
 }
 
-// handle is an open file. The backing file is never synced: this machine's power does
-// not fail, and the journal decides what would have lasted.
+// handle is an open file. The backing file is never synced, because power failures are simulated and the
+// journal decides what survives them.
 type handle struct {
 	f   *os.File
 	ino uint64
@@ -260,7 +260,7 @@ func (h *handle) Fsync(context.Context, uint32) syscall.Errno {
 	return errno
 }
 
-// Flush implements fs.FileFlusher: close promises nothing.
+// Flush implements fs.FileFlusher. It does nothing, because closing a file does not make it durable.
 func (h *handle) Flush(context.Context) syscall.Errno { return 0 }
 
 // Release implements fs.FileReleaser.

@@ -14,45 +14,44 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sector is what a disk writes whole or not at all, in bytes.
+// sector is the number of bytes that a disk writes atomically.
 const sector = 512
 
-// Mode says how much of what was not synced a power failure takes.
+// Mode selects which unsynced changes a power failure discards.
 type Mode string
 
 const (
-	// All takes everything that was not synced.
+	// All discards every unsynced change.
 	All Mode = "all"
-	// Prefix keeps the oldest changes up to a random one, as a disk that writes in
-	// order may have done.
+	// Prefix keeps a random number of the oldest changes, like a disk that writes in order.
 	Prefix Mode = "prefix"
-	// Torn is Prefix, and the first write that is lost left some of its sectors.
+	// Torn is like Prefix, but also keeps some sectors of the first lost write.
 	Torn Mode = "torn"
 )
 
-// Loss is what a power failure took.
+// Loss describes what a power failure discarded.
 type Loss struct {
 	Mode Mode
-	// Pending is how many changes were not synced, Records how many of them were taken
-	// back, Bytes how many bytes of files those were.
+	// Pending is the number of unsynced changes. Records is how many of them were rolled back, and Bytes is
+	// the amount of file data in those.
 	Pending, Records int
 	Bytes            int64
-	// Torn is how many bytes a half-done write left behind.
+	// Torn is how many bytes of a partial write survived.
 	Torn int64
 }
 
-// record is one change and how to take it back.
+// record is one change, with a function that undoes it.
 type record struct {
 	undo func(keep int64) error
-	// file is the inode whose fsync makes the change lasting, for bytes and lengths;
-	// dirs are the directories, any of whose fsync does, for names.
+	// For a write or truncation, file is the inode whose fsync makes the change durable. For a change to
+	// directory entries, an fsync of any inode in dirs makes it durable.
 	file uint64
 	dirs []uint64
-	// folder is the directory that the change took away, 0 if it took none.
-	folder uint64
+	// removedDir is the inode of the directory that the change removed, or 0.
+	removedDir uint64
 	// bytes is the length of a write.
 	bytes int64
-	// done is called when the record can no longer be taken back.
+	// done is called when the record is dropped from the journal.
 	done func()
 }
 
@@ -60,43 +59,44 @@ type record struct {
 type journal struct {
 	mu      sync.Mutex
 	root    string
-	trash   *os.File // where removed things wait
+	trash   *os.File // holds removed files until the removal is durable
 	nextBin uint64
 	records []*record
-	keepers map[uint64]*keeper
+	pinned  map[uint64]*pinnedFile
 }
 
-// keeper holds a file open for as long as some record of it can be taken back, so that
-// neither a rename nor a removal loses it.
-type keeper struct {
+// pinnedFile keeps a file open while the journal has records for it, so that they can be undone even after
+// the file is renamed or removed.
+type pinnedFile struct {
 	f    *os.File
 	refs int
 }
 
-// keep returns f opened once more; letGo ends that. The caller holds mu.
+// keep pins f and returns a separate descriptor for it, which unpin releases. The caller holds mu.
 func (j *journal) keep(f *os.File, ino uint64) (*os.File, error) {
-	k := j.keepers[ino]
+	k := j.pinned[ino]
 	if k == nil {
 		again, err := os.OpenFile("/proc/self/fd/"+strconv.Itoa(int(f.Fd())), os.O_RDWR, 0)
 		if err != nil {
 			return nil, err
 		}
-		k = &keeper{f: again}
-		j.keepers[ino] = k
+		k = &pinnedFile{f: again}
+		j.pinned[ino] = k
 	}
 	k.refs++
 	return k.f, nil
 }
 
-func (j *journal) letGo(ino uint64) {
-	k := j.keepers[ino]
+func (j *journal) unpin(ino uint64) {
+	k := j.pinned[ino]
 	if k.refs--; k.refs == 0 {
 		k.f.Close()
-		delete(j.keepers, ino)
+		delete(j.pinned, ino)
 	}
 }
 
-// openJournal prepares dir, which gets two folders: data is what is served, trash is ours.
+// openJournal creates two directories in dir: data, which the file system serves, and trash, which holds
+// removed files.
 func openJournal(dir string) (*journal, error) {
 	if err := os.RemoveAll(filepath.Join(dir, "trash")); err != nil {
 		return nil, err
@@ -110,21 +110,21 @@ func openJournal(dir string) (*journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &journal{root: filepath.Join(dir, "data"), trash: trash, keepers: map[uint64]*keeper{}}, nil
+	return &journal{root: filepath.Join(dir, "data"), trash: trash, pinned: map[uint64]*pinnedFile{}}, nil
 }
 
-// Pending is how many changes would be lost if the power failed now.
+// Pending returns how many changes a power failure could lose now.
 func (j *journal) Pending() int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return len(j.records)
 }
 
-// write writes to a file, remembering what was there.
+// write writes to a file and journals the previous contents.
 func (j *journal) write(f *os.File, ino uint64, p []byte, off int64) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	old, size, err := peek(f, off, len(p))
+	old, size, err := readOld(f, off, len(p))
 	if err != nil {
 		return 0, err
 	}
@@ -133,10 +133,10 @@ func (j *journal) write(f *os.File, ino uint64, p []byte, off int64) (int, error
 		return 0, err
 	}
 	n, err := f.WriteAt(p, off)
-	j.records = append(j.records, &record{file: ino, bytes: int64(len(p)), done: func() { j.letGo(ino) },
+	j.records = append(j.records, &record{file: ino, bytes: int64(len(p)), done: func() { j.unpin(ino) },
 		undo: func(torn int64) error {
 			if torn >= int64(len(old)) {
-				// Nothing of the old bytes comes back, but the length may.
+				// There are no old bytes to restore, but the length may need to shrink.
 				return keep.Truncate(max(size, off+torn))
 			}
 			if _, err := keep.WriteAt(old[torn:], off+torn); err != nil {
@@ -147,7 +147,7 @@ func (j *journal) write(f *os.File, ino uint64, p []byte, off int64) (int, error
 	return n, err
 }
 
-// truncate changes a file's length, remembering what it cuts off.
+// truncate changes a file's length and journals the bytes that it removes.
 func (j *journal) truncate(f *os.File, ino uint64, length int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -158,7 +158,7 @@ func (j *journal) truncate(f *os.File, ino uint64, length int64) error {
 	size := info.Size()
 	var old []byte
 	if length < size {
-		if old, _, err = peek(f, length, int(size-length)); err != nil {
+		if old, _, err = readOld(f, length, int(size-length)); err != nil {
 			return err
 		}
 	}
@@ -167,7 +167,7 @@ func (j *journal) truncate(f *os.File, ino uint64, length int64) error {
 		return err
 	}
 	err = f.Truncate(length)
-	j.records = append(j.records, &record{file: ino, done: func() { j.letGo(ino) }, undo: func(int64) error {
+	j.records = append(j.records, &record{file: ino, done: func() { j.unpin(ino) }, undo: func(int64) error {
 		if err := keep.Truncate(size); err != nil {
 			return err
 		}
@@ -177,8 +177,8 @@ func (j *journal) truncate(f *os.File, ino uint64, length int64) error {
 	return err
 }
 
-// peek reads the bytes at off that are there; f is open for both ways.
-func peek(f *os.File, off int64, n int) (old []byte, size int64, err error) {
+// readOld returns up to n existing bytes at off, and the size of the file. f must be readable.
+func readOld(f *os.File, off int64, n int) (old []byte, size int64, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, 0, err
@@ -190,8 +190,8 @@ func peek(f *os.File, off int64, n int) (old []byte, size int64, err error) {
 	return old, info.Size(), err
 }
 
-// dir is an open directory of the backing store. Names are changed by it, not by paths,
-// which other changes move.
+// dir is an open directory in the backing store. The journal refers to directories by descriptor, because a
+// later rename can change their paths.
 type dir struct {
 	f   *os.File
 	ino uint64
@@ -212,7 +212,7 @@ func openDir(path string) (*dir, error) {
 
 func (d *dir) fd() int { return int(d.f.Fd()) }
 
-// made remembers that a name was added to a directory. It takes over d.
+// made journals the creation of a directory entry. It takes ownership of d.
 func (j *journal) made(d *dir, name string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -222,13 +222,13 @@ func (j *journal) made(d *dir, name string) {
 		}})
 }
 
-// bin is a fresh name in the trash. The caller holds mu.
+// bin returns an unused name in the trash directory. The caller holds mu.
 func (j *journal) bin() string {
 	j.nextBin++
 	return strconv.FormatUint(j.nextBin, 10)
 }
 
-// remove takes a name out of a directory. It takes over d, also when it fails.
+// remove removes a directory entry. It takes ownership of d, even if it fails.
 func (j *journal) remove(d *dir, name string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -242,11 +242,11 @@ func (j *journal) remove(d *dir, name string) error {
 		d.f.Close()
 		return err
 	}
-	var folder uint64
+	var removedDir uint64
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		folder = st.Ino
+		removedDir = st.Ino
 	}
-	j.records = append(j.records, &record{dirs: []uint64{d.ino}, folder: folder, done: func() { d.f.Close(); j.discard(bin) },
+	j.records = append(j.records, &record{dirs: []uint64{d.ino}, removedDir: removedDir, done: func() { d.f.Close(); j.discard(bin) },
 		undo: func(int64) error { return unix.Renameat(int(j.trash.Fd()), bin, d.fd(), name) }})
 	return nil
 }
@@ -255,7 +255,7 @@ func (j *journal) discard(bin string) {
 	_ = os.RemoveAll(filepath.Join(filepath.Dir(j.root), "trash", bin))
 }
 
-// rename moves a name, over another one if that is there. It takes over both.
+// rename moves a directory entry, replacing any entry at the target. It takes ownership of both directories.
 func (j *journal) rename(from *dir, old string, to *dir, name string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -286,7 +286,7 @@ func (j *journal) rename(from *dir, old string, to *dir, name string) error {
 	return nil
 }
 
-// syncFile makes changes to a file's bytes lasting, syncDir those to a directory's names.
+// syncFile makes a file's contents durable. syncDir does the same for a directory's entries.
 func (j *journal) syncFile(ino uint64) {
 	j.settle(func(r *record) bool { return r.dirs == nil && r.file == ino })
 }
@@ -295,34 +295,34 @@ func (j *journal) syncDir(ino uint64) {
 	j.settle(func(r *record) bool { return slices.Contains(r.dirs, ino) })
 }
 
-// settle makes changes lasting. With a directory that is gone for good, what was done to
-// the names in it is final too: there is nothing left that they could come back to.
-func (j *journal) settle(lasting func(*record) bool) {
+// settle makes the selected changes durable. When the removal of a directory becomes durable, so do the
+// changes to its entries, because there is no longer a directory to restore them to.
+func (j *journal) settle(durable func(*record) bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for again := true; again; {
 		var gone []uint64
 		rest := j.records[:0]
 		for _, r := range j.records {
-			if !lasting(r) {
+			if !durable(r) {
 				rest = append(rest, r)
 				continue
 			}
-			if r.folder != 0 {
-				gone = append(gone, r.folder)
+			if r.removedDir != 0 {
+				gone = append(gone, r.removedDir)
 			}
 			r.done()
 		}
 		clear(j.records[len(rest):])
 		j.records = rest
 		again = len(gone) > 0
-		lasting = func(r *record) bool {
+		durable = func(r *record) bool {
 			return slices.ContainsFunc(r.dirs, func(d uint64) bool { return slices.Contains(gone, d) })
 		}
 	}
 }
 
-// fail takes back what was not synced. Nobody may use the files meanwhile.
+// fail rolls back unsynced changes. The files must not be in use.
 func (j *journal) fail(mode Mode, rng *rand.Rand) (Loss, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -332,7 +332,7 @@ func (j *journal) fail(mode Mode, rng *rand.Rand) (Loss, error) {
 		kept = rng.IntN(len(j.records))
 	}
 	if mode == Torn {
-		kept = j.tearable(kept)
+		kept = j.firstMultiSector(kept)
 	}
 	var errs []error
 	for i := len(j.records) - 1; i >= kept; i-- {
@@ -355,9 +355,9 @@ func (j *journal) fail(mode Mode, rng *rand.Rand) (Loss, error) {
 	return loss, errors.Join(errs...)
 }
 
-// tearable is the first record from i on that more than one sector was written by, or
-// i if there is none.
-func (j *journal) tearable(i int) int {
+// firstMultiSector returns the index of the first record at or after i that wrote more than one sector, or i
+// if there is none.
+func (j *journal) firstMultiSector(i int) int {
 	for k := i; k < len(j.records); k++ {
 		if j.records[k].bytes > sector {
 			return k
@@ -366,7 +366,7 @@ func (j *journal) tearable(i int) int {
 	return i
 }
 
-// close lets go of everything; what was not synced stays as it is.
+// close releases the journal's resources. Unsynced changes are kept.
 func (j *journal) close() error {
 	j.settle(func(*record) bool { return true })
 	return j.trash.Close()

@@ -101,7 +101,7 @@ func (b *backing) names() []string {
 }
 
 // lasting makes a file that survives a power failure.
-func (b *backing) lasting(name, text string) *os.File {
+func (b *backing) durable(name, text string) *os.File {
 	b.t.Helper()
 	f := b.create(name)
 	b.put(f, text, 0)
@@ -112,7 +112,7 @@ func (b *backing) lasting(name, text string) *os.File {
 
 func TestSyncedBytesSurviveAndOthersGo(t *testing.T) {
 	b := newBacking(t)
-	f := b.lasting("log", "abcdef")
+	f := b.durable("log", "abcdef")
 	b.put(f, "XY", 1)
 	b.put(f, "beyond", 6)
 	if loss := b.lose(All); loss.Records != 2 || loss.Bytes != 8 {
@@ -147,12 +147,12 @@ func TestARemovalThatLastsTakesWhatWasInTheFolderAlong(t *testing.T) {
 	b := newBacking(t)
 	b.check(os.Mkdir(b.path("snapshot"), 0o700))
 	b.made(b.dir("."), "snapshot")
-	b.lasting("snapshot/state", "state")
+	b.durable("snapshot/state", "state")
 	b.syncFolder(".")
 	b.check(b.remove(b.dir("snapshot"), "state"))
 	b.check(b.remove(b.dir("."), "snapshot"))
-	b.lasting("log", "abc")
-	b.put(b.lasting("late", "x"), "yz", 0)
+	b.durable("log", "abc")
+	b.put(b.durable("late", "x"), "yz", 0)
 	if loss := b.lose(All); loss.Records != 1 {
 		t.Errorf("lost %+v, want the last write alone", loss)
 	}
@@ -162,9 +162,9 @@ func TestARemovalThatLastsTakesWhatWasInTheFolderAlong(t *testing.T) {
 
 func TestRenamesRemovalsAndTruncationsAreTakenBack(t *testing.T) {
 	b := newBacking(t)
-	b.lasting("old", "old")
-	b.lasting("gone", "gone")
-	long := b.lasting("long", "0123456789")
+	b.durable("old", "old")
+	b.durable("gone", "gone")
+	long := b.durable("long", "0123456789")
 	b.check(b.rename(b.dir("."), "long", b.dir("."), "old")) // over another
 	b.check(b.remove(b.dir("."), "gone"))
 	b.check(b.truncate(long, ino(long), 3))
@@ -194,7 +194,7 @@ func TestAMovedFolderComesBackWithWhatWasSyncedInIt(t *testing.T) {
 
 func TestAPrefixKeepsTheOldestChanges(t *testing.T) {
 	b := newBacking(t)
-	f := b.lasting("log", "")
+	f := b.durable("log", "")
 	const n = 50
 	for i := range n {
 		b.put(f, string(rune('a'+i%26)), int64(i))
@@ -211,7 +211,7 @@ func TestATornWriteLeavesWholeSectors(t *testing.T) {
 	b := newBacking(t)
 	const sectors = 8
 	old := bytes.Repeat([]byte("o"), sectors*sector)
-	f := b.lasting("log", string(old))
+	f := b.durable("log", string(old))
 	b.put(f, string(bytes.Repeat([]byte("n"), sectors*sector)), 0)
 	loss := b.lose(Torn)
 	got, err := os.ReadFile(b.path("log"))

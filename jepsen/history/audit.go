@@ -1,55 +1,53 @@
 package history
 
-// An audit is the log that one node applied, with what came of each entry, told by the
-// node itself ("seatkeeper debug log"). Two forms have the same fields: JSON lines with
-// keys in snake_case, as the command prints them, and EDN lines with keywords in
-// kebab-case, as a run keeps them (audit-NODE.edn). Numbers may be JSON strings.
+// An audit is the list of log entries that one node applied, with their results, as the node reports them in
+// "seatkeeper debug log". It has two encodings with the same fields. The command prints JSON lines with
+// snake_case keys, in which numbers may be strings. A stored run has EDN lines with kebab-case keywords
+// (audit-NODE.edn).
 //
-// One line is one log entry:
+// Each line is one log entry:
 //
 //	{"index":7,"term":2,"epoch":5,"now_ns":1000,"stamp_ns":1000,"calendar_ms":1,"stale":false,"hash":"ab…","commands":[…]}
 //	{"index":5,"term":2,"now_ns":0,"calendar_ms":1,"hash":"cd…","lead":{"node":"n1-1a2b3c4d","api_address":"10.0.0.1:7800"}}
 //
-// Entries of raft's own (no-op, membership) are left out. A node that was started again may
-// tell entries twice. Where a node's log begins after
-// a snapshot, one line {"index":…,"term":…,"now_ns":…,"hash":…,"snapshot":true} stands
-// for what came before.
+// Raft's internal entries (no-ops and membership changes) are omitted. A node that was restarted may report
+// an entry twice. If a node's log starts after a snapshot, the single line
+// {"index":…,"term":…,"now_ns":…,"hash":…,"snapshot":true} represents all earlier entries.
 
 // Entry is one applied log entry.
 type Entry struct {
 	Index uint64 `edn:"index"`
 	Term  uint64 `edn:"term"`
-	// Epoch is the epoch the entry was proposed for; 0 in a Lead entry.
+	// Epoch is the leader epoch in which the entry was proposed. It is 0 in a Lead entry.
 	Epoch uint64 `edn:"epoch,omitempty"`
-	// StampNS is the cluster time that the proposer put into the entry; NowNS is cluster
-	// time after it was applied.
+	// StampNS is the cluster time that the proposer put into the entry. NowNS is the cluster time after the
+	// entry was applied.
 	StampNS int64 `edn:"stamp-ns,omitempty"`
 	NowNS   int64 `edn:"now-ns"`
-	// WallMS is the proposer's wall clock in the entry, CalendarMS the licence calendar
-	// after it was applied (0: not told), both in Unix milliseconds.
+	// WallMS is the proposer's wall clock time. CalendarMS is the date used for license validity after the
+	// entry was applied, or 0 if the node did not report it. Both are Unix milliseconds.
 	WallMS     int64 `edn:"wall-ms,omitempty"`
 	CalendarMS int64 `edn:"calendar-ms,omitempty"`
-	// Stale: the entry was of a deposed leader and changed nothing.
+	// Stale is true if the entry came from a deposed leader and therefore changed nothing.
 	Stale bool `edn:"stale,omitempty"`
 	// Hash is the chain hash after the entry, in hexadecimal.
 	Hash string `edn:"hash"`
-	// Told is the hash that the node told of this very entry when it applied it, if that
-	// was another.
+	// Told is the hash that the node reported when it first applied this entry. It is set only if it differs from Hash.
 	Told     string    `edn:"told,omitempty"`
 	Lead     *Lead     `edn:"lead,omitempty"`
 	Commands []Command `edn:"commands,omitempty"`
-	// Ended lists every lease that ended in the entry, if HasEnded: also those that were
-	// reclaimed to serve a checkout, which no result names.
+	// Ended lists every lease that ended in the entry, and is valid only if HasEnded is set. It includes
+	// leases that were reclaimed to serve a checkout, which appear in no command result.
 	Ended    []AuditEnded `edn:"ended,omitempty"`
 	HasEnded bool         `edn:"has-ended,omitempty"`
 	Snapshot bool         `edn:"snapshot,omitempty"`
-	// Uncertain: it stands in the node's log, and nothing shows that it was committed.
+	// Uncertain is true if the entry is in the node's log but is not known to be committed.
 	Uncertain bool `edn:"uncertain,omitempty"`
-	// Recovered: no entry, but what a recovery from the loss of a majority made of the state.
+	// Recovered marks a record that is not a log entry. It describes the state after a recovery from a lost quorum.
 	Recovered bool `edn:"recovered,omitempty"`
 }
 
-// Lead starts an epoch.
+// Lead is the entry with which a new leader starts its epoch.
 type Lead struct {
 	Node       string `edn:"node"`
 	APIAddress string `edn:"api-address,omitempty"`
@@ -69,7 +67,7 @@ const (
 	KindRemove        = "remove_licence"
 	KindFence         = "fence"
 	KindTick          = "tick"
-	KindRestorePart   = "restore_part" // of a backup; it changes nothing
+	KindRestorePart   = "restore_part" // one chunk of a backup; it does not change the state
 	KindRestore       = "restore"
 	KindRaise         = "raise_version"
 	KindClusterKey    = "set_cluster_key"
@@ -93,7 +91,7 @@ type Command struct {
 	Tenant string `edn:"tenant,omitempty"` // checkout, remove_licence
 
 	Session     string `edn:"session,omitempty"` // 32 hexadecimal digits; checkout, renew, checkin, expire_session
-	Digest      string `edn:"digest,omitempty"`  // of the secret, hexadecimal; empty: not told
+	Digest      string `edn:"digest,omitempty"`  // hash of the session secret, in hexadecimal; empty if not reported
 	Incarnation uint64 `edn:"incarnation,omitempty"`
 	Seq         uint64 `edn:"seq,omitempty"`
 
@@ -107,10 +105,11 @@ type Command struct {
 	Ephemeral     bool   `edn:"ephemeral,omitempty"`
 	Tentative     bool   `edn:"tentative,omitempty"`
 
-	// Refs: held (renew), named (checkin; none means all), meant (kill).
+	// Refs are the leases that the client holds (renew), that it releases (checkin; empty means all), or that
+	// the operator revokes (kill).
 	Refs   []Ref  `edn:"refs,omitempty"`
 	Close  bool   `edn:"close,omitempty"`  // checkin
-	Reason string `edn:"reason,omitempty"` // checkin: the release reason asked for
+	Reason string `edn:"reason,omitempty"` // checkin: the requested release reason
 
 	// expire and expire_session
 	ID    uint64 `edn:"id,omitempty"`
@@ -120,7 +119,7 @@ type Command struct {
 	Licence   *LicenceFile `edn:"licence,omitempty"` // install_licence
 	Replace   bool         `edn:"replace,omitempty"`
 	LicenceID string       `edn:"licence-id,omitempty"` // remove_licence
-	// LicenceVendor is whose it is to be; empty: of whoever alone has one of this id.
+	// LicenceVendor selects the vendor of the license to remove. If it is empty, the license ID must be unique.
 	LicenceVendor string `edn:"licence-vendor,omitempty"`
 
 	Restore *AuditRestore `edn:"restore,omitempty"` // restore, restore_part
@@ -128,34 +127,34 @@ type Command struct {
 
 	Renewals []Renewal `edn:"renewals,omitempty"` // renew_many
 
-	// WaitNS is how long a place in the queue is wanted, Booking the booking whose seats a
-	// checkout uses, or which is made or cancelled; ForNS is how long it is to last.
+	// WaitNS is how long the request may wait in the queue. Booking names the booking that a checkout uses,
+	// or that the command creates or cancels. ForNS is the duration of the booking.
 	WaitNS  int64  `edn:"wait-ns,omitempty"`
 	Booking string `edn:"booking,omitempty"`
 	ForNS   int64  `edn:"for-ns,omitempty"`
 	Ticket  uint64 `edn:"ticket,omitempty"` // leave, dequeue
-	// Borrow is what commands of borrowing have beside the others, Policy the one applied.
+	// Borrow holds the extra fields of borrow commands. Policy is the policy that apply_policy installs.
 	Borrow *AuditBorrow `edn:"borrow,omitempty"`
 	Policy *PolicyText  `edn:"policy,omitempty"`
-	// Events is all that the command did, in this order, where its result does not say it.
+	// Events lists all effects of the command in order. It is set if Result does not describe them all.
 	Events []AuditEvent `edn:"events,omitempty"`
 
 	Result CommandResult `edn:"result"`
 }
 
-// Renewal is one session of a renew_many and what came of it.
+// Renewal is one session in a renew_many command, with its result.
 type Renewal struct {
 	Session     string `edn:"session"`
 	Digest      string `edn:"digest,omitempty"`
 	Incarnation uint64 `edn:"incarnation,omitempty"`
-	Reason      string `edn:"reason,omitempty"` // why it was refused
+	Reason      string `edn:"reason,omitempty"` // why the renewal was refused
 	Leases      int    `edn:"leases,omitempty"`
-	RemainingNS int64  `edn:"remaining-ns,omitempty"` // to the first deadline
-	News        bool   `edn:"news,omitempty"`         // something was lost and not told
+	RemainingNS int64  `edn:"remaining-ns,omitempty"` // time until the session's earliest deadline
+	News        bool   `edn:"news,omitempty"`         // the session lost a lease and has not been notified yet
 }
 
-// AuditRestore is the backup that a restore went back to: the state after the entry at
-// Index, with the chain hash Hash.
+// AuditRestore identifies the backup that was restored. It holds the state after the entry at Index, whose
+// chain hash is Hash.
 type AuditRestore struct {
 	Sum       string `edn:"sum"`
 	Index     uint64 `edn:"index,omitempty"`
@@ -165,25 +164,26 @@ type AuditRestore struct {
 	Size      uint64 `edn:"size,omitempty"`
 }
 
-// CommandResult is what a command came to.
+// CommandResult is the result of a command.
 type CommandResult struct {
-	// Reason is the refusal's code; empty means done.
+	// Reason is the reason code of a refusal. It is empty on success.
 	Reason   string       `edn:"reason,omitempty"`
 	Final    bool         `edn:"final,omitempty"`
 	Replayed bool         `edn:"replayed,omitempty"`
 	Leases   []AuditLease `edn:"leases,omitempty"`
 	Lost     []AuditEnded `edn:"lost,omitempty"`
 	Released []AuditEnded `edn:"released,omitempty"`
-	Place    *AuditPlace  `edn:"place,omitempty"` // of a checkout that is queued
+	Place    *AuditPlace  `edn:"place,omitempty"` // the queue entry, if the checkout was queued
 }
 
-// AuditBorrow is for how long (borrow, renew_borrow) and whether at once (revoke_borrow).
+// AuditBorrow holds the borrow period (borrow, renew_borrow), or whether to free the seat immediately
+// (revoke_borrow).
 type AuditBorrow struct {
 	TermNS int64 `edn:"term-ns,omitempty"`
 	AtOnce bool  `edn:"at-once,omitempty"`
 }
 
-// AuditPlace is where a checkout stands in the queue.
+// AuditPlace is the queue entry of a waiting checkout.
 type AuditPlace struct {
 	Ticket   uint64 `edn:"ticket"`
 	Position int    `edn:"position,omitempty"`
@@ -198,7 +198,7 @@ const (
 	EventDequeued = "dequeued"
 )
 
-// AuditEvent is one thing that happened to a lease or to a place in the queue.
+// AuditEvent is one change to a lease or to a queue entry.
 type AuditEvent struct {
 	Kind       string `edn:"kind"`
 	ID         uint64 `edn:"id,omitempty"`
@@ -214,7 +214,7 @@ type AuditEvent struct {
 	Reason     string `edn:"reason,omitempty"`
 }
 
-// PolicyText is a policy in the API's words.
+// PolicyText is a policy in the form that the API uses.
 type PolicyText struct {
 	Groups []PolicyGroup `edn:"groups,omitempty"`
 	Rules  []PolicyRule  `edn:"rules,omitempty"`
@@ -227,7 +227,7 @@ type PolicyGroup struct {
 	Priority int      `edn:"priority,omitempty"`
 }
 
-// PolicyRule is one rule: what, about which feature and whom, and how many seats.
+// PolicyRule is one policy rule: its kind, the feature and users that it applies to, and a number of seats.
 type PolicyRule struct {
 	Kind    string `edn:"kind"`
 	Feature string `edn:"feature,omitempty"`
@@ -252,7 +252,7 @@ type AuditLease struct {
 	State      string `edn:"state,omitempty"`
 }
 
-// AuditEnded is a lease that ended, and why.
+// AuditEnded is a lease that ended, with its release reason.
 type AuditEnded struct {
 	ID      uint64 `edn:"id"`
 	Token   uint64 `edn:"token"`
@@ -260,7 +260,7 @@ type AuditEnded struct {
 	Reason  string `edn:"reason,omitempty"`
 }
 
-// LicenceFile is a licence as it was installed.
+// LicenceFile is an installed license.
 type LicenceFile struct {
 	ID           string        `edn:"id"`
 	Vendor       string        `edn:"vendor,omitempty"`
@@ -268,8 +268,8 @@ type LicenceFile struct {
 	Entitlements []Entitlement `edn:"entitlements"`
 }
 
-// Entitlement is one line of a licence. ShareBy is any of the letters u (user), h (host),
-// d (display), v (vendor defined); empty shares nothing.
+// Entitlement is one feature entry of a license. ShareBy is any combination of the letters u (user), h
+// (host), d (display) and v (vendor-defined). If it is empty, seats are not shared.
 type Entitlement struct {
 	Feature    string `edn:"feature"`
 	Version    string `edn:"version,omitempty"`
@@ -284,7 +284,7 @@ type Entitlement struct {
 	ShareTotal int    `edn:"share-total,omitempty"`
 }
 
-// Audit is what one node said of itself.
+// Audit is the list of applied entries that one node reported.
 type Audit struct {
 	Node    string
 	Entries []Entry

@@ -5,15 +5,16 @@ import (
 	"slices"
 )
 
-// Belief is one unbroken time in which one client believed that it held one lease.
+// Belief is a continuous interval during which one client believed that it held one lease.
 type Belief struct {
 	Client  string // Op.Client
 	Session string
-	Lease   Lease // as last confirmed
-	// From is when the first answer had arrived; To is the earliest of: release about to
-	// be sent, client said lost, client's deadline.
+	Lease   Lease // from the latest response that confirmed it
+	// From is when the first response that confirmed the lease arrived. To is when the client was about to
+	// release the lease, learned that it was lost, or reached its deadline, whichever came first.
 	From, To int64
-	// Op is the line of the first Believe; Cause is why it ended; empty: the deadline.
+	// Op is the history index of the first Believe record. Cause is why the belief ended, and is empty if the
+	// client reached its deadline.
 	Op    int64
 	Cause string
 }
@@ -23,8 +24,8 @@ type believer struct {
 	id              uint64
 }
 
-// Beliefs makes the intervals out of the observer's facts, ordered by From. Whoever is
-// not told of an end believes to its deadline.
+// Beliefs builds the belief intervals from the observer's records, sorted by From. A belief lasts until its
+// deadline unless a Lost record ends it earlier.
 func Beliefs(ops []Op) []Belief {
 	var out []Belief
 	open := map[believer]int{}
@@ -39,7 +40,7 @@ func Beliefs(ops []Op) []Belief {
 				continue
 			}
 			if v.Until <= v.At {
-				continue // confirmed too late to be believed
+				continue // the confirmation arrived after its own deadline
 			}
 			open[k] = len(out)
 			out = append(out, Belief{Client: op.Client, Session: op.Session, Lease: v.Lease, From: v.At, To: v.Until, Op: op.Index})

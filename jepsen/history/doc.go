@@ -1,29 +1,27 @@
-// Package history is what a run of the chaos harness leaves behind to be judged: the
-// operations that clients invoked and how they ended, the faults that were made, what
-// the clients believed, and the log that each node applied.
+// Package history defines the records that a run of the chaos harness produces for the checkers: client
+// operations and their outcomes, injected faults, the leases that clients believed they held, and the log
+// that each node applied.
 //
-// It is written as EDN, one map a line, in the form of Jepsen's own histories, so that
-// Knossos and Elle can read the same file:
+// A history is written as EDN, one map per line, in Jepsen's own format, so Knossos and Elle can read the same file:
 //
 //	{:index 0, :time 1200, :process 3, :type :invoke, :f :checkout, :value {…}}
 //	{:index 1, :time 9100, :process 3, :type :ok, :f :checkout, :value {…, :result :granted}}
 //
-// The rules that every writer keeps, and every checker relies on:
+// Every writer follows these rules, and every checker relies on them:
 //
-//   - :ok means that the service gave a definite answer. A denial is an :ok whose value
-//     has another :result than :granted or :done.
-//   - :fail means that the operation certainly did not happen (nobody was reached, or a
-//     node said "not applied").
-//   - :info means that nobody knows. The process never speaks again: its client goes on
-//     under a new number (see NextProcess).
-//   - A completion repeats the request's part of the value and adds the answer's part.
-//   - One invocation is one wish of the application, whatever the SDK retried beneath it.
-//     Its identity is Op.Request, which a workload that asks again for the same thing
-//     (after an :info) uses again.
-//   - Times are nanoseconds of the harness's own monotonic clock since the run began.
-//     An invocation is stamped before anything is sent, a completion after the answer
-//     arrived, so that the true interval lies within the recorded one.
+//   - :ok means that the service gave a definite response. A denial is an :ok whose :result is
+//     neither :granted nor :done.
+//   - :fail means that the operation certainly had no effect, because no node was reached or a node
+//     responded "not applied".
+//   - :info means that the outcome is unknown. The process number is never used again, and the
+//     client continues under a new one (see NextProcess).
+//   - The value of a completion repeats the request's fields and adds the response's fields.
+//   - One invocation is one call by the application, even if the SDK retried it internally.
+//     Op.Request identifies the request. A workload reuses it when it retries after an :info.
+//   - Times are nanoseconds since the start of the run, on the harness's monotonic clock. An
+//     invocation is timestamped before anything is sent, and a completion after the response has
+//     arrived, so the recorded interval contains the true one.
 //
-// Processes are integers. Faults are of :nemesis and facts that clients know about
-// themselves are of :observer; both are of type :info and complete nothing.
+// Client processes are integers. Faults belong to the process :nemesis, and a client's view of its own leases belongs
+// to the process :observer. Both kinds of record have the type :info and do not complete an invocation.
 package history

@@ -8,15 +8,14 @@ import (
 	"sync"
 )
 
-// The part of EDN that a history needs: nil, booleans, integers, floats, strings,
-// keywords, vectors, lists, sets and maps, comments and discards. Structs are written as
-// maps of keywords by their edn tags. There is no library: the one that exists has no
-// released version.
+// This file and ednread.go implement the subset of EDN that a history needs: nil, booleans, integers, floats,
+// strings, keywords, vectors, lists, sets, maps, comments and discards. A struct is written as a map whose
+// keywords come from its edn tags. We use no library, because the only one has no released version.
 
-// Keyword is written as :name.
+// Keyword is an EDN keyword, written as :name.
 type Keyword string
 
-// keywordTypes are the named strings that are written as keywords.
+// keywordTypes are the string types that are written as keywords.
 var keywordTypes = map[reflect.Type]bool{
 	reflect.TypeFor[Keyword](): true,
 	reflect.TypeFor[Type]():    true,
@@ -24,11 +23,11 @@ var keywordTypes = map[reflect.Type]bool{
 	reflect.TypeFor[Result]():  true,
 }
 
-// MarshalEDN writes a value on one line. It panics on channels, functions and the like,
-// which no record has.
+// MarshalEDN encodes a value as one line of EDN. It panics on types that no record contains, such as channels
+// and functions.
 func MarshalEDN(v any) []byte { return appendEDN(nil, reflect.ValueOf(v)) }
 
-// field is one struct field as its tag says.
+// field describes a struct field that has an edn tag.
 type field struct {
 	name string
 	at   int
@@ -120,8 +119,8 @@ func appendStruct(b []byte, v reflect.Value) []byte {
 	return append(b, '}')
 }
 
-// appendMap writes a map by key, so that equal maps are equal lines. String keys that
-// can be keywords become some.
+// appendMap writes a map in key order, so that equal maps have equal encodings. String keys are written as
+// keywords where possible.
 func appendMap(b []byte, v reflect.Value) []byte {
 	var keys, values []string
 	for it := v.MapRange(); it.Next(); {
@@ -147,7 +146,7 @@ func appendMap(b []byte, v reflect.Value) []byte {
 	return append(b, '}')
 }
 
-// isKeyword says whether s can stand after a colon and be read back.
+// isKeyword reports whether s can be written as an EDN keyword and parsed again.
 func isKeyword(s string) bool {
 	if s == "" || s[0] >= '0' && s[0] <= '9' {
 		return false
@@ -162,7 +161,8 @@ func isKeyword(s string) bool {
 	return true
 }
 
-// appendString escapes what EDN knows escapes for; all else is UTF-8 as it is.
+// appendString writes a quoted string. It escapes quotes, backslashes and control characters, and writes
+// everything else as UTF-8.
 func appendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	for _, r := range s {

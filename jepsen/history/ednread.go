@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 )
 
-// UnmarshalEDN reads one value into what v points to. Unknown keys are skipped, so that a
-// newer run can be read.
+// UnmarshalEDN decodes one value into the variable that v points to. It skips unknown keys, so that it can
+// read runs from a newer harness.
 func UnmarshalEDN(data []byte, v any) error {
 	x, err := ParseEDN(data)
 	if err != nil {
@@ -23,8 +23,8 @@ func UnmarshalEDN(data []byte, v any) error {
 	return fill(reflect.ValueOf(v).Elem(), x)
 }
 
-// ParseEDN reads one value as Go's nearest: nil, bool, int64, uint64 (only above int64),
-// float64, string, Keyword, []any (vector, list, set) and map[any]any.
+// ParseEDN parses one value into the closest Go type: nil, bool, int64, uint64 (only if int64 is too small),
+// float64, string, Keyword, []any (vector, list or set) or map[any]any.
 func ParseEDN(data []byte) (any, error) {
 	p := parser{s: data}
 	v, err := p.value()
@@ -50,7 +50,7 @@ func (p *parser) errorf(format string, args ...any) error {
 	return fmt.Errorf("edn: byte %d: "+format, append([]any{p.at}, args...)...)
 }
 
-// skip passes white space, commas and comments.
+// skip advances past white space, commas and comments.
 func (p *parser) skip() {
 	for p.at < len(p.s) {
 		switch c := p.s[p.at]; {
@@ -93,7 +93,7 @@ func (p *parser) value() (any, error) {
 	return p.atom()
 }
 
-// dispatch reads sets, discards and tagged values (of which the tag is dropped).
+// dispatch parses the forms that start with #: sets, discards and tagged values. It ignores the tag.
 func (p *parser) dispatch() (any, error) {
 	p.at++
 	switch {
@@ -191,7 +191,7 @@ func (p *parser) text() (any, error) {
 	return nil, p.errorf("a string does not end")
 }
 
-// word takes everything up to a delimiter.
+// word consumes and returns the text up to the next delimiter.
 func (p *parser) word() string {
 	from := p.at
 	for p.at < len(p.s) && strings.IndexByte(" ,\t\r\n;\"{}[]()", p.s[p.at]) < 0 {
@@ -278,7 +278,7 @@ func fill(v reflect.Value, x any) error {
 	return fillNumber(v, x)
 }
 
-// fillMap takes keywords and strings alike as the keys of a map by strings.
+// fillMap fills a Go map. If its keys are strings, it accepts both keywords and strings.
 func fillMap(v reflect.Value, x any) error {
 	m, ok := x.(map[any]any)
 	if !ok {
@@ -359,7 +359,7 @@ func fillStruct(v reflect.Value, x any) error {
 		return mismatch(v, x)
 	}
 	op := v.Type() == reflect.TypeFor[Op]()
-	if op { // F decides what Value is
+	if op { // the type of Value depends on F
 		if f, ok := get("f"); ok {
 			if err := fill(v.FieldByName("F"), f); err != nil {
 				return err
@@ -399,7 +399,7 @@ func lookup(x any) (func(name string) (any, bool), bool) {
 	return nil, false
 }
 
-// sortedBy gives the order of the keys.
+// sortedBy returns the indexes of keys in sorted order.
 func sortedBy(keys []string) []int {
 	order := make([]int, len(keys))
 	for i := range order {

@@ -1,25 +1,25 @@
 package history
 
-// Process is who did an operation: a client's process number from 0, or one of the two
-// below.
+// Process identifies who performed an operation. Client processes are numbered from 0, and Nemesis and
+// Observer are negative.
 type Process int
 
-// Processes that are no client.
+// Processes that are not clients.
 const (
-	// Nemesis makes faults. EDN: :nemesis.
+	// Nemesis is the process that injects faults. It is written as :nemesis.
 	Nemesis Process = -1
-	// Observer notes what clients know about themselves: beliefs. EDN: :observer.
+	// Observer is the process that records which leases clients believe they hold. It is written as :observer.
 	Observer Process = -2
 )
 
-// NextProcess is the number under which the client of p goes on after an :info, when
-// concurrency clients run: as in Jepsen, p modulo concurrency names the client.
+// NextProcess returns the process number that the client of p uses after an :info. As in Jepsen, p modulo the
+// number of clients (concurrency) identifies the client.
 func NextProcess(p Process, concurrency int) Process { return p + Process(concurrency) }
 
-// Type says how far an operation is.
+// Type distinguishes an invocation from the three kinds of completion.
 type Type string
 
-// The types; the package comment says what each means.
+// The operation types. The package comment explains them.
 const (
 	Invoke Type = "invoke"
 	OK     Type = "ok"
@@ -27,73 +27,75 @@ const (
 	Info   Type = "info"
 )
 
-// F is the kind of an operation; it decides the type of Op.Value.
+// F is the kind of an operation. It determines the type of Op.Value.
 type F string
 
-// The kinds, with the type of their value.
+// The kinds of operation, each with the type of its value.
 const (
 	FCheckout F = "checkout" // *Checkout
-	FRenew    F = "renew"    // *Renew: one heartbeat that the workload made or the SDK reported
+	FRenew    F = "renew"    // *Renew: one heartbeat that the workload sent or the SDK reported
 	FCheckin  F = "checkin"  // *Checkin
 	FKill     F = "kill"     // *Kill
 	FStatus   F = "status"   // *Status
 	FLeases   F = "leases"   // *Leases
 	FVerify   F = "verify"   // *Verify
-	FWrite    F = "write"    // *Write: to the fenced toy resource
-	FLicence  F = "licence"  // *Licence: apply or remove a licence file
-	FTransfer F = "transfer" // *Transfer: hand leadership over, by the operator's word
+	FWrite    F = "write"    // *Write: a write to the mock resource that checks fencing tokens
+	FLicence  F = "licence"  // *Licence: apply or remove a license file
+	FTransfer F = "transfer" // *Transfer: an operator transfers leadership
 
-	// What the rules workload does beside these.
-	FLeave  F = "leave"  // *Leave: give up a place in the queue
-	FBook   F = "book"   // *Book: keep seats for a job
-	FCancel F = "cancel" // *Book: let go of them
-	FBorrow F = "borrow" // *Borrow: take a seat offline
-	FReturn F = "return" // *Return: give a borrowed seat back
-	FRevoke F = "revoke" // *Return: forbid its use, by the operator's word
-	FPolicy F = "policy" // *Policy: put another policy in place
+	// Additional operations of the rules workload.
+	FLeave  F = "leave"  // *Leave: leave the wait queue
+	FBook   F = "book"   // *Book: book seats for a job
+	FCancel F = "cancel" // *Book: cancel a booking
+	FBorrow F = "borrow" // *Borrow: borrow a seat for offline use
+	FReturn F = "return" // *Return: return a borrowed seat
+	FRevoke F = "revoke" // *Return: an operator revokes a borrowed seat
+	FPolicy F = "policy" // *Policy: replace the policy
 
-	// Facts, of process :observer and type :info.
+	// Records of what clients believe. Their process is :observer and their type is :info.
 	FBelieve F = "believe" // *Believe
 	FLost    F = "lost"    // *Lost
 
-	// Faults, of process :nemesis and type :info.
+	// Fault records. Their process is :nemesis and their type is :info.
 	FStart F = "start" // *Fault: a fault begins
-	FStop  F = "stop"  // *Fault: it is over; says whether it bit
+	FStop  F = "stop"  // *Fault: a fault ends; records whether it took effect
 	FPhase F = "phase" // *Phase
 )
 
 // Op is one line of a history.
 type Op struct {
-	// Index is the line's number from 0, Time its nanosecond. The Writer gives both.
+	// Index is the line number, counted from 0. Time is in nanoseconds since the start of the run. The Writer
+	// sets both.
 	Index   int64   `edn:"index"`
 	Time    int64   `edn:"time"`
 	Process Process `edn:"process"`
 	Type    Type    `edn:"type"`
 	F       F       `edn:"f"`
-	// Value is one of the types of this package, by F; nil is allowed.
+	// Value has the type that belongs to F, or is nil.
 	Value any `edn:"value"`
-	// Error says in the harness's words why a :fail or :info is one.
+	// Error explains why the operation is a :fail or an :info.
 	Error string `edn:"error,omitempty"`
 
-	// Client names the logical client (a worker): it stays when the process number
-	// changes. It is also sent as the session's instance_id, so that the log names it.
+	// Client names the logical client (a worker), and does not change when the process number does. It is
+	// also sent as the session's instance_id, so that it appears in the log.
 	Client string `edn:"client,omitempty"`
-	// Node is the node that was asked, or that answered if that is known.
+	// Node is the node that responded if that is known, and otherwise the node that the request was sent to.
 	Node string `edn:"node,omitempty"`
-	// Request identifies what the application wants, see the package comment.
+	// Request identifies the application's request across retries. See the package comment.
 	Request string `edn:"request,omitempty"`
-	// Session (32 hexadecimal digits), Incarnation and Seq are as sent; Seq is 0 where
-	// the SDK does not tell it.
+	// Session (32 hexadecimal digits), Incarnation and Seq are the values that were sent. Seq is 0 if the SDK
+	// does not expose it.
 	Session     string `edn:"session,omitempty"`
 	Incarnation uint64 `edn:"incarnation,omitempty"`
 	Seq         uint64 `edn:"seq,omitempty"`
-	// RaftIndex and Term are where the answer was applied (or, for reads, what it had
-	// seen); 0 without an answer.
+	// RaftIndex and Term identify the log entry that applied the request or, for a read, the last entry that
+	// it reflects. They are 0 if there was no response.
 	RaftIndex uint64 `edn:"raft-index,omitempty"`
 	Term      uint64 `edn:"term,omitempty"`
-	// Transport is how it was asked: sdk, grpc or http.
+	// Transport is how the request was sent: sdk, grpc or http.
 	Transport string `edn:"transport,omitempty"`
 }
 
-// IsClient says whether a client did it, so that invocation and completion pair.
+// IsClient reports whether a client performed the operation. Only client operations have both an invocation
+// and a completion.
 func (o *Op) IsClient() bool { return o.Process >= 0 }

@@ -2,27 +2,27 @@ package history
 
 import "fmt"
 
-// Pair is an invocation with its completion. Done is nil if the run ended before one was
-// noted, which is the same as :info.
+// Pair is an invocation with its completion. Done is nil if the run ended before the completion was recorded,
+// which is treated like :info.
 type Pair struct {
 	Invoke, Done *Op
 }
 
-// OK says that a definite answer came.
+// OK reports whether the operation got a definite response.
 func (p Pair) OK() bool { return p.Done != nil && p.Done.Type == OK }
 
-// Failed says that it certainly did not happen.
+// Failed reports whether the operation certainly had no effect.
 func (p Pair) Failed() bool { return p.Done != nil && p.Done.Type == Fail }
 
-// Unknown says that it may or may not have happened, or will yet.
+// Unknown reports whether the outcome is unknown. Such an operation may have taken effect, or may still do so.
 func (p Pair) Unknown() bool { return p.Done == nil || p.Done.Type == Info }
 
-// Pairs matches the completions of clients with their invocations, in the order of the
-// invocations. It is an error if a process has two operations at once, completes what it
-// did not invoke, or speaks after an :info, and if times or indexes go back.
+// Pairs matches each client invocation with its completion, in invocation order. It returns an error if a
+// process has two operations in progress, completes an operation that it did not invoke, or continues after
+// an :info, or if times or indexes decrease.
 func Pairs(ops []Op) ([]Pair, error) {
 	var pairs []Pair
-	open := map[Process]int{} // place in pairs, plus one
+	open := map[Process]int{} // index in pairs, plus one
 	over := map[Process]bool{}
 	for i := range ops {
 		op := &ops[i]

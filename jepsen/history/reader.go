@@ -9,11 +9,11 @@ import (
 	"reflect"
 )
 
-// maxLine bounds one line: an entry of 512 KiB with its results, several times over.
+// maxLine limits the length of a line. It is several times the size of a 512 KiB log entry with its results.
 const maxLine = 16 << 20
 
-// Read reads a history. A last line without its newline is what a killed harness leaves,
-// and is dropped; any other damage is an error that names the line.
+// Read reads a history. It ignores a last line that has no newline, because a killed harness can leave one.
+// Any other damage causes an error with the line number.
 func Read(r io.Reader) ([]Op, error) {
 	var ops []Op
 	err := eachLine(r, func(line []byte) error {
@@ -73,7 +73,7 @@ func eachLine(r io.Reader, take func(line []byte) error) error {
 				break
 			}
 			if err == io.EOF {
-				return nil // nothing, or a line cut short
+				return nil // ignore a truncated last line
 			}
 			if err != bufio.ErrBufferFull {
 				return err

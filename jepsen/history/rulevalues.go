@@ -1,18 +1,18 @@
 package history
 
-// Leave gives up every place of a session in the queue, and what was granted from it and
-// not collected yet.
+// Leave removes all queue entries of a session, and releases any seats that the queue granted to it and that
+// it has not collected yet.
 type Leave struct {
 	Result   Result  `edn:"result,omitempty"`
 	Released []Ended `edn:"released,omitempty"`
 }
 
-// Book keeps seats for the job ID for so long (FBook), or lets go of them (FCancel).
+// Book books seats for the job ID for ForMS milliseconds (FBook), or cancels the booking (FCancel).
 type Book struct {
 	ID    string `edn:"id"`
 	Items []Item `edn:"items,omitempty"`
 	ForMS int64  `edn:"for-ms,omitempty"`
-	User  string `edn:"user,omitempty"` // who alone may use it
+	User  string `edn:"user,omitempty"` // the only user who may use the booking
 	// QueueMS is how long the booking waits in the queue. With 0 it is refused if there are no seats.
 	QueueMS int64 `edn:"queue-ms,omitempty"`
 
@@ -20,7 +20,7 @@ type Book struct {
 	Replayed bool   `edn:"replayed,omitempty"`
 }
 
-// Borrow takes one seat offline until now + TermMS.
+// Borrow borrows one seat for offline use for TermMS milliseconds.
 type Borrow struct {
 	Item   Item   `edn:"item"`
 	TermMS int64  `edn:"term-ms"`
@@ -32,8 +32,7 @@ type Borrow struct {
 	Leases   []Lease `edn:"leases,omitempty"`
 }
 
-// Return gives a borrowed lease back (FReturn), or is an operator's word that it may not be
-// used any more (FRevoke).
+// Return returns a borrowed lease (FReturn), or revokes it as an operator (FRevoke).
 type Return struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token,omitempty"`
@@ -42,7 +41,7 @@ type Return struct {
 	Released []Ended `edn:"released,omitempty"`
 }
 
-// Policy puts another policy in place; Name is the workload's for it.
+// Policy replaces the policy. Name is the workload's label for the new policy.
 type Policy struct {
 	Name string `edn:"name"`
 

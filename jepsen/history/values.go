@@ -1,47 +1,47 @@
 package history
 
-// Result is what the service answered: Granted, Done, or the reason code of a refusal
-// as the API spells it (no_seats, fenced…).
+// Result is the outcome that the service reported: Granted, Done, or the API's reason code for a refusal,
+// such as no_seats or fenced.
 type Result string
 
-// Results that are no refusal.
+// Results that are not refusals.
 const (
 	// Granted is the result of a checkout that got its seats.
 	Granted Result = "granted"
-	// Done is the result of everything else that was carried out or answered.
+	// Done is the result of any other successful operation.
 	Done Result = "done"
-	// Accepted and Rejected are what the fenced resource says to a write.
+	// Accepted and Rejected are the results of a write to the mock resource that checks fencing tokens.
 	Accepted Result = "accepted"
 	Rejected Result = "rejected"
 )
 
 const (
-	// Queued is the refusal of a checkout that has a place in the queue.
+	// Queued is the result of a checkout that is waiting in the queue. It counts as a refusal.
 	Queued Result = "queued"
-	// Fenced is the answer to a checkout asked again whose lease has ended meanwhile, and
-	// the refusal of whoever names a token that is over.
+	// Fenced is the result of a repeated checkout whose lease has since ended, and of a request with an
+	// outdated fencing token.
 	Fenced Result = "fenced"
 )
 
-// Refused says whether the answer is a definite no.
+// Refused reports whether the result is a definite refusal.
 func (r Result) Refused() bool {
 	return r != "" && r != Granted && r != Done && r != Accepted && r != Rejected
 }
 
-// Item is one line of a checkout.
+// Item is one feature that a checkout requests.
 type Item struct {
 	Feature string `edn:"feature"`
 	Version string `edn:"version,omitempty"`
 	Count   int    `edn:"count"`
 }
 
-// Ref is a lease as its holder names it.
+// Ref identifies a lease by its ID and fencing token.
 type Ref struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token,omitempty"`
 }
 
-// Lease is a grant as an answer shows it. Times are milliseconds, as in the API.
+// Lease is a lease as it appears in a response. Times are in milliseconds, as in the API.
 type Lease struct {
 	ID          uint64 `edn:"id"`
 	Handle      uint64 `edn:"handle,omitempty"`
@@ -53,13 +53,13 @@ type Lease struct {
 	State       string `edn:"state,omitempty"`
 	RemainingMS int64  `edn:"remaining-ms,omitempty"`
 	GraceMS     int64  `edn:"grace-ms,omitempty"`
-	// User, Host and Session are filled in listings.
+	// User, Host and Session are set only in lease listings.
 	User    string `edn:"user,omitempty"`
 	Host    string `edn:"host,omitempty"`
 	Session string `edn:"session,omitempty"`
 }
 
-// Ended is a lease that is no more, and why (the API's release reason).
+// Ended is a lease that has ended, with the API's release reason.
 type Ended struct {
 	ID      uint64 `edn:"id"`
 	Token   uint64 `edn:"token,omitempty"`
@@ -68,14 +68,14 @@ type Ended struct {
 	Reason  string `edn:"reason,omitempty"`
 }
 
-// Checkout asks for seats. From Result on the fields are the answer's.
+// Checkout requests seats. Result and the fields after it come from the response.
 type Checkout struct {
 	Tenant string `edn:"tenant,omitempty"`
 	Items  []Item `edn:"items"`
 	User   string `edn:"user,omitempty"`
 	Host   string `edn:"host,omitempty"`
 	WaitMS int64  `edn:"wait-ms,omitempty"`
-	// QueueMS is how long a place in the queue is wanted, Booking whose seats to use.
+	// QueueMS is how long the request may wait in the queue. Booking names the booking whose seats it uses.
 	QueueMS int64  `edn:"queue-ms,omitempty"`
 	Booking string `edn:"booking,omitempty"`
 
@@ -83,11 +83,12 @@ type Checkout struct {
 	Final    bool    `edn:"final,omitempty"`
 	Replayed bool    `edn:"replayed,omitempty"`
 	Leases   []Lease `edn:"leases,omitempty"`
-	// Position is where it stands in the queue, if Result says Queued.
+	// Position is the request's position in the queue, if Result is Queued.
 	Position int `edn:"position,omitempty"`
 }
 
-// Renew is a heartbeat. Leases are those held after it, Lost those that ended meanwhile.
+// Renew is a heartbeat. Leases are the leases that the session holds afterward, and Lost are those that ended
+// since the previous heartbeat.
 type Renew struct {
 	Held []Ref `edn:"held,omitempty"`
 
@@ -96,7 +97,7 @@ type Renew struct {
 	Lost   []Ended `edn:"lost,omitempty"`
 }
 
-// Checkin gives leases back: those in Refs, or all if it is empty.
+// Checkin releases the leases in Refs, or all leases of the session if Refs is empty.
 type Checkin struct {
 	Refs  []Ref `edn:"refs,omitempty"`
 	Close bool  `edn:"close,omitempty"`
@@ -106,8 +107,7 @@ type Checkin struct {
 	Released []Ended `edn:"released,omitempty"`
 }
 
-// Kill takes leases back by the operator's word. The selectors narrow each other, as in
-// the API.
+// Kill revokes leases as an operator. As in the API, a lease must match all selectors that are set.
 type Kill struct {
 	IDs     []uint64 `edn:"ids,omitempty"`
 	Handles []uint64 `edn:"handles,omitempty"`
@@ -120,7 +120,7 @@ type Kill struct {
 	Killed []Lease `edn:"killed,omitempty"`
 }
 
-// Matches says whether the kill's selectors could mean this lease.
+// Matches reports whether the selectors could match the lease.
 func (k *Kill) Matches(x *Lease) bool {
 	return (len(k.IDs) == 0 || has(k.IDs, x.ID)) && (len(k.Handles) == 0 || x.Handle == 0 || has(k.Handles, x.Handle)) &&
 		(k.User == "" || k.User == x.User) && (k.Host == "" || k.Host == x.Host) &&
@@ -136,7 +136,7 @@ func has(list []uint64, x uint64) bool {
 	return false
 }
 
-// PoolUse is one pool in a status answer.
+// PoolUse is one pool in a status response.
 type PoolUse struct {
 	Tenant  string `edn:"tenant,omitempty"`
 	Feature string `edn:"feature"`
@@ -145,7 +145,7 @@ type PoolUse struct {
 	InUse   int    `edn:"in-use"`
 }
 
-// NodeState is one node in a status answer.
+// NodeState is one node in a status response.
 type NodeState struct {
 	ID      string `edn:"id"`
 	Role    string `edn:"role,omitempty"`
@@ -153,7 +153,8 @@ type NodeState struct {
 	Hash    string `edn:"hash,omitempty"`
 }
 
-// Status reads the pools. Stale asks for the node's own state without the leader.
+// Status reads the usage of the pools. If Stale is set, the node responds from its local state without
+// contacting the leader.
 type Status struct {
 	Stale bool `edn:"stale,omitempty"`
 
@@ -167,8 +168,7 @@ type Status struct {
 	Leases        int         `edn:"leases,omitempty"`
 }
 
-// Leases lists the live leases, of one feature if it is named. Complete says that the
-// listing was one page.
+// Leases lists the live leases, only those of Feature if it is set. Complete is true if the listing fit on one page.
 type Leases struct {
 	Feature string `edn:"feature,omitempty"`
 	Stale   bool   `edn:"stale,omitempty"`
@@ -178,7 +178,7 @@ type Leases struct {
 	Leases   []Lease `edn:"leases,omitempty"`
 }
 
-// Verify asks whether a lease with this token is the live holder.
+// Verify checks whether the lease with this fencing token is still valid.
 type Verify struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token"`
@@ -187,9 +187,9 @@ type Verify struct {
 	Valid  bool   `edn:"valid"`
 }
 
-// Write is a write to the toy resource, which must accept it only with a token at least
-// as high as any it saw. Order is the resource's own number of the request, from 1, in
-// the order in which it judged them.
+// Write is a write to the mock resource, which must accept it only if its fencing token is at least as high
+// as every token seen before. Order is the position of the write, counted from 1, in the order in which the
+// resource processed writes.
 type Write struct {
 	Resource string `edn:"resource"`
 	ID       uint64 `edn:"id,omitempty"`
@@ -201,7 +201,7 @@ type Write struct {
 	Highest uint64 `edn:"highest,omitempty"`
 }
 
-// Licence applies (or with Remove removes) a licence.
+// Licence applies a license, or removes it if Remove is set.
 type Licence struct {
 	ID      string `edn:"id"`
 	Remove  bool   `edn:"remove,omitempty"`
@@ -210,26 +210,26 @@ type Licence struct {
 	Result Result `edn:"result,omitempty"`
 }
 
-// Transfer hands leadership over.
+// Transfer transfers leadership to another node.
 type Transfer struct {
 	To string `edn:"to,omitempty"`
 
 	Result Result `edn:"result,omitempty"`
 }
 
-// Believe says that a client believes from At on that it holds a lease, until Until
-// unless another Believe moves that, or a Lost ends it. Both are on the harness's clock.
-// At is when the answer had arrived; Until is what the client itself computed (its own
-// deadline, grace included). It is noted at each answer that confirms the lease.
+// Believe records that a client believes it holds a lease from At to Until. A later Believe can extend the
+// interval, and a Lost can end it early. At is when the response arrived. Until is the deadline that the
+// client computed, including the grace period. Both are on the harness's clock. Each response that confirms
+// the lease adds a Believe.
 type Believe struct {
 	Lease Lease `edn:"lease"`
 	At    int64 `edn:"at"`
 	Until int64 `edn:"until"`
 }
 
-// Lost says that a client's belief in a lease ended at At, before its deadline. At must be
-// read before a release is sent: what is noted later would make a belief look longer than
-// it was. Cause is one of the constants below or the service's release reason.
+// Lost records that a client stopped believing in a lease at At, before its deadline. Read the clock for At
+// before sending a release, because a later time would make the belief look longer than it was. Cause is one
+// of the constants below or the service's release reason.
 type Lost struct {
 	ID    uint64 `edn:"id"`
 	Token uint64 `edn:"token,omitempty"`
@@ -237,50 +237,50 @@ type Lost struct {
 	Cause string `edn:"cause,omitempty"`
 }
 
-// Causes of a Lost that no release reason names.
+// Causes of a Lost that are not release reasons of the service.
 const (
-	CauseReleased = "released" // about to be given back
-	CauseCrashed  = "crashed"  // the client was killed: it believes nothing any more
+	CauseReleased = "released" // the client is about to release the lease
+	CauseCrashed  = "crashed"  // the client was killed
 )
 
-// Fault is one fault of the nemesis. FStart notes it with Bit false; FStop repeats it with
-// what was observed. Fault ids are unique in a run.
+// Fault is one injected fault. It is recorded twice: by FStart with Bit false, and by FStop with the observed
+// effect. Fault IDs are unique within a run.
 type Fault struct {
 	ID string `edn:"id"`
-	// Family is the fault's name: partition-halves, kill, power-all…
+	// Family is the kind of fault, such as partition-halves, kill or power-all.
 	Family string `edn:"family"`
-	// Nodes are those it was done to.
+	// Nodes are the nodes that the fault targets.
 	Nodes []string `edn:"nodes,omitempty"`
-	// CutOff are the clients that cannot reach a majority while it lasts.
+	// CutOff lists the clients that cannot reach a quorum during the fault.
 	CutOff []string `edn:"cut-off,omitempty"`
-	// NoMajority: no majority of nodes works while it lasts, so nobody can be served.
+	// NoMajority is true if the cluster has no quorum during the fault, so no client can be served.
 	NoMajority bool `edn:"no-majority,omitempty"`
-	// BreaksClock: a process's clock runs wrong by more than the documented margin, so
-	// what rests on that margin is not promised while it lasts.
+	// BreaksClock is true if the fault makes a process's clock drift beyond the documented margin. Guarantees
+	// that depend on that margin do not apply during the fault.
 	BreaksClock bool `edn:"breaks-clock,omitempty"`
 
-	// Bit says that it had an effect, Proof how that was seen (packets dropped, records
-	// rolled back, another leader).
+	// Bit is true if the fault took effect. Proof describes the observed effect, such as dropped packets,
+	// lost writes or a new leader.
 	Bit   bool   `edn:"bit"`
 	Proof string `edn:"proof,omitempty"`
 }
 
-// Phase marks a turn of the run.
+// Phase marks the start of a phase of the run.
 type Phase struct {
 	Name string `edn:"name"`
 }
 
-// The phases a run has, in this order.
+// The phases of a run, in order.
 const (
 	PhaseWarm   = "warm"   // load without faults
 	PhaseFaults = "faults" // load with faults
-	PhaseHealed = "healed" // all faults are over; load goes on
-	PhaseQuiet  = "quiet"  // clients hold what they hold, nobody asks for more
+	PhaseHealed = "healed" // all faults are over; the load continues
+	PhaseQuiet  = "quiet"  // clients keep their leases but request no new ones
 	PhaseClosed = "closed" // every session was closed
 	PhaseEnd    = "end"    // the last reads were made
 )
 
-// valueOf makes an empty value for a kind of operation; nil if the kind is unknown.
+// valueOf returns an empty value for a kind of operation, or nil if the kind is unknown.
 func valueOf(f F) any {
 	switch f {
 	case FCheckout:
@@ -325,7 +325,7 @@ func valueOf(f F) any {
 	return nil
 }
 
-// ResultOf is the result in a completion's value; empty if it has none.
+// ResultOf returns the result in a completion's value, or "" if it has none.
 func ResultOf(value any) Result {
 	switch v := value.(type) {
 	case *Checkout:

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// Writer appends operations to a history file. It is safe for concurrent use. Lines
-// stand in the order of their times.
+// Writer appends operations to a history file in chronological order. It is safe for concurrent use.
 type Writer struct {
 	mu    sync.Mutex
 	w     *bufio.Writer
@@ -18,13 +17,13 @@ type Writer struct {
 	err   error
 }
 
-// NewWriter writes to w. clock gives the time since the run began and must be monotonic.
+// NewWriter returns a Writer that writes to w. clock must be monotonic and return the time since the start of the run.
 func NewWriter(w io.Writer, clock func() time.Duration) *Writer {
 	return &Writer{w: bufio.NewWriterSize(w, 1<<16), clock: clock}
 }
 
-// Append writes one operation and returns it with its Index and Time. Call it with an
-// invocation before anything is sent, and with a completion after the answer arrived.
+// Append writes one operation and returns it with Index and Time set. Append an invocation before sending the
+// request, and a completion after the response has arrived.
 func (w *Writer) Append(op Op) Op {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -38,10 +37,10 @@ func (w *Writer) Append(op Op) Op {
 	return op
 }
 
-// Now is the run's clock, for facts that carry a time of their own.
+// Now returns the current time of the run, for records that carry their own timestamp.
 func (w *Writer) Now() int64 { return int64(w.clock()) }
 
-// Flush writes out what is buffered and gives the first error of any write.
+// Flush writes the buffered operations and returns the first error of any write.
 func (w *Writer) Flush() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

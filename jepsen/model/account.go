@@ -9,10 +9,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Account goes through the log of a ruled run and keeps account of what it says: who holds,
-// borrows or booked what, who waits, and which policy is in force. It takes the log's word
-// for what happened and decides nothing by itself; R1 to R5 ask at each step whether that
-// may be. It knows the default tenant, and features with one pool that nobody shares.
+// Account replays the log of a rules workload run. It tracks who holds, has borrowed or has booked which
+// seats, who is waiting, and which policy is in force. It trusts the log and predicts nothing. The checkers
+// R1 to R5 use its hooks to validate each step. It supports only the default tenant, and only features that
+// have a single pool without sharing.
 type Account struct {
 	on  Hooks
 	log []*history.Entry
@@ -23,25 +23,25 @@ type Account struct {
 	Leases   map[uint64]*Lease
 	Bookings map[string]*Booking
 	places   map[uint64]*Place
-	User     map[string]string // of sessions
-	heard    map[string]int64  // when a session last spoke
+	User     map[string]string // user by session ID
+	lastSeen map[string]int64  // cluster time of each session's last request
 	Policy   *history.PolicyText
-	policies []*history.PolicyText // all of the run
-	made     uint64                // bookings so far
+	policies []*history.PolicyText // all policies applied during the run
+	made     uint64                // number of bookings so far
 }
 
-// Hooks are called while the account goes through the log; any may be nil.
+// Hooks are called while an Account replays the log. Any of them may be nil.
 type Hooks struct {
-	// Entry is called before each entry, Ask before a command takes effect.
+	// Entry is called before each entry, and Ask before each command takes effect.
 	Entry func(e *history.Entry)
 	Ask   func(c *history.Command)
-	// Granted is called for each new lease, Booked for each new booking, when it counts
-	// already; before is what was promised of its pool without it.
+	// Granted is called after a lease has been added, and Booked after a booking has been added. The argument
+	// before is the pool's Promised count without the addition.
 	Granted func(p *Lease, c *history.Command, before int)
 	Booked  func(x *Booking, feature string, before int)
-	// Ended is called when a lease ends, while it still counts.
+	// Ended is called just before a lease is removed.
 	Ended func(p *Lease, c *history.Command)
-	// Queued is called for a new place, After after each command.
+	// Queued is called for each new queue entry, and After is called after each command.
 	Queued func(x *Place)
 	After  func(c *history.Command)
 }
@@ -49,9 +49,9 @@ type Hooks struct {
 // Kinds of leases.
 const (
 	Ordinary = iota
-	Offered  // from the queue, and not collected
+	Offered  // granted from the queue but not collected yet
 	Borrowed
-	Quarantined // borrowed, and revoked
+	Quarantined // borrowed and then revoked
 )
 
 // Lease is a live lease.
@@ -62,10 +62,10 @@ type Lease struct {
 	Seats         []int
 	session, User string
 	Kind          int
-	End           int64 // of what is not ordinary, in cluster time
+	End           int64 // expiry in cluster time, unless Kind is Ordinary
 	job           *Booking
-	Booked        int    // seats of it
-	Place         *Place // it was granted to somebody who waited here
+	Booked        int    // how many of the seats come from job
+	Place         *Place // the queue entry that the lease was granted to, if any
 }
 
 // Booking is a live booking.
@@ -75,30 +75,30 @@ type Booking struct {
 	Until    int64
 	Count    map[string]int
 	Used     map[string]int
-	Place    *Place // where it waited, if it did
+	Place    *Place // the booking's queue entry, if it had to wait
 }
 
-// Place is one in the queue.
+// Place is an entry in the wait queue.
 type Place struct {
 	Ticket        uint64
 	session, User string
 	Items         []history.Item
 	Booking       string
-	Books         string // the id of the booking that waits here
+	Books         string // ID of the booking, if the waiter is a booking
 	Priority      int
 	Until         int64
 }
 
-// Licensed is what a run's licence says of one feature.
+// Licensed holds the license terms of one feature.
 type Licensed struct {
 	Total               int
 	LifespanNS, GraceNS int64
 }
 
-// NewAccount returns the account before the first entry of a log.
+// NewAccount returns an Account positioned before the first entry of the log.
 func NewAccount(log []*history.Entry, pools map[string]*Licensed, h Hooks) *Account {
 	acc := &Account{on: h, log: log, Pools: pools, Leases: map[uint64]*Lease{}, Bookings: map[string]*Booking{}, places: map[uint64]*Place{},
-		User: map[string]string{}, heard: map[string]int64{}}
+		User: map[string]string{}, lastSeen: map[string]int64{}}
 	for _, e := range log {
 		for i := range e.Commands {
 			if c := &e.Commands[i]; c.Kind == history.KindPolicy && c.Policy != nil {
@@ -109,7 +109,7 @@ func NewAccount(log []*history.Entry, pools map[string]*Licensed, h Hooks) *Acco
 	return acc
 }
 
-// Walk goes through the log and calls the hooks. It stops with an error at a restore.
+// Walk replays the log and calls the hooks. It returns an error if the log contains a restore.
 func (acc *Account) Walk() error {
 	for _, e := range acc.log {
 		acc.At = e
@@ -122,7 +122,7 @@ func (acc *Account) Walk() error {
 		acc.Now = max(acc.Now, e.NowNS)
 		for i := range e.Commands {
 			c := &e.Commands[i]
-			if acc.carry(c); c.Kind == history.KindRestore || c.Kind == history.KindFence {
+			if acc.applyCommand(c); c.Kind == history.KindRestore || c.Kind == history.KindFence {
 				return fmt.Errorf("entry %d: a restore puts everything back, which is not followed", e.Index)
 			}
 		}
@@ -130,7 +130,7 @@ func (acc *Account) Walk() error {
 	return nil
 }
 
-func (acc *Account) carry(c *history.Command) {
+func (acc *Account) applyCommand(c *history.Command) {
 	if c.Session != "" && c.User != "" && acc.User[c.Session] == "" {
 		acc.User[c.Session] = c.User
 	}
@@ -142,9 +142,9 @@ func (acc *Account) carry(c *history.Command) {
 	if len(events) == 0 {
 		events = acc.plainEvents(c)
 	}
-	// What makes room comes before those who are served by it; a booking finds its seats
-	// behind what was reclaimed for it.
-	acc.makesRoom(c)
+	// Apply changes that free seats before the grants that they make possible. Add a new booking after the
+	// leases that were reclaimed for it have ended.
+	acc.applyPolicyAndCancellations(c)
 	made := c.Kind != history.KindBook && c.Kind != history.KindHold || !done || c.Result.Replayed
 	for i := range events {
 		if !made && events[i].Kind != history.EventEnded {
@@ -159,24 +159,24 @@ func (acc *Account) carry(c *history.Command) {
 	switch c.Kind {
 	case history.KindCheckout, history.KindBorrow:
 		if done && !c.Result.Replayed || c.Result.Place != nil {
-			acc.heard[c.Session] = acc.Now
+			acc.lastSeen[c.Session] = acc.Now
 		}
-		acc.stands(c)
+		acc.extendWait(c)
 		acc.shown(c)
 	case history.KindHold:
-		acc.stands(c)
+		acc.extendWait(c)
 		if x := acc.Bookings[c.Booking]; x != nil && done {
 			x.Until = acc.Now + c.ForNS
 		}
 	case history.KindRenew:
 		if done {
-			acc.heard[c.Session] = acc.Now
+			acc.lastSeen[c.Session] = acc.Now
 		}
 		acc.shown(c)
 	case history.KindRenewMany:
 		for _, x := range c.Renewals {
 			if x.Reason == "" {
-				acc.heard[x.Session] = acc.Now
+				acc.lastSeen[x.Session] = acc.Now
 			}
 		}
 	case history.KindRenewBorrow, history.KindRevoke, history.KindKill:
@@ -187,8 +187,8 @@ func (acc *Account) carry(c *history.Command) {
 	}
 }
 
-// makesRoom carries out what changes who may have what.
-func (acc *Account) makesRoom(c *history.Command) {
+// applyPolicyAndCancellations applies policy changes and removes canceled or expired bookings.
+func (acc *Account) applyPolicyAndCancellations(c *history.Command) {
 	if c.Result.Reason != "" {
 		return
 	}
@@ -202,7 +202,7 @@ func (acc *Account) makesRoom(c *history.Command) {
 	}
 }
 
-// plainEvents are those of a command whose result says all.
+// plainEvents derives the events of a command from its result, for commands that list no events.
 func (acc *Account) plainEvents(c *history.Command) (list []history.AuditEvent) {
 	for _, x := range c.Result.Released {
 		if !c.Result.Replayed {
@@ -250,7 +250,7 @@ func (acc *Account) event(c *history.Command, x *history.AuditEvent) {
 			acc.on.Queued(p)
 		}
 	case history.EventDequeued:
-		// A booking that is served from the queue lasts as long as its place would have.
+		// A booking that is granted from the queue expires when its queue entry would have.
 		if p := acc.places[x.Ticket]; p != nil && p.Books != "" && x.Reason == "" && (acc.Bookings[p.Books] == nil || acc.Bookings[p.Books].Place != p) {
 			acc.addBooking(&Booking{ID: p.Books, User: p.User, Until: p.Until, Place: p}, p.Items)
 		}
@@ -288,7 +288,7 @@ func (acc *Account) grant(c *history.Command, x *history.AuditEvent) {
 	}
 }
 
-// placeOf is where the holder of a new lease waited for it.
+// placeOf returns the queue entry that a new lease was granted to, or nil.
 func (acc *Account) placeOf(p *Lease) *Place {
 	for _, x := range acc.Queue() {
 		if x.session == p.session && slices.ContainsFunc(x.Items, func(it history.Item) bool { return it.Feature == p.Feature && it.Count == p.Count }) {
@@ -298,8 +298,8 @@ func (acc *Account) placeOf(p *Lease) *Place {
 	return nil
 }
 
-// stands notes that somebody who waits has asked again.
-func (acc *Account) stands(c *history.Command) {
+// extendWait extends the deadline of a queue entry whose client has repeated its request.
+func (acc *Account) extendWait(c *history.Command) {
 	if c.Result.Place == nil {
 		return
 	}
@@ -308,7 +308,7 @@ func (acc *Account) stands(c *history.Command) {
 	}
 }
 
-// shown takes in what a result says about the state of leases.
+// shown updates the state of the leases that appear in a command's result.
 func (acc *Account) shown(c *history.Command) {
 	for _, x := range c.Result.Leases {
 		p := acc.Leases[x.ID]
@@ -350,7 +350,7 @@ func (acc *Account) addBooking(x *Booking, items []history.Item) {
 	}
 }
 
-// Charged is how many seats of a feature are in somebody's hands.
+// Charged returns how many seats of a feature are in use.
 func (acc *Account) Charged(feature string) (n int) {
 	for _, p := range acc.Leases {
 		if p.Feature == feature {
@@ -360,8 +360,8 @@ func (acc *Account) Charged(feature string) (n int) {
 	return n
 }
 
-// Kept is how many seats bookings keep that are not leased. One that is over and of which
-// the log has not said so for that long counts as over.
+// Kept returns how many seats of a feature are booked but not leased. A booking stops counting late
+// nanoseconds after its deadline, even if the log has not expired it yet.
 func (acc *Account) Kept(feature string, late int64) (n int) {
 	for _, x := range acc.Bookings {
 		if x.Until+late > acc.Now {
@@ -371,19 +371,19 @@ func (acc *Account) Kept(feature string, late int64) (n int) {
 	return n
 }
 
-// Promised is all that somebody may rely on: seats in hands, booked, or reserved.
+// Promised returns how many seats of a feature are in use, booked or reserved.
 func (acc *Account) Promised(feature string) int {
 	return acc.Charged(feature) + acc.Kept(feature, 0) + acc.Unfilled(feature)
 }
 
-// Queue lists those who wait in the order in which they are to be served.
+// Queue returns the waiters in the order in which they must be served.
 func (acc *Account) Queue() []*Place {
 	return slices.SortedFunc(maps.Values(acc.places), func(a, b *Place) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Ticket, b.Ticket))
 	})
 }
 
-// Wants is how many seats of a feature a place is still in need of.
+// Wants returns how many seats of a feature a waiter still needs.
 func (acc *Account) Wants(x *Place, feature string) (n int) {
 	for _, it := range x.Items {
 		if it.Feature == feature && !acc.Holds(x.session, feature) {
@@ -402,9 +402,10 @@ func (acc *Account) Holds(session, feature string) bool {
 	return false
 }
 
-// Over says whether a place has outlived its deadline or its client.
+// Over reports whether a queue entry has expired, because its deadline has passed or its client has stopped
+// sending requests.
 func (acc *Account) Over(x *Place) bool {
-	if x.Books != "" { // its scheduler sends no heartbeats
+	if x.Books != "" { // the scheduler that made the booking sends no heartbeats
 		return acc.Now >= x.Until
 	}
 	var term int64
@@ -413,5 +414,5 @@ func (acc *Account) Over(x *Place) bool {
 			term = max(term, p.LifespanNS+p.GraceNS)
 		}
 	}
-	return acc.Now >= min(x.Until, acc.heard[x.session]+term)
+	return acc.Now >= min(x.Until, acc.lastSeen[x.session]+term)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Means says whether a rule of a policy is about a user.
+// Means reports whether a policy rule applies to a user.
 func Means(p *history.PolicyText, r *history.PolicyRule, user string) bool {
 	switch r.WhoType {
 	case "":
@@ -19,7 +19,7 @@ func Means(p *history.PolicyText, r *history.PolicyRule, user string) bool {
 	return false
 }
 
-// Rules are those of a kind about a feature in a policy.
+// Rules returns the policy's rules of the given kind that apply to a feature.
 func Rules(p *history.PolicyText, kind, feature string) (list []*history.PolicyRule) {
 	if p == nil {
 		return nil
@@ -32,19 +32,19 @@ func Rules(p *history.PolicyText, kind, feature string) (list []*history.PolicyR
 	return list
 }
 
-// Named says whether a rule of the kind, in the policy in force, is about the user.
+// Named reports whether the current policy has a rule of the given kind that applies to the user and feature.
 func (acc *Account) Named(kind, feature, user string) bool {
 	return slices.ContainsFunc(Rules(acc.Policy, kind, feature), func(r *history.PolicyRule) bool { return Means(acc.Policy, r, user) })
 }
 
-// EverNamed says whether any policy of the run has such a rule.
+// EverNamed reports whether any policy of the run has a rule of the given kind that applies to the user and feature.
 func (acc *Account) EverNamed(kind, feature, user string) bool {
 	return slices.ContainsFunc(acc.policies, func(p *history.PolicyText) bool {
 		return slices.ContainsFunc(Rules(p, kind, feature), func(r *history.PolicyRule) bool { return Means(p, r, user) })
 	})
 }
 
-// Priority is how far ahead in the queue a policy puts a user's requests.
+// Priority returns the queue priority that a policy gives to a user's requests.
 func Priority(p *history.PolicyText, user string) int {
 	most, found := 0, false
 	if p != nil {
@@ -57,7 +57,7 @@ func Priority(p *history.PolicyText, user string) int {
 	return most
 }
 
-// Priorities are the lowest and the highest that a user has in the run.
+// Priorities returns the lowest and the highest queue priority that a user has during the run.
 func (acc *Account) Priorities(user string) (low, high int) {
 	for _, p := range acc.policies {
 		n := Priority(p, user)
@@ -92,14 +92,14 @@ func (acc *Account) Held(r *history.PolicyRule, feature string) (n int) {
 	return n
 }
 
-// Unfilled is how many reserved seats their owners have neither taken nor booked. Each seat fills one
-// reservation; they are dealt out so that as many are filled as can be.
+// Unfilled returns how many reserved seats their owners have neither checked out nor booked. Each held seat
+// fills at most one reserved seat, and they are matched so that as many as possible are filled.
 func (acc *Account) Unfilled(feature string) int {
 	list := Rules(acc.Policy, "reserve", feature)
 	if len(list) == 0 {
 		return 0
 	}
-	var wanted []*history.PolicyRule // once for each seat
+	var wanted []*history.PolicyRule // one element per reserved seat
 	left := 0
 	if p := acc.Pools[feature]; p != nil {
 		left = p.Total
@@ -110,7 +110,7 @@ func (acc *Account) Unfilled(feature string) int {
 			left--
 		}
 	}
-	filled := make([]string, len(wanted)) // by whose seat
+	filled := make([]string, len(wanted)) // the user who fills each reserved seat
 	n := len(wanted)
 	for user, seats := range acc.seatsByUser(feature) {
 		for range seats {
@@ -122,7 +122,8 @@ func (acc *Account) Unfilled(feature string) int {
 	return n
 }
 
-// fills finds a reserved seat for one more seat of the user, moving others where they fit.
+// fills matches one more seat of the user to a reserved seat. It moves earlier matches if necessary (an
+// augmenting path in bipartite matching).
 func (acc *Account) fills(user string, wanted []*history.PolicyRule, filled []string, tried []bool) bool {
 	for i, r := range wanted {
 		if tried[i] || !Means(acc.Policy, r, user) {
@@ -137,7 +138,7 @@ func (acc *Account) fills(user string, wanted []*history.PolicyRule, filled []st
 	return false
 }
 
-// MayHave says that nothing but a lack of seats can keep one who waits from a feature.
+// MayHave reports whether only a shortage of seats can prevent a waiter from getting a feature.
 func (acc *Account) MayHave(x *Place, feature string) bool {
 	return !acc.Over(x) && !acc.EverNamed("max", feature, x.User) && !acc.EverNamed("include", feature, x.User) && !acc.Named("exclude", feature, x.User)
 }

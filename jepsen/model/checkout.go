@@ -6,14 +6,14 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// wish is where the seats of one item have to come from.
-type wish struct {
-	item    history.Item
-	held    *ticket // held already: the same lease is answered
-	pool    *pool
-	party   *party  // with which it shares
-	instead *ticket // whose place it takes there
-	fresh   int     // chairs to be taken anew
+// placement describes where the seats for one requested item come from.
+type placement struct {
+	item      history.Item
+	held      *lease // a lease that the session already holds, which is returned again
+	pool      *pool
+	seatGroup *seatGroup // the group whose seats the new lease shares
+	replaces  *lease     // the member of that group that the new lease replaces
+	fresh     int        // number of additional seats to allocate
 }
 
 func (h *House) checkout(c *history.Command) {
@@ -22,13 +22,13 @@ func (h *House) checkout(c *history.Command) {
 		tenant = "default"
 	}
 	if reason := malformed(c); reason != "" {
-		h.agree(c, reason)
+		h.expectReason(c, reason)
 		return
 	}
 	s, known := h.sessions[c.Session]
 	switch {
 	case !known && c.Seq > 1:
-		h.agree(c, "session_unknown")
+		h.expectReason(c, "session_unknown")
 		return
 	case known:
 		var reason string
@@ -40,7 +40,7 @@ func (h *House) checkout(c *history.Command) {
 			again, reason = s.order(c.Seq, history.KindCheckout)
 		}
 		if reason != "" {
-			h.agree(c, reason)
+			h.expectReason(c, reason)
 			return
 		}
 		if again {
@@ -49,46 +49,46 @@ func (h *House) checkout(c *history.Command) {
 		}
 	}
 	if c.Result.Replayed {
-		h.wrong("answered as a repetition, and it is new")
+		h.mismatch("answered as a repetition, and it is new")
 	}
 	who := s
 	if who == nil {
 		who = &session{user: c.User, host: c.Host, display: c.Display, vendorDefined: c.VendorDefined}
 	}
-	wishes, reason := h.wishes(c, tenant, who)
+	placements, reason := h.placements(c, tenant, who)
 	for reason == "no_seats" || reason == "sessions_exceeded" {
 		t := h.longestDue(tenant, c.Items)
 		if t == nil {
 			break
 		}
 		h.drop(t.id, "missed_heartbeat")
-		wishes, reason = h.wishes(c, tenant, who)
+		placements, reason = h.placements(c, tenant, who)
 	}
-	h.agree(c, reason)
+	h.expectReason(c, reason)
 	if c.Result.Reason != "" {
 		h.refused(c, s, tenant)
 		return
 	}
-	h.granted(c, s, tenant, wishes, reason != "")
+	h.granted(c, s, tenant, placements, reason != "")
 }
 
 func malformed(c *history.Command) string {
-	if c.Session == "" || len(c.Items) == 0 || len(c.Items) > mostItems {
+	if c.Session == "" || len(c.Items) == 0 || len(c.Items) > maxItems {
 		return "invalid"
 	}
 	for _, it := range c.Items {
 		if it.Feature == "" || it.Count < 1 {
 			return "invalid"
 		}
-		if it.Count > mostSeatsAsked {
+		if it.Count > maxSeatsPerItem {
 			return "too_many_requested"
 		}
 	}
 	return ""
 }
 
-// refused notes a refusal, so that a late copy of the request finds it. The client that
-// waits for seats asks on with the same number.
+// refused remembers a refusal, so that a delayed duplicate of the request gets the same response. A temporary
+// refusal of a waiting client is not remembered, because that client retries with the same sequence number.
 func (h *House) refused(c *history.Command, s *session, tenant string) {
 	temporary := slices.Contains([]string{"no_seats", "sessions_exceeded", "overloaded", "not_started"}, c.Result.Reason)
 	if c.Seq == 0 || c.Tentative && temporary {
@@ -100,33 +100,33 @@ func (h *House) refused(c *history.Command, s *session, tenant string) {
 	s.remember(c.Seq, answer{kind: history.KindCheckout, reason: c.Result.Reason})
 }
 
-// repeatCheckout judges the second answer to one request.
+// repeatCheckout validates the response to a repeated checkout.
 func (h *House) repeatCheckout(c *history.Command, s *session) {
 	if !c.Result.Replayed {
-		h.wrong("request %d of the session was carried out a second time", c.Seq)
-		if c.Result.Reason == "" { // go on from what it did
+		h.mismatch("request %d of the session was carried out a second time", c.Seq)
+		if c.Result.Reason == "" { // adopt the server's result
 			h.granted(c, s, s.tenant, nil, true)
 			return
 		}
 	}
-	h.agree(c, s.last.reason)
+	h.expectReason(c, s.last.reason)
 	if s.last.reason != "" || c.Result.Reason != "" {
 		return
 	}
-	var held []*ticket
+	var held []*lease
 	gone := 0
-	for _, r := range s.last.tickets {
-		if t := h.tickets[r.ID]; h.holds(s, r) && t.token == r.Token {
+	for _, r := range s.last.leases {
+		if t := h.leases[r.ID]; h.holds(s, r) && t.token == r.Token {
 			held = append(held, t)
 		} else {
 			gone++
 			if !names(c.Result.Lost, r.ID) {
-				h.wrong("lease %d of the first answer is gone and not told as lost", r.ID)
+				h.mismatch("lease %d of the first answer is gone and not told as lost", r.ID)
 			}
 		}
 	}
 	if len(c.Result.Lost) != gone {
-		h.wrong("%d leases told as lost, must be %d", len(c.Result.Lost), gone)
+		h.mismatch("%d leases told as lost, must be %d", len(c.Result.Lost), gone)
 	}
 	h.shown(c, held)
 }
@@ -135,15 +135,15 @@ func names(list []history.AuditEnded, id uint64) bool {
 	return slices.ContainsFunc(list, func(x history.AuditEnded) bool { return x.ID == id })
 }
 
-// wishes finds the seats for all items, or the first reason why not.
-func (h *House) wishes(c *history.Command, tenant string, who *session) ([]wish, string) {
+// placements finds seats for all items, or returns the first reason for a refusal.
+func (h *House) placements(c *history.Command, tenant string, who *session) ([]placement, string) {
 	if h.Now < h.closedUntil || slices.ContainsFunc(c.Items, func(it history.Item) bool { return h.Now < h.fences[featureOf{tenant, it.Feature}] }) {
 		return nil, "overloaded"
 	}
-	var list []wish
+	var list []placement
 	for _, it := range c.Items {
-		w, reason := h.wish(it, tenant, who)
-		if reason == "" && slices.ContainsFunc(list, func(o wish) bool { return o.pool == w.pool }) {
+		w, reason := h.placement(it, tenant, who)
+		if reason == "" && slices.ContainsFunc(list, func(o placement) bool { return o.pool == w.pool }) {
 			reason = "invalid"
 		}
 		if reason != "" {
@@ -154,40 +154,40 @@ func (h *House) wishes(c *history.Command, tenant string, who *session) ([]wish,
 	return list, ""
 }
 
-func (h *House) wish(it history.Item, tenant string, who *session) (wish, string) {
+func (h *House) placement(it history.Item, tenant string, who *session) (placement, string) {
 	for _, t := range who.held() {
-		if p := t.party.pool; p.terms.Feature == it.Feature && compareVersions(p.terms.Version, it.Version) >= 0 {
+		if p := t.seatGroup.pool; p.terms.Feature == it.Feature && compareVersions(p.terms.Version, it.Version) >= 0 {
 			if t.count != it.Count {
-				return wish{}, "invalid"
+				return placement{}, "invalid"
 			}
-			return wish{item: it, held: t, pool: p}, ""
+			return placement{item: it, held: t, pool: p}, ""
 		}
 	}
 	fitting, reason := h.fitting(it, tenant)
 	if reason != "" {
-		return wish{}, reason
+		return placement{}, reason
 	}
 	reason = "no_seats"
 	for _, p := range fitting {
-		w := wish{item: it, pool: p, fresh: it.Count}
+		w := placement{item: it, pool: p, fresh: it.Count}
 		if key := p.shareKey(who); key != "" {
 			crowded := false
-			if w.party, w.instead, crowded = p.join(key, h.Now); crowded {
+			if w.seatGroup, w.replaces, crowded = p.join(key, h.Now); crowded {
 				reason = "sessions_exceeded"
 				continue
 			}
-			if w.party != nil {
-				w.fresh = max(0, it.Count-len(w.party.chairs))
+			if w.seatGroup != nil {
+				w.fresh = max(0, it.Count-len(w.seatGroup.occupied))
 			}
 		}
 		if w.fresh <= p.free() {
 			return w, ""
 		}
 	}
-	return wish{}, reason
+	return placement{}, reason
 }
 
-// fitting lists the pools that could ever serve the item, or why there is none.
+// fitting returns the pools that could serve the item if they had free seats, or the reason why there are none.
 func (h *House) fitting(it history.Item, tenant string) ([]*pool, string) {
 	var list []*pool
 	var over, early, older bool
@@ -220,55 +220,55 @@ func (h *House) fitting(it history.Item, tenant string) ([]*pool, string) {
 	return nil, "no_feature"
 }
 
-// granted books what was granted. If the grant was wrong, or says nothing of where the
-// seats come from, it books what the answer shows.
-func (h *House) granted(c *history.Command, s *session, tenant string, wishes []wish, wrong bool) {
+// granted adds the granted leases to the model. If the model predicted no such grant, it uses the seats in
+// the response.
+func (h *House) granted(c *history.Command, s *session, tenant string, placements []placement, mismatch bool) {
 	if s == nil {
 		s = h.open(c, tenant)
 	}
 	h.heartbeat(s)
-	s.rev = max(s.rev, 2) // it has a lease from now on
+	s.rev = max(s.rev, 2) // a revision above 1 means that the session has had a lease
 	if len(c.Result.Leases) != len(c.Items) {
-		h.wrong("%d leases for %d items", len(c.Result.Leases), len(c.Items))
+		h.mismatch("%d leases for %d items", len(c.Result.Leases), len(c.Items))
 	}
 	var done answer
 	done.kind = history.KindCheckout
 	for i := range c.Result.Leases {
 		x := &c.Result.Leases[i]
-		var w wish
+		var w placement
 		switch {
-		case i < len(wishes) && !wrong:
-			w = wishes[i]
+		case i < len(placements) && !mismatch:
+			w = placements[i]
 		case i < len(c.Items):
 			w = h.guess(c.Items[i], tenant, s, x)
 		}
 		if w.pool == nil {
-			h.wrong("lease %d is of no pool that is licensed", x.ID)
+			h.mismatch("lease %d is of no pool that is licensed", x.ID)
 			continue
 		}
 		t := w.held
 		if t != nil && t.id != x.ID {
-			h.wrong("the session holds lease %d of %s and got another one, %d", t.id, w.item.Feature, x.ID)
+			h.mismatch("the session holds lease %d of %s and got another one, %d", t.id, w.item.Feature, x.ID)
 			t = nil
 		}
 		if t == nil {
 			t = h.seat(s, &w, x)
 		}
 		h.compare(t, x)
-		done.tickets = append(done.tickets, history.Ref{ID: x.ID, Token: x.Token})
+		done.leases = append(done.leases, history.Ref{ID: x.ID, Token: x.Token})
 	}
 	s.remember(c.Seq, done)
 }
 
-// guess says where a grant that must not be would belong.
-func (h *House) guess(it history.Item, tenant string, s *session, x *history.AuditLease) wish {
-	w := wish{item: it, held: h.tickets[x.ID]}
+// guess finds the pool and seat group of a grant that the model did not predict.
+func (h *House) guess(it history.Item, tenant string, s *session, x *history.AuditLease) placement {
+	w := placement{item: it, held: h.leases[x.ID]}
 	for _, p := range h.pools {
 		if p.tenant == tenant && p.terms.Feature == x.Feature && p.terms.Version == x.Version {
 			w.pool = p
-			for _, y := range p.parties[p.shareKey(s)] {
-				if len(x.Seats) > 0 && y.chairs[0] == x.Seats[0] {
-					w.party = y
+			for _, y := range p.seatGroups[p.shareKey(s)] {
+				if len(x.Seats) > 0 && y.occupied[0] == x.Seats[0] {
+					w.seatGroup = y
 				}
 			}
 			return w
@@ -277,60 +277,60 @@ func (h *House) guess(it history.Item, tenant string, s *session, x *history.Aud
 	return w
 }
 
-// seat makes the ticket that the answer shows and checks its seats and its token.
-func (h *House) seat(s *session, w *wish, x *history.AuditLease) *ticket {
+// seat creates the lease that the response describes, and validates its seats and fencing token.
+func (h *House) seat(s *session, w *placement, x *history.AuditLease) *lease {
 	p := w.pool
 	if h.seenIDs[x.ID] {
-		h.wrong("lease id %d was used before", x.ID)
+		h.mismatch("lease id %d was used before", x.ID)
 	}
 	h.seenIDs[x.ID] = true
-	pty := w.party
-	if pty == nil {
-		pty = &party{pool: p, key: p.shareKey(s)}
-		if pty.key != "" {
-			p.parties[pty.key] = append(p.parties[pty.key], pty)
+	group := w.seatGroup
+	if group == nil {
+		group = &seatGroup{pool: p, key: p.shareKey(s)}
+		if group.key != "" {
+			p.seatGroups[group.key] = append(p.seatGroups[group.key], group)
 		}
 	}
 	for i, n := range x.Seats {
 		switch {
-		case i < len(pty.chairs):
-			if pty.chairs[i] != n {
-				h.wrong("lease %d shows seat %d, those who share it sit on %d", x.ID, n, pty.chairs[i])
+		case i < len(group.occupied):
+			if group.occupied[i] != n {
+				h.mismatch("lease %d shows seat %d, those who share it sit on %d", x.ID, n, group.occupied[i])
 			}
 			continue
-		case p.chairs[n] != nil:
-			h.wrong("seat %d of %s is given to lease %d while %s holds it", n, p.terms.Feature, x.ID, p.chairs[n].holders())
+		case p.occupied[n] != nil:
+			h.mismatch("seat %d of %s is given to lease %d while %s holds it", n, p.terms.Feature, x.ID, p.occupied[n].holders())
 		case n < 1 || n > p.licensed:
-			h.wrong("seat %d of %s is given, and %d are licensed", n, p.terms.Feature, p.licensed)
+			h.mismatch("seat %d of %s is given, and %d are licensed", n, p.terms.Feature, p.licensed)
 		}
-		p.chairs[n] = pty
-		pty.chairs = append(pty.chairs, n)
+		p.occupied[n] = group
+		group.occupied = append(group.occupied, n)
 	}
 	h.token(p, x)
-	t := &ticket{id: x.ID, token: x.Token, handle: x.Handle, count: w.item.Count, session: s, party: pty}
-	pty.tickets = append(pty.tickets, t)
-	s.tickets = append(s.tickets, t)
+	t := &lease{id: x.ID, token: x.Token, handle: x.Handle, count: w.item.Count, session: s, seatGroup: group}
+	group.leases = append(group.leases, t)
+	s.leases = append(s.leases, t)
 	s.life, s.grace = max(s.life, p.terms.LifespanNS), max(s.grace, p.terms.GraceNS)
-	h.tickets[x.ID] = t
-	if w.instead != nil {
-		h.replace(w.instead)
+	h.leases[x.ID] = t
+	if w.replaces != nil {
+		h.replace(w.replaces)
 	}
 	return t
 }
 
-// token checks that a new token is above all that its seats ever had, and no higher than
-// the entry and these ask for.
+// token checks that a new fencing token is higher than all earlier tokens of its seats. It must also be no
+// higher than those tokens and the log index require.
 func (h *House) token(p *pool, x *history.AuditLease) {
 	low := max(h.at, h.minToken+1)
 	for _, n := range x.Seats {
 		if x.Token <= p.lastToken[n] {
-			h.wrong("seat %d of %s gets token %d after %d", n, p.terms.Feature, x.Token, p.lastToken[n])
+			h.mismatch("seat %d of %s gets token %d after %d", n, p.terms.Feature, x.Token, p.lastToken[n])
 		}
 		low = max(low, p.lastToken[n]+1)
 		p.lastToken[n] = max(p.lastToken[n], x.Token)
 	}
-	if x.Token < low || x.Token > low && !h.lifted {
-		h.wrong("lease %d has token %d, must be %d", x.ID, x.Token, low)
+	if x.Token < low || x.Token > low && !h.tokensRaised {
+		h.mismatch("lease %d has token %d, must be %d", x.ID, x.Token, low)
 	}
 	h.topToken = max(h.topToken, x.Token)
 }

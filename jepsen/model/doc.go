@@ -1,19 +1,18 @@
-// Package model is a second opinion: a small, slow, plain model of the service, written
-// from its documented promises and sharing no code with it. It is given the log that a
-// node applied and the answer that each command got, carries the commands out by itself,
-// and says where an answer is wrong.
+// Package model is a small, unoptimized reference model of the service. It is written from the documented
+// guarantees and shares no code with the server. It takes the log that a node applied and the result of each
+// command, executes the commands itself, and reports every result that differs from its own.
 //
-// Its words are its own: a house has pools, a pool has numbered chairs, a party (one
-// session, or one share group) sits on chairs together, a ticket is one lease.
+// A pool has numbered seats. A seat group is a set of leases that occupy the same seats: either a single
+// lease, or several leases that share seats.
 //
-// What it takes from the log instead of predicting it: the ids and handles of leases
-// (they must be new), which free chair is given (it must be free and licensed), and the
-// licence calendar (it must not go back). Everything else must be as predicted: grant or
-// refusal and its reason, token, deadline, revision, what is released and why, which
-// entries count, and where cluster time stands. After a wrong answer it goes on from the
-// answer, so that one mistake is not reported a thousand times.
+// The model does not predict three things, but takes them from the log and validates them. Lease IDs and
+// handles must be new, the chosen seat must be free and licensed, and the license calendar (the date used for
+// license validity) must not go backward. Everything else must match the prediction: the grant or the reason
+// for the refusal, the fencing token, the deadline, the revision, which leases are released and why, which
+// entries take effect, and the cluster time. After a wrong result the model adopts that result, so that one
+// bug does not cause a cascade of reports.
 //
-// All this is House, which knows sessions, seats, sharing, expiry and restores. The queue, bookings,
-// borrowing and policies are in Account, which takes from the log what was granted and works out
-// what is promised to whom. No rule is written in both.
+// The type House implements this for sessions, seats, sharing, expiry and restores. The type Account covers
+// the wait queue, bookings, borrowing and policies. It takes the grants from the log and computes how many
+// seats are committed to whom. No rule is implemented in both types.
 package model

@@ -8,10 +8,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Problem is one answer that is not what it had to be.
+// Problem is a result that differs from the model's prediction.
 type Problem struct {
 	Index   uint64 // raft index of the entry
-	Command int    // place in the entry; -1: the entry itself
+	Command int    // index of the command in the entry, or -1 for the entry itself
 	Kind    string
 	Text    string
 }
@@ -23,24 +23,24 @@ func (p Problem) String() string {
 	return fmt.Sprintf("entry %d, command %d (%s): %s", p.Index, p.Command, p.Kind, p.Text)
 }
 
-// Promised numbers of the service.
+// Constants that the service documents.
 const (
 	second = int64(1e9)
-	// standardLife and standardGrace are those of the default profile: a session is
-	// remembered that long at least.
+	// standardLife and standardGrace are the default TTL and grace period. A session is remembered for at
+	// least their sum.
 	standardLife, standardGrace = 120 * second, 120 * second
-	// believableMS is how far a wall clock may run ahead of cluster time.
-	believableMS = 5 * 60 * 1000
-	// restoreLift is how far a restore lifts the tokens.
-	restoreLift = 1 << 32
-	// mostSeatsAsked is the most one item may ask for; mostItems bounds one checkout.
-	mostSeatsAsked, mostItems = 1_000_000, 64
+	// maxWallLeadMS is how far a wall clock may run ahead of cluster time and still advance the license calendar.
+	maxWallLeadMS = 5 * 60 * 1000
+	// restoreTokenGap is how much a restore increases the fencing tokens.
+	restoreTokenGap = 1 << 32
+	// maxSeatsPerItem limits the seats of one item, and maxItems limits the items of one checkout.
+	maxSeatsPerItem, maxItems = 1_000_000, 64
 )
 
-// House is the whole service as the model sees it. It is not safe for concurrent use.
+// House is the model's state of the whole service. It is not safe for concurrent use.
 type House struct {
 	Now      int64 // cluster time, ns
-	Calendar int64 // licence calendar, Unix ms
+	Calendar int64 // date used for license validity, Unix ms
 
 	lastIndex, lastTerm   uint64
 	lastHash              string
@@ -49,40 +49,40 @@ type House struct {
 	licences []*history.LicenceFile
 	pools    []*pool
 	sessions map[string]*session
-	tickets  map[uint64]*ticket
+	leases   map[uint64]*lease
 	seenIDs  map[uint64]bool
 
-	closedUntil int64               // no checkouts before it (after a restore)
-	fences      map[featureOf]int64 // the same for single features
-	minToken    uint64              // every new token is above it
-	topToken    uint64
-	lifted      bool // tokens may be higher than the index says
-	dated       bool // some entitlement begins or ends
+	closedUntil  int64               // end of the fence after a restore; no checkouts before it
+	fences       map[featureOf]int64 // end of the fence for each feature
+	minToken     uint64              // every new fencing token is higher than this
+	topToken     uint64
+	tokensRaised bool // fencing tokens may be higher than the log index
+	dated        bool // some entitlement has a start or expiry date
 
-	past []*history.Entry // all so far: a restore goes back to one of them
+	past []*history.Entry // all entries so far, to rebuild the state of a backup
 
 	problems []Problem
 	at       uint64
 	command  int
 	kind     string
-	ended    map[uint64]string // in the entry at hand: id to reason
+	ended    map[uint64]string // release reasons of the leases that ended in the current entry
 }
 
-// New is an empty house before the first entry.
+// New returns the model's state before the first log entry.
 func New() *House {
-	return &House{sessions: map[string]*session{}, tickets: map[uint64]*ticket{}, seenIDs: map[uint64]bool{}}
+	return &House{sessions: map[string]*session{}, leases: map[uint64]*lease{}, seenIDs: map[uint64]bool{}}
 }
 
-func (h *House) wrong(format string, args ...any) {
+func (h *House) mismatch(format string, args ...any) {
 	h.problems = append(h.problems, Problem{h.at, h.command, h.kind, fmt.Sprintf(format, args...)})
 }
 
-// Apply carries out one entry and returns what was wrong with its answers.
+// Apply executes one log entry and returns the problems with its results.
 func (h *House) Apply(e *history.Entry) []Problem {
 	h.problems, h.at, h.command, h.kind = nil, e.Index, -1, ""
 	h.ended = map[uint64]string{}
 	if e.Index <= h.lastIndex || e.Term < h.lastTerm {
-		h.wrong("follows entry %d of term %d", h.lastIndex, h.lastTerm)
+		h.mismatch("follows entry %d of term %d", h.lastIndex, h.lastTerm)
 	}
 	switch {
 	case e.Recovered:
@@ -91,7 +91,7 @@ func (h *House) Apply(e *history.Entry) []Problem {
 		h.epochIndex, h.epochTerm = e.Index, e.Term
 		h.clock(e, h.Now)
 		if e.Stale {
-			h.wrong("the start of an epoch is never stale")
+			h.mismatch("the start of an epoch is never stale")
 		}
 	case e.Epoch != h.epochIndex || e.Term != h.epochTerm:
 		h.deposed(e)
@@ -103,39 +103,39 @@ func (h *House) Apply(e *history.Entry) []Problem {
 	return h.problems
 }
 
-// deposed judges an entry of an old epoch or term: it must have changed nothing.
+// deposed validates an entry from an old epoch or term, which must not change anything.
 func (h *House) deposed(e *history.Entry) {
 	if !e.Stale {
-		h.wrong("was applied, though it is of epoch %d, term %d and the current is %d, term %d", e.Epoch, e.Term, h.epochIndex, h.epochTerm)
-		h.carryOut(e)
+		h.mismatch("was applied, though it is of epoch %d, term %d and the current is %d, term %d", e.Epoch, e.Term, h.epochIndex, h.epochTerm)
+		h.applyEntry(e)
 		return
 	}
 	if e.NowNS != h.Now {
-		h.wrong("a stale entry moved cluster time from %d to %d", h.Now, e.NowNS)
+		h.mismatch("a stale entry moved cluster time from %d to %d", h.Now, e.NowNS)
 		h.Now = e.NowNS
 	}
 	if h.lastHash != "" && e.Hash != h.lastHash {
-		h.wrong("a stale entry changed the state hash")
+		h.mismatch("a stale entry changed the state hash")
 	}
 }
 
 func (h *House) current(e *history.Entry) {
 	if e.Stale {
-		h.wrong("was refused as stale, though it is of the current epoch %d and term %d", h.epochIndex, h.epochTerm)
+		h.mismatch("was refused as stale, though it is of the current epoch %d and term %d", h.epochIndex, h.epochTerm)
 		return
 	}
-	h.carryOut(e)
+	h.applyEntry(e)
 }
 
-func (h *House) carryOut(e *history.Entry) {
+func (h *House) applyEntry(e *history.Entry) {
 	want := max(h.Now, e.StampNS)
 	if e.StampNS == 0 {
-		want = max(h.Now, e.NowNS) // a dump that does not tell the stamp
+		want = max(h.Now, e.NowNS) // the log dump does not include the timestamp
 	}
 	h.clock(e, want)
 	for i := range e.Commands {
 		h.command, h.kind = i, e.Commands[i].Kind
-		h.carry(&e.Commands[i])
+		h.applyCommand(&e.Commands[i])
 	}
 	h.command, h.kind = -1, ""
 	if e.HasEnded {
@@ -143,25 +143,25 @@ func (h *House) carryOut(e *history.Entry) {
 	}
 }
 
-// clock compares cluster time and calendar after the entry.
+// clock validates and adopts the cluster time and the license calendar after the entry.
 func (h *House) clock(e *history.Entry, want int64) {
 	switch {
 	case e.NowNS < h.Now:
-		h.wrong("cluster time went back from %d to %d", h.Now, e.NowNS)
+		h.mismatch("cluster time went back from %d to %d", h.Now, e.NowNS)
 	case e.NowNS != want:
-		h.wrong("cluster time is %d, must be %d", e.NowNS, want)
+		h.mismatch("cluster time is %d, must be %d", e.NowNS, want)
 	}
 	passed := e.NowNS - h.Now
 	h.Now = e.NowNS
 	date := e.CalendarMS
 	switch {
-	case date == 0: // not told: follow the proposer's wall clock as far as it is believable
+	case date == 0: // not reported, so follow the proposer's wall clock if it is plausible
 		date = h.Calendar
-		if e.WallMS > date && (date == 0 || e.WallMS <= date+passed/1e6+believableMS) {
+		if e.WallMS > date && (date == 0 || e.WallMS <= date+passed/1e6+maxWallLeadMS) {
 			date = e.WallMS
 		}
 	case date < h.Calendar:
-		h.wrong("the licence calendar went back from %d to %d", h.Calendar, date)
+		h.mismatch("the licence calendar went back from %d to %d", h.Calendar, date)
 	}
 	if date != h.Calendar {
 		if h.Calendar = date; h.dated {
@@ -173,22 +173,22 @@ func (h *House) clock(e *history.Entry, want int64) {
 func (h *House) checkEnded(told []history.AuditEnded) {
 	for _, x := range told {
 		if why, ok := h.ended[x.ID]; !ok {
-			h.wrong("lease %d ended (%s) and must not have", x.ID, x.Reason)
+			h.mismatch("lease %d ended (%s) and must not have", x.ID, x.Reason)
 			h.drop(x.ID, x.Reason)
 		} else if why != x.Reason {
-			h.wrong("lease %d ended by %s, must be %s", x.ID, x.Reason, why)
+			h.mismatch("lease %d ended by %s, must be %s", x.ID, x.Reason, why)
 		}
 	}
 	if len(told) < len(h.ended) {
 		for _, id := range slices.Sorted(maps.Keys(h.ended)) {
 			if !slices.ContainsFunc(told, func(x history.AuditEnded) bool { return x.ID == id }) {
-				h.wrong("lease %d must have ended (%s)", id, h.ended[id])
+				h.mismatch("lease %d must have ended (%s)", id, h.ended[id])
 			}
 		}
 	}
 }
 
-func (h *House) carry(c *history.Command) {
+func (h *House) applyCommand(c *history.Command) {
 	switch c.Kind {
 	case history.KindCheckout:
 		h.checkout(c)
@@ -211,20 +211,20 @@ func (h *House) carry(c *history.Command) {
 	case history.KindFence:
 		h.fence(c)
 	case history.KindTick, history.KindRaise, history.KindClusterKey:
-		h.agree(c, "")
-	case history.KindRestorePart: // it waits for its restore
+		h.expectReason(c, "")
+	case history.KindRestorePart: // has no effect until the restore command
 	case history.KindRestore:
 		h.restore(c)
 	default:
-		h.wrong("no such kind of command")
+		h.mismatch("no such kind of command")
 	}
 }
 
-// agree compares the refusal with the expected one ("" is done), and says whether both
-// sides did the command.
-func (h *House) agree(c *history.Command, want string) bool {
+// expectReason compares the command's reason code with the expected one ("" means success). It reports
+// whether the command succeeded in both the server and the model.
+func (h *House) expectReason(c *history.Command, want string) bool {
 	if c.Result.Reason != want {
-		h.wrong("answered %s, must be %s", word(c.Result.Reason), word(want))
+		h.mismatch("answered %s, must be %s", word(c.Result.Reason), word(want))
 	}
 	return c.Result.Reason == "" && want == ""
 }
@@ -236,7 +236,7 @@ func word(reason string) string {
 	return reason
 }
 
-// Ended lists the leases that ended in the last entry and why, by id.
+// Ended returns the leases that ended in the last entry, with their reasons, sorted by ID.
 func (h *House) Ended() (list []history.AuditEnded) {
 	for _, id := range slices.Sorted(maps.Keys(h.ended)) {
 		list = append(list, history.AuditEnded{ID: id, Reason: h.ended[id]})

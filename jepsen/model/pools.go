@@ -9,40 +9,41 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// pool is a set of chairs that may be used alike.
+// pool is a set of interchangeable seats.
 type pool struct {
 	tenant, vendor string
-	terms          history.Entitlement // feature, version, profile and share rule
-	licensed       int                 // chairs that entitlements valid now add up to
-	over, early    bool                // some entitlement has expired, or not begun
+	terms          history.Entitlement // feature, version, TTL, grace period and share rule
+	licensed       int                 // total seats of the entitlements that are valid now
+	over, early    bool                // some entitlement has expired (over) or not started yet (early)
 	retired        bool                // the server has deleted it; see retirePools
-	chairs         map[int]*party      // taken ones
+	occupied       map[int]*seatGroup  // the seats in use, by number
 	lastToken      map[int]uint64
-	parties        map[string][]*party // share groups by key
+	seatGroups     map[string][]*seatGroup // share groups by key
 }
 
-// party sits on the chairs of one pool together: one ticket, or some of a share key.
-type party struct {
-	pool    *pool
-	key     string // who shares; empty: sits alone
-	chairs  []int
-	tickets []*ticket
+// seatGroup is a set of leases that occupy the same seats of a pool: either a single lease, or several leases
+// with the same share key.
+type seatGroup struct {
+	pool     *pool
+	key      string // share key; empty if the seats are not shared
+	occupied []int
+	leases   []*lease
 }
 
-// sameKind says whether an entitlement adds to the pool.
+// sameKind reports whether an entitlement belongs to the pool.
 func (p *pool) sameKind(x *history.LicenceFile, e *history.Entitlement) bool {
 	t := &p.terms
 	return p.tenant == x.Tenant && p.vendor == x.Vendor && t.Feature == e.Feature && t.Version == e.Version &&
 		t.LifespanNS == e.LifespanNS && t.GraceNS == e.GraceNS && t.ShareBy == e.ShareBy && t.ShareMax == e.ShareMax && t.ShareTotal == e.ShareTotal
 }
 
-// free is how many chairs may still be given.
-func (p *pool) free() int { return max(0, p.licensed-len(p.chairs)) }
+// free returns how many seats can still be granted.
+func (p *pool) free() int { return max(0, p.licensed-len(p.occupied)) }
 
-// known says whether an installed licence has the pool at all.
+// known reports whether any installed license has an entitlement for the pool.
 func (p *pool) known() bool { return p.licensed > 0 || p.over || p.early }
 
-// shareKey names the share group of a principal; empty if it cannot share.
+// shareKey returns the key of the session's share group, or "" if the session cannot share seats.
 func (p *pool) shareKey(s *session) string {
 	if p.terms.ShareBy == "" {
 		return ""
@@ -58,19 +59,21 @@ func (p *pool) shareKey(s *session) string {
 	return strings.Join(parts, "\x00")
 }
 
-// join finds where somebody with a share key sits down: on the largest chairs with room, else in the place of
-// who was not heard for longest, else nowhere yet. crowded: there are as many as the licence allows.
-func (p *pool) join(key string, now int64) (at *party, instead *ticket, crowded bool) {
+// join chooses the seat group for a new lease with a share key. It prefers the group with the most seats that
+// has room for another member. Otherwise the new lease replaces the member that is furthest past its
+// deadline. If there is none, join returns no group, and crowded reports whether the key has reached the
+// license's session limit.
+func (p *pool) join(key string, now int64) (at *seatGroup, replaces *lease, crowded bool) {
 	all := 0
-	var silent *ticket
-	for _, y := range p.parties[key] {
-		sitting := y.sitting()
-		all += len(sitting)
-		if len(sitting) < p.terms.ShareMax && (at == nil || len(y.chairs) > len(at.chairs) || len(y.chairs) == len(at.chairs) && y.chairs[0] < at.chairs[0]) {
+	var silent *lease
+	for _, y := range p.seatGroups[key] {
+		members := y.members()
+		all += len(members)
+		if len(members) < p.terms.ShareMax && (at == nil || len(y.occupied) > len(at.occupied) || len(y.occupied) == len(at.occupied) && y.occupied[0] < at.occupied[0]) {
 			at = y
 		}
-		for _, t := range sitting {
-			if t.deadline() <= now && (silent == nil || t.deadline() < silent.deadline() || t.deadline() == silent.deadline() && y.chairs[0] < silent.party.chairs[0]) {
+		for _, t := range members {
+			if t.deadline() <= now && (silent == nil || t.deadline() < silent.deadline() || t.deadline() == silent.deadline() && y.occupied[0] < silent.seatGroup.occupied[0]) {
 				silent = t
 			}
 		}
@@ -80,14 +83,14 @@ func (p *pool) join(key string, now int64) (at *party, instead *ticket, crowded 
 	case at != nil && !bound:
 		return at, nil, false
 	case silent != nil:
-		return silent.party, silent, false
+		return silent.seatGroup, silent, false
 	}
 	return nil, nil, bound
 }
 
-// sitting are those of a party whose place nobody has taken.
-func (y *party) sitting() (list []*ticket) {
-	for _, t := range y.tickets {
+// members returns the group's leases that have not been replaced.
+func (y *seatGroup) members() (list []*lease) {
+	for _, t := range y.leases {
 		if t.over == 0 {
 			list = append(list, t)
 		}
@@ -95,7 +98,7 @@ func (y *party) sitting() (list []*ticket) {
 	return list
 }
 
-// compareVersions compares decimals; the empty version is below all.
+// compareVersions compares versions as decimal numbers. The empty version is the lowest.
 func compareVersions(a, b string) int {
 	if a == "" || b == "" {
 		return cmp.Compare(len(a), len(b))
@@ -108,7 +111,7 @@ func compareVersions(a, b string) int {
 	return x.Cmp(y)
 }
 
-// recount adds the entitlements that are valid at the calendar.
+// recount recomputes the size of each pool from the entitlements that are valid on the current date.
 func (h *House) recount() {
 	for _, p := range h.pools {
 		p.licensed, p.over, p.early = 0, false, false
@@ -139,7 +142,7 @@ func (h *House) poolOf(x *history.LicenceFile, e *history.Entitlement) *pool {
 		}
 	}
 	p := &pool{tenant: x.Tenant, vendor: x.Vendor, terms: *e,
-		chairs: map[int]*party{}, lastToken: map[int]uint64{}, parties: map[string][]*party{}}
+		occupied: map[int]*seatGroup{}, lastToken: map[int]uint64{}, seatGroups: map[string][]*seatGroup{}}
 	h.pools = append(h.pools, p)
 	slices.SortStableFunc(h.pools, func(a, b *pool) int {
 		return cmp.Or(compareVersions(a.terms.Version, b.terms.Version), cmp.Compare(a.vendor, b.vendor), cmp.Compare(a.terms.Version, b.terms.Version),
@@ -153,21 +156,21 @@ func (h *House) poolOf(x *history.LicenceFile, e *history.Entitlement) *pool {
 func (h *House) install(c *history.Command) {
 	x := c.Licence
 	if x == nil {
-		h.wrong("the dump does not show the licence")
+		h.mismatch("the dump does not show the licence")
 		return
 	}
 	at := slices.IndexFunc(h.licences, func(o *history.LicenceFile) bool { return o.Tenant == x.Tenant && o.Vendor == x.Vendor && o.ID == x.ID })
 	want := ""
-	if at >= 0 && !c.Replace || h.countedTwice(x) {
+	if at >= 0 && !c.Replace || h.duplicateSerial(x) {
 		want = "invalid"
 	}
-	h.agree(c, want)
+	h.expectReason(c, want)
 	if c.Result.Reason != "" {
 		return
 	}
 	if at >= 0 {
 		h.licences = slices.Delete(h.licences, at, at+1)
-		h.lifted = true // a pool that goes may lift the tokens
+		h.tokensRaised = true // deleting a pool may raise the fencing tokens
 	}
 	h.licences = append(h.licences, x)
 	h.recount()
@@ -179,15 +182,15 @@ func (h *House) install(c *history.Command) {
 // check that fencing tokens still increase if the license is installed again.
 func (h *House) retirePools() {
 	for _, p := range h.pools {
-		p.retired = !p.known() && len(p.chairs) == 0
+		p.retired = !p.known() && len(p.occupied) == 0
 	}
 }
 
 // featureOf names a feature of a tenant.
 type featureOf struct{ tenant, feature string }
 
-// fenceFor refuses all checkouts for a minimum time, and those of each feature for the longest TTL plus
-// grace period that it has in one of the states. Retired pools do not count.
+// fenceFor refuses all checkouts for at least the minimum time. It also refuses checkouts of each feature for
+// the longest TTL plus grace period that the feature has in any of the states. Retired pools are ignored.
 func (h *House) fenceFor(minimum int64, states ...*House) {
 	fences := map[featureOf]int64{}
 	for _, state := range states {
@@ -204,7 +207,7 @@ func (h *House) fenceFor(minimum int64, states ...*House) {
 	h.closedUntil, h.fences = h.Now+minimum, fences
 }
 
-// fencedUntil is when the last fence of a tenant ends.
+// fencedUntil returns when the last fence of a tenant ends.
 func (h *House) fencedUntil(tenant string) int64 {
 	end := h.closedUntil
 	for k, until := range h.fences {
@@ -215,8 +218,8 @@ func (h *House) fencedUntil(tenant string) int64 {
 	return end
 }
 
-// countedTwice says whether a serial of the licence is counted elsewhere already.
-func (h *House) countedTwice(x *history.LicenceFile) bool {
+// duplicateSerial reports whether an entitlement of the license has a serial number that is already in use.
+func (h *House) duplicateSerial(x *history.LicenceFile) bool {
 	seen := map[string]bool{}
 	for _, o := range h.licences {
 		if o.Vendor == x.Vendor && (o.Tenant != x.Tenant || o.ID != x.ID) {
@@ -245,35 +248,35 @@ func (h *House) remove(c *history.Command) {
 	if found != 1 {
 		want = "invalid"
 	}
-	if h.agree(c, want) {
+	if h.expectReason(c, want) {
 		h.licences = slices.Delete(h.licences, at, at+1)
-		h.lifted = true
+		h.tokensRaised = true
 		h.recount()
 		h.retirePools()
 	}
 }
 
-// fence is the start of the time after a restore.
+// fence applies the command that starts the fence after a restore.
 func (h *House) fence(c *history.Command) {
-	h.agree(c, "")
+	h.expectReason(c, "")
 	h.fenceFor(standardLife+standardGrace, h)
-	h.minToken = max(h.minToken, h.topToken+restoreLift)
-	h.lifted = true
+	h.minToken = max(h.minToken, h.topToken+restoreTokenGap)
+	h.tokensRaised = true
 }
 
-// PoolUse is how full the pools of one feature and version are.
+// PoolUse is the number of licensed and used seats of one feature and version.
 type PoolUse struct{ Licensed, Taken int }
 
-// Pools gives the use of all pools by tenant, feature and version.
+// Pools returns the usage of all pools by tenant, feature and version.
 func (h *House) Pools() map[[3]string]PoolUse {
 	m := map[[3]string]PoolUse{}
 	for _, p := range h.pools {
-		if !p.known() && len(p.chairs) == 0 {
+		if !p.known() && len(p.occupied) == 0 {
 			continue
 		}
 		k := [3]string{p.tenant, p.terms.Feature, p.terms.Version}
 		u := m[k]
-		m[k] = PoolUse{u.Licensed + p.licensed, u.Taken + len(p.chairs)}
+		m[k] = PoolUse{u.Licensed + p.licensed, u.Taken + len(p.occupied)}
 	}
 	return m
 }

@@ -7,21 +7,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// restored is what the house says of a lease that a restore took away.
+// restored is the release reason of a lease that a restore removed.
 const restored = "removed_by_admin"
 
 // recoveryFence is the minimum fence that the harness chooses when it recovers a cluster: one second.
 const recoveryFence = 1e9
 
-// restore goes back to the state of a backup, which is the house as it was at one of the
-// entries before. Time, numbers and all that was answered since do not go back, and what
-// ended since does not come back.
+// restore returns to the state in a backup, which it rebuilds by replaying the earlier entries. Cluster time,
+// counters and each session's last response are not rolled back, and leases that ended after the backup are
+// not revived.
 func (h *House) restore(c *history.Command) {
-	if !h.agree(c, "") {
+	if !h.expectReason(c, "") {
 		return
 	}
 	if c.Restore == nil {
-		h.wrong("the dump does not say what is restored")
+		h.mismatch("the dump does not say what is restored")
 		return
 	}
 	was := New()
@@ -31,18 +31,18 @@ func (h *House) restore(c *history.Command) {
 		}
 	}
 	if was.lastHash != c.Restore.Hash && c.Restore.Hash != "" {
-		h.wrong("the backup of entry %d has the hash %.16s, the log has %.16s", c.Restore.Index, c.Restore.Hash, was.lastHash)
+		h.mismatch("the backup of entry %d has the hash %.16s, the log has %.16s", c.Restore.Index, c.Restore.Hash, was.lastHash)
 	}
 	h.fenceFor(0, h, was)
 	was.keepOnly(h)
-	for id := range h.tickets {
-		if was.tickets[id] == nil {
+	for id := range h.leases {
+		if was.leases[id] == nil {
 			h.ended[id] = restored
 		}
 	}
-	h.licences, h.pools, h.sessions, h.tickets = was.licences, was.pools, was.sessions, was.tickets
-	h.minToken = max(h.minToken, h.topToken, was.minToken, was.topToken) + restoreLift
-	h.lifted = true
+	h.licences, h.pools, h.sessions, h.leases = was.licences, was.pools, was.sessions, was.leases
+	h.minToken = max(h.minToken, h.topToken, was.minToken, was.topToken) + restoreTokenGap
+	h.tokensRaised = true
 	h.recount()
 	for _, s := range h.sessions {
 		h.heartbeat(s)
@@ -50,27 +50,27 @@ func (h *House) restore(c *history.Command) {
 	h.epochIndex = h.at
 }
 
-// recovered is what one node makes of the state that it has when the others are lost: nobody knows
-// what these have done since, so everybody gets a whole term, and no checkout is served before all
-// that they may have granted has ended.
+// recovered applies a recovery from a lost quorum to the state of the surviving node. The lost nodes may have
+// renewed and granted leases that this node never saw. Therefore every lease gets a full TTL, and checkouts
+// are refused until all such grants have expired.
 func (h *House) recovered(e *history.Entry) {
 	h.clock(e, h.Now)
 	h.fenceFor(recoveryFence, h)
-	h.minToken, h.lifted = max(h.minToken, h.topToken)+restoreLift, true
+	h.minToken, h.tokensRaised = max(h.minToken, h.topToken)+restoreTokenGap, true
 	for _, s := range h.sessions {
 		h.heartbeat(s)
 	}
 	h.epochIndex, h.epochTerm = e.Index, e.Term
 }
 
-// keepOnly takes out of the house as it was what is gone now, and brings forward what
-// was answered since.
+// keepOnly removes from the backup's state the leases and sessions that no longer exist in now. It also
+// copies each session's latest sequence number and response from now.
 func (h *House) keepOnly(now *House) {
-	for _, id := range slices.Sorted(maps.Keys(h.tickets)) {
-		if t := now.tickets[id]; t == nil || t.token != h.tickets[id].token || t.session.id != h.tickets[id].session.id {
+	for _, id := range slices.Sorted(maps.Keys(h.leases)) {
+		if t := now.leases[id]; t == nil || t.token != h.leases[id].token || t.session.id != h.leases[id].session.id {
 			h.drop(id, "normal")
 		} else {
-			h.tickets[id].over = t.over
+			h.leases[id].over = t.over
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(h.sessions)) {

@@ -7,62 +7,62 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// session is one client run and what it was told last.
+// session is a client session with its most recent response.
 type session struct {
 	id, digest, tenant                 string
 	user, host, display, vendorDefined string
-	run                                uint64 // incarnation
+	run                                uint64 // the client's incarnation number
 	seq                                uint64
 	last                               answer
 	renewed                            int64
 	rev                                uint64
-	life, grace                        int64 // longest it had
-	tickets                            []*ticket
+	life, grace                        int64 // the longest TTL and grace period of any of its leases
+	leases                             []*lease
 	ephemeral, closed                  bool
-	news                               []news // what it lost and may not know of
+	lostLeases                         []lostLease // lost leases that the client may not know about
 }
 
-// news is a lease that ended without its holder's doing.
-type news struct {
+// lostLease is a lease that ended although its holder did not release it.
+type lostLease struct {
 	id     uint64
 	reason string
 	told   bool
 }
 
-// mostNews is how many the service promises to remember.
-const mostNews = 64
+// maxLostLeases is how many lost leases the service remembers for each session.
+const maxLostLeases = 64
 
-// answer is what the last numbered request came to.
+// answer is the stored response to a session's last numbered request.
 type answer struct {
 	kind     string
 	reason   string
-	tickets  []history.Ref
+	leases   []history.Ref
 	released []history.AuditEnded
 	lost     []uint64
 }
 
-// ticket is one lease.
-type ticket struct {
+// lease is a live lease in the model.
+type lease struct {
 	id, token, handle uint64
 	count             int
 	session           *session
-	party             *party
-	// over is when the ticket ends whose place somebody else has taken; 0: nobody has.
+	seatGroup         *seatGroup
+	// over is when the lease expires if another session has replaced it in its seat group, and 0 otherwise.
 	over int64
 }
 
-func (t *ticket) deadline() int64 { return t.session.renewed + t.party.pool.terms.LifespanNS }
+func (t *lease) deadline() int64 { return t.session.renewed + t.seatGroup.pool.terms.LifespanNS }
 
-func (t *ticket) dueAt() int64 {
+func (t *lease) dueAt() int64 {
 	if t.over != 0 {
 		return t.over
 	}
-	return t.deadline() + t.party.pool.terms.GraceNS
+	return t.deadline() + t.seatGroup.pool.terms.GraceNS
 }
 
-// held are the tickets that a session may use.
-func (s *session) held() (list []*ticket) {
-	for _, t := range s.tickets {
+// held returns the leases that the session may use.
+func (s *session) held() (list []*lease) {
+	for _, t := range s.leases {
 		if t.over == 0 {
 			list = append(list, t)
 		}
@@ -70,11 +70,13 @@ func (s *session) held() (list []*ticket) {
 	return list
 }
 
-// chairs are those the ticket shows: the first of its party's.
-func (t *ticket) chairs() []int { return t.party.chairs[:min(t.count, len(t.party.chairs))] }
+// occupied returns the lease's seat numbers, which are the first seats of its group.
+func (t *lease) occupied() []int {
+	return t.seatGroup.occupied[:min(t.count, len(t.seatGroup.occupied))]
+}
 
-// enter finds the session a request may act for, or the reason why not. A later run of
-// the client takes over.
+// enter returns the session that a request is authorized to use, or the reason for a refusal. A request with
+// a higher incarnation takes over the session.
 func (h *House) enter(c *history.Command) (*session, string) {
 	s := h.sessions[c.Session]
 	switch {
@@ -93,7 +95,7 @@ func (h *House) enter(c *history.Command) (*session, string) {
 	return s, ""
 }
 
-// order judges a request's number: done before (again), refused, or neither.
+// order classifies a request by its sequence number as new, repeated (again) or refused.
 func (s *session) order(seq uint64, kind string) (again bool, refusal string) {
 	if seq == 0 || seq > s.seq {
 		return false, ""
@@ -121,7 +123,7 @@ func (h *House) open(c *history.Command, tenant string) *session {
 	return s
 }
 
-// heartbeat raises the revision, but not of a session that never had a lease.
+// heartbeat renews a session. It increments the revision only if the session has ever had a lease.
 func (h *House) heartbeat(s *session) {
 	s.renewed = h.Now
 	if s.rev > 1 {
@@ -129,51 +131,52 @@ func (h *House) heartbeat(s *session) {
 	}
 }
 
-// drop ends a ticket and frees the chairs that nobody else of its party needs.
+// drop ends a lease and frees the seats that no other lease in its group needs.
 func (h *House) drop(id uint64, why string) {
-	t := h.tickets[id]
+	t := h.leases[id]
 	if t == nil {
 		return
 	}
-	delete(h.tickets, id)
+	delete(h.leases, id)
 	h.ended[id] = why
-	s, party := t.session, t.party
-	s.tickets = slices.DeleteFunc(s.tickets, func(x *ticket) bool { return x == t })
-	party.tickets = slices.DeleteFunc(party.tickets, func(x *ticket) bool { return x == t })
+	s, seatGroup := t.session, t.seatGroup
+	s.leases = slices.DeleteFunc(s.leases, func(x *lease) bool { return x == t })
+	seatGroup.leases = slices.DeleteFunc(seatGroup.leases, func(x *lease) bool { return x == t })
 	need := 0
-	for _, x := range party.tickets {
+	for _, x := range seatGroup.leases {
 		need = max(need, x.count)
 	}
-	for _, n := range party.chairs[min(need, len(party.chairs)):] {
-		if party.pool.chairs[n] == party {
-			delete(party.pool.chairs, n)
+	for _, n := range seatGroup.occupied[min(need, len(seatGroup.occupied)):] {
+		if seatGroup.pool.occupied[n] == seatGroup {
+			delete(seatGroup.pool.occupied, n)
 		}
 	}
-	party.chairs = party.chairs[:min(need, len(party.chairs))]
-	if len(party.tickets) == 0 && party.key != "" {
-		party.leave()
+	seatGroup.occupied = seatGroup.occupied[:min(need, len(seatGroup.occupied))]
+	if len(seatGroup.leases) == 0 && seatGroup.key != "" {
+		seatGroup.leave()
 	}
 	if why != "normal" && why != "client_exit" && t.over == 0 {
 		s.tell(id, why)
 	}
 }
 
-// leave takes a party off the list of its key.
-func (y *party) leave() {
-	y.pool.parties[y.key] = slices.DeleteFunc(y.pool.parties[y.key], func(x *party) bool { return x == y })
+// leave removes an empty seat group from its pool.
+func (y *seatGroup) leave() {
+	y.pool.seatGroups[y.key] = slices.DeleteFunc(y.pool.seatGroups[y.key], func(x *seatGroup) bool { return x == y })
 }
 
-// tell notes what the session lost and may not know of.
+// tell records a lost lease, which the session's next heartbeat must report.
 func (s *session) tell(id uint64, why string) {
-	s.news = append(s.news, news{id: id, reason: why})
-	s.news = s.news[max(0, len(s.news)-mostNews):]
+	s.lostLeases = append(s.lostLeases, lostLease{id: id, reason: why})
+	s.lostLeases = s.lostLeases[max(0, len(s.lostLeases)-maxLostLeases):]
 }
 
-// replace takes a ticket from who was not heard. Its chairs stay taken for as long as it might have been believed
-// in: of several at one party one stands for all.
-func (h *House) replace(t *ticket) {
+// replace evicts a lease that is past its deadline from its seat group. The seats stay in use for as long as
+// its client may still believe that it holds them. If a group has several evicted leases, one of them
+// represents all.
+func (h *House) replace(t *lease) {
 	end := t.dueAt()
-	for _, x := range t.party.tickets {
+	for _, x := range t.seatGroup.leases {
 		if x.over == 0 {
 			continue
 		}
@@ -190,12 +193,12 @@ func (h *House) replace(t *ticket) {
 	t.over = end
 }
 
-// longestDue is the ticket of the pools asked for that could be reclaimed first, if its time
-// has come; ties go by handle. What is due in other pools helps nobody who asks for these,
-// and stays until the leader ends it.
-func (h *House) longestDue(tenant string, items []history.Item) (first *ticket) {
-	for _, t := range h.tickets {
-		p := t.party.pool
+// longestDue returns the reclaimable lease in the requested pools that expired first, or nil. Ties go to the
+// lowest handle. Expired leases in other pools would not help the request, so they remain until the leader
+// expires them.
+func (h *House) longestDue(tenant string, items []history.Item) (first *lease) {
+	for _, t := range h.leases {
+		p := t.seatGroup.pool
 		if t.dueAt() > h.Now || p.tenant != tenant ||
 			!slices.ContainsFunc(items, func(it history.Item) bool { return it.Feature == p.terms.Feature }) {
 			continue
@@ -207,21 +210,21 @@ func (h *House) longestDue(tenant string, items []history.Item) (first *ticket) 
 	return first
 }
 
-func (t *ticket) before(o *ticket) bool {
+func (t *lease) before(o *lease) bool {
 	return cmp.Or(cmp.Compare(t.dueAt(), o.dueAt()), cmp.Compare(t.handle, o.handle), cmp.Compare(t.id, o.id)) < 0
 }
 
-// Live says whether a lease with this token is held and not past its grace.
+// Live reports whether the lease with this fencing token is held and its grace period has not ended.
 func (h *House) Live(id, token uint64) bool {
-	t := h.tickets[id]
+	t := h.leases[id]
 	return t != nil && t.over == 0 && t.token == token && t.dueAt() > h.Now
 }
 
-// LeaseIDs lists the live leases of a feature ("" = all), ascending.
+// LeaseIDs returns the sorted IDs of the live leases of a feature, or of all features if feature is "".
 func (h *House) LeaseIDs(feature string) []uint64 {
 	var ids []uint64
-	for id, t := range h.tickets {
-		if feature == "" || t.party.pool.terms.Feature == feature {
+	for id, t := range h.leases {
+		if feature == "" || t.seatGroup.pool.terms.Feature == feature {
 			ids = append(ids, id)
 		}
 	}

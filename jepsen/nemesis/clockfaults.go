@@ -15,13 +15,13 @@ import (
 
 func clockFamilies() []Family {
 	return []Family{
-		{Name: "clock-jump", For: processFor, Needs: bendable, begin: clockJump(-48*time.Hour, -time.Minute, 30*time.Second, time.Hour, 400*24*time.Hour)},
-		{Name: "clock-rate", For: 6 * time.Second, Needs: bendable, begin: clockRate},
+		{Name: "clock-jump", For: processFor, Needs: canSkewClocks, begin: clockJump(-48*time.Hour, -time.Minute, 30*time.Second, time.Hour, 400*24*time.Hour)},
+		{Name: "clock-rate", For: 6 * time.Second, Needs: canSkewClocks, begin: clockRate},
 		{Name: "uptime-offset", For: time.Second, begin: uptimeOffset},
 	}
 }
 
-func bendable(*World) string {
+func canSkewClocks(*World) string {
 	if runtime.GOARCH == "amd64" {
 		return ""
 	}
@@ -41,7 +41,7 @@ func clockJump(jumps ...time.Duration) func(context.Context, *attempt) (*active,
 			end: func(context.Context) (bool, string, error) {
 				shown, err := a.Probe.ServerTime(x)
 				off := time.Duration(shown-time.Now().Unix()) * time.Second
-				// Whole seconds, and the way of the answer.
+				// Allow for rounding to whole seconds and for the latency of the response.
 				bit := err == nil && (off-jump).Abs() <= 3*time.Second
 				if x.Running() {
 					err = x.Bend(node.Clock{})
@@ -52,8 +52,8 @@ func clockJump(jumps ...time.Duration) func(context.Context, *attempt) (*active,
 	}
 }
 
-// clockRate lets the leader's clocks run too fast or too slow, far beyond the margin
-// that the protocol allows for. What the monotonic clock gained it keeps.
+// clockRate makes the leader's clocks run fast or slow, far beyond the margin that the protocol tolerates.
+// The monotonic clock keeps its accumulated drift afterward.
 func clockRate(_ context.Context, a *attempt) (*active, error) {
 	x := a.leader()
 	if x == nil {
@@ -78,7 +78,7 @@ func clockRate(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, nil), nil
 }
 
-// uptimeOffset restarts a node on a machine that has been up for longer.
+// uptimeOffset restarts a node with a much larger system uptime.
 func uptimeOffset(_ context.Context, a *attempt) (*active, error) {
 	x := a.anyFree()
 	if x == nil {

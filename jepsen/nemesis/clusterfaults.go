@@ -28,14 +28,14 @@ func clusterFamilies() []Family {
 	}
 }
 
-// admin is a client of the nodes' operator API, from a place that no fault touches.
+// admin returns a client for the operator API that connects from a namespace unaffected by faults.
 func (w *World) admin() (*client.Client, error) {
 	return client.New(client.Config{Addresses: w.Cluster.Addresses(), Dial: func(ctx context.Context, address string) (net.Conn, error) {
 		return w.Spare.Namespace.DialContext(ctx, "tcp", address)
 	}})
 }
 
-// transfer hands leadership over by the operator's word.
+// transfer transfers leadership, as an operator would.
 func transfer(_ context.Context, a *attempt) (*active, error) {
 	before, _ := a.Probe.Leader()
 	if before == "" {
@@ -51,7 +51,7 @@ func transfer(_ context.Context, a *attempt) (*active, error) {
 		defer cancel()
 		_, err = c.Cluster().TransferLeadership(ctx, &pb.TransferLeadershipRequest{})
 		if client.ReasonOf(err) == client.UnknownOutcome {
-			return nil // the answer is lost with the leadership; who leads now is looked at
+			return nil // the response can be lost in the transfer; end checks who leads now
 		}
 		return err
 	}, end: func(context.Context) (bool, string, error) {
@@ -61,7 +61,7 @@ func transfer(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// leaderFlap cuts whoever leads off for a moment, again and again.
+// leaderFlap repeatedly isolates the current leader for a short time.
 func leaderFlap(_ context.Context, a *attempt) (*active, error) {
 	const times = 4
 	var seen []string
@@ -99,12 +99,12 @@ func leaderFlap(_ context.Context, a *attempt) (*active, error) {
 		}
 		return changes > 0, "leaders: " + strings.Join(seen, ", "), nil
 	}}
-	return f.unserved(), nil
+	return f.withoutQuorum(), nil
 }
 
-// expel takes a member out by the operator's word. A member that gossip has not given up
-// yet is refused, so it is asked again.
-func (w *World) expel(ctx context.Context, id string) error {
+// removeMember removes a member from the cluster, as an operator would. It retries, because the server
+// refuses to remove a member until gossip has declared it failed.
+func (w *World) removeMember(ctx context.Context, id string) error {
 	c, err := w.admin()
 	if err != nil {
 		return err
@@ -113,7 +113,7 @@ func (w *World) expel(ctx context.Context, id string) error {
 	for {
 		_, err = c.Cluster().RemovePeer(ctx, &pb.RemovePeerRequest{Id: id})
 		if err != nil && strings.Contains(err.Error(), "no member is called") {
-			return nil // an earlier answer was lost
+			return nil // an earlier attempt succeeded, but its response was lost
 		}
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -122,7 +122,7 @@ func (w *World) expel(ctx context.Context, id string) error {
 	}
 }
 
-// membership lets another node join, and takes it out again.
+// membership adds a node to the cluster and then removes it.
 func membership(_ context.Context, a *attempt) (*active, error) {
 	var added *node.Node
 	f := &active{make: func(context.Context) (err error) {
@@ -138,15 +138,15 @@ func membership(_ context.Context, a *attempt) (*active, error) {
 		role, id := a.Probe.Role(added.Name), a.Probe.ServerID(added)
 		err = errors.Join(err, added.Kill())
 		if id != "" {
-			err = errors.Join(err, a.expel(ctx, id))
+			err = errors.Join(err, a.removeMember(ctx, id))
 		}
 		return role == "learner" || role == "follower", fmt.Sprintf("%s joined as %q and was taken out", id, role), errors.Join(err, a.Cluster.Dismiss(added))
 	}}
 	return f, nil
 }
 
-// emptyDisk gives a node a new disk: it must not vote for the one it was. It is let in as
-// a new member when the operator has taken the old one out.
+// emptyDisk wipes a node's disk. The node must not vote under its old identity. It joins as a new member
+// after the operator has removed the old one.
 func emptyDisk(_ context.Context, a *attempt) (*active, error) {
 	x := a.anyFree()
 	if x == nil {
@@ -168,7 +168,7 @@ func emptyDisk(_ context.Context, a *attempt) (*active, error) {
 	}, end: func(ctx context.Context) (bool, string, error) {
 		bounded, cancel := context.WithTimeout(ctx, 2*startWait)
 		defer cancel()
-		err := a.expel(bounded, before)
+		err := a.removeMember(bounded, before)
 		err = errors.Join(err, a.Probe.WaitHealthy(ctx, startWait, x))
 		after := a.Probe.ServerID(x)
 		if after == before {
@@ -179,7 +179,7 @@ func emptyDisk(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// backupRestore makes a backup, lets the work go on, and restores it under the clients.
+// backupRestore takes a backup, lets the workload continue, and then restores the backup while clients are active.
 func backupRestore(_ context.Context, a *attempt) (*active, error) {
 	var backup bytes.Buffer
 	f := &active{make: func(ctx context.Context) error {
@@ -202,14 +202,14 @@ func backupRestore(_ context.Context, a *attempt) (*active, error) {
 		if err != nil {
 			return false, fmt.Sprintf("a backup of %d bytes was not restored: %v", backup.Len(), err), nil
 		}
-		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fence is part of it
+		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fence after the restore counts as part of the fault
 		return r.RaftIndex > r.BackupRaftIndex, fmt.Sprintf("the state of entry %d was restored at %d (%d sessions, %d leases); checkouts wait for %d ms",
 			r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.CheckoutsWaitMs), nil
 	}}
 	return f, nil
 }
 
-// All are all families, those last that cannot be taken back.
+// All returns the regular fault families. Those that cannot be undone come last.
 func All() []Family {
 	var all []Family
 	for _, list := range [][]Family{networkFamilies(), processFamilies(), diskFamilies(), clockFamilies(), clusterFamilies()} {
@@ -218,7 +218,7 @@ func All() []Family {
 	return all
 }
 
-// Named are the families of these names; an unknown name is an error.
+// Named returns the families with the given names, or an error if a name is unknown.
 func Named(names ...string) ([]Family, error) {
 	var list []Family
 	for _, name := range names {

@@ -15,16 +15,16 @@ import (
 )
 
 func diskFamilies() []Family {
-	knob := func(name string, last time.Duration, down bool, f disk.Faults) Family {
+	diskFault := func(name string, last time.Duration, down bool, f disk.Faults) Family {
 		return Family{Name: name, For: last, begin: func(_ context.Context, a *attempt) (*active, error) { return a.badDisk(f, down) }}
 	}
 	const long = 8 * time.Second
 	return []Family{
-		knob("slow-disk", processFor, true, disk.Faults{WriteDelay: 3 * time.Millisecond, SyncDelay: 80 * time.Millisecond}),
-		// Longer than the server's own patience with a leader that commits nothing.
-		knob("hung-disk", 14*time.Second, true, disk.Faults{Hang: true}),
-		knob("eio", long, true, disk.Faults{WriteError: true, SyncError: true}),
-		knob("full-disk", long, true, disk.Faults{Full: true}),
+		diskFault("slow-disk", processFor, true, disk.Faults{WriteDelay: 3 * time.Millisecond, SyncDelay: 80 * time.Millisecond}),
+		// This is longer than the time after which a leader that cannot commit steps down.
+		diskFault("hung-disk", 14*time.Second, true, disk.Faults{Hang: true}),
+		diskFault("eio", long, true, disk.Faults{WriteError: true, SyncError: true}),
+		diskFault("full-disk", long, true, disk.Faults{Full: true}),
 		{Name: "lying-fsync", For: processFor, begin: lyingFsync},
 		{Name: "bit-flip-log", For: 5 * time.Second, begin: func(_ context.Context, a *attempt) (*active, error) {
 			return a.damage(a.logFile(), flipBits)
@@ -38,7 +38,7 @@ func diskFamilies() []Family {
 	}
 }
 
-// badDisk makes a disk misbehave. The leader's is the more interesting one.
+// badDisk injects disk faults. It prefers the leader, where they have the most impact.
 func (a *attempt) badDisk(faults disk.Faults, down bool) (*active, error) {
 	x := a.leader()
 	if x == nil || x.Disk.Faults() != (disk.Faults{}) {
@@ -64,9 +64,8 @@ func (a *attempt) badDisk(faults disk.Faults, down bool) (*active, error) {
 	return f.on(one, nil), nil
 }
 
-// lyingFsync lets a disk promise what it does not do, and kills the process: its writes
-// are in the machine's memory and survive that. (With a power failure they would not,
-// and no consensus stands a disk that lies then.)
+// lyingFsync makes a disk ignore fsync, and then kills the process. The writes survive in the page cache. It
+// does not simulate a power failure, because no consensus protocol tolerates the loss of synced writes.
 func lyingFsync(_ context.Context, a *attempt) (*active, error) {
 	f, err := a.badDisk(disk.Faults{Lie: true}, true)
 	if err != nil {
@@ -96,17 +95,17 @@ func hasSnapshot(w *World) string {
 	return "no node has a snapshot yet"
 }
 
-// change is damage to a file, and what was there.
+// change describes the damage to a file, and holds its original contents.
 type change struct {
-	path   string
-	was    []byte
-	is     []byte
-	length int64 // before a truncation
-	words  string
+	path        string
+	was         []byte
+	is          []byte
+	length      int64 // length before the damage
+	description string
 }
 
-// damage changes a file of a node while it is down, starts it, and repairs the file
-// when the fault is over. Nothing is repaired that the server has written over since.
+// damage stops a node, corrupts one of its files and restarts it. When the fault ends, it repairs the file,
+// except for bytes that the server has overwritten since.
 func (a *attempt) damage(pattern string, do func(*attempt, string) (change, error)) (*active, error) {
 	x := a.anyFree()
 	if x == nil {
@@ -124,7 +123,7 @@ func (a *attempt) damage(pattern string, do func(*attempt, string) (change, erro
 			return err
 		}
 		exits = len(x.Exits())
-		// Through the disk's own bytes, and unmounted, so that no cache shows the old ones.
+		// Unmount the disk and edit the backing file, so that no cache serves the old contents.
 		if err := x.Disk.Unmount(); err != nil {
 			return err
 		}
@@ -134,7 +133,7 @@ func (a *attempt) damage(pattern string, do func(*attempt, string) (change, erro
 		return x.Start()
 	}, end: func(context.Context) (bool, string, error) {
 		now := x.Exits()
-		proof := fmt.Sprintf("%s: %s", x.Name, c.words)
+		proof := fmt.Sprintf("%s: %s", x.Name, c.description)
 		stopped := len(now) > exits
 		if stopped {
 			last := now[len(now)-1]
@@ -157,15 +156,15 @@ func (a *attempt) damage(pattern string, do func(*attempt, string) (change, erro
 	return f.on(one, one), nil
 }
 
-// logFile picks a file that holds entries of the log.
+// logFile randomly picks one of the files that hold the Raft log.
 func (a *attempt) logFile() string {
 	if a.rng.IntN(2) == 0 {
-		return "raft.journal" // the newest ones
+		return "raft.journal" // holds the newest entries
 	}
 	return "raft.db"
 }
 
-// used is what has been written of a file that got its size at once.
+// used returns the written part of a preallocated file, without the trailing zeros.
 func used(data []byte) []byte { return bytes.TrimRight(data, "\x00") }
 
 // flipBits flips one bit in each of several bytes that are in use.
@@ -174,7 +173,7 @@ func flipBits(a *attempt, path string) (change, error) {
 	if err != nil {
 		return change{}, err
 	}
-	// The last entries are read at every start: damage lies in their neighbourhood.
+	// Flip many bits, so that some land near the last entries, which the server reads at every start.
 	const flips, tries = 24, 100_000
 	c := change{path: path, length: int64(len(data))}
 	bad := append([]byte(nil), data...)
@@ -186,7 +185,7 @@ func flipBits(a *attempt, path string) (change, error) {
 		}
 	}
 	c.was, c.is = data, bad
-	c.words = fmt.Sprintf("%d bits flipped in %d bytes of %s", n, len(data), filepath.Base(path))
+	c.description = fmt.Sprintf("%d bits flipped in %d bytes of %s", n, len(data), filepath.Base(path))
 	return c, os.WriteFile(path, bad, 0o600)
 }
 
@@ -197,18 +196,18 @@ func truncate(_ *attempt, path string) (change, error) {
 		return change{}, err
 	}
 	half := int64(len(used(data)) / 2)
-	return change{path: path, was: data, length: int64(len(data)), words: fmt.Sprintf("%s cut from %d to %d bytes", filepath.Base(path), len(data), half)},
+	return change{path: path, was: data, length: int64(len(data)), description: fmt.Sprintf("%s cut from %d to %d bytes", filepath.Base(path), len(data), half)},
 		os.Truncate(path, half)
 }
 
-// repair puts back what was damaged. If the server ran on the damaged file, only
-// bytes that are still as the damage left them are put back.
+// repair undoes the damage. If the server has run with the damaged file, it restores only the bytes that the
+// server has not changed.
 func (c change) repair(ran bool) error {
 	if !ran {
 		return os.WriteFile(c.path, c.was, 0o600)
 	}
 	if c.is == nil {
-		return nil // it ran on a shorter file and made it its own
+		return nil // the server has continued from the truncated file
 	}
 	now, err := os.ReadFile(c.path)
 	if err != nil {

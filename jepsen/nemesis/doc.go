@@ -1,16 +1,13 @@
-// Package nemesis breaks the service while clients use it.
+// Package nemesis injects faults into the cluster while clients use it.
 //
-// Its words: a family is a kind of fault; a fault is one of it, from its start to its
-// end; its proof is what was observed of its effect; a fault that has none did not
-// bite, and a run in which a family never bit is not conclusive.
+// A Family is a kind of fault, and a fault is one injection of it. Each fault reports whether it took effect,
+// with the observed evidence (its proof). A run is inconclusive if some family never took effect.
 //
-// Its one rule: every fault is taken off again, by its own end or at the latest when the
-// nemesis stops, and what cannot be taken off (a clock that has run ahead, a disk that
-// was replaced) is said.
+// Every fault is undone, either when it ends or when the nemesis stops. Effects that cannot be undone, such
+// as clock drift or a replaced disk, are recorded.
 //
-// Faults overlap when the schedule says so. The nemesis keeps count of which nodes
-// work, and says in the history while no majority does: nobody can be served then.
+// Faults can overlap. The nemesis tracks which nodes are working, and marks in the history the faults that
+// leave no quorum, because no client can be served during those.
 //
-// A schedule comes from a seed and nothing else. What the service makes of it depends on
-// the machine, too.
+// The fault schedule depends only on the seed. The cluster's reaction also depends on the machine.
 package nemesis

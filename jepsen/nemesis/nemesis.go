@@ -17,13 +17,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
-// World is what the nemesis may touch.
+// World holds the parts of a run that faults can act on.
 type World struct {
 	Cluster *node.Cluster
 	Probe   *Probe
 	Rec     *workload.Recorder
 	Workers *workload.Workers
-	// Clients are the groups that run workers, Spare is one that runs none.
+	// Clients are the client groups that run workers. Spare is a group without workers.
 	Clients []*node.Group
 	Spare   *node.Group
 	// Log receives every event. Progress receives one line for each fault, and each problem.
@@ -33,41 +33,42 @@ type World struct {
 // Family is a kind of fault.
 type Family struct {
 	Name string
-	// For is how long one lasts.
+	// For is the duration of one fault.
 	For time.Duration
-	// Alone keeps others from overlapping with it.
+	// Alone prevents other faults from overlapping with this one.
 	Alone bool
-	// Needs says in words why it cannot be done here; nil or "" means it can.
+	// Needs returns the reason why the fault cannot be injected in this run, or "" if it can. It may be nil.
 	Needs func(*World) string
-	// begin chooses what it is done to.
+	// begin chooses the targets and prepares the fault.
 	begin func(context.Context, *attempt) (*active, error)
 }
 
-// attempt is what a family gets to make a fault.
+// attempt is the context in which a family prepares one fault.
 type attempt struct {
 	*World
 	rng *rand.Rand
-	// name is the fault's id; switch faults carry it.
+	// name is the fault's ID, which also names its rules in the network switch.
 	name string
-	// free are the nodes that no other fault has.
+	// free lists the running nodes that no other fault is using.
 	free []*node.Node
 }
 
-// active is a fault that was made.
+// active is a fault whose targets have been chosen.
 type active struct {
 	nodes  []*node.Node
 	cutOff []string
-	// down are the nodes that cannot work with the others while it lasts.
+	// down lists the nodes that cannot take part in the cluster during the fault.
 	down        []*node.Node
 	noMajority  bool
 	breaksClock bool
-	// make makes it, after its start was noted: the window holds all of its effect.
+	// make injects the fault. It is called after the start has been recorded, so that the recorded interval
+	// covers all effects.
 	make func(context.Context) error
-	// end takes it off and tells what was seen.
+	// end undoes the fault, and returns whether it took effect and the evidence.
 	end func(context.Context) (bit bool, proof string, err error)
 }
 
-// errNotNow is returned by a family that finds nothing to do it to.
+// errNotNow is returned by a family that has no suitable target at the moment.
 var errNotNow = errors.New("no suitable target is available")
 
 // Event is a line of nemesis.edn.
@@ -78,7 +79,7 @@ type Event struct {
 	Note  string         `edn:"note,omitempty"`
 }
 
-// Nemesis makes faults. One goroutine calls Once or Mixed at a time.
+// Nemesis injects faults. Do not call Once or Mixed concurrently.
 type Nemesis struct {
 	w    *World
 	rng  *rand.Rand
@@ -86,23 +87,23 @@ type Nemesis struct {
 
 	mu     sync.Mutex
 	events []Event
-	busy   map[string]int // by node: how many faults have it
-	down   map[string]int // by node: how many faults keep it from working
+	busy   map[string]int // number of faults that target each node
+	down   map[string]int // number of faults that keep each node out of the cluster
 }
 
-// New makes a nemesis whose choices come from the seed.
+// New returns a Nemesis whose random choices are determined by the seed.
 func New(w *World, seed uint64) *Nemesis {
 	return &Nemesis{w: w, rng: rand.New(rand.NewPCG(seed, 0xfa17)), busy: map[string]int{}, down: map[string]int{}}
 }
 
-// Events are what was done so far.
+// Events returns the events recorded so far.
 func (n *Nemesis) Events() []Event {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append([]Event(nil), n.events...)
 }
 
-// Note adds words to the record.
+// Note adds a message to the events and to the progress output.
 func (n *Nemesis) Note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	n.w.Progress("%s", text)
@@ -118,11 +119,11 @@ func (n *Nemesis) record(f history.F, fault history.Fault) {
 	n.events = append(n.events, Event{At: op.Time, F: f, Fault: &fault})
 }
 
-// healWait bounds taking a fault off.
+// healWait is the timeout for undoing a fault.
 const healWait = 60 * time.Second
 
-// begin makes a fault of a family; the returned function takes it off. Both are nil
-// when there was nothing to do it to.
+// begin injects one fault of a family, and returns a function that undoes it. Both results are nil if there
+// was no suitable target.
 func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func() bool, err error) {
 	n.mu.Lock()
 	n.next++
@@ -176,7 +177,7 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 	}, nil
 }
 
-// claim counts the nodes of a fault and finds out whether a majority is left.
+// claim marks the fault's nodes as busy, and determines whether a quorum remains.
 func (n *Nemesis) claim(a *active, fault *history.Fault) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -208,11 +209,11 @@ func (n *Nemesis) release(a *active) {
 	}
 }
 
-// recoverWait bounds how long the cluster gets to be well after a fault.
+// recoverWait is how long the cluster may take to become healthy after a fault.
 const recoverWait = 40 * time.Second
 
-// Once makes one fault of each family, one after the other, and waits for recovery
-// after each. A fault that did not bite is tried again, up to three times.
+// Once injects one fault of each family in sequence, and waits for the cluster to recover after each. It
+// tries a fault up to three times until it takes effect.
 func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	const tries = 3
 	var errs []error
@@ -238,7 +239,7 @@ func (n *Nemesis) Once(ctx context.Context, families []Family) error {
 	return errors.Join(errs...)
 }
 
-// Harmless are those of the families that were made and never had an effect.
+// Harmless returns the families that were injected but never took effect.
 func (n *Nemesis) Harmless(families []Family) []Family {
 	made, bit := map[string]bool{}, map[string]bool{}
 	for _, e := range n.Events() {
@@ -271,13 +272,13 @@ func (n *Nemesis) one(ctx context.Context, f Family) (bit bool, err error) {
 	return bit, n.waitServed(ctx)
 }
 
-// waitServed waits until some client was answered after now: the gap that the next fault
-// makes is then not counted to the one before it.
+// waitServed waits until a client gets a new response, so that an outage caused by the next fault is not
+// attributed to the previous one.
 func (n *Nemesis) waitServed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverWait)
 	defer cancel()
 	before := n.w.Rec.Answered()
-	for before > 0 && n.w.Rec.Answered() == before { // 0: nobody asks
+	for before > 0 && n.w.Rec.Answered() == before { // before is 0 if the run has no clients
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("no client got a response for %v, although all nodes are healthy", recoverWait)
@@ -287,8 +288,7 @@ func (n *Nemesis) waitServed(ctx context.Context) error {
 	return nil
 }
 
-// Mixed makes random faults until ctx ends, up to atOnce of them at a time, and takes
-// all off before it returns.
+// Mixed injects random faults, up to atOnce at a time, until ctx is done. It undoes all of them before it returns.
 func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) error {
 	families = slices.DeleteFunc(slices.Clone(families), func(f Family) bool {
 		why := f.missing(n.w)
@@ -318,7 +318,7 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 					<-slots
 				}
 			}()
-			if endsWithin(ctx, shortest) {
+			if endsWithin(ctx, minFaultDuration) {
 				return
 			}
 			end, err := n.begin(ctx, f, rand.New(rand.NewPCG(seed, 0)))
@@ -343,15 +343,16 @@ func (n *Nemesis) Mixed(ctx context.Context, families []Family, atOnce int) erro
 	return errors.Join(errs...)
 }
 
-// shortest is how long a fault lasts at least: in less, nobody may be at work.
-const shortest = 2 * time.Second
+// minFaultDuration is the least time that must remain for a fault to start. A shorter fault might overlap no
+// client operation.
+const minFaultDuration = 2 * time.Second
 
 func endsWithin(ctx context.Context, d time.Duration) bool {
 	deadline, ok := ctx.Deadline()
 	return ok && time.Until(deadline) < d
 }
 
-// Heal takes off whatever may still be on, whoever put it there, and starts every node.
+// Heal undoes all remaining faults, whatever their source, and starts every node.
 func (n *Nemesis) Heal(ctx context.Context) error {
 	var errs []error
 	n.w.Cluster.Switch.RemoveAll()

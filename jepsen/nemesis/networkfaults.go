@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// rules puts one rule on links, both ways if asked.
+// rules holds a fault's rule for each network link.
 type rules map[network.Link]network.Rule
 
 func (r rules) both(a, b string, rule network.Rule) {
@@ -22,7 +22,7 @@ func (r rules) both(a, b string, rule network.Rule) {
 
 var cut = network.Rule{Cut: true}
 
-// apply is a fault of rules. Cut, lost and delayed packets prove it.
+// apply returns a fault that applies the rules. It takes effect if any packet is dropped, delayed or duplicated.
 func (a *attempt) apply(r rules) *active {
 	return &active{
 		make: func(context.Context) error { a.Cluster.Switch.Apply(a.name, r); return nil },
@@ -34,19 +34,19 @@ func (a *attempt) apply(r rules) *active {
 	}
 }
 
-// on says which nodes a fault is done to, and which of them cannot work meanwhile.
+// on sets the nodes that a fault targets, and those that it takes out of the cluster.
 func (x *active) on(nodes, down []*node.Node) *active {
 	x.nodes, x.down = nodes, down
 	return x
 }
 
-// unserved says that nobody is promised service while the fault lasts.
-func (x *active) unserved() *active {
+// withoutQuorum marks a fault during which the cluster is not required to serve clients.
+func (x *active) withoutQuorum() *active {
 	x.noMajority = true
 	return x
 }
 
-// shuffled are all nodes in random order.
+// shuffled returns all nodes in random order.
 func (a *attempt) shuffled() []*node.Node {
 	list := slices.Clone(a.Cluster.Nodes)
 	a.rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
@@ -84,7 +84,7 @@ func (a *attempt) anyFree() *node.Node {
 	return a.free[a.rng.IntN(len(a.free))]
 }
 
-// leader is the leading node if no other fault has it; else any free one.
+// leader returns the leader if no other fault is using it, and otherwise any free node.
 func (a *attempt) leader() *node.Node {
 	if l := a.Probe.LeaderNode(); l != nil && slices.Contains(a.free, l) {
 		return l
@@ -92,8 +92,8 @@ func (a *attempt) leader() *node.Node {
 	return a.anyFree()
 }
 
-// either is the leader in half of the cases.
-func (a *attempt) either() *node.Node {
+// leaderOrAny returns the leader half of the time, and otherwise any free node.
+func (a *attempt) leaderOrAny() *node.Node {
 	if a.rng.IntN(2) == 0 {
 		return a.leader()
 	}
@@ -115,19 +115,19 @@ func networkFamilies() []Family {
 		{Name: "half-open", For: 2 * time.Second, begin: halfOpen},
 		{Name: "delay", For: netFor, begin: func(_ context.Context, a *attempt) (*active, error) {
 			rule := network.Rule{Delay: time.Duration(10+a.rng.IntN(60)) * time.Millisecond, Jitter: time.Duration(5+a.rng.IntN(40)) * time.Millisecond}
-			return a.apply(a.everywhere(rule)).unserved(), nil
+			return a.apply(a.everywhere(rule)).withoutQuorum(), nil
 		}},
 		{Name: "loss", For: netFor, begin: func(_ context.Context, a *attempt) (*active, error) {
 			rule := network.Rule{Loss: 0.05 + 0.1*a.rng.Float64(), Duplicate: 0.05}
-			return a.apply(a.everywhere(rule)).unserved(), nil
+			return a.apply(a.everywhere(rule)).withoutQuorum(), nil
 		}},
 		{Name: "retry-storm", For: time.Second, begin: retryStorm},
 		{Name: "slow-link", For: time.Second, Alone: true, begin: slowLink},
 	}
 }
 
-// everywhere puts a rule on every link between nodes. Elections take as long as they
-// take then, so nobody is promised service.
+// everywhere applies a rule to every link between nodes. Elections can then take arbitrarily long, so the
+// cluster is not required to serve clients.
 func (a *attempt) everywhere(rule network.Rule) rules {
 	r := rules{}
 	for i, x := range a.Cluster.Nodes {
@@ -149,21 +149,21 @@ func partitionHalves(_ context.Context, a *attempt) (*active, error) {
 	return a.apply(r).on(minority, minority), nil
 }
 
-// partitionRing lets every node see a majority, and no two the same one. With three
-// nodes that is one pair that cannot see each other.
+// partitionRing lets every node reach a quorum, but no two nodes reach the same one. With three nodes, it
+// cuts the link between one pair.
 func partitionRing(_ context.Context, a *attempt) (*active, error) {
 	if len(a.Cluster.Nodes) < 3 {
 		return nil, errNotNow
 	}
 	r := rules{}
 	ring(r, a.shuffled())
-	return a.apply(r).unserved(), nil
+	return a.apply(r).withoutQuorum(), nil
 }
 
-// ring cuts what is not near in a ring.
+// ring arranges the nodes in a ring and cuts the links between those that are not neighbors.
 func ring(r rules, list []*node.Node) {
 	n := len(list)
-	sees := n / 2 // neighbours, itself aside, that make a majority
+	sees := n / 2 // number of neighbors that a node needs for a quorum
 	for i, x := range list {
 		for d := 1; d < n; d++ {
 			far := min(d, n-d) > (sees+1)/2
@@ -177,7 +177,7 @@ func ring(r rules, list []*node.Node) {
 	}
 }
 
-// partitionBridge cuts two halves off from each other that both see one node.
+// partitionBridge splits the cluster into two halves, which can both still reach one bridge node.
 func partitionBridge(_ context.Context, a *attempt) (*active, error) {
 	list := a.shuffled()
 	if len(list) < 3 {
@@ -186,12 +186,12 @@ func partitionBridge(_ context.Context, a *attempt) (*active, error) {
 	half := (len(list) - 1) / 2
 	r := rules{}
 	r.split(list[:half], list[half:len(list)-1])
-	return a.apply(r).unserved(), nil
+	return a.apply(r).withoutQuorum(), nil
 }
 
-// partitionOneWay lets nothing out of one node, or nothing in.
+// partitionOneWay drops either all packets from one node to its peers, or all packets from its peers to it.
 func partitionOneWay(_ context.Context, a *attempt) (*active, error) {
-	x := a.either()
+	x := a.leaderOrAny()
 	if x == nil {
 		return nil, errNotNow
 	}
@@ -206,10 +206,10 @@ func partitionOneWay(_ context.Context, a *attempt) (*active, error) {
 		}
 	}
 	one := []*node.Node{x}
-	return a.apply(r).on(one, one).unserved(), nil
+	return a.apply(r).on(one, one).withoutQuorum(), nil
 }
 
-// clientCut cuts one place of clients off from all nodes.
+// clientCut cuts one client group off from all nodes.
 func clientCut(_ context.Context, a *attempt) (*active, error) {
 	g := a.Clients[a.rng.IntN(len(a.Clients))]
 	r := rules{}
@@ -221,7 +221,7 @@ func clientCut(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// clientDelay makes the answers to one place late: longer than a client waits at times.
+// clientDelay delays the responses to one client group, sometimes beyond the clients' timeout.
 func clientDelay(_ context.Context, a *attempt) (*active, error) {
 	g := a.Clients[a.rng.IntN(len(a.Clients))]
 	r := rules{}
@@ -233,7 +233,7 @@ func clientDelay(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// retryStorm cuts all clients off for a moment and lets them all come back at once.
+// retryStorm briefly cuts off all clients, and then makes them all reconnect at once.
 func retryStorm(_ context.Context, a *attempt) (*active, error) {
 	r := rules{}
 	var all []string
@@ -255,8 +255,8 @@ func retryStorm(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// halfOpen makes a client whose connection the server believes in and nobody holds: cut
-// both ways, the client is gone without a word, the cut heals, it comes back.
+// halfOpen leaves a half-open connection on a server. It cuts the link in both directions, closes the
+// client's socket, restores the link and connects again.
 func halfOpen(_ context.Context, a *attempt) (*active, error) {
 	x := a.anyFree()
 	if x == nil {
@@ -272,7 +272,7 @@ func halfOpen(_ context.Context, a *attempt) (*active, error) {
 		if err != nil {
 			return err
 		}
-		_, _ = first.Write([]byte(request)) // so that the server has accepted it
+		_, _ = first.Write([]byte(request)) // make sure that the server accepts the connection
 		wait(ctx, 200*time.Millisecond)
 		err = put(ctx)
 		abandon(first)

@@ -16,10 +16,10 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// probeTimeout bounds one look: a node that does not answer by then does not answer.
+// probeTimeout is the timeout of one probe request. A slower node counts as unreachable.
 const probeTimeout = 700 * time.Millisecond
 
-// Probe looks at the nodes from a place that no fault touches.
+// Probe queries the nodes from a namespace that faults do not affect.
 type Probe struct {
 	cluster *node.Cluster
 	http    *http.Client
@@ -29,14 +29,14 @@ type Probe struct {
 	changes []LeaderChange
 }
 
-// LeaderChange is another leader than before, as the probe saw it.
+// LeaderChange is a change of leader that the probe observed.
 type LeaderChange struct {
 	At     int64  `edn:"at"`
 	Leader string `edn:"leader"`
 	Term   uint64 `edn:"term"`
 }
 
-// NewProbe looks from a group of clients.
+// NewProbe returns a Probe that connects from the given client group.
 func NewProbe(c *node.Cluster, from *node.Group) *Probe {
 	return &Probe{cluster: c, http: &http.Client{Timeout: probeTimeout, Transport: &http.Transport{
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -45,7 +45,7 @@ func NewProbe(c *node.Cluster, from *node.Group) *Probe {
 	}}}
 }
 
-// Get reads a page of a node.
+// Get sends an HTTP GET request to a node, and returns the status code and body.
 func (p *Probe) Get(n *node.Node, path string) (int, []byte, error) {
 	resp, err := p.http.Get("http://" + n.API() + path)
 	if err != nil {
@@ -56,19 +56,19 @@ func (p *Probe) Get(n *node.Node, path string) (int, []byte, error) {
 	return resp.StatusCode, data, err
 }
 
-// Answers says whether the node's API answers at all.
+// Answers reports whether the node's API is reachable.
 func (p *Probe) Answers(n *node.Node) bool {
 	code, _, err := p.Get(n, "/livez")
 	return err == nil && code == http.StatusOK
 }
 
-// Ready says whether the node knows a leader and has applied something.
+// Ready reports whether the node knows a leader and has applied log entries.
 func (p *Probe) Ready(n *node.Node) bool {
 	code, _, err := p.Get(n, "/readyz")
 	return err == nil && code == http.StatusOK
 }
 
-// Leader asks every node and believes the highest term.
+// Leader asks every node for the leader, and returns the one with the highest term.
 func (p *Probe) Leader() (id string, term uint64) {
 	type answer struct {
 		ID   string `json:"id"`
@@ -92,7 +92,7 @@ func (p *Probe) Leader() (id string, term uint64) {
 	return id, term
 }
 
-// LeaderNode is the node that leads, or nil.
+// LeaderNode returns the current leader, or nil.
 func (p *Probe) LeaderNode() *node.Node {
 	id, _ := p.Leader()
 	if id == "" {
@@ -101,10 +101,10 @@ func (p *Probe) LeaderNode() *node.Node {
 	return p.cluster.Node(id)
 }
 
-// watchEvery is how often the probe looks who leads.
+// watchEvery is how often Watch polls for the leader.
 const watchEvery = 250 * time.Millisecond
 
-// Watch notes changes of leader until ctx ends.
+// Watch records leader changes until ctx is done.
 func (p *Probe) Watch(ctx context.Context, now func() int64) {
 	t := time.NewTicker(watchEvery)
 	defer t.Stop()
@@ -127,14 +127,14 @@ func (p *Probe) Watch(ctx context.Context, now func() int64) {
 	}
 }
 
-// Changes are the changes of leader so far.
+// Changes returns the leader changes so far.
 func (p *Probe) Changes() []LeaderChange {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]LeaderChange(nil), p.changes...)
 }
 
-// ServerTime is the wall clock that a node shows, in whole seconds.
+// ServerTime returns a node's wall clock time in whole seconds.
 func (p *Probe) ServerTime(n *node.Node) (int64, error) {
 	var body struct {
 		ServerTime int64 `json:"server_time_utc"`
@@ -146,7 +146,7 @@ func (p *Probe) ServerTime(n *node.Node) (int64, error) {
 	return body.ServerTime, err
 }
 
-// ServerID is the id (NAME-INCARNATION) that a node gives itself, or "".
+// ServerID returns the ID that a node reports (NAME-INCARNATION), or "".
 func (p *Probe) ServerID(n *node.Node) string {
 	var body struct {
 		Node string `json:"node"`
@@ -158,8 +158,8 @@ func (p *Probe) ServerID(n *node.Node) string {
 	return body.Node
 }
 
-// Role is what the leader says of the node of that name: leader, follower, learner,
-// unreachable or "" when it does not know it.
+// Role returns the role of the named node according to the leader: leader, follower, learner or unreachable.
+// It returns "" if the role is unknown.
 func (p *Probe) Role(name string) string {
 	asked := p.LeaderNode()
 	if asked == nil {
@@ -180,7 +180,7 @@ func (p *Probe) Role(name string) string {
 	return ""
 }
 
-// Applied is how far the node says it has applied the log; 0 if it does not say.
+// Applied returns the node's applied log index, or 0 if the node does not report one.
 func (p *Probe) Applied(n *node.Node) uint64 {
 	var body struct {
 		Nodes []struct {
@@ -200,27 +200,27 @@ func (p *Probe) Applied(n *node.Node) uint64 {
 	return 0
 }
 
-// WaitHealthy waits until every node of want is ready and one leads.
+// WaitHealthy waits until the cluster has a leader and every node in want is ready.
 func (p *Probe) WaitHealthy(ctx context.Context, within time.Duration, want ...*node.Node) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for {
-		var sick []string
+		var unhealthy []string
 		if id, _ := p.Leader(); id == "" {
-			sick = append(sick, "no leader")
+			unhealthy = append(unhealthy, "no leader")
 		}
 		for _, n := range want {
 			if !p.Ready(n) {
-				sick = append(sick, n.Name+" is not ready")
+				unhealthy = append(unhealthy, n.Name+" is not ready")
 			}
 		}
-		if len(sick) == 0 {
+		if len(unhealthy) == 0 {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not healthy after %v: %s", time.Since(began).Round(time.Second), strings.Join(sick, ", "))
+			return fmt.Errorf("not healthy after %v: %s", time.Since(began).Round(time.Second), strings.Join(unhealthy, ", "))
 		case <-time.After(100 * time.Millisecond):
 		}
 	}

@@ -16,18 +16,18 @@ import (
 
 const (
 	processFor = 4 * time.Second
-	// startWait bounds the start of a server that is expected to come up.
+	// startWait is how long a healthy server may take to start.
 	startWait = 20 * time.Second
 )
 
 func processFamilies() []Family {
 	return []Family{
-		{Name: "kill", For: processFor, begin: func(_ context.Context, a *attempt) (*active, error) { return a.kill(a.either()) }},
+		{Name: "kill", For: processFor, begin: func(_ context.Context, a *attempt) (*active, error) { return a.kill(a.leaderOrAny()) }},
 		{Name: "pause", For: processFor, begin: func(_ context.Context, a *attempt) (*active, error) {
-			return a.standstill(a.either(), (*node.Node).Pause, (*node.Node).Resume)
+			return a.suspend(a.leaderOrAny(), (*node.Node).Pause, (*node.Node).Resume)
 		}},
 		{Name: "freeze", For: processFor, Needs: controller("freezer"), begin: func(_ context.Context, a *attempt) (*active, error) {
-			return a.standstill(a.either(), (*node.Node).Freeze, (*node.Node).Thaw)
+			return a.suspend(a.leaderOrAny(), (*node.Node).Freeze, (*node.Node).Thaw)
 		}},
 		{Name: "starve-cpu", For: processFor, Needs: controller("cpu"), begin: starveCPU},
 		{Name: "starve-memory", For: processFor, Needs: controller("memory"), begin: starveMemory},
@@ -50,7 +50,7 @@ func controller(name string) func(*World) string {
 	}
 }
 
-// kill ends the process and starts it again.
+// kill kills a server process, and restarts it when the fault ends.
 func (a *attempt) kill(x *node.Node) (*active, error) {
 	if x == nil {
 		return nil, errNotNow
@@ -66,8 +66,8 @@ func (a *attempt) kill(x *node.Node) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// standstill stops a process that does not notice, and lets it go on.
-func (a *attempt) standstill(x *node.Node, stop, resume func(*node.Node) error) (*active, error) {
+// suspend suspends a server process without warning, and resumes it when the fault ends.
+func (a *attempt) suspend(x *node.Node, stop, resume func(*node.Node) error) (*active, error) {
 	if x == nil {
 		return nil, errNotNow
 	}
@@ -83,7 +83,7 @@ func (a *attempt) standstill(x *node.Node, stop, resume func(*node.Node) error) 
 }
 
 func starveCPU(_ context.Context, a *attempt) (*active, error) {
-	x := a.either()
+	x := a.leaderOrAny()
 	if x == nil {
 		return nil, errNotNow
 	}
@@ -99,15 +99,15 @@ func starveCPU(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// squeezes are the shares of its memory that a server may be left, in percent, tried in
-// turn: the kernel refuses a limit that it cannot get down to, and of a heap it can take
-// nothing. At the last ones the next page that is asked for is one too many.
-var squeezes = []int64{66, 80, 90, 95, 98, 100, 100, 101}
+// memoryLimits are the limits to try in order, as percentages of the server's current memory use. The kernel
+// rejects a limit if it cannot reclaim enough memory, and it cannot reclaim heap pages. With the last values,
+// the server's next allocation exceeds the limit.
+var memoryLimits = []int64{66, 80, 90, 95, 98, 100, 100, 101}
 
-// starveMemory leaves a server less memory than it has, or no more than that: the kernel
-// takes pages away, or the process.
+// starveMemory limits a server to its current memory use or less, so the kernel must reclaim pages or kill
+// the process.
 func starveMemory(_ context.Context, a *attempt) (*active, error) {
-	x := a.either()
+	x := a.leaderOrAny()
 	if x == nil {
 		return nil, errNotNow
 	}
@@ -115,7 +115,7 @@ func starveMemory(_ context.Context, a *attempt) (*active, error) {
 	var used, limit int64
 	one := []*node.Node{x}
 	f := &active{make: func(context.Context) (err error) {
-		for _, share := range squeezes {
+		for _, share := range memoryLimits {
 			used = x.MemoryUsed()
 			limit = used / 100 * share
 			if err = x.StarveMemory(limit); !errors.Is(err, syscall.EBUSY) {
@@ -132,16 +132,16 @@ func starveMemory(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// starveFiles leaves a server no descriptor for new connections.
+// starveFiles lowers a server's file descriptor limit, so that it cannot accept new connections.
 func starveFiles(_ context.Context, a *attempt) (*active, error) {
-	x := a.either()
+	x := a.leaderOrAny()
 	if x == nil {
 		return nil, errNotNow
 	}
 	open := 0
 	one := []*node.Node{x}
 	f := &active{make: func(context.Context) (err error) {
-		const lowest = 8 // what a server has open at least
+		const lowest = 8 // a server always has at least this many open
 		open, err = x.LimitFiles(lowest)
 		return err
 	}, end: func(context.Context) (bool, string, error) {
@@ -155,12 +155,12 @@ func starveFiles(_ context.Context, a *attempt) (*active, error) {
 	return f.on(one, one), nil
 }
 
-// power fails the power of one node or of all.
+// power simulates a power failure of one node or of all nodes.
 func power(mode disk.Mode, all bool) func(context.Context, *attempt) (*active, error) {
 	return func(_ context.Context, a *attempt) (*active, error) {
 		victims := a.Cluster.Nodes
 		if !all {
-			x := a.either()
+			x := a.leaderOrAny()
 			if x == nil {
 				return nil, errNotNow
 			}
@@ -168,7 +168,7 @@ func power(mode disk.Mode, all bool) func(context.Context, *attempt) (*active, e
 		}
 		for _, x := range victims {
 			if x.Disk.Faults().Lie {
-				return nil, errNotNow // a disk that lies about fsync breaks any consensus
+				return nil, errNotNow // no consensus protocol survives a power failure on a disk that ignores fsync
 			}
 		}
 		var losses []string
@@ -200,7 +200,7 @@ func power(mode disk.Mode, all bool) func(context.Context, *attempt) (*active, e
 	}
 }
 
-// rollingRestart restarts every node kindly, one after the other.
+// rollingRestart gracefully restarts the nodes, one at a time.
 func rollingRestart(_ context.Context, a *attempt) (*active, error) {
 	if len(a.free) < len(a.Cluster.Nodes) {
 		return nil, errNotNow
@@ -222,7 +222,7 @@ func rollingRestart(_ context.Context, a *attempt) (*active, error) {
 	return f.on(nodes, nil), nil
 }
 
-// heal takes everything off one node and starts it.
+// heal undoes all disk and process faults on one node, and starts it.
 func heal(x *node.Node) error {
 	x.Disk.SetFaults(disk.Faults{})
 	var errs []error

@@ -16,10 +16,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// oldNodesReturn recovers the cluster on one node, as if the others were lost for good, and
-// lets these come back with their data. Together they are a majority of the cluster that was,
-// and no join list leads from them to the recovered node, or back. In the end they are emptied
-// and join.
+// oldNodesReturn recovers the cluster on one node, as if the others were permanently lost, and then restarts
+// the others with their old data. They form a quorum of the old cluster, and neither side has the other in
+// its join list. When the fault ends, the old nodes are wiped and join the recovered cluster.
 func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 	if len(a.free) < len(a.Cluster.Nodes) || len(a.free) < 3 {
 		return nil, errNotNow
@@ -33,7 +32,7 @@ func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 		}
 		x, index, err := a.newest()
 		if err == nil {
-			err = recoverNode(x, index+recoveryLift)
+			err = recoverNode(x, index+recoveryIndexGap)
 		}
 		if err != nil {
 			return err
@@ -72,10 +71,10 @@ func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 		errs = append(errs, a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...), a.waitVoting(ctx, old))
 		return ended > 0 && ended == len(old), fmt.Sprintf("recovered on %s; %s", left.Name, strings.Join(told, ", ")), errors.Join(errs...)
 	}}
-	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).unserved(), nil
+	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }
 
-// waitVoting waits until all of these vote: the next fault may take the one that does.
+// waitVoting waits until all nodes in list are voters. Otherwise the next fault could take down the only voter.
 func (a *attempt) waitVoting(ctx context.Context, list []*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -90,7 +89,7 @@ func (a *attempt) waitVoting(ctx context.Context, list []*node.Node) error {
 	return nil
 }
 
-// joining is the environment of a node that is told of these only.
+// joining returns the environment that restricts a node's join list to the given nodes.
 func joining(list ...*node.Node) []string {
 	var at []string
 	for _, x := range list {
@@ -99,8 +98,8 @@ func joining(list ...*node.Node) []string {
 	return []string{"SEATKEEPER_JOIN=" + strings.Join(at, ",")}
 }
 
-// newest is the stopped node with the highest term, and among equals the highest index: it
-// has all that was acknowledged.
+// newest returns the stopped node with the highest term and, within that term, the highest index. That node
+// has every acknowledged write.
 func (a *attempt) newest() (best *node.Node, index uint64, err error) {
 	var term uint64
 	for _, x := range a.Cluster.Nodes {
@@ -122,11 +121,11 @@ func (a *attempt) newest() (best *node.Node, index uint64, err error) {
 	return best, index, nil
 }
 
-// recoveryLift is how much further in the log a recovered node goes on.
-const recoveryLift = 1 << 32
+// recoveryIndexGap is how far a recovery advances the log index.
+const recoveryIndexGap = 1 << 32
 
-// recoverNode makes a stopped node the only voter, which goes on from index. The fence is the
-// longest term of a licence.
+// recoverNode makes a stopped node the only voter. Its log continues at index, and the fence lasts for the
+// longest TTL plus grace period of any license.
 func recoverNode(x *node.Node, index uint64) error {
 	// Recovery applies the whole log, so the model also needs the entries that the node had
 	// not applied yet when it was killed.

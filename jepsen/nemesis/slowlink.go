@@ -15,12 +15,13 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// slowLink writes large entries while one node is down, and brings it back behind a slow line. It must
-// get level over it: then the leader is ended, and of three nodes the other one needs it to serve.
+// slowLink writes large log entries while one follower is down, and then restarts it behind a slow network
+// link. The follower must catch up over that link. The fault then kills the leader, so in a three-node
+// cluster the quorum depends on the slow follower.
 func slowLink(_ context.Context, a *attempt) (*active, error) {
 	const (
-		rate  = 25_000_000 / 8 // bytes a second
-		large = 120            // times a quarter of a megabyte: more than 64 entries are through in time
+		rate  = 25_000_000 / 8 // bytes per second
+		large = 120            // writes of 250 KB; a batch of 64 such entries would time out on this link
 	)
 	leader := a.Probe.LeaderNode()
 	var slow *node.Node
@@ -41,8 +42,8 @@ func slowLink(_ context.Context, a *attempt) (*active, error) {
 	}
 	f := a.apply(r)
 	put, off := f.make, f.end
-	var level bool
-	var story string
+	var caughtUp bool
+	var summary string
 	f.make = func(ctx context.Context) error {
 		had := a.Probe.Applied(leader)
 		err := errors.Join(slow.Kill(), a.installLarge(ctx, large))
@@ -51,23 +52,23 @@ func slowLink(_ context.Context, a *attempt) (*active, error) {
 			return err
 		}
 		began := time.Now()
-		level = a.getsTo(ctx, slow, goal)
-		story = fmt.Sprintf("%s missed %d entries; level: %t, after %v", slow.Name, goal-had, level, time.Since(began).Round(time.Second))
+		caughtUp = a.catchesUp(ctx, slow, goal)
+		summary = fmt.Sprintf("%s missed %d entries; level: %t, after %v", slow.Name, goal-had, caughtUp, time.Since(began).Round(time.Second))
 		next, err := a.serveWithoutLeader(ctx)
-		story += fmt.Sprintf("; without the leader %q led", next)
+		summary += fmt.Sprintf("; without the leader %q led", next)
 		return err
 	}
 	f.end = func(ctx context.Context) (bool, string, error) {
 		bit, proof, err := off(ctx)
-		return bit && level, story + "; " + proof, err
+		return bit && caughtUp, summary + "; " + proof, err
 	}
 	one := []*node.Node{slow}
 	return f.on(one, one), nil
 }
 
-// getsTo says whether a node applies the log up to goal, step by step. One that stands still is not waited
-// for: in the end a snapshot would save it.
-func (a *attempt) getsTo(ctx context.Context, x *node.Node, goal uint64) bool {
+// catchesUp reports whether a node steadily applies the log up to goal. It gives up if the node stalls,
+// because a snapshot would eventually hide the stall.
+func (a *attempt) catchesUp(ctx context.Context, x *node.Node, goal uint64) bool {
 	const atMost, still = 40 * time.Second, 8 * time.Second
 	began, at, last := time.Now(), uint64(0), time.Now()
 	for time.Since(began) < atMost && time.Since(last) < still && ctx.Err() == nil {
@@ -83,9 +84,10 @@ func (a *attempt) getsTo(ctx context.Context, x *node.Node, goal uint64) bool {
 	return false
 }
 
-// serveWithoutLeader ends the leader until the others serve, or for longer than any gap is allowed to be.
+// serveWithoutLeader kills the leader and restarts it when the other nodes serve clients, or when the longest
+// allowed outage has passed.
 func (a *attempt) serveWithoutLeader(ctx context.Context) (next string, err error) {
-	const atMost, enough = 16 * time.Second, 100 // answers
+	const atMost, enough = 16 * time.Second, 100 // enough counts responses
 	leader := a.Probe.LeaderNode()
 	if leader == nil {
 		return "", errNotNow
@@ -102,8 +104,8 @@ func (a *attempt) serveWithoutLeader(ctx context.Context) (next string, err erro
 	return next, leader.Start()
 }
 
-// installLarge writes a quarter of a megabyte into the log so many times: a licence that nobody uses,
-// again and again in its own place.
+// installLarge adds about 250 KB to the log the given number of times, by repeatedly replacing a large,
+// unused license.
 func (a *attempt) installLarge(ctx context.Context, times int) error {
 	const tenant, lines = "bulk", 270
 	id := a.name
@@ -117,7 +119,7 @@ func (a *attempt) installLarge(ctx context.Context, times int) error {
 		return err
 	}
 	defer c.Close(ctx)
-	const atOnce = 8 // so that the entries are full, and the clients' own are few between them
+	const atOnce = 8 // concurrent writers fill the log entries, with few client entries in between
 	errs := make(chan error, atOnce)
 	for range atOnce {
 		go func() {

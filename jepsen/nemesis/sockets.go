@@ -13,8 +13,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/node"
 )
 
-// abandon drops a connection so that nothing of it is said again: with lingering off
-// the kernel forgets it after one reset, which the cut swallows.
+// abandon closes a connection without the peer noticing. With a linger time of 0, the kernel sends a single
+// reset, which the cut link drops.
 func abandon(c net.Conn) {
 	if t, ok := c.(*net.TCPConn); ok {
 		_ = t.SetLinger(0)
@@ -22,7 +22,7 @@ func abandon(c net.Conn) {
 	_ = c.Close()
 }
 
-// established counts the API connections from an address that a node's kernel believes in.
+// established counts the API connections from an address that the node's kernel lists as established.
 func established(n *node.Node, from netip.Addr) (int, error) {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/tcp", n.PID()))
 	if err != nil {

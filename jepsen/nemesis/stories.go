@@ -14,15 +14,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Stories are faults that bring out one kind of bug each. They leave less to chance than
-// those of All, and are not part of it.
+// Stories returns scripted faults that each expose one kind of bug. They are less random than the faults in
+// All, which does not include them.
 func Stories() []Family {
 	return []Family{
 		{Name: "pause-leader", For: 1500 * time.Millisecond, begin: func(_ context.Context, a *attempt) (*active, error) {
-			return a.standstill(a.leader(), (*node.Node).Pause, (*node.Node).Resume)
+			return a.suspend(a.leader(), (*node.Node).Pause, (*node.Node).Resume)
 		}},
 		{Name: "leader-of-another-age", For: 3 * time.Second, Alone: true, begin: leaderOfAnotherAge},
-		{Name: "clock-ahead", For: processFor, Needs: bendable, begin: clockJump(time.Hour)},
+		{Name: "clock-ahead", For: processFor, Needs: canSkewClocks, begin: clockJump(time.Hour)},
 		{Name: "answers-lost", For: 4 * time.Second, begin: func(_ context.Context, a *attempt) (*active, error) { return a.answersLost(), nil }},
 		{Name: "answers-lost-restart", For: 3 * time.Second, Alone: true, begin: answersLostRestart},
 		{Name: "late-answers-cut", For: 7 * time.Second, begin: lateAnswersCut},
@@ -31,8 +31,8 @@ func Stories() []Family {
 	}
 }
 
-// leaderOfAnotherAge restarts a follower, lets it lead for a while, and gives the
-// leadership back to the older process.
+// leaderOfAnotherAge restarts a follower, makes it the leader for a while, and then transfers leadership back
+// to the older process.
 func leaderOfAnotherAge(_ context.Context, a *attempt) (*active, error) {
 	old := a.Probe.LeaderNode()
 	if old == nil {
@@ -53,18 +53,17 @@ func leaderOfAnotherAge(_ context.Context, a *attempt) (*active, error) {
 		if err != nil {
 			return err
 		}
-		led, err = a.handOver(ctx, young)
+		led, err = a.transferTo(ctx, young)
 		return err
 	}, end: func(ctx context.Context) (bool, string, error) {
-		again, err := a.handOver(ctx, old)
+		again, err := a.transferTo(ctx, old)
 		return led && again, fmt.Sprintf("%s was started again and led: %t, then %s led again: %t", young.Name, led, old.Name, again), err
 	}}
-	return f.on([]*node.Node{young}, nil).unserved(), nil
+	return f.on([]*node.Node{young}, nil).withoutQuorum(), nil
 }
 
-// handOver gives the leadership to a node by the operator's word, and says whether it
-// leads.
-func (w *World) handOver(ctx context.Context, to *node.Node) (bool, error) {
+// transferTo transfers leadership to a node, and reports whether that node became the leader.
+func (w *World) transferTo(ctx context.Context, to *node.Node) (bool, error) {
 	c, err := w.admin()
 	if err != nil {
 		return false, err
@@ -73,7 +72,7 @@ func (w *World) handOver(ctx context.Context, to *node.Node) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
 	for {
-		// Whether it worked is looked at: the answer may be lost with the leadership.
+		// Check the result with the probe, because the response can be lost in the transfer.
 		_, err = c.Cluster().TransferLeadership(ctx, &pb.TransferLeadershipRequest{To: to.Name})
 		wait(ctx, 500*time.Millisecond)
 		if w.Probe.LeaderNode() == to {
@@ -85,7 +84,7 @@ func (w *World) handOver(ctx context.Context, to *node.Node) (bool, error) {
 	}
 }
 
-// answersLost lets all requests in and no answer out.
+// answersLost drops all packets from the nodes to the clients, so requests arrive but their responses are lost.
 func (a *attempt) answersLost() *active {
 	r := rules{}
 	var all []string
@@ -97,11 +96,11 @@ func (a *attempt) answersLost() *active {
 	}
 	f := a.apply(r)
 	f.cutOff = all
-	return f.unserved()
+	return f.withoutQuorum()
 }
 
-// answersLostRestart also ends all nodes at once, before the answers can be asked for
-// again: what the nodes know of the requests then comes from their disks.
+// answersLostRestart is like answersLost, but also restarts all nodes before the clients can retry. The nodes
+// must then deduplicate the retries using only the state on their disks.
 func answersLostRestart(_ context.Context, a *attempt) (*active, error) {
 	f := a.answersLost()
 	off := f.end
@@ -113,7 +112,7 @@ func answersLostRestart(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// all does the same to all nodes at once.
+// all calls do for all nodes concurrently.
 func (a *attempt) all(do func(*node.Node) error) error {
 	errs := make(chan error, len(a.Cluster.Nodes))
 	for _, x := range a.Cluster.Nodes {
@@ -126,10 +125,10 @@ func (a *attempt) all(do func(*node.Node) error) error {
 	return errors.Join(failed...)
 }
 
-// lateAnswersCut delays the answers to one place of clients for a while and then cuts it
-// off: the last thing its clients heard was old when they heard it.
+// lateAnswersCut delays the responses to one client group for a while, and then cuts the group off. The last
+// response that those clients received was therefore already old when it arrived.
 func lateAnswersCut(_ context.Context, a *attempt) (*active, error) {
-	// Answers take almost as long as a client waits for one.
+	// The delay is just below the clients' timeout.
 	const late, heard = 800 * time.Millisecond, 2500 * time.Millisecond
 	g := a.Clients[a.rng.IntN(len(a.Clients))]
 	delayed, none := rules{}, rules{}
@@ -154,8 +153,8 @@ func lateAnswersCut(_ context.Context, a *attempt) (*active, error) {
 	return f, nil
 }
 
-// leaderOfThree gives the leader of three nodes and the two others, or nil if there are not
-// three, or one of them is broken already, or none leads.
+// leaderOfThree returns the leader and the two followers of a three-node cluster. It returns nil if the
+// cluster has another size, has no leader, or has a node that is down or used by another fault.
 func (a *attempt) leaderOfThree() (leader, one, other *node.Node) {
 	leader = a.Probe.LeaderNode()
 	if leader == nil || len(a.Cluster.Nodes) != 3 || len(a.free) < 3 {
@@ -173,15 +172,15 @@ func (a *attempt) leaderOfThree() (leader, one, other *node.Node) {
 	return leader, one, other
 }
 
-// leaderWritesLate loses what a leader has sent to one follower and not yet written itself:
-// the other follower is cut off, the leader's disk takes seconds for a sync, then both that
-// have something end at once, and the leader and the follower that was cut off are the first
-// to come back. What was acknowledged meanwhile is on one disk only, that of a minority.
+// leaderWritesLate loses entries that the leader has sent to one follower but not yet written to its own
+// disk. It cuts off the other follower and makes the leader's fsync take seconds. It then kills the leader
+// and the up-to-date follower together, and restarts the leader first. Any write that was acknowledged during
+// the slow fsync is on only one disk, so the new quorum lacks it.
 func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 	const (
-		sync    = 2500 * time.Millisecond // what one sync of the leader takes
-		ahead   = 1500 * time.Millisecond // how long the one follower has it before all ends
-		elected = 5 * time.Second         // how long the two have for an election
+		sync    = 2500 * time.Millisecond // duration of one fsync on the leader
+		ahead   = 1500 * time.Millisecond // how long the follower is ahead of the leader's disk before the kill
+		elected = 5 * time.Second         // time for the leader and the lagging follower to hold an election
 	)
 	leader, lagging, ready := a.leaderOfThree()
 	if leader == nil || leader.Disk.Faults() != (disk.Faults{}) {
@@ -196,7 +195,7 @@ func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 		wait(ctx, ahead)
 		leader.Disk.SetFaults(disk.Faults{SyncDelay: sync})
 		wait(ctx, ahead)
-		// A process that waits for its disk is gone only when the disk has answered.
+		// A process that is blocked on its disk exits only after the disk responds.
 		ended := make(chan error, 1)
 		go func() { ended <- leader.Kill() }()
 		err := errors.Join(ready.Kill(), <-ended)
@@ -213,19 +212,18 @@ func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 		err := a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...)
 		return slow > 0 && led != "", fmt.Sprintf("%d syncs of %s took %v; then it was ended together with %s; without that %q led", slow, leader.Name, sync, ready.Name, led), err
 	}}
-	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).unserved(), nil
+	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }
 
-// emptyDiskVotes tries to elect a node that lacks what was acknowledged: one node is cut
-// off while the others go on, then one of these gets a new disk and the last one stands
-// still. What a majority has stored is in reach of no majority then, unless the node with
-// the new disk passes for the one it was.
+// emptyDiskVotes tries to elect a node that lacks acknowledged writes. It cuts off one follower while the
+// other nodes continue to commit, then wipes the second follower's disk and kills the leader. The lagging
+// follower can win an election only if the wiped node wrongly votes under its old identity.
 func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 	const (
-		behind  = 2 * time.Second // how long the first node misses what is committed, at least
-		missed  = 60              // entries that it misses, at least
-		atMost  = 8 * time.Second // or it takes too long
-		elected = 5 * time.Second // how long the second and it have for an election
+		behind  = 2 * time.Second // minimum time for which the lagging node is cut off
+		missed  = 60              // minimum number of entries that it misses
+		atMost  = 8 * time.Second // timeout for reaching that number
+		elected = 5 * time.Second // time for the lagging and wiped nodes to hold an election
 	)
 	leader, lagging, wiped := a.leaderOfThree()
 	if leader == nil {
@@ -263,10 +261,10 @@ func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 		after := a.Probe.ServerID(wiped)
 		var err error
 		if after != before {
-			err = a.expel(bounded, before)
+			err = a.removeMember(bounded, before)
 		}
 		err = errors.Join(err, a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...))
 		return files > 0, fmt.Sprintf("%d files of %s gone, it was %s and is %s; without %s %q led", files, wiped.Name, before, after, leader.Name, led), err
 	}}
-	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).unserved(), nil
+	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }

@@ -1,15 +1,14 @@
-// Package network gives every node and every group of clients a network namespace with
-// an address of its own, and joins them by a switch that is a part of this process.
+// Package network gives each node and each group of clients its own network namespace and address, and
+// connects them through a switch that runs in this process.
 //
-// Its words: a port is one namespace's way into the switch (a TUN device there); a link
-// is one direction between two ports; a rule is what a fault does to a link; a fault is
-// a named set of rules that is put on and taken off as one.
+// A port connects one namespace to the switch through a TUN device. A link is one direction between two
+// ports. A rule describes how packets on a link are dropped or delayed. A fault is a named set of rules that
+// are applied and removed together.
 //
-// Its one rule: a fault counts what it did. A fault that touched no packet did not
-// happen, however long it was on.
+// Each fault counts the packets that it affects. A fault that affected no packet had no effect, however long
+// it was active.
 //
-// TCP and UDP suffer alike, because whole IP packets pass. Nothing leaves the
-// namespaces: the switch knows the ports' addresses and drops the rest.
-//
-// Its clock: delays are timers of this process; they are at least as long as asked.
+// The switch forwards whole IP packets, so faults affect TCP and UDP alike. No traffic leaves the namespaces,
+// because the switch drops packets for unknown addresses. Delays use this process's timers, so they last at
+// least as long as requested.
 package network

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// later delivers parcels after their delay, those of equal delay in their order.
-type later struct {
-	deliver func(parcel)
+// delayQueue delivers packets after their delay. Packets with equal delays keep their order.
+type delayQueue struct {
+	deliver func(delivery)
 	mu      sync.Mutex
 	queue   queue
 	seq     uint64
@@ -18,7 +18,7 @@ type later struct {
 }
 
 type waiting struct {
-	parcel
+	delivery
 	due time.Time
 	seq uint64
 }
@@ -42,14 +42,14 @@ func (q *queue) Pop() any {
 	return last
 }
 
-func newLater(deliver func(parcel)) *later {
-	l := &later{deliver: deliver, wake: make(chan struct{}, 1), done: make(chan struct{}), stop: make(chan struct{})}
+func newDelayQueue(deliver func(delivery)) *delayQueue {
+	l := &delayQueue{deliver: deliver, wake: make(chan struct{}, 1), done: make(chan struct{}), stop: make(chan struct{})}
 	go l.run()
 	return l
 }
 
-// put keeps a parcel for d; false means that too many are kept already.
-func (l *later) put(d time.Duration, p parcel) bool {
+// put schedules a packet for delivery after d. It returns false if the queue is full.
+func (l *delayQueue) put(d time.Duration, p delivery) bool {
 	l.mu.Lock()
 	if len(l.queue) >= maxWaiting {
 		l.mu.Unlock()
@@ -68,10 +68,10 @@ func (l *later) put(d time.Duration, p parcel) bool {
 	return true
 }
 
-// idle is how long run sleeps when nothing waits; put wakes it.
+// idle is how long run sleeps when the queue is empty. put wakes it earlier.
 const idle = time.Hour
 
-func (l *later) run() {
+func (l *delayQueue) run() {
 	defer close(l.done)
 	timer := time.NewTimer(idle)
 	defer timer.Stop()
@@ -86,8 +86,8 @@ func (l *later) run() {
 	}
 }
 
-// deliverDue delivers what is due and says how long nothing will be.
-func (l *later) deliverDue() time.Duration {
+// deliverDue delivers the packets that are due, and returns the time until the next one is.
+func (l *delayQueue) deliverDue() time.Duration {
 	for {
 		l.mu.Lock()
 		if len(l.queue) == 0 {
@@ -100,11 +100,11 @@ func (l *later) deliverDue() time.Duration {
 		}
 		w := heap.Pop(&l.queue).(waiting)
 		l.mu.Unlock()
-		l.deliver(w.parcel)
+		l.deliver(w.delivery)
 	}
 }
 
-func (l *later) close() {
+func (l *delayQueue) close() {
 	close(l.stop)
 	<-l.done
 }

@@ -28,10 +28,10 @@ const namespaceDir = "/run/netns"
 // device is the name of the TUN device in every namespace.
 const device = "tun0"
 
-// prefixBits: all ports of a switch are neighbours.
+// prefixBits puts all ports of a switch in one subnet.
 const prefixBits = 24
 
-// NewNamespace makes a namespace that has loopback only.
+// NewNamespace creates a namespace that has only a loopback device.
 func NewNamespace(name string, addr netip.Addr) (*Namespace, error) {
 	n := &Namespace{Name: name, Addr: addr, path: filepath.Join(namespaceDir, name)}
 	if err := ip("netns", "add", name); err != nil {
@@ -43,8 +43,7 @@ func NewNamespace(name string, addr netip.Addr) (*Namespace, error) {
 	return n, nil
 }
 
-// Delete removes the namespace; its processes must have ended before. That it is gone
-// already is no error.
+// Delete removes the namespace, whose processes must have exited. It succeeds if the namespace no longer exists.
 func (n *Namespace) Delete() error { return DeleteNamespace(n.Name) }
 
 // DeleteNamespace removes a namespace by its name.
@@ -55,7 +54,7 @@ func DeleteNamespace(name string) error {
 	return ip("netns", "delete", name)
 }
 
-// Open makes the TUN device and returns this end of it. It ends with the device.
+// Open creates the TUN device and returns the switch's end of it. Closing the file removes the device.
 func (n *Namespace) Open() (*os.File, error) {
 	var file *os.File
 	err := n.Do(func() (err error) {
@@ -89,30 +88,30 @@ func openTUN(name string) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("TUN device: %w", err), unix.Close(fd))
 	}
-	// After TUNSETIFF, so that the poller sees a device that can be polled.
+	// Call os.NewFile after TUNSETIFF, because the descriptor cannot be polled before that.
 	return os.NewFile(uintptr(fd), "/dev/net/tun"), nil
 }
 
-// Do runs fn on a thread inside the namespace: sockets made and processes started by
-// fn itself, not by goroutines it starts, belong there.
+// Do runs fn on a thread inside the namespace. Sockets and processes that fn creates belong to the namespace,
+// but those created by other goroutines do not.
 func (n *Namespace) Do(fn func() error) error {
 	errs := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
-		home, err := os.Open("/proc/thread-self/ns/net")
+		original, err := os.Open("/proc/thread-self/ns/net")
 		if err != nil {
 			errs <- err
 			return
 		}
-		defer home.Close()
+		defer original.Close()
 		if err := n.enter(); err != nil {
 			errs <- err
 			return
 		}
 		err = fn()
-		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
+		if unix.Setns(int(original.Fd()), unix.CLONE_NEWNET) == nil {
 			runtime.UnlockOSThread()
-		} // else the thread ends with this goroutine
+		} // otherwise the locked thread exits with this goroutine
 		errs <- err
 	}()
 	return <-errs
@@ -120,25 +119,25 @@ func (n *Namespace) Do(fn func() error) error {
 
 // enter moves the calling thread into the namespace.
 func (n *Namespace) enter() error {
-	there, err := os.Open(n.path)
+	target, err := os.Open(n.path)
 	if err != nil {
 		return err
 	}
-	defer there.Close()
-	if err := unix.Setns(int(there.Fd()), unix.CLONE_NEWNET); err != nil {
+	defer target.Close()
+	if err := unix.Setns(int(target.Fd()), unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("setns %s: %w", n.path, err)
 	}
 	return nil
 }
 
-// Start starts a process in the namespace and calls exited when it has ended. The
-// process is killed if this process ends first. before, if set, runs on the starting
-// thread: what it changes about the thread the process inherits.
+// Start starts a process in the namespace, and calls exited after it exits. The process is killed if this
+// process exits first. If before is not nil, it runs on the starting thread, so the process inherits its
+// changes to that thread.
 func (n *Namespace) Start(cmd *exec.Cmd, before func() error, exited func(error)) error {
 	started := make(chan error, 1)
 	go func() {
-		// The kernel's promise to end the child is tied to this thread. It is never
-		// unlocked, so it ends with the goroutine and nobody inherits what it became.
+		// The kernel sends the parent-death signal when this thread exits. The thread is never unlocked, so
+		// it exits with the goroutine and no other goroutine inherits its namespaces.
 		runtime.LockOSThread()
 		err := n.enter()
 		if err == nil && before != nil {
@@ -158,7 +157,7 @@ func (n *Namespace) Start(cmd *exec.Cmd, before func() error, exited func(error)
 // DialContext connects from inside the namespace to a literal IP address and port.
 func (n *Namespace) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if _, err := netip.ParseAddrPort(address); err != nil {
-		// A name would be looked up on other threads, outside.
+		// A host name would be resolved on other threads, outside the namespace.
 		return nil, fmt.Errorf("dial from %s: %w", n.Name, err)
 	}
 	var conn net.Conn

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Link is one direction between two ports, by their names.
+// Link is one direction between two named ports.
 type Link struct{ From, To string }
 
 func (l Link) String() string { return l.From + ">" + l.To }
@@ -21,26 +21,26 @@ func (l Link) String() string { return l.From + ">" + l.To }
 type Rule struct {
 	// Cut drops every packet.
 	Cut bool
-	// Delay and up to Jitter more are added to the way of each packet; jitter reorders.
+	// Each packet is delayed by Delay plus a random time of up to Jitter. Jitter can reorder packets.
 	Delay, Jitter time.Duration
-	// Loss and Duplicate are shares of the packets, 0 to 1.
+	// Loss and Duplicate are the fractions of packets to drop and to duplicate, from 0 to 1.
 	Loss, Duplicate float64
-	// Line is what the packets must pass one after the other; nil: they need not.
+	// Line limits the bandwidth, unless it is nil.
 	Line *Line
 }
 
-// Line carries so many bytes a second. Links that share one share what it carries.
+// Line is a bandwidth limit of Rate bytes per second. Links that use the same Line share its bandwidth.
 type Line struct {
 	Rate int
 	mu   sync.Mutex
-	free time.Time // when all that it has is through
+	free time.Time // when the queued packets will have been sent
 }
 
-// lineHolds is how long a packet waits for a line at most: what comes when more is there is lost, and
-// so its sender learns how fast the line is.
-const lineHolds = 100 * time.Millisecond
+// maxLineDelay is the longest that a packet queues for a Line. Further packets are dropped, so that the
+// sender's congestion control adapts to the rate.
+const maxLineDelay = 100 * time.Millisecond
 
-// carry says how long a packet takes, or that there is no room for it.
+// carry returns the queuing and transmission delay of a packet. ok is false if the queue is full.
 func (l *Line) carry(bytes int) (d time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,21 +48,21 @@ func (l *Line) carry(bytes int) (d time.Duration, ok bool) {
 	if l.free.Before(now) {
 		l.free = now
 	}
-	if l.free.Sub(now) > lineHolds {
+	if l.free.Sub(now) > maxLineDelay {
 		return 0, false
 	}
 	l.free = l.free.Add(time.Duration(bytes) * time.Second / time.Duration(l.Rate))
 	return l.free.Sub(now), true
 }
 
-// Counts is what happened to packets.
+// Counts holds packet counters.
 type Counts struct {
 	Passed, Bytes                     uint64
 	Cut, Lost, Delayed, Duplicated    uint64
 	Overflowed, Unroutable, Malformed uint64
 }
 
-// Touched is how many packets a fault did something to.
+// Touched returns how many packets a fault affected.
 func (c Counts) Touched() uint64 { return c.Cut + c.Lost + c.Delayed + c.Duplicated }
 
 func (c *counters) read() Counts {
@@ -86,7 +86,7 @@ type fault struct {
 	counters
 }
 
-// routes is what the forwarding path reads; it is replaced, never changed.
+// routes is the forwarding table. It is immutable, and is replaced as a whole.
 type routes struct {
 	byAddr map[netip.Addr]*port
 	rules  map[Link][]activeRule
@@ -96,20 +96,20 @@ type port struct {
 	name string
 	addr netip.Addr
 	dev  io.ReadWriteCloser
-	mu   sync.Mutex // one writer at a time keeps packets whole on every kind of device
+	mu   sync.Mutex // serializes writes, so that packets never interleave
 }
 
-// maxWaiting bounds the packets that wait out a delay: at 1,500 bytes each they are
-// 100 MB. What is beyond is dropped and counted.
+// maxWaiting limits the number of delayed packets, to about 100 MB at 1,500 bytes each. Further packets are
+// dropped and counted.
 const maxWaiting = 65536
 
 // Switch forwards packets between ports. It is safe for concurrent use.
 type Switch struct {
-	routes atomic.Pointer[routes]
-	total  counters
-	links  sync.Map // Link → *counters
-	later  *later
-	wg     sync.WaitGroup
+	routes     atomic.Pointer[routes]
+	total      counters
+	links      sync.Map // Link → *counters
+	delayQueue *delayQueue
+	wg         sync.WaitGroup
 
 	rngMu sync.Mutex
 	rng   *rand.Rand
@@ -120,16 +120,16 @@ type Switch struct {
 	closed bool
 }
 
-// NewSwitch makes a switch whose choices (loss, jitter) come from the seed.
+// NewSwitch returns a switch whose random loss and jitter are determined by the seed.
 func NewSwitch(seed uint64) *Switch {
 	s := &Switch{faults: map[string]*fault{}, rng: rand.New(rand.NewPCG(seed, 0x5ea7))}
 	s.routes.Store(&routes{})
-	s.later = newLater(s.deliver)
+	s.delayQueue = newDelayQueue(s.deliver)
 	return s
 }
 
-// AddPort joins a device that carries IPv4 packets, one a read or write. The switch
-// closes it. An error is returned for a name or address that is taken.
+// AddPort attaches a device that carries one IPv4 packet per read or write. The switch takes ownership of the
+// device. AddPort returns an error if the name or address is already in use.
 func (s *Switch) AddPort(name string, addr netip.Addr, dev io.ReadWriteCloser) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +148,7 @@ func (s *Switch) AddPort(name string, addr netip.Addr, dev io.ReadWriteCloser) e
 	return nil
 }
 
-// Close closes all ports and waits until nothing is forwarded any more.
+// Close closes all ports and waits until forwarding has stopped.
 func (s *Switch) Close() error {
 	s.mu.Lock()
 	s.closed = true
@@ -158,12 +158,12 @@ func (s *Switch) Close() error {
 	}
 	s.mu.Unlock()
 	s.wg.Wait()
-	s.later.close()
+	s.delayQueue.close()
 	return errors.Join(errs...)
 }
 
-// Apply puts a fault on. Rules of several faults on one link add up. A fault that is
-// on already is replaced and goes on counting.
+// Apply activates a fault. If several faults have rules for one link, all of them apply. If the fault is
+// already active, its rules are replaced and its counters are kept.
 func (s *Switch) Apply(name string, rules map[Link]Rule) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,7 +176,7 @@ func (s *Switch) Apply(name string, rules map[Link]Rule) {
 	s.publish()
 }
 
-// Remove takes a fault off and returns what it did.
+// Remove deactivates a fault and returns its counters.
 func (s *Switch) Remove(name string) Counts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,7 +189,7 @@ func (s *Switch) Remove(name string) Counts {
 	return f.read()
 }
 
-// Fault returns what a fault that is on did so far.
+// Fault returns the current counters of an active fault.
 func (s *Switch) Fault(name string) Counts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +199,7 @@ func (s *Switch) Fault(name string) Counts {
 	return Counts{}
 }
 
-// RemoveAll takes every fault off.
+// RemoveAll deactivates all faults.
 func (s *Switch) RemoveAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -207,7 +207,7 @@ func (s *Switch) RemoveAll() {
 	s.publish()
 }
 
-// Total is what happened to all packets, Links the same for each link.
+// Total returns the counters for all links together.
 func (s *Switch) Total() Counts { return s.total.read() }
 
 // Links returns the counts of every link that carried a packet.
@@ -220,7 +220,7 @@ func (s *Switch) Links() map[Link]Counts {
 	return all
 }
 
-// publish makes what the forwarding path reads. The caller holds mu.
+// publish rebuilds the forwarding table. The caller holds mu.
 func (s *Switch) publish() {
 	r := &routes{byAddr: map[netip.Addr]*port{}, rules: map[Link][]activeRule{}}
 	for _, p := range s.ports {
@@ -234,7 +234,7 @@ func (s *Switch) publish() {
 	s.routes.Store(r)
 }
 
-// read forwards what a port sends, until its device is closed.
+// read forwards the packets from a port until its device is closed.
 func (s *Switch) read(p *port) {
 	buf := make([]byte, 2*MTU)
 	for {
@@ -246,7 +246,7 @@ func (s *Switch) read(p *port) {
 	}
 }
 
-// forward decides about one packet. It does not keep the slice.
+// forward delivers, delays or drops one packet. It does not retain the slice.
 func (s *Switch) forward(from *port, packet []byte) {
 	src, dst, ok := addresses(packet)
 	if !ok || src != from.addr {
@@ -266,7 +266,7 @@ func (s *Switch) forward(from *port, packet []byte) {
 		s.pass(to, packet, count)
 		return
 	}
-	copies, delay, ok := s.judge(rules, len(packet), count)
+	copies, delay, ok := s.applyRules(rules, len(packet), count)
 	if !ok {
 		return
 	}
@@ -275,16 +275,15 @@ func (s *Switch) forward(from *port, packet []byte) {
 			s.pass(to, packet, count)
 			continue
 		}
-		if !s.later.put(delay, parcel{to, append([]byte(nil), packet...), count}) {
+		if !s.delayQueue.put(delay, delivery{to, append([]byte(nil), packet...), count}) {
 			count.overflowed.Add(1)
 			s.total.overflowed.Add(1)
 		}
 	}
 }
 
-// judge applies rules to one packet and counts what they do; ok is false when it is
-// dropped.
-func (s *Switch) judge(rules []activeRule, bytes int, count *counters) (copies int, delay time.Duration, ok bool) {
+// applyRules applies the rules to one packet and updates the counters. ok is false if the packet is dropped.
+func (s *Switch) applyRules(rules []activeRule, bytes int, count *counters) (copies int, delay time.Duration, ok bool) {
 	copies = 1
 	for _, a := range rules {
 		f := &a.fault.counters
@@ -334,17 +333,17 @@ func (s *Switch) link(l Link) *counters {
 	return c.(*counters)
 }
 
-// parcel is a packet on its way.
-type parcel struct {
+// delivery is a delayed packet with its destination.
+type delivery struct {
 	to     *port
 	packet []byte
 	count  *counters
 }
 
-func (s *Switch) deliver(p parcel) { s.pass(p.to, p.packet, p.count) }
+func (s *Switch) deliver(p delivery) { s.pass(p.to, p.packet, p.count) }
 
-// pass hands a packet to its receiver. A receiver that takes no more loses it, as on
-// a real wire.
+// pass writes a packet to its destination port. As on a real network, the packet is lost if the receiver
+// cannot accept it.
 func (s *Switch) pass(to *port, packet []byte, count *counters) {
 	to.mu.Lock()
 	_, err := to.dev.Write(packet)

@@ -202,7 +202,7 @@ func TestLinksOfOneLineShareWhatItCarries(t *testing.T) {
 	if least := time.Duration(c.Delayed) * 10 * time.Millisecond; time.Since(began) < least {
 		t.Errorf("%d packets in %v, want %v at least", c.Delayed, time.Since(began), least)
 	}
-	if c.Lost == 0 || c.Delayed < uint64(lineHolds/(10*time.Millisecond)) {
-		t.Errorf("%d of %d packets lost, %d late: a line holds %v", c.Lost, sent, c.Delayed, lineHolds)
+	if c.Lost == 0 || c.Delayed < uint64(maxLineDelay/(10*time.Millisecond)) {
+		t.Errorf("%d of %d packets lost, %d late: a line holds %v", c.Lost, sent, c.Delayed, maxLineDelay)
 	}
 }

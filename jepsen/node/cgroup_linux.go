@@ -11,19 +11,17 @@ import (
 	"time"
 )
 
-// cgroupRoot is where version 1 of control groups is mounted, one directory for each
-// controller. Version 2 has no freezer, cpu and memory controller where version 1 took
-// them.
+// cgroupRoot is where cgroup v1 is mounted, with one directory per controller. The harness uses v1, because
+// the freezer, cpu and memory controllers are unavailable in v2 when v1 has claimed them.
 const cgroupRoot = "/sys/fs/cgroup"
 
-// The controllers that are used, and a file by which each is recognised.
+// controllers maps each controller that the harness uses to a file that shows it is available.
 var controllers = map[string]string{"freezer": "freezer.state", "cpu": "cpu.cfs_quota_us", "memory": "memory.limit_in_bytes"}
 
-// groups are the control groups of one node, by controller; one that the machine lacks
-// is not there.
+// groups maps each available controller to the cgroup directory of one node.
 type groups map[string]string
 
-// Controllers says which control group controllers this machine has for us.
+// Controllers reports which of the required cgroup controllers this machine has.
 func Controllers() map[string]bool {
 	has := map[string]bool{}
 	for name := range controllers {
@@ -34,13 +32,13 @@ func Controllers() map[string]bool {
 	return has
 }
 
-// makeGroups makes the groups of one node: run/node below each controller.
+// makeGroups creates the cgroups of one node, at run/node under each controller.
 func makeGroups(l *Ledger, run, node string) (groups, error) {
 	g := groups{}
 	for name := range Controllers() {
 		parent := filepath.Join(cgroupRoot, name, run)
 		dir := filepath.Join(parent, node)
-		if err := l.note(func(m *made) { m.Cgroups = append(m.Cgroups, parent, dir) }); err != nil {
+		if err := l.note(func(m *resources) { m.Cgroups = append(m.Cgroups, parent, dir) }); err != nil {
 			return nil, err
 		}
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -78,7 +76,7 @@ func writeFile(dir, file, value string) error {
 	return os.WriteFile(filepath.Join(dir, file), []byte(value), 0)
 }
 
-// freezeWait bounds freezing: a thread in the kernel is frozen when it comes out.
+// freezeWait is the timeout for freezing. A thread that is in the kernel freezes only when it returns.
 const freezeWait = 2 * time.Second
 
 func (g groups) freeze() error {
@@ -95,17 +93,17 @@ func (g groups) freeze() error {
 
 func (g groups) thaw() error { return g.set("freezer", "freezer.state", "THAWED") }
 
-// thaw thaws a group that may be one of another controller, or gone.
+// thaw unfreezes a cgroup. It does nothing if the cgroup belongs to another controller or no longer exists.
 func thaw(dir string) {
 	if _, err := os.Stat(filepath.Join(dir, "freezer.state")); err == nil {
 		_ = writeFile(dir, "freezer.state", "THAWED")
 	}
 }
 
-// removeGroup removes an empty group; that it is gone already is no error.
+// removeGroup removes an empty cgroup. It succeeds if the cgroup no longer exists.
 func removeGroup(dir string) error {
 	var err error
-	for range 50 { // the last process may still be leaving
+	for range 50 { // the last process may still be exiting
 		if err = os.Remove(dir); err == nil || errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}

@@ -18,56 +18,56 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 )
 
-// Options say what cluster to make.
+// Options configures a cluster.
 type Options struct {
-	// Run names everything that is made on the machine; Dir is where files go.
+	// Run is used in the names of all resources that the cluster creates. Dir is the directory for its files.
 	Run, Dir string
-	// Binary is the server; Env is added to its environment.
+	// Binary is the path of the server binary. Env is added to its environment.
 	Binary string
 	Env    []string
 	Nodes  int
-	// Groups are the names of the groups of clients; each gets a namespace.
+	// Groups names the client groups. Each group gets its own network namespace.
 	Groups []string
 	Seed   uint64
-	// Surprise is told of every process that ended though nobody wanted it.
+	// Surprise is called for each server process that exits unexpectedly.
 	Surprise func(*Node, Exit)
-	// RestartAfter is when such a process is started again; default 1 s.
+	// RestartAfter is the delay before restarting a server that exited unexpectedly. The default is 1 s.
 	RestartAfter time.Duration
 }
 
-// Group is a place for clients: an address, no process.
+// Group is a network namespace from which clients connect. It has an address but runs no process.
 type Group struct {
 	Name      string
 	Addr      netip.Addr
 	Namespace *network.Namespace
 }
 
-// Cluster is all nodes, groups and the switch between them.
+// Cluster holds the nodes, the client groups and the switch that connects them.
 type Cluster struct {
 	Options
 	Ledger *Ledger
 	Switch *network.Switch
 	Nodes  []*Node
 	Groups []*Group
-	// Audited says that the servers keep an audit log.
+	// Audited is true if the servers write an audit log.
 	Audited bool
 
 	gossipKey string
 	verifier  string
 
-	mu    sync.Mutex
-	guest []*Node // added while the run goes on
-	next  int
+	mu      sync.Mutex
+	invited []*Node // nodes added during the run
+	next    int
 }
 
-// The one subnet of every run. Runs do not meet: each has its own namespaces.
+// All runs use the same subnet. They do not conflict, because each run has its own namespaces.
 var subnet = [4]byte{10, 77, 0, 0}
 
-// Addresses of groups begin here, those of nodes at 1.
+// firstGroup is the last address byte of the first client group. Node addresses start at 1.
 const firstGroup = 101
 
-// New makes namespaces, switch, disks and configs. Close takes them away, also after
-// an error of a later step. Needs root.
+// New creates the namespaces, switch, disks and configuration files of a cluster. It requires root. Call
+// Close to remove them, even if a later step fails.
 func New(o Options) (_ *Cluster, err error) {
 	if o.RestartAfter == 0 {
 		o.RestartAfter = time.Second
@@ -91,7 +91,7 @@ func New(o Options) (_ *Cluster, err error) {
 	var key [32]byte
 	rand.Read(key[:])
 	c.gossipKey = base64.StdEncoding.EncodeToString(key[:])
-	c.Audited = c.knowsAudit()
+	c.Audited = c.supportsAudit()
 	for range o.Nodes {
 		n, err := c.addNode()
 		if n != nil {
@@ -114,13 +114,13 @@ func New(o Options) (_ *Cluster, err error) {
 	return c, nil
 }
 
-// namespace makes a namespace that is a port of the switch.
+// namespace creates a network namespace and attaches it to the switch.
 func (c *Cluster) namespace(name string, last byte) (*network.Namespace, netip.Addr, error) {
 	a := subnet
 	a[3] = last
 	addr := netip.AddrFrom4(a)
 	full := c.Run + "-" + name
-	if err := c.Ledger.note(func(m *made) { m.Namespaces = append(m.Namespaces, full) }); err != nil {
+	if err := c.Ledger.note(func(m *resources) { m.Namespaces = append(m.Namespaces, full) }); err != nil {
 		return nil, addr, err
 	}
 	ns, err := network.NewNamespace(full, addr)
@@ -143,8 +143,8 @@ func (c *Cluster) addGroup(name string, last byte) error {
 	return nil
 }
 
-// addNode makes the place of one node. What it returns beside an error has a disk that
-// must be closed.
+// addNode creates the namespace, disk and cgroups of a node. If it returns both a node and an error, the
+// caller must close the node's disk.
 func (c *Cluster) addNode() (*Node, error) {
 	c.next++
 	if c.next >= firstGroup {
@@ -157,7 +157,7 @@ func (c *Cluster) addNode() (*Node, error) {
 	}
 	dir := filepath.Join(c.Dir, "nodes", name)
 	mountpoint := filepath.Join(dir, "disk")
-	if err := c.Ledger.note(func(m *made) { m.Mounts = append(m.Mounts, mountpoint) }); err != nil {
+	if err := c.Ledger.note(func(m *resources) { m.Mounts = append(m.Mounts, mountpoint) }); err != nil {
 		return nil, err
 	}
 	d, err := disk.New(mountpoint, filepath.Join(dir, "backing"))
@@ -170,14 +170,14 @@ func (c *Cluster) addNode() (*Node, error) {
 	return n, err
 }
 
-// Invite makes one more node, which joins when it is started. It is not among Nodes, so
-// that nothing but its inviter meddles with it.
+// Invite creates an additional node, which joins the cluster when it is started. The node is not added to
+// Nodes, so other faults do not target it.
 func (c *Cluster) Invite() (*Node, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n, err := c.addNode()
 	if n != nil {
-		c.guest = append(c.guest, n)
+		c.invited = append(c.invited, n)
 	}
 	if err != nil {
 		return nil, err
@@ -185,25 +185,25 @@ func (c *Cluster) Invite() (*Node, error) {
 	return n, c.writeConfig(n, 0)
 }
 
-// Dismiss ends an invited node for good.
+// Dismiss permanently stops a node that Invite created.
 func (c *Cluster) Dismiss(n *Node) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i := slices.Index(c.guest, n)
+	i := slices.Index(c.invited, n)
 	if i < 0 {
 		return nil
 	}
-	c.guest = slices.Delete(c.guest, i, i+1)
+	c.invited = slices.Delete(c.invited, i, i+1)
 	return errors.Join(n.Kill(), n.Disk.Close())
 }
 
-func (c *Cluster) surprise(n *Node, e Exit) {
+func (c *Cluster) unexpectedExit(n *Node, e Exit) {
 	if c.Surprise != nil {
 		go c.Surprise(n, e) // the caller holds the node's lock
 	}
 }
 
-// writeConfig writes the config of a node; expect is how many nodes found the cluster.
+// writeConfig writes a node's configuration file. expect is the number of nodes that bootstrap the cluster.
 func (c *Cluster) writeConfig(n *Node, expect int) error {
 	var join []string
 	for _, other := range c.Nodes {
@@ -230,16 +230,16 @@ insecure: true
 	return os.WriteFile(n.Config, []byte(text), 0o600)
 }
 
-// knowsAudit asks the binary whether it can keep an audit log.
-func (c *Cluster) knowsAudit() bool {
+// supportsAudit reports whether the server binary can write an audit log.
+func (c *Cluster) supportsAudit() bool {
 	out, err := c.Command("config", "init", "-")
 	return err == nil && strings.Contains(string(out), "audit:")
 }
 
-// commandWait bounds a command of the binary that talks to nobody.
+// commandWait is the timeout for a seatkeeper command that does not use the network.
 const commandWait = 30 * time.Second
 
-// Command runs a command of the binary here, outside the namespaces.
+// Command runs a seatkeeper command outside the network namespaces.
 func (c *Cluster) Command(args ...string) ([]byte, error) {
 	cmd := exec.Command(c.Binary, args...)
 	cmd.Env = append([]string{"PATH=/usr/bin:/bin", "HOME=/nonexistent"}, c.Env...)
@@ -253,7 +253,7 @@ func (c *Cluster) Command(args ...string) ([]byte, error) {
 	return out, err
 }
 
-// vendor is who signs the licences of a run.
+// vendor is the name of the vendor that signs the licenses of a run.
 const vendor = "jepsen"
 
 func (c *Cluster) makeKeys() error {
@@ -268,18 +268,19 @@ func (c *Cluster) makeKeys() error {
 	return err
 }
 
-// Pool is one feature of a licence.
+// Pool is one feature of a license.
 type Pool struct {
 	Tenant, Feature string
 	Count           int
 	Lifespan, Grace time.Duration
-	// Share is a share rule in the licence's grammar; empty means none.
+	// Share is a share rule in license file syntax. If it is empty, seats are not shared.
 	Share string
-	// Borrow lets seats be borrowed for so long; 0: not.
+	// Borrow is the longest borrow period. If it is 0, seats cannot be borrowed.
 	Borrow time.Duration
 }
 
-// Sign makes a signed licence file of pools of one tenant. The remarks stand in it as lines.
+// Sign returns a signed license file with the given pools for one tenant. Each remark becomes a comment line
+// in the file.
 func (c *Cluster) Sign(id, tenant string, pools []Pool, remarks ...string) ([]byte, error) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %s\ncluster: any\nissued: 2026-01-01\n", id, vendor, tenant)
@@ -322,7 +323,7 @@ func (c *Cluster) Start() error {
 	return errors.Join(errs...)
 }
 
-// Addresses are the APIs of all nodes.
+// Addresses returns the API addresses of all nodes.
 func (c *Cluster) Addresses() []string {
 	var list []string
 	for _, n := range c.Nodes {
@@ -331,7 +332,7 @@ func (c *Cluster) Addresses() []string {
 	return list
 }
 
-// Node finds a node by its name or by a server id that begins with it.
+// Node returns the node with the given name or server ID, or nil.
 func (c *Cluster) Node(id string) *Node {
 	i := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n.Name == id || strings.HasPrefix(id, n.Name+"-") })
 	if i < 0 {
@@ -349,8 +350,7 @@ func (c *Cluster) Group(name string) *Group {
 	return c.Groups[i]
 }
 
-// Close ends every process and takes everything away but the files. It may be called
-// twice.
+// Close kills all processes and removes all resources except the files. It is safe to call more than once.
 func (c *Cluster) Close() error {
 	if c.Ledger == nil {
 		return nil
@@ -367,7 +367,7 @@ func (c *Cluster) Close() error {
 	for _, n := range c.Nodes {
 		errs = append(errs, n.Disk.Close())
 	}
-	for _, n := range slices.Clone(c.guest) {
+	for _, n := range slices.Clone(c.invited) {
 		errs = append(errs, c.Dismiss(n))
 	}
 	errs = append(errs, c.Ledger.Clean())

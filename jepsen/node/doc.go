@@ -1,13 +1,11 @@
-// Package node runs the servers that are judged: real processes, each in its own network
-// namespace with its data on its own fault-injecting disk.
+// Package node runs the servers under test as real processes. Each has its own network namespace, and keeps
+// its data on its own fault-injecting disk.
 //
-// Its words: a node is a place (address, disk, name) at which a process runs or does
-// not; an exit is the end of a process, wanted or not; the ledger is the file that says
-// what this run made on the machine.
+// A Node is a name, an address and a disk, for which a server process may or may not be running. A server's
+// clocks can be skewed (see Clock) without affecting the harness's own.
 //
-// Its one rule: everything that outlives this process by itself (a namespace, a mount,
-// a control group, a server) is in the ledger before it is made, so that Clean can
-// take it away after a crash of the harness too. Only what the ledger names is touched.
-//
-// Its clocks: a process's clocks can be bent (see Clock); the harness's own are not.
+// Each run has a Ledger, a file that lists every resource that could outlive the harness: namespaces, mounts,
+// cgroups and server processes. Resources are recorded there before they are created (processes right after
+// they start), so that Clean can remove them even after the harness has crashed. Clean touches only the
+// resources in the ledger.
 package node

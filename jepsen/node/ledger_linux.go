@@ -21,19 +21,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 )
 
-// LedgerDir is where the ledgers of all runs are. It is emptied by a reboot, as is what
-// they name.
+// LedgerDir holds the ledgers of all runs. A reboot clears it, along with the resources that the ledgers list.
 const LedgerDir = "/run/seatkeeper-jepsen"
 
-// Ledger says what a run made that outlives it. It is safe for concurrent use.
+// Ledger is a file that lists the resources of a run, so that they can be removed after a crash. It is safe
+// for concurrent use.
 type Ledger struct {
-	mu   sync.Mutex
-	path string
-	made made
+	mu        sync.Mutex
+	path      string
+	resources resources
 }
 
-// made is the ledger's content.
-type made struct {
+// resources is the content of a Ledger.
+type resources struct {
 	Harness    Process   `json:"harness"`
 	Namespaces []string  `json:"namespaces,omitempty"`
 	Mounts     []string  `json:"mounts,omitempty"`
@@ -41,10 +41,10 @@ type made struct {
 	Processes  []Process `json:"processes,omitempty"`
 }
 
-// Process names one process for good: a pid alone may be another one's by now.
+// Process identifies a process by its PID and start time, because a PID alone can be reused.
 type Process struct {
 	PID   int    `json:"pid"`
-	Start uint64 `json:"start"` // in clock ticks since boot, of /proc/PID/stat
+	Start uint64 `json:"start"` // clock ticks since boot, from /proc/PID/stat
 }
 
 // ProcessOf reads the start time of a process.
@@ -53,10 +53,10 @@ func ProcessOf(pid int) (Process, error) {
 	if err != nil {
 		return Process{}, err
 	}
-	// The name, in parentheses, may hold blanks and parentheses.
+	// The process name is in parentheses, and may itself contain spaces and parentheses.
 	rest := string(data)[strings.LastIndexByte(string(data), ')')+1:]
 	fields := strings.Fields(rest)
-	const startTime = 22 - 3 // the first field after the name is number 3
+	const startTime = 22 - 3 // starttime is field 22, and the first field after the name is field 3
 	if len(fields) <= startTime {
 		return Process{}, fmt.Errorf("/proc/%d/stat: too short", pid)
 	}
@@ -64,13 +64,13 @@ func ProcessOf(pid int) (Process, error) {
 	return Process{pid, start}, err
 }
 
-// Alive says whether that very process is still there.
+// Alive reports whether the same process still exists.
 func (p Process) Alive() bool {
 	now, err := ProcessOf(p.PID)
 	return err == nil && now.Start == p.Start
 }
 
-// OpenLedger begins the ledger of a run.
+// OpenLedger creates the ledger of a run.
 func OpenLedger(run string) (*Ledger, error) {
 	if err := os.MkdirAll(LedgerDir, 0o700); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func OpenLedger(run string) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Ledger{path: filepath.Join(LedgerDir, run+".json"), made: made{Harness: self}}
+	l := &Ledger{path: filepath.Join(LedgerDir, run+".json"), resources: resources{Harness: self}}
 	if _, err := os.Stat(l.path); err == nil {
 		return nil, fmt.Errorf("%s: a run of that name was not cleaned up: use the clean command", l.path)
 	}
@@ -87,7 +87,7 @@ func OpenLedger(run string) (*Ledger, error) {
 }
 
 func (l *Ledger) save() error {
-	data, err := json.MarshalIndent(l.made, "", "  ")
+	data, err := json.MarshalIndent(l.resources, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -97,11 +97,11 @@ func (l *Ledger) save() error {
 	return os.Rename(l.path+".tmp", l.path)
 }
 
-// note adds one thing.
-func (l *Ledger) note(add func(*made)) error {
+// note calls add to record a resource, and saves the ledger.
+func (l *Ledger) note(add func(*resources)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	add(&l.made)
+	add(&l.resources)
 	return l.save()
 }
 
@@ -110,30 +110,29 @@ func (l *Ledger) process(pid int) error {
 	if err != nil {
 		return err
 	}
-	return l.note(func(m *made) {
+	return l.note(func(m *resources) {
 		m.Processes = slices.DeleteFunc(m.Processes, func(p Process) bool { return !p.Alive() })
 		m.Processes = append(m.Processes, p)
 	})
 }
 
-// Clean takes away all that the ledger names and the ledger itself. It is what the end
-// of a run calls, too.
+// Clean removes all resources in the ledger, and then the ledger itself. It is also used at the normal end of a run.
 func (l *Ledger) Clean() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err := l.made.undo()
+	err := l.resources.undo()
 	if err == nil {
 		err = os.Remove(l.path)
 	}
 	return err
 }
 
-// CleanAll cleans up after every run whose harness is gone and returns their names.
+// CleanAll cleans up every run whose harness is no longer running, and returns the names of those runs.
 func CleanAll() (cleaned []string, err error) {
 	files, err := filepath.Glob(filepath.Join(LedgerDir, "*.json"))
 	for _, path := range files {
 		data, readErr := os.ReadFile(path)
-		var m made
+		var m resources
 		if readErr == nil {
 			readErr = json.Unmarshal(data, &m)
 		}
@@ -144,7 +143,7 @@ func CleanAll() (cleaned []string, err error) {
 		if running(m.Harness) {
 			continue
 		}
-		l := &Ledger{path: path, made: m}
+		l := &Ledger{path: path, resources: m}
 		if e := l.Clean(); e != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", path, e))
 			continue
@@ -154,10 +153,10 @@ func CleanAll() (cleaned []string, err error) {
 	return cleaned, err
 }
 
-// endWait bounds the end of killed processes.
-const endWait = 10 * time.Second
+// exitWait is how long killed processes may take to exit.
+const exitWait = 10 * time.Second
 
-func (m *made) undo() error {
+func (m *resources) undo() error {
 	var errs []error
 	for _, g := range m.Cgroups { // a frozen process cannot die
 		thaw(g)
@@ -168,11 +167,10 @@ func (m *made) undo() error {
 		}
 	}
 	for _, path := range m.Mounts {
-		// A process that waits for a disk which nobody serves any more cannot die before
-		// that: this makes its requests fail.
+		// A process that is blocked on a dead FUSE mount cannot exit. A forced unmount makes its requests fail.
 		_ = unix.Unmount(path, unix.MNT_FORCE)
 	}
-	for end := time.Now().Add(endWait); slices.ContainsFunc(m.Processes, running); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(exitWait); slices.ContainsFunc(m.Processes, running); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			errs = append(errs, fmt.Errorf("a process does not end: %v", m.Processes))
 			break
@@ -192,7 +190,7 @@ func (m *made) undo() error {
 	for _, name := range m.Namespaces {
 		errs = append(errs, network.DeleteNamespace(name))
 	}
-	// Longer paths first: a group is removed after those within it.
+	// Remove longer paths first, because a cgroup can be removed only after its children.
 	slices.SortFunc(m.Cgroups, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) })
 	for _, g := range slices.Compact(m.Cgroups) {
 		errs = append(errs, removeGroup(g))
@@ -200,7 +198,7 @@ func (m *made) undo() error {
 	return errors.Join(errs...)
 }
 
-// running is Alive without the zombies, which their parent reaps.
+// running is like Alive, but returns false for a zombie, which its parent will reap.
 func running(p Process) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID))
 	return err == nil && p.Alive() && !strings.Contains(string(data), ") Z ")

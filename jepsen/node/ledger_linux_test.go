@@ -32,7 +32,7 @@ func TestUndoEndsOnlyWhatItNames(t *testing.T) {
 	}
 	_, named := sleeper()
 	_, other := sleeper()
-	m := made{Processes: []Process{named, {other.PID, other.Start + 1}}}
+	m := resources{Processes: []Process{named, {other.PID, other.Start + 1}}}
 	if err := m.undo(); err != nil {
 		t.Fatal(err)
 	}

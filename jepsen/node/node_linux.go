@@ -20,17 +20,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/network"
 )
 
-// Ports of every node, on its own address.
+// The ports that every node listens on, at its own address.
 const (
 	APIPort    = 7800
 	RaftPort   = 7801
 	GossipPort = 7802
 )
 
-// stopWait is how long a server gets to stop by itself; it bounds its own steps at 9 s.
+// stopWait is how long a server may take to shut down. The server limits its own shutdown steps to 9 s.
 const stopWait = 15 * time.Second
 
-// Exit is the end of a process.
+// Exit describes how a server process exited.
 type Exit struct {
 	At       time.Time
 	Code     int
@@ -46,30 +46,31 @@ func (e Exit) String() string {
 	return "exit code " + strconv.Itoa(e.Code)
 }
 
-// ForGood says that a supervisor does not start the server again: what the packaged unit excepts.
+// ForGood reports whether the exit is permanent, which means that the packaged systemd unit would not restart
+// the server.
 func (e Exit) ForGood() bool { return e.Code == 2 || e.Code == 78 }
 
-// Node is one place for a server. Its methods may be called from several goroutines;
-// starting and ending are one at a time.
+// Node is the name, address and disk of one server. Its methods are safe for concurrent use, and starts and
+// stops are serialized.
 type Node struct {
 	Name string
 	Addr netip.Addr
 	Disk *disk.Disk
-	// Config, Log and Audit are files outside the disk: no fault touches them.
+	// Config, Log and Audit are files outside the node's disk, so faults do not affect them.
 	Config, Log, Audit string
-	// UptimeOffset moves the clocks that count since boot, from the next start on.
+	// UptimeOffset is added to the clocks that count from boot. It takes effect at the next start.
 	UptimeOffset time.Duration
-	// Env is added to the environment of the node, from the next start on.
+	// Env is added to the server's environment. It takes effect at the next start.
 	Env []string
 
 	cluster   *Cluster
 	namespace *network.Namespace
 	groups    groups
 
-	life sync.Mutex // held while starting or ending
+	life sync.Mutex // held while starting or stopping the process
 	mu   sync.Mutex
 	proc *process
-	// wanted says that a process should run: one that ends by itself is started again.
+	// wanted is true if the server should be running. If it then exits by itself, it is restarted.
 	wanted  bool
 	exits   []Exit
 	restart *time.Timer
@@ -82,10 +83,10 @@ type process struct {
 	exited chan struct{}
 }
 
-// API is host:port of the node's API.
+// API returns the host:port of the node's API.
 func (n *Node) API() string { return netip.AddrPortFrom(n.Addr, APIPort).String() }
 
-// PID is that of the running process, or 0.
+// PID returns the ID of the server process, or 0 if there is none.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -95,17 +96,17 @@ func (n *Node) PID() int {
 	return n.proc.id.PID
 }
 
-// Running says whether a process runs (or stands still, paused).
+// Running reports whether the node has a server process, even a paused one.
 func (n *Node) Running() bool { return n.PID() != 0 }
 
-// Exits are the ends of all processes so far.
+// Exits returns all process exits so far.
 func (n *Node) Exits() []Exit {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append([]Exit(nil), n.exits...)
 }
 
-// Start starts the server, unless it runs.
+// Start starts the server unless it is already running.
 func (n *Node) Start() error {
 	n.life.Lock()
 	defer n.life.Unlock()
@@ -140,7 +141,7 @@ func (n *Node) start() error {
 	n.starts++
 	id, err := ProcessOf(cmd.Process.Pid)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it has ended already, which is told elsewhere
+		return nil // the process has already exited, which n.ended reports
 	}
 	if err != nil {
 		return err
@@ -161,7 +162,7 @@ func (n *Node) start() error {
 	return err
 }
 
-// moveUptime gives the process to be a time namespace. It runs on the starting thread.
+// moveUptime creates a time namespace for the process that is about to start. It runs on the starting thread.
 func (n *Node) moveUptime() error {
 	if n.UptimeOffset == 0 {
 		return nil
@@ -174,8 +175,8 @@ func (n *Node) moveUptime() error {
 	return os.WriteFile(fmt.Sprintf("/proc/%d/timens_offsets", unix.Gettid()), []byte(text), 0)
 }
 
-// ended takes in the end of a process, and starts another after a while as a
-// supervisor would, if nobody wanted the end.
+// ended records the exit of a process. If the exit was unexpected, it restarts the server after a delay, as a
+// supervisor would.
 func (n *Node) ended(p *process, state *os.ProcessState) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -190,15 +191,15 @@ func (n *Node) ended(p *process, state *os.ProcessState) {
 	n.proc = nil
 	close(p.exited)
 	if n.wanted {
-		n.cluster.surprise(n, e)
+		n.cluster.unexpectedExit(n, e)
 	}
 	if n.wanted && !e.ForGood() {
-		n.restart = time.AfterFunc(n.cluster.RestartAfter, func() { n.revive() })
+		n.restart = time.AfterFunc(n.cluster.RestartAfter, func() { n.restartIfWanted() })
 	}
 }
 
-// revive starts a server that ended by itself, if it is still wanted.
-func (n *Node) revive() {
+// restartIfWanted restarts a server that exited by itself, unless it has been stopped since.
+func (n *Node) restartIfWanted() {
 	n.life.Lock()
 	defer n.life.Unlock()
 	n.mu.Lock()
@@ -225,7 +226,7 @@ func lastLine(path string) string {
 	return lines[len(lines)-1]
 }
 
-// Signal sends a signal to the process, if it runs.
+// Signal sends a signal to the server process. It returns an error if there is none.
 func (n *Node) Signal(s syscall.Signal) error {
 	pid := n.PID()
 	if pid == 0 {
@@ -234,10 +235,10 @@ func (n *Node) Signal(s syscall.Signal) error {
 	return syscall.Kill(pid, s)
 }
 
-// Kill ends the process at once, whatever state it is in, and waits until it is gone.
+// Kill kills the process immediately, even if it is paused or frozen, and waits until it has exited.
 func (n *Node) Kill() error { return n.end(syscall.SIGKILL) }
 
-// Stop asks the process to end, and kills it if it does not in time.
+// Stop sends SIGTERM, and kills the process if it does not exit in time.
 func (n *Node) Stop() error { return n.end(syscall.SIGTERM) }
 
 func (n *Node) end(s syscall.Signal) error {
@@ -264,7 +265,7 @@ func (n *Node) end(s syscall.Signal) error {
 			_ = syscall.Kill(p.id.PID, syscall.SIGKILL)
 		}
 	}
-	// A request that hangs in the disk would keep the process from dying.
+	// A request that is blocked on a hung disk would prevent the process from exiting.
 	hung := n.Disk.Faults()
 	if hung.Hang {
 		n.Disk.SetFaults(disk.Faults{WriteError: true, SyncError: true})
@@ -278,18 +279,18 @@ func (n *Node) end(s syscall.Signal) error {
 	}
 }
 
-// Pause stops the process as SIGSTOP does; Resume goes on.
+// Pause suspends the process with SIGSTOP, and Resume continues it.
 func (n *Node) Pause() error  { return n.Signal(syscall.SIGSTOP) }
 func (n *Node) Resume() error { return n.Signal(syscall.SIGCONT) }
 
-// Freeze stops the process by the freezer, which it cannot notice; Thaw goes on.
+// Freeze suspends the process with the cgroup freezer, which the process cannot detect. Thaw resumes it.
 func (n *Node) Freeze() error { return n.groups.freeze() }
 func (n *Node) Thaw() error   { return n.groups.thaw() }
 
-// cpuPeriod is over what time a CPU quota is shared out, in microseconds.
+// cpuPeriod is the period of a CPU quota, in microseconds.
 const cpuPeriod = 100_000
 
-// StarveCPU leaves the node a share of one processor; 0 or less means all.
+// StarveCPU limits the node to a fraction of one CPU. A share of 0 or less removes the limit.
 func (n *Node) StarveCPU(share float64) error {
 	quota := "-1"
 	if share > 0 {
@@ -298,7 +299,7 @@ func (n *Node) StarveCPU(share float64) error {
 	return n.groups.set("cpu", "cpu.cfs_quota_us", quota)
 }
 
-// Throttled is how often the CPU quota held the node up.
+// Throttled returns how often the CPU quota has throttled the node.
 func (n *Node) Throttled() int {
 	for line := range strings.Lines(n.groups.get("cpu", "cpu.stat")) {
 		if v, ok := strings.CutPrefix(strings.TrimSpace(line), "nr_throttled "); ok {
@@ -309,8 +310,8 @@ func (n *Node) Throttled() int {
 	return 0
 }
 
-// StarveMemory limits the node's memory to bytes; 0 means no limit. The error wraps EBUSY
-// when the kernel cannot take back enough of what the node has.
+// StarveMemory limits the node's memory to the given number of bytes, or removes the limit if that is 0. The
+// error wraps EBUSY if the kernel cannot reclaim enough memory.
 func (n *Node) StarveMemory(bytes int64) error {
 	value := "-1"
 	if bytes > 0 {
@@ -319,21 +320,21 @@ func (n *Node) StarveMemory(bytes int64) error {
 	return n.groups.set("memory", "memory.limit_in_bytes", value)
 }
 
-// MemoryUsed is how many bytes are charged to the node now: its heap, and the pages of
-// files that it brought in. Pages of the binary count where they were read first.
+// MemoryUsed returns the bytes charged to the node's cgroup, which are its heap and the file pages that it
+// loaded. Pages of the binary are charged to the cgroup that read them first.
 func (n *Node) MemoryUsed() int64 {
 	k, _ := strconv.ParseInt(n.groups.get("memory", "memory.usage_in_bytes"), 10, 64)
 	return k
 }
 
-// MemoryRefused is how often the memory limit was hit.
+// MemoryRefused returns how often the node has hit its memory limit.
 func (n *Node) MemoryRefused() int {
 	k, _ := strconv.Atoi(n.groups.get("memory", "memory.failcnt"))
 	return k
 }
 
-// LimitFiles lowers how many descriptors the process may have open; 0 gives back what
-// it had. It returns how many it has now.
+// LimitFiles limits how many file descriptors the process may have open, or removes the limit if it is 0. It
+// returns how many descriptors are open now.
 func (n *Node) LimitFiles(limit uint64) (open int, err error) {
 	pid := n.PID()
 	if pid == 0 {
@@ -354,7 +355,7 @@ func (n *Node) LimitFiles(limit uint64) (open int, err error) {
 	return len(entries), unix.Prlimit(pid, unix.RLIMIT_NOFILE, &set, nil)
 }
 
-// Command runs a command of the binary where the node is, while its server is stopped.
+// Command runs a seatkeeper command in the node's network namespace. The node's server must be stopped.
 func (n *Node) Command(args ...string) (out []byte, err error) {
 	err = n.namespace.Do(func() (err error) {
 		out, err = n.cluster.Command(args...)
@@ -363,13 +364,13 @@ func (n *Node) Command(args ...string) (out []byte, err error) {
 	return out, err
 }
 
-// BeforeRecovery is where the log of a node is kept that is about to be recovered and goes on
-// from index, as "debug log" shows it: what was not known to be committed counts from then on.
+// BeforeRecovery returns the path of the "debug log" output that is saved before a recovery, after which the
+// node continues at index. The recovery commits the entries in it that were not known to be committed.
 func (n *Node) BeforeRecovery(index uint64) string {
 	return filepath.Join(filepath.Dir(n.Config), fmt.Sprintf("before-%d.jsonl", index))
 }
 
-// Recoveries are the indexes from which the node went on after its recoveries.
+// Recoveries returns the log index at which the node continued after each of its recoveries.
 func (n *Node) Recoveries() (list []uint64) {
 	files, _ := filepath.Glob(filepath.Join(filepath.Dir(n.Config), "before-*.jsonl"))
 	for _, f := range files {
@@ -382,5 +383,5 @@ func (n *Node) Recoveries() (list []uint64) {
 	return list
 }
 
-// DataDir is the node's data directory as the server sees it.
+// DataDir returns the path of the node's data directory on the mounted disk.
 func (n *Node) DataDir() string { return filepath.Join(n.Disk.Mountpoint, "data") }

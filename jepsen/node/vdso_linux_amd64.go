@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// routine takes the place of __vdso_clock_gettime(clockid edi, timespec *rsi): it asks
-// the kernel and bends the answer for the wall clock (0) and the monotonic clock (1) by
-// the row of the table that follows it.
+// routine replaces __vdso_clock_gettime(clockid edi, timespec *rsi). It makes the system
+// call, and then skews the result for the wall clock (0) or the monotonic clock (1) with
+// that clock's row in the table that follows the code.
 //
 //	mov  r8d, edi ; mov eax, 228 ; syscall ; test eax, eax ; jnz done
 //	mov  rax, [rsi] ; imul rax, rax, 1000000000 ; add rax, [rsi+8] ; mov r9, rax
@@ -61,7 +61,7 @@ func assemble() []byte {
 		0x31, 0xc0, // good: xor eax, eax
 		0xc3, // done: ret
 	}
-	const jnzAt, leaAt, jaAt = 13, 34, 43 // of the bytes after the opcodes
+	const jnzAt, leaAt, jaAt = 13, 34, 43 // offsets of the operands to patch
 	done, good := len(head)-1, len(head)-3
 	head[jnzAt] = byte(done - (jnzAt + 1))
 	head[jaAt] = byte(good - (jaAt + 1))
@@ -72,7 +72,7 @@ func assemble() []byte {
 	return append(append(head, make([]byte, table-len(head))...), make([]byte, 48)...)
 }
 
-// patchClock puts the routine into a process that stands still.
+// patchClock writes the routine into the vDSO of a stopped process.
 func patchClock(pid int) (*clock, error) {
 	start, end, err := vdsoOf(pid)
 	if err != nil {
@@ -87,7 +87,7 @@ func patchClock(pid int) (*clock, error) {
 	if _, err := mem.ReadAt(image, int64(start)); err != nil {
 		return nil, fmt.Errorf("vDSO of %d: %w", pid, err)
 	}
-	at, size, err := roomFor(image)
+	at, size, err := patchArea(image)
 	if err != nil {
 		return nil, err
 	}
@@ -100,9 +100,9 @@ func patchClock(pid int) (*clock, error) {
 	return &clock{table: start + at + table}, nil
 }
 
-// roomFor finds __vdso_clock_gettime and how much may be written over from there: up
-// to the next function that a Go program calls.
-func roomFor(image []byte) (at, size uint64, err error) {
+// patchArea returns the offset of __vdso_clock_gettime and how many bytes may be overwritten there, which is
+// up to the next function that a Go program calls.
+func patchArea(image []byte) (at, size uint64, err error) {
 	file, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
 		return 0, 0, fmt.Errorf("vDSO: %w", err)
@@ -119,7 +119,7 @@ func roomFor(image []byte) (at, size uint64, err error) {
 	if at == 0 {
 		return 0, 0, fmt.Errorf("vDSO: no __vdso_clock_gettime")
 	}
-	// Functions after it that nobody here calls may go, too.
+	// The following functions may be overwritten too, because the server does not call them.
 	unused := map[string]bool{"__vdso_clock_getres": true, "clock_getres": true, "clock_gettime": true,
 		"__vdso_clock_gettime": true, "__vdso_time": true, "time": true, "__vdso_getcpu": true, "getcpu": true}
 	end := uint64(len(image))
@@ -150,7 +150,7 @@ func vdsoOf(pid int) (start, end uint64, err error) {
 	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
 }
 
-// write puts the rows into the table.
+// write stores the current rows in the process's table.
 func (c *clock) write(pid int) error {
 	mem, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", pid), os.O_RDWR, 0)
 	if err != nil {
@@ -167,24 +167,24 @@ func (c *clock) write(pid int) error {
 	return err
 }
 
-// clockReadings are the true clocks as the process to be bent sees them.
+// clockReadings returns the unskewed clocks as the node's process sees them.
 func (n *Node) clockReadings() (mono, wall int64) {
 	var ts unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts)
 	return ts.Nano() + int64(n.UptimeOffset.Truncate(time.Second)), time.Now().UnixNano()
 }
 
-// stillTries bounds how often a process is stopped until no thread is in its vDSO.
-const stillTries = 100
+// maxStopAttempts limits the attempts to stop a process while none of its threads is in the vDSO.
+const maxStopAttempts = 100
 
-// standStill stops the process at a moment when no thread runs in the vDSO; the
-// function it returns lets it go on.
-func (n *Node) standStill(pid int) (func(), error) {
+// stopOutsideVDSO stops the process at a moment when none of its threads is in the vDSO. The returned
+// function resumes it.
+func (n *Node) stopOutsideVDSO(pid int) (func(), error) {
 	start, end, err := vdsoOf(pid)
 	if err != nil {
 		return nil, err
 	}
-	for range stillTries {
+	for range maxStopAttempts {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 			return nil, err
 		}
@@ -201,15 +201,15 @@ func (n *Node) standStill(pid int) (func(), error) {
 	return nil, fmt.Errorf("process %d: some thread was always reading the clock", pid)
 }
 
-// outside waits until every thread stands still and says whether none is between start
-// and end. A thread in the kernel returns to where it called from, so its place counts.
+// outside waits until all threads have stopped, and reports whether all of their program counters are outside
+// [start, end). For a thread in a system call, it uses the return address.
 func outside(pid int, start, end uint64) (bool, error) {
 	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
 		return false, err
 	}
 	for _, t := range tasks {
-		pc, err := standing(pid, t.Name())
+		pc, err := stoppedPC(pid, t.Name())
 		if err != nil {
 			return false, err
 		}
@@ -220,15 +220,15 @@ func outside(pid int, start, end uint64) (bool, error) {
 	return true, nil
 }
 
-// standing waits until one thread stands still and returns its program counter.
-func standing(pid int, tid string) (uint64, error) {
+// stoppedPC waits until a thread has stopped, and returns its program counter.
+func stoppedPC(pid int, tid string) (uint64, error) {
 	for end := time.Now().Add(freezeWait); time.Now().Before(end); time.Sleep(100 * time.Microsecond) {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/syscall", pid, tid))
 		if err != nil {
 			return 0, err
 		}
 		fields := strings.Fields(string(text))
-		if len(fields) < 2 { // "running"
+		if len(fields) < 2 { // the file contains only "running"
 			continue
 		}
 		return strconv.ParseUint(strings.TrimPrefix(fields[len(fields)-1], "0x"), 16, 64)

@@ -8,4 +8,4 @@ func (c *clock) write(int) error { return ErrNoClock }
 
 func (n *Node) clockReadings() (mono, wall int64) { return 0, 0 }
 
-func (n *Node) standStill(int) (func(), error) { return nil, ErrNoClock }
+func (n *Node) stopOutsideVDSO(int) (func(), error) { return nil, ErrNoClock }

@@ -13,7 +13,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// compareBuilds runs one benchmark with two builds of Seatkeeper in turn.
+// compareBuilds runs one benchmark alternately with two builds of Seatkeeper.
 func compareBuilds(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("builds", flag.ContinueOnError)
 	rounds := flags.Int("rounds", 6, "how often each build is measured")
@@ -40,7 +40,7 @@ func compareBuilds(ctx context.Context, args []string) error {
 	return printChanges(os.Stdout, c.results, flags.Arg(0), flags.Arg(1))
 }
 
-// printChanges shows every figure of the run after as a multiple of the run before.
+// printChanges prints each figure of the run after as a ratio to the same figure of the run before.
 func printChanges(w io.Writer, r *results, before, after string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "AFTER / BEFORE\tRATE OR VALUE\tP50\tP99")

@@ -17,15 +17,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// results are everything that one comparison showed; the page is made from them alone.
+// results holds all measurements of one comparison. The page is generated from it alone.
 type results struct {
 	Began, Ended time.Time
 	Quick        bool
-	// Commands as they ran, in order, without repetitions.
+	// Commands lists the distinct commands that ran, in order.
 	Commands []string
-	// Rounds hold the runs that are compared, by name; all systems are in each.
+	// Rounds holds the reports of each round by run name. Every round measures all systems.
 	Rounds []map[string]*load.Report
-	// Single runs are of Seatkeeper alone, most of them one each.
+	// Single holds the reports of the benchmarks that measure only Seatkeeper, by run name.
 	Single map[string][]*load.Report
 }
 
@@ -38,23 +38,23 @@ const (
 	runRedis     = "redis"
 )
 
-// plan says how long everything takes.
+// plan holds the sizes and durations of the benchmarks.
 type plan struct {
 	rounds             int
 	clients, beatCount string
-	duration, warmup   string // of a step of cycles
-	beatTime, beatWarm string // of a step of heartbeats
+	duration, warmup   string // for each step of the cycle benchmark
+	beatTime, beatWarm string // for each step of the heartbeat benchmark
 	probe              string
 	sessions           string
-	singleTime         string // of a step of the runs that are of Seatkeeper alone
-	surgeTime          string // of a step of a surge, of which there are three
+	singleTime         string // for each step of the Seatkeeper-only benchmarks
+	surgeTime          string // for each step of the surge benchmark
 
 	kills, leases, fall        string
 	steadyRate, steadySessions string
 	expiryLife                 string
 }
 
-// The full plan ends within 25 minutes on two quiet cores.
+// The full plan finishes within 25 minutes on two idle cores.
 var (
 	fullPlan = plan{rounds: 3, clients: "1,64,256", beatCount: "1,64", duration: "4s", warmup: "1s", beatTime: "3s", beatWarm: "1s", probe: "1500ms",
 		sessions: "20000", kills: "50", leases: "1000000", fall: "100000", steadySessions: "100000", steadyRate: "2500", singleTime: "10s", surgeTime: "10s", expiryLife: "30s"}
@@ -62,7 +62,7 @@ var (
 		sessions: "2000", kills: "5", leases: "50000", fall: "10000", steadySessions: "5000", steadyRate: "125", singleTime: "2s", surgeTime: "1s", expiryLife: "10s"}
 )
 
-// comparison is one on its way.
+// comparison is a comparison in progress.
 type comparison struct {
 	plan       plan
 	seatkeeper string
@@ -123,8 +123,8 @@ func compare(ctx context.Context, args []string) error {
 	return nil
 }
 
-// run measures everything: the systems in turn, round after round, so that a machine
-// that changes meanwhile changes for all of them.
+// run performs all measurements. It alternates between the systems in each round, so that changes in the
+// machine's speed affect all of them.
 func (c *comparison) run(ctx context.Context, keep string) error {
 	var err error
 	if c.self, err = os.Executable(); err != nil {
@@ -156,14 +156,14 @@ func (c *comparison) run(ctx context.Context, keep string) error {
 	}
 	for i := range p.rounds {
 		if i > 0 {
-			slices.Reverse(round) // A B B A: nobody is always the one who comes after
+			slices.Reverse(round) // A B B A order, so that no system always runs after the same one
 		}
 		if i < len(r.Rounds) {
 			continue
 		}
 		got := map[string]*load.Report{}
 		for _, each := range round {
-			c.say("round %d of %d: %s", i+1, p.rounds, each.name)
+			c.progress("round %d of %d: %s", i+1, p.rounds, each.name)
 			if got[each.name], err = c.measure(ctx, each.args); err != nil {
 				return err
 			}
@@ -177,8 +177,8 @@ func (c *comparison) run(ctx context.Context, keep string) error {
 	for name, reports := range r.Single {
 		done[name] = len(reports)
 	}
-	// A p99 is of a few moments, and those of a machine that others use too: what it is
-	// compared with needs company.
+	// Run these benchmarks three times, because a single p99 depends on a few samples and is noisy on a
+	// shared machine.
 	steady := ours("heartbeat", "--form", "unary", "--clients", "64", "--sessions", p.steadySessions, "--rate", p.steadyRate, "--duration", p.singleTime, "--warmup", p.warmup)
 	surge := ours("surge", "--duration", p.surgeTime, "--warmup", p.warmup, "--server-cpus", "0", "--client-cpus", "1")
 	million := ours("million", "--leases", p.leases, "--expiring", p.fall, "--duration", p.singleTime, "--warmup", p.warmup, "--lifespan", p.expiryLife)
@@ -201,7 +201,7 @@ func (c *comparison) run(ctx context.Context, keep string) error {
 			done[each.name]--
 			continue
 		}
-		c.say("%s", each.name)
+		c.progress("%s", each.name)
 		report, err := c.measure(ctx, each.args)
 		if err != nil {
 			return err
@@ -214,7 +214,7 @@ func (c *comparison) run(ctx context.Context, keep string) error {
 	return nil
 }
 
-// keep writes what was measured so far.
+// keep saves the results so far to a file.
 func (r *results) keep(file string) error {
 	r.Ended = time.Now().UTC().Truncate(time.Second)
 	data, err := json.MarshalIndent(r, "", " ")
@@ -224,7 +224,7 @@ func (r *results) keep(file string) error {
 	return os.WriteFile(file, data, 0o644)
 }
 
-func (c *comparison) say(format string, args ...any) {
+func (c *comparison) progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "%6s  %s\n", time.Since(c.results.Began).Round(time.Second), fmt.Sprintf(format, args...))
 }
 
@@ -235,14 +235,14 @@ func (c *comparison) measure(ctx context.Context, args []string) (*load.Report, 
 		c.results.Commands = append(c.results.Commands, line)
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	// An interrupt lets it end its servers.
+	// Send an interrupt instead of killing the command, so that it can stop its servers.
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 30 * time.Second
-	var complaint bytes.Buffer
-	cmd.Stderr = &complaint
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w: %s", line, err, strings.TrimSpace(complaint.String()))
+		return nil, fmt.Errorf("%s: %w: %s", line, err, strings.TrimSpace(stderr.String()))
 	}
 	r := &load.Report{}
 	if err := json.Unmarshal(out, r); err != nil {

@@ -1,12 +1,11 @@
-// Command peers measures the systems that Seatkeeper is compared with, and compares.
+// Command peers benchmarks etcd and Redis, and compares Seatkeeper with them.
 //
-// It is a module of its own, so that those systems and their clients stay out of the
-// main one. The load, the clock and the report are those of bench/load; a peer is only
-// a way to start its servers and a few workers that do there what a checkout does here.
-// Servers are real processes on loopback with their data on the same disk, fsync on,
-// and every setting as it comes.
+// It is a separate module, so that those systems and their clients are not dependencies of the main module. Load
+// generation, timing and the report format come from bench/load. For each system, this package adds only the code to
+// start its servers and the workers that perform the equivalent of a checkout. The servers are real processes on
+// loopback. They keep their data on the same disk, with fsync enabled and otherwise default settings.
 //
-//	peers run -system etcd|redis …        one peer, prints a report
-//	peers compare …                       all in turn, writes docs/benchmarks.md and plots
-//	peers builds BEFORE AFTER cycle …     two builds of Seatkeeper in turn, prints their ratios
+//	peers run -system etcd|redis …        benchmark one system and print a report
+//	peers compare …                       benchmark all systems, write docs/benchmarks.md and the plots
+//	peers builds BEFORE AFTER cycle …     alternate between two Seatkeeper builds and print the ratios
 package main

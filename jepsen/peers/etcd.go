@@ -20,18 +20,18 @@ import (
 
 const (
 	members = 3
-	// clientsPerConn is as many as bench uses for Seatkeeper.
+	// clientsPerConn matches the value that "seatkeeper bench" uses.
 	clientsPerConn = 32
-	// leaseTTL in seconds is the lifespan of Seatkeeper's default profile.
+	// leaseTTL is Seatkeeper's default lease TTL, in seconds.
 	leaseTTL = 120
-	// streamWindow is as many messages on their way as bench uses on a stream.
+	// streamWindow is the number of messages in flight on a stream, as in "seatkeeper bench".
 	streamWindow = 64
-	// callBound is how long a cycle or a heartbeat may take, as bench bounds its calls: both
-	// send deadlines.
-	callBound = 10 * time.Second
+	// callTimeout is the timeout of a cycle or heartbeat. It matches "seatkeeper bench", so that both systems
+	// pay for sending deadlines.
+	callTimeout = 10 * time.Second
 )
 
-// etcdMember is one server process.
+// etcdMember runs one etcd server in this process.
 func etcdMember(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("etcd-member", flag.ContinueOnError)
 	name := flags.String("name", "", "")
@@ -42,7 +42,7 @@ func etcdMember(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	cfg := embed.NewConfig() // as it comes: fsync on
+	cfg := embed.NewConfig() // the default settings, which enable fsync
 	cfg.Name, cfg.Dir, cfg.InitialCluster, cfg.LogLevel = *name, *dir, *cluster, "error"
 	clientURL, peerURL := url.URL{Scheme: "http", Host: *client}, url.URL{Scheme: "http", Host: *peer}
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{clientURL}, []url.URL{clientURL}
@@ -108,18 +108,18 @@ func startEtcd(ctx context.Context, o options) (*peer, error) {
 	}, nil
 }
 
-// etcd is the way to the cluster.
+// etcd holds the client endpoints of an etcd cluster.
 type etcd struct {
 	endpoints []string
-	leader    []string // of one
+	leader    []string // the leader's endpoint only
 }
 
 func dialEtcd(endpoints ...string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: 5 * time.Second,
-		Logger: zap.NewNop()}) // while members start, every failed try would be logged
+		Logger: zap.NewNop()}) // otherwise each failed attempt is logged while the members start
 }
 
-// find finds the leader: clients that ask another member pay for the detour.
+// find finds the leader, because requests to other members need an extra hop.
 func (e *etcd) find(ctx context.Context) error {
 	for _, endpoint := range e.endpoints {
 		c, err := dialEtcd(endpoint)
@@ -146,13 +146,13 @@ func (e *etcd) find(ctx context.Context) error {
 	return nil
 }
 
-// etcdClient is one client with the connection it shares.
+// etcdClient is one benchmark client. Several clients share a connection.
 type etcdClient struct {
 	*clientv3.Client
 	key string
 }
 
-// clientsOf makes clients that know these members.
+// clientsOf returns a function that creates clients connected to the given endpoints.
 func clientsOf(endpoints []string, make func(*etcdClient) load.Worker) func(context.Context, int) (load.Maker, func(), error) {
 	return func(_ context.Context, n int) (load.Maker, func(), error) {
 		var conns []*clientv3.Client
@@ -181,7 +181,7 @@ func clientsOf(endpoints []string, make func(*etcdClient) load.Worker) func(cont
 
 func (c *etcdClient) Close(context.Context) {}
 
-// take puts the seat's key if nobody has it.
+// take creates the seat's key, and fails if the key already exists.
 func (c *etcdClient) take(ctx context.Context, id clientv3.LeaseID) error {
 	r, err := c.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(c.key), "=", 0)).
 		Then(clientv3.OpPut(c.key, "holder", clientv3.WithLease(id))).Commit()
@@ -191,13 +191,13 @@ func (c *etcdClient) take(ctx context.Context, id clientv3.LeaseID) error {
 	return err
 }
 
-// leaseEach makes a lease for each checkout and revokes it at check-in.
+// leaseEach creates an etcd lease for each checkout and revokes it at check-in.
 type leaseEach struct{ *etcdClient }
 
 func newLeaseEach(c *etcdClient) load.Worker { return &leaseEach{c} }
 
 func (w *leaseEach) Do(ctx context.Context, m *load.Meter) error {
-	ctx, cancel := context.WithTimeout(ctx, callBound)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	began := m.Start()
 	l, err := w.Grant(ctx, leaseTTL)
@@ -216,7 +216,7 @@ func (w *leaseEach) Do(ctx context.Context, m *load.Meter) error {
 	return nil
 }
 
-// leaseOnce has one lease for its session; each seat is a transaction.
+// leaseOnce uses one etcd lease for its whole session. Each checkout and check-in is one transaction.
 type leaseOnce struct {
 	*etcdClient
 	lease clientv3.LeaseID
@@ -233,7 +233,7 @@ func (w *leaseOnce) open(ctx context.Context) error {
 }
 
 func (w *leaseOnce) Do(ctx context.Context, m *load.Meter) error {
-	ctx, cancel := context.WithTimeout(ctx, callBound)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	began := m.Start()
 	if err := w.take(ctx, w.lease); err != nil {
@@ -253,7 +253,7 @@ func (w *leaseOnce) Do(ctx context.Context, m *load.Meter) error {
 
 func (w *leaseOnce) Close(ctx context.Context) { _, _ = w.Revoke(ctx, w.lease) }
 
-// keepAlive renews its lease by one call each.
+// keepAlive renews its lease with one unary call per heartbeat.
 type keepAlive struct {
 	*etcdClient
 	lease clientv3.LeaseID
@@ -270,7 +270,7 @@ func (w *keepAlive) open(ctx context.Context) error {
 }
 
 func (w *keepAlive) Do(ctx context.Context, _ *load.Meter) error {
-	ctx, cancel := context.WithTimeout(ctx, callBound)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	_, err := w.KeepAliveOnce(ctx, w.lease)
 	return err
@@ -278,8 +278,7 @@ func (w *keepAlive) Do(ctx context.Context, _ *load.Meter) error {
 
 func (w *keepAlive) Close(ctx context.Context) { _, _ = w.Revoke(ctx, w.lease) }
 
-// keepAliveStream renews its lease on a stream with many messages on their way.
-// Answers come in order.
+// keepAliveStream renews its lease on a stream with many messages in flight. Responses arrive in order.
 type keepAliveStream struct {
 	*etcdClient
 	lease  clientv3.LeaseID

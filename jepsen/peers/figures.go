@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// Names of the rows and values of Seatkeeper's reports that the page looks for. A test of
-// package bench compares them with what the reports have.
+// The names of the rows and values that the page reads from Seatkeeper's reports. A test in package bench
+// checks that the reports contain them.
 const (
 	rowFailover       = "failover"
 	valueSteadyCores  = "cores of the leader, heartbeat unary, 64 clients"
@@ -25,10 +25,10 @@ const (
 	valuePoliteServed = "polite aggressors that were served"
 )
 
-// quietRows are what is measured beside each kind of aggressor.
+// quietRows names the report rows for the quiet tenant, one for each kind of competing load.
 var quietRows = []string{"quiet tenant beside polite ones", "quiet tenant beside rude ones", "quiet tenant beside streamed ones", "quiet clients in the tenant of a greedy one"}
 
-// single is a value of the runs that are of Seatkeeper alone, divided by unit.
+// single returns a named value from each Seatkeeper-only run, divided by unit.
 func (r *results) single(run, name string, unit float64) (s spread) {
 	for _, report := range r.Single[run] {
 		if v, ok := report.Find(name); ok {
@@ -38,7 +38,7 @@ func (r *results) single(run, name string, unit float64) (s spread) {
 	return s
 }
 
-// singleRow is a field of a row of such runs, divided by unit.
+// singleRow returns a field of a named row from each Seatkeeper-only run, divided by unit.
 func (r *results) singleRow(run, name string, f field, unit float64) (s spread) {
 	for _, report := range r.Single[run] {
 		if row, ok := report.Row(name, 0); ok {
@@ -48,7 +48,7 @@ func (r *results) singleRow(run, name string, f field, unit float64) (s spread) 
 	return s
 }
 
-// setting is a number that a run was told.
+// setting returns a numeric parameter of a Seatkeeper-only run.
 func (r *results) setting(run, name string) float64 {
 	if reports := r.Single[run]; len(reports) > 0 {
 		n, _ := strconv.ParseFloat(reports[0].Settings[name], 64)
@@ -57,13 +57,13 @@ func (r *results) setting(run, name string) float64 {
 	return 0
 }
 
-// figure is one line of the page.
+// figure is one row of a table on the page.
 type figure struct {
 	what string
 	got  spread
 }
 
-// comparedRow is a rate of Seatkeeper and the rate of another system that it is compared with.
+// comparedRow pairs a rate of Seatkeeper with the corresponding rate of another system.
 type comparedRow struct {
 	what, other  string
 	ours, theirs spread
@@ -88,7 +88,7 @@ func (r *results) heartbeatRows() (list []comparedRow) {
 	return list
 }
 
-// otherRows compare with what does less for a seat than etcd's usual clients.
+// otherRows compares Seatkeeper with setups that do less work per seat than etcd's usual clients.
 func (r *results) otherRows() (list []comparedRow) {
 	for _, n := range r.clients(sdk) {
 		list = append(list, comparedRow{sdk.title + ", " + count(n), "one Redis node", r.of(sdk, n, perSecond), r.of(redisOne, n, perSecond)})

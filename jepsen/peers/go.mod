@@ -82,8 +82,8 @@ require (
 
 replace github.com/seatkeeper/seatkeeper => ../..
 
-// etcd is measured as it is released: with its own versions, not with newer ones that
-// the module above asks for.
+// Measure etcd with the dependency versions that it was released with, not with the newer
+// ones that the main module requires.
 replace (
 	go.etcd.io/bbolt => go.etcd.io/bbolt v1.4.3
 	google.golang.org/grpc => google.golang.org/grpc v1.83.2

@@ -27,7 +27,7 @@ func main() {
 	}
 }
 
-// commands by name; the servers are started by the program itself.
+// commands maps names to subcommands. etcd-member is internal: the program runs it to start an etcd server.
 var commands = map[string]func(context.Context, []string) error{
 	"run":         runPeer,
 	"compare":     compare,
@@ -44,7 +44,7 @@ func run(ctx context.Context, args []string) error {
 	return errors.New("use: peers run|compare|builds (-h says more)")
 }
 
-// options are those of one run of one peer.
+// options configures the benchmark of one system.
 type options struct {
 	clients, heartbeats []int
 	warmup, duration    time.Duration
@@ -52,20 +52,20 @@ type options struct {
 	dir                 string
 }
 
-// peer is a system under load.
+// peer is a running system under test.
 type peer struct {
 	version string
-	// steps are measured one after the other for each number of clients.
+	// steps are measured in sequence, each with every number of clients.
 	steps []step
 	notes []string
 	close func()
 }
 
-// step is one workload; a heartbeat has numbers of clients and a length of its own.
+// step is one workload. Heartbeat steps use separate client counts and a separate duration.
 type step struct {
 	name      string
 	heartbeat bool
-	// open makes what the clients share; the returned function closes it.
+	// open creates the connections that the clients share. The returned function closes them.
 	open func(ctx context.Context, clients int) (load.Maker, func(), error)
 }
 
@@ -154,7 +154,7 @@ func numbers(list string) ([]int, error) {
 	return ns, nil
 }
 
-// moduleVersion is the version of a module in this binary, replacements counted.
+// moduleVersion returns the version of a module in this binary, taking replace directives into account.
 func moduleVersion(path string) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

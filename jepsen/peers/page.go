@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// markdown is a page that is being written.
+// markdown is a buffer for the generated page.
 type markdown struct{ bytes.Buffer }
 
 func (m *markdown) line(format string, args ...any) { fmt.Fprintf(m, format+"\n", args...) }
@@ -26,7 +26,7 @@ func (m *markdown) figures(list []figure) {
 	}
 }
 
-// page makes the page of benchmarks; plots is the path from there to their folder.
+// page generates the benchmarks page. plots is the path of the plot directory, relative to the page.
 func page(r *results, plots string) []byte {
 	m := &markdown{}
 	m.line("<!-- Written by make bench. Do not edit: measure again. -->\n# Benchmarks\n")
@@ -64,7 +64,7 @@ the clients the other.`, r.setting("surge", "aggressive"))
 	return m.Bytes()
 }
 
-// slower names every comparison that Seatkeeper loses.
+// slower lists every comparison in which Seatkeeper is slower.
 func (m *markdown) slower(r *results) {
 	m.line("\n## Where others are faster\n")
 	for _, row := range slices.Concat(r.cycleRows(), r.heartbeatRows()) {

@@ -19,7 +19,7 @@ import (
 
 const plotWidth, plotHeight = 8 * vg.Inch, 4 * vg.Inch
 
-// colours that people who see few of them can tell apart (Okabe and Ito).
+// colours is a palette for readers with color blindness (Okabe and Ito).
 var colours = []color.Color{
 	color.RGBA{0, 114, 178, 255}, color.RGBA{213, 94, 0, 255}, color.RGBA{230, 159, 0, 255},
 	color.RGBA{0, 158, 115, 255}, color.RGBA{204, 121, 167, 255}, color.RGBA{86, 180, 233, 255},
@@ -27,7 +27,7 @@ var colours = []color.Color{
 	color.RGBA{170, 170, 170, 255},
 }
 
-// line is one line of a plot: points with their spread at the places of the x axis.
+// line is one line of a plot. It has the measurements y at the x axis positions at.
 type line struct {
 	title string
 	at    []int
@@ -69,7 +69,7 @@ func drawPlots(r *results, dir string) error {
 	return drawSurge(r, dir)
 }
 
-// drawSurge shows what the quiet tenant feels.
+// drawSurge plots the latency of the quiet tenant.
 func drawSurge(r *results, dir string) error {
 	reports := r.Single["surge"]
 	if len(reports) == 0 {
@@ -91,7 +91,7 @@ func drawSurge(r *results, dir string) error {
 		[]string{"p50", "p90", "p95", "p99", "max"}, lines)
 }
 
-// drawLines draws one plot. Rates differ by magnitudes: the y axis is logarithmic.
+// drawLines draws one plot. The y axis is logarithmic, because the rates differ by orders of magnitude.
 func drawLines(file, title, xTitle, yTitle string, names []string, lines []line) error {
 	p := plot.New()
 	p.Title.Padding = vg.Points(6)
@@ -99,7 +99,7 @@ func drawLines(file, title, xTitle, yTitle string, names []string, lines []line)
 	p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
 	p.NominalX(names...)
 	p.X.Min, p.X.Max = -0.3, float64(len(names))-0.7
-	// Text to the right of its line: where a reader's font is wider, it still fits.
+	// Put the legend on the left, so that its text still fits if the reader's font is wider.
 	p.Legend.Top, p.Legend.Left = false, true
 	p.Legend.XOffs, p.Legend.Padding = vg.Points(4), vg.Points(2)
 	grid := plotter.NewGrid()
@@ -113,7 +113,7 @@ func drawLines(file, title, xTitle, yTitle string, names []string, lines []line)
 		}
 		points := &spreadPoints{}
 		for k, at := range l.at {
-			// A little beside each other, or whiskers hide one another.
+			// Offset the lines slightly, so that their error bars do not overlap.
 			points.add(float64(at)+0.03*(float64(i)-float64(len(lines)-1)/2), l.y[k])
 			least = min(least, points.low(k))
 		}
@@ -131,7 +131,7 @@ func drawLines(file, title, xTitle, yTitle string, names []string, lines []line)
 		p.Add(drawn, dots, whiskers)
 		p.Legend.Add(l.title, drawn, dots)
 	}
-	// Room below the lines for the legend.
+	// Leave room for the legend below the lines.
 	p.Y.Min = least / math.Pow(2, 1+float64(len(lines)))
 	canvas := vgsvg.New(plotWidth, plotHeight)
 	const margin = 8
@@ -144,7 +144,7 @@ func drawLines(file, title, xTitle, yTitle string, names []string, lines []line)
 	return errors.Join(err, f.Close())
 }
 
-// spreadPoints are medians with the distance to the least and the most.
+// spreadPoints holds medians, with error bars from the minimum to the maximum.
 type spreadPoints struct {
 	plotter.XYs
 	plotter.YErrors

@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// readyBound is how long servers may take to serve, stopBound to end before they
-	// are killed.
-	readyBound = 30 * time.Second
-	stopBound  = 10 * time.Second
+	// readyTimeout is how long servers may take to become ready. stopTimeout is how long they may take to
+	// exit before they are killed.
+	readyTimeout = 30 * time.Second
+	stopTimeout  = 10 * time.Second
 )
 
-// process is a server that was started here.
+// process is a server process that this program started.
 type process struct {
 	cmd    *exec.Cmd
 	log    string
 	exited chan struct{}
 }
 
-// startProcess starts a server with its output in a log in dir. It ends with us,
-// whatever becomes of us.
+// startProcess starts a server and writes its output to a log file in dir. The server is killed when this
+// process exits, even after a crash.
 func startProcess(dir, name, binary string, args ...string) (*process, error) {
 	p := &process{cmd: exec.Command(binary, args...), log: filepath.Join(dir, name+".log"), exited: make(chan struct{})}
 	log, err := os.Create(p.log)
@@ -40,7 +40,7 @@ func startProcess(dir, name, binary string, args ...string) (*process, error) {
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	started := make(chan error, 1)
 	go func() {
-		// The kernel ends the child with the thread that started it: that must stay.
+		// The kernel kills the child when the thread that started it exits, so keep this thread alive.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := p.cmd.Start()
@@ -57,13 +57,13 @@ func (p *process) stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-p.exited:
-	case <-time.After(stopBound):
+	case <-time.After(stopTimeout):
 		_ = p.cmd.Process.Kill()
 		<-p.exited
 	}
 }
 
-// self starts a server that is a command of this program.
+// self starts a server by running a subcommand of this program.
 func self(dir, name string, args ...string) (*process, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -78,9 +78,9 @@ func stopAll(list []*process) {
 	}
 }
 
-// waitReady asks until check has no objection.
+// waitReady polls check until it succeeds, a server exits, or the timeout passes.
 func waitReady(ctx context.Context, list []*process, check func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, readyBound)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
 		err := check(ctx)
@@ -97,13 +97,13 @@ func waitReady(ctx context.Context, list []*process, check func(context.Context)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not ready within %s: %w", readyBound, err)
+			return fmt.Errorf("not ready within %s: %w", readyTimeout, err)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
 
-// freeAddresses finds n addresses of loopback that nobody listens on.
+// freeAddresses returns n loopback addresses with unused ports.
 func freeAddresses(n int) ([]string, error) {
 	var list []string
 	for range n {
@@ -111,7 +111,7 @@ func freeAddresses(n int) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close() // all at the end, so that all are different
+		defer l.Close() // keep all listeners open until the end, so that the ports differ
 		list = append(list, net.JoinHostPort("127.0.0.1", strconv.Itoa(l.Addr().(*net.TCPAddr).Port)))
 	}
 	return list, nil

@@ -15,11 +15,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// seats of the semaphore: enough for every client, as in the other systems.
+// seats is the size of the semaphore. As in the other systems, it is enough for every client.
 const seats = 100_000
 
-// takeSeat drops holders whose time is over, and adds one if there is room. It answers
-// with a fencing token, or 0.
+// takeSeat removes expired holders, and adds the new holder if a seat is free. It returns a fencing token, or
+// 0 if no seat is free.
 var takeSeat = redis.NewScript(`
 local now = redis.call('TIME')
 local ms = now[1] * 1000 + math.floor(now[2] / 1000)
@@ -95,7 +95,7 @@ func (r *redisPeer) open(ctx context.Context, n int) (load.Maker, func(), error)
 	}, func() { c.Close() }, nil
 }
 
-// semaphore takes a seat and gives it back.
+// semaphore is a worker that checks a seat out and in.
 type semaphore struct {
 	c      *redis.Client
 	holder string

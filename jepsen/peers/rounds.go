@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/bench/load"
 )
 
-// spread is a number in every round.
+// spread holds one measurement from each round.
 type spread []float64
 
 func (s spread) median() float64 {
@@ -23,7 +23,7 @@ func (s spread) median() float64 {
 	return sorted[len(sorted)/2]
 }
 
-// only is the worst of all rounds, where one is too many.
+// only reduces a spread to its worst value, for figures where a single bad round matters.
 func (s spread) only(worst func(spread) float64) spread {
 	if len(s) == 0 {
 		return nil
@@ -41,7 +41,7 @@ func (s spread) String() string {
 	return fmt.Sprintf("%s (%s..%s)", short(s.median()), short(slices.Min(s)), short(slices.Max(s)))
 }
 
-// short writes a number with about three digits.
+// short formats a number with about three significant digits.
 func short(f float64) string {
 	switch {
 	case f >= 10_000:
@@ -54,7 +54,7 @@ func short(f float64) string {
 	return fmt.Sprintf("%.2f", f)
 }
 
-// count says how many clients.
+// count formats a number of clients.
 func count(n int) string {
 	if n == 1 {
 		return "1 client"
@@ -62,7 +62,7 @@ func count(n int) string {
 	return fmt.Sprintf("%d clients", n)
 }
 
-// what is read of a row.
+// field extracts one value from a report row.
 type field func(load.Row) float64
 
 func perSecond(r load.Row) float64 { return r.PerSecond }
@@ -71,13 +71,13 @@ func p90(r load.Row) float64       { return r.Latency.P90 }
 func p95(r load.Row) float64       { return r.Latency.P95 }
 func p99(r load.Row) float64       { return r.Latency.P99 }
 
-// series is one line of a table: a row of one run.
+// series selects one row of one run's report, and gives it a title.
 type series struct {
 	title    string
 	run, row string
 }
 
-// of is the field of a series in every round.
+// of returns a field of a series from each round.
 func (r *results) of(s series, clients int, f field) spread {
 	var out spread
 	for _, round := range r.Rounds {
@@ -92,7 +92,7 @@ func (r *results) of(s series, clients int, f field) spread {
 	return out
 }
 
-// value is a value of a run in every round.
+// value returns a named value of a run from each round.
 func (r *results) value(run, name string) spread {
 	var out spread
 	for _, round := range r.Rounds {
@@ -105,7 +105,7 @@ func (r *results) value(run, name string) spread {
 	return out
 }
 
-// elections counts them in all runs that kill nobody, and the minutes of load in these.
+// elections returns the number of elections in all runs that kill no node, and the minutes of load in those runs.
 func (r *results) elections() (n, minutes float64) {
 	count := func(report *load.Report) {
 		if report == nil {
@@ -114,7 +114,7 @@ func (r *results) elections() (n, minutes float64) {
 		v, _ := report.Find("elections during the run")
 		n += v.Value
 		for _, row := range report.Rows {
-			if !strings.HasSuffix(row.Name, "checkout") && !strings.HasSuffix(row.Name, "checkin") { // parts of rows
+			if !strings.HasSuffix(row.Name, "checkout") && !strings.HasSuffix(row.Name, "checkin") { // those rows are parts of a cycle row
 				minutes += (row.Seconds + row.WarmupSeconds) / 60
 			}
 		}
@@ -130,7 +130,7 @@ func (r *results) elections() (n, minutes float64) {
 	return n, minutes
 }
 
-// over divides round by round: what changed between rounds changed for both.
+// over divides a by b round by round, which cancels changes in the machine's speed between rounds.
 func over(a, b spread) spread {
 	var out spread
 	for i := range min(len(a), len(b)) {
@@ -141,7 +141,7 @@ func over(a, b spread) spread {
 	return out
 }
 
-// better is the larger of the two in every round.
+// better returns the larger of the two values in each round.
 func better(a, b spread) spread {
 	out := slices.Clone(a)
 	for i := range min(len(a), len(b)) {
@@ -150,7 +150,7 @@ func better(a, b spread) spread {
 	return out
 }
 
-// lower is the smaller of the two in every round.
+// lower returns the smaller of the two values in each round.
 func lower(a, b spread) spread {
 	out := slices.Clone(a)
 	for i := range min(len(a), len(b)) {
@@ -172,7 +172,7 @@ var (
 	heartbeats = slices.Concat(beatsOurs, beatsEtcd)
 )
 
-// clients are the numbers of clients of a series, in order.
+// clients returns the sorted client counts with which the series were measured.
 func (r *results) clients(list ...series) []int {
 	var out []int
 	for _, round := range r.Rounds {

@@ -9,28 +9,28 @@ import (
 	"strings"
 )
 
-// Sizes in the units of a drawing's own grid. The part that can be zoomed is 1000 wide
-// and 100 high whatever its size on the page.
+// Sizes in SVG user units. The zoomable plot area is always 1000 units wide and 100 units high, whatever its
+// size on the page.
 const (
 	fullWidth, halfWidth = 1160, 570
-	// wideGutter is room for the names of families, narrowGutter for numbers.
+	// wideGutter leaves room for fault names, and narrowGutter for numbers.
 	wideGutter, narrowGutter = 112, 62
 	rightGutter              = 10
 	axisHeight               = 22
 	labelHeight              = 14
 	plotWidth                = 1000.0
 	plotHeight               = 100.0
-	// letter is how wide a small letter is, for what fits.
-	letter = 6.0
+	// charWidth is the approximate width of a character, used to decide whether a label fits.
+	charWidth = 6.0
 )
 
-// tick is a place on the upright axis, 0 below to 1 above.
+// tick is a labeled position on an axis, from 0 to 1.
 type tick struct {
 	at    float64
 	label string
 }
 
-// chart is one drawing over the span of the run.
+// chart is an SVG chart whose x axis is the duration of the run.
 type chart struct {
 	title         string
 	width, height int // height of the plot alone
@@ -38,8 +38,8 @@ type chart struct {
 	end           int64
 	ticks         []tick
 	shaded        bool
-	body          strings.Builder // in the plot's units
-	over          strings.Builder // labels, in page units
+	body          strings.Builder // shapes, in plot coordinates
+	over          strings.Builder // labels, in page coordinates
 }
 
 func newChart(title string, width, height int, end int64) *chart {
@@ -52,21 +52,21 @@ func newChart(title string, width, height int, end int64) *chart {
 
 func (c *chart) plotPixels() float64 { return float64(c.width - c.left - rightGutter) }
 
-// num writes a number in few letters.
+// num formats a number with at most one decimal place.
 func num(v float64) string {
 	s := strconv.FormatFloat(v, 'f', 1, 64)
 	return strings.TrimSuffix(s, ".0")
 }
 
-// across is the place of a time in the plot.
-func (c *chart) across(t int64) float64 {
+// toX converts a time to an x coordinate in the plot.
+func (c *chart) toX(t int64) float64 {
 	return min(max(float64(t)/float64(c.end), 0), 1) * plotWidth
 }
 
-// up turns a share of the height into a place in the plot, which counts downwards.
-func up(share float64) float64 { return plotHeight * (1 - min(max(share, 0), 1)) }
+// toY converts a fraction of the plot's height to a y coordinate, which increases downward.
+func toY(share float64) float64 { return plotHeight * (1 - min(max(share, 0), 1)) }
 
-// steps draws values that stay for a bucket as a line; NaN leaves a gap.
+// steps draws one value per bucket as a step line. NaN leaves a gap.
 func (c *chart) steps(class string, values []float64, share func(float64) float64) {
 	var d strings.Builder
 	width := plotWidth / float64(len(values))
@@ -76,7 +76,7 @@ func (c *chart) steps(class string, values []float64, share func(float64) float6
 			pen = false
 			continue
 		}
-		y := up(share(v))
+		y := toY(share(v))
 		x := float64(i) * width
 		switch {
 		case !pen:
@@ -92,7 +92,7 @@ func (c *chart) steps(class string, values []float64, share func(float64) float6
 	c.path(class, d.String())
 }
 
-// area fills between two rows of values.
+// area fills the area between two series of values.
 func (c *chart) area(class string, lower, upper []float64, share func(float64) float64) {
 	var d strings.Builder
 	width := plotWidth / float64(len(upper))
@@ -105,19 +105,19 @@ func (c *chart) area(class string, lower, upper []float64, share func(float64) f
 		for i < len(upper) && upper[i] > lower[i] {
 			i++
 		}
-		fmt.Fprintf(&d, "M%s %s", num(float64(from)*width), num(up(share(upper[from]))))
+		fmt.Fprintf(&d, "M%s %s", num(float64(from)*width), num(toY(share(upper[from]))))
 		for k := from; k < i; k++ {
-			if k == from || num(up(share(upper[k]))) != num(up(share(upper[k-1]))) {
-				fmt.Fprintf(&d, "H%sV%s", num(float64(k)*width), num(up(share(upper[k]))))
+			if k == from || num(toY(share(upper[k]))) != num(toY(share(upper[k-1]))) {
+				fmt.Fprintf(&d, "H%sV%s", num(float64(k)*width), num(toY(share(upper[k]))))
 			}
 		}
 		fmt.Fprintf(&d, "H%s", num(float64(i)*width))
-		fmt.Fprintf(&d, "V%s", num(up(share(lower[i-1]))))
+		fmt.Fprintf(&d, "V%s", num(toY(share(lower[i-1]))))
 		for k := i - 1; k >= from; k-- {
-			if k == from || num(up(share(lower[k]))) != num(up(share(lower[k-1]))) {
+			if k == from || num(toY(share(lower[k]))) != num(toY(share(lower[k-1]))) {
 				fmt.Fprintf(&d, "H%s", num(float64(k)*width))
 				if k > from {
-					fmt.Fprintf(&d, "V%s", num(up(share(lower[k-1]))))
+					fmt.Fprintf(&d, "V%s", num(toY(share(lower[k-1]))))
 				}
 			}
 		}
@@ -126,19 +126,19 @@ func (c *chart) area(class string, lower, upper []float64, share func(float64) f
 	c.path(class, d.String())
 }
 
-// dots marks values; NaN has none.
+// dots draws a dot for each value except NaN.
 func (c *chart) dots(class string, values []float64, share func(float64) float64) {
 	var d strings.Builder
 	width := plotWidth / float64(len(values))
 	for i, v := range values {
 		if !math.IsNaN(v) {
-			fmt.Fprintf(&d, "M%s %sh0", num((float64(i)+0.5)*width), num(up(share(v))))
+			fmt.Fprintf(&d, "M%s %sh0", num((float64(i)+0.5)*width), num(toY(share(v))))
 		}
 	}
 	c.path(class, d.String())
 }
 
-// line joins the middles of buckets; NaN leaves a gap.
+// line connects the centers of the buckets. NaN leaves a gap.
 func (c *chart) line(class string, values []float64, share func(float64) float64) {
 	var d strings.Builder
 	width := plotWidth / float64(len(values))
@@ -153,9 +153,9 @@ func (c *chart) line(class string, values []float64, share func(float64) float64
 			step = "M"
 		}
 		x := (float64(i) + 0.5) * width
-		fmt.Fprintf(&d, "%s%s %s", step, num(x), num(up(share(v))))
+		fmt.Fprintf(&d, "%s%s %s", step, num(x), num(toY(share(v))))
 		if !pen && (i+1 == len(values) || math.IsNaN(values[i+1])) {
-			d.WriteString("h.1") // alone, but to be seen
+			d.WriteString("h.1") // make an isolated point visible
 		}
 		pen = true
 	}
@@ -168,11 +168,11 @@ func (c *chart) path(class, d string) {
 	}
 }
 
-// box draws a bar from one place of the plot to another (thousandths and shares of the
-// height); hover, if any, is shown by the browser when the pointer rests on it.
+// box draws a rectangle. from and to are thousandths of the plot's width, and low and high are fractions of
+// its height. hover, if set, is its tooltip.
 func (c *chart) box(class string, from, to, low, high float64, hover string) {
 	const thinnest = 0.8
-	fmt.Fprintf(&c.body, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"`, html.EscapeString(class), num(from), num(up(high)),
+	fmt.Fprintf(&c.body, `<rect class="%s" x="%s" y="%s" width="%s" height="%s"`, html.EscapeString(class), num(from), num(toY(high)),
 		num(max(to-from, thinnest)), num((high-low)*plotHeight))
 	if hover == "" {
 		c.body.WriteString("/>")
@@ -181,7 +181,7 @@ func (c *chart) box(class string, from, to, low, high float64, hover string) {
 	fmt.Fprintf(&c.body, "><title>%s</title></rect>", html.EscapeString(hover))
 }
 
-// label writes words over a stretch of the plot, if they fit.
+// label writes text over a section of the plot. The text is hidden if it does not fit.
 func (c *chart) label(class, text string, from, to, height float64) {
 	y := labelHeight + float64(c.height)*(1-height)
 	c.place(&c.over, class, text, from, to, y)
@@ -190,34 +190,34 @@ func (c *chart) label(class, text string, from, to, height float64) {
 func (c *chart) place(b *strings.Builder, class, text string, from, to, y float64) {
 	pixels := (to - from) / plotWidth * c.plotPixels()
 	hidden := ""
-	if pixels < letter*float64(len([]rune(text))) {
+	if pixels < charWidth*float64(len([]rune(text))) {
 		hidden = ` visibility="hidden"`
 	}
 	fmt.Fprintf(b, `<text class="over %s" x="%s" y="%s" data-a="%s" data-b="%s"%s>%s</text>`, html.EscapeString(class),
 		num(float64(c.left)+(from+to)/2/plotWidth*c.plotPixels()), num(y), num(from), num(to), hidden, html.EscapeString(text))
 }
 
-// mostLabels is how many faults may be named above each chart.
-const mostLabels = 80
+// maxLabels is the largest number of faults for which a chart shows labels.
+const maxLabels = 80
 
-// faultLabels names the shaded stretches above the plot.
+// faultLabels writes the names of the shaded faults above the plot.
 func (c *chart) faultLabels(list []drawn) {
-	if c.width < fullWidth || len(list) > mostLabels {
-		return // few would fit
+	if c.width < fullWidth || len(list) > maxLabels {
+		return // too few labels would fit
 	}
 	for _, s := range list {
 		if s.fault == nil {
 			continue
 		}
 		text := clip(s.fault.Family, 30)
-		if pixels := (s.to - s.from) / plotWidth * c.plotPixels(); pixels < letter*float64(len(text)) {
+		if pixels := (s.to - s.from) / plotWidth * c.plotPixels(); pixels < charWidth*float64(len(text)) {
 			text, _, _ = strings.Cut(clip(s.fault.ID, 8), "-")
 		}
 		c.place(&c.over, "fault "+s.class, text, s.from, s.to, labelHeight-4)
 	}
 }
 
-// svg is the finished drawing.
+// svg returns the finished chart.
 func (c *chart) svg() template.HTML {
 	var b strings.Builder
 	total := labelHeight + c.height + axisHeight
@@ -242,10 +242,10 @@ func (c *chart) svg() template.HTML {
 		fmt.Fprintf(&b, `<text x="%s" y="%d">%s</text>`, num(float64(c.left)+t.at*c.plotPixels()), bottom+15, t.label)
 	}
 	fmt.Fprintf(&b, `</g>%s<path class="cross" d="M0 %dV%d"/></svg>`, c.over.String(), labelHeight, bottom)
-	return template.HTML(b.String()) // every text in it was escaped
+	return template.HTML(b.String()) // all text in it has been escaped
 }
 
-// timeTicks are round times along the level axis, about as many as wanted.
+// timeTicks returns approximately the wanted number of ticks for the time axis, at round times.
 func timeTicks(end int64, wanted int) []tick {
 	steps := []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 28800, 86400}
 	s := float64(end) / 1e9
@@ -266,7 +266,7 @@ func timeTicks(end int64, wanted int) []tick {
 	return list
 }
 
-// clockText is a time since the run began: 1.5 s, 12 s, 3:20, 1:02:00.
+// clockText formats a time since the start of the run, such as 1.5 s, 12 s, 3:20 or 1:02:00.
 func clockText(s, step float64) string {
 	switch {
 	case step < 1:
@@ -279,8 +279,8 @@ func clockText(s, step float64) string {
 	return fmt.Sprintf("%d:%02d:%02d", int(s)/3600, int(s)/60%60, int(s)%60)
 }
 
-// countTicks are round numbers, none closer than least, up to about top, and the number
-// that the full height stands for.
+// countTicks returns ticks at round numbers up to about top, spaced by least or more. scale is the value at
+// the full height of the plot.
 func countTicks(top, least float64) (list []tick, scale float64) {
 	const most = 4
 	top = max(top, least)
@@ -299,7 +299,7 @@ func countTicks(top, least float64) (list []tick, scale float64) {
 	return list, scale
 }
 
-// clip shortens a text that somebody else made.
+// clip truncates text from the run to the given number of characters.
 func clip(s string, most int) string {
 	if r := []rune(s); len(r) > most {
 		return string(r[:most-1]) + "…"

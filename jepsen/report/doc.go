@@ -1,16 +1,13 @@
-// Package report makes the page that a person opens after a run: index.html in the run's
-// directory. It is one file that needs nothing else: style and drawings are inside, the
-// few lines of script (a cross-hair and zoom) may be missing.
+// Package report generates the HTML report of a run, index.html in the run's directory. The page is self-contained,
+// with inline styles and charts. It works without JavaScript, which only adds a crosshair and zooming.
 //
-// Its words: a span is the run from 0 to its end on the harness's clock, cut into equal
-// buckets; a series is a number over a span; a chart is a drawing of series with the
-// faults shaded behind it; a pool is tenant and feature.
+// A span divides the duration of the run into equal buckets. A series is a value over a span. A chart draws
+// series, with the faults shaded behind them. A pool is identified by its tenant and feature.
 //
-// Its one rule: the page judges nothing. Verdicts come from package checker, and what is
-// drawn is for understanding them. Whatever the size of a run, making the page takes
-// linear time (but for sorting), and the page stays below three megabytes.
+// The report does not validate anything. Its verdicts come from package checker, and its charts help to
+// explain them. Apart from sorting, generating it takes linear time, and the page stays below 3 MB for a run
+// of any size.
 //
-// Times of log entries are estimated: an entry lies on the harness's clock where the
-// first answer that rests on it arrived, and entries without an answer lie between their
-// neighbours as cluster time says.
+// The times of log entries are estimates. An entry is placed at the arrival of the first response that
+// reflects it. Entries without a response are interpolated between their neighbors by cluster time.
 package report

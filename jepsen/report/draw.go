@@ -10,41 +10,41 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// figure is a chart with its words.
+// figure is a chart with its title and caption.
 type figure struct {
 	Title, Note string
 	Chart       template.HTML
-	// Over warns: what is drawn is more than may be.
+	// Over is true if the chart shows more seats in use than are licensed.
 	Over bool
 }
 
-// shadeDefs are the faults as every chart shows them behind its lines.
+// shadeDefs returns the SVG definition of the fault shading that all charts reuse as their background.
 func shadeDefs(list []drawn) template.HTML {
 	c := newChart("", fullWidth, 1, 1)
 	for _, s := range list {
 		c.box("shade "+s.class, s.from, s.to, 0, 1, "")
 	}
-	return template.HTML(`<svg class="defs" width="0" height="0" aria-hidden="true"><defs><g id="shade">` + c.body.String() + `</g></defs></svg>`) // all of it is ours
+	return template.HTML(`<svg class="defs" width="0" height="0" aria-hidden="true"><defs><g id="shade">` + c.body.String() + `</g></defs></svg>`) // contains no text from the run
 }
 
 const rowHeight = 17
 
-// mostRows bounds the rows of the timeline.
-const mostRows = 60
+// maxRows limits the rows of the timeline.
+const maxRows = 60
 
-// phase is a turn of the run with its time.
+// phase is a phase of the run, with its start and end.
 type phase struct {
 	name     string
 	from, to int64
 }
 
-// drawTimeline has the phases in its first row and one row for each family of faults.
+// drawTimeline draws the phases in the first row, followed by one row for each kind of fault.
 func drawTimeline(families []*family, phases []phase, end int64, merge bool) template.HTML {
-	families = families[:min(len(families), mostRows)]
+	families = families[:min(len(families), maxRows)]
 	rows := len(families) + 1
 	c := newChart("phases and faults over time", fullWidth, rows*rowHeight, end)
 	c.shaded = false
-	const gap = 0.13 // of a row
+	const gap = 0.13 // fraction of a row
 	row := func(i int) (low, high, middle float64) {
 		h := 1 / float64(rows)
 		high = 1 - float64(i)*h
@@ -53,7 +53,7 @@ func drawTimeline(families []*family, phases []phase, end int64, merge bool) tem
 	low, high, mid := row(0)
 	c.ticks = append(c.ticks, tick{mid, "phase"})
 	for i, p := range phases {
-		a, b := c.across(p.from), c.across(p.to)
+		a, b := c.toX(p.from), c.toX(p.to)
 		c.box(fmt.Sprintf("phase p%d", i%2), a, b, low, high, p.name+": "+spanText(p.from, p.to))
 		c.label("in", p.name, a, b, mid-4/float64(c.height))
 	}
@@ -66,7 +66,7 @@ func drawTimeline(families []*family, phases []phase, end int64, merge bool) tem
 				class += " nobite"
 			}
 			if w := s.fault; w != nil {
-				hover = fmt.Sprintf("%s: %s\n%s\n%s", clip(w.ID, 60), spanText(w.From, w.To), joined(w.Nodes, w.CutOff), bitText(w.Bit, w.Proof))
+				hover = fmt.Sprintf("%s: %s\n%s\n%s", clip(w.ID, 60), spanText(w.From, w.To), joined(w.Nodes, w.CutOff), effectText(w.Bit, w.Proof))
 			}
 			c.box(class, s.from, s.to, low, high, hover)
 		}
@@ -74,7 +74,7 @@ func drawTimeline(families []*family, phases []phase, end int64, merge bool) tem
 	return c.svg()
 }
 
-// drawSeats shows one pool: committed, believed and licensed seats.
+// drawSeats draws the seats of one pool that are in use in the log, believed to be held by clients, and licensed.
 func drawSeats(u *usage, shade []drawn) figure {
 	top := max(u.committed.highest(), u.believed.highest(), u.capacity.highest(), 1)
 	c := newChart("seats of "+u.pool.String(), fullWidth, 120, u.capacity.end)
@@ -109,7 +109,7 @@ func drawSeats(u *usage, shade []drawn) figure {
 
 func count(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
-// drawLatency shows how long answers of one kind took.
+// drawLatency draws the response times of one kind of operation.
 func drawLatency(k *kind, width int, shade []drawn, end int64) figure {
 	title := string(k.f)
 	if title == "" {
@@ -118,7 +118,7 @@ func drawLatency(k *kind, width int, shade []drawn, end int64) figure {
 	c := newChart("latency of "+title, width, 130, end)
 	var p50, p99, most []float64
 	lowest, highest := math.Inf(1), 0.0
-	for _, s := range k.spreads {
+	for _, s := range k.histograms {
 		if s == nil {
 			p50, p99, most = append(p50, math.NaN()), append(p99, math.NaN()), append(most, math.NaN())
 			continue
@@ -127,7 +127,7 @@ func drawLatency(k *kind, width int, shade []drawn, end int64) figure {
 		lowest, highest = min(lowest, a), max(highest, m)
 		p50, p99, most = append(p50, a), append(p99, b), append(most, m)
 	}
-	if highest == 0 { // an axis for nothing
+	if highest == 0 { // there is no data, so use a default axis
 		lowest, highest = 1e6, 1e9
 	}
 	bottom := math.Floor(math.Log10(max(lowest, fastest)))
@@ -144,7 +144,7 @@ func drawLatency(k *kind, width int, shade []drawn, end int64) figure {
 		durationText(k.whole.quantile(.5)), durationText(k.whole.quantile(.99)), durationText(k.whole.max))}
 }
 
-// drawRates stacks two classes of outcomes.
+// drawRates draws the rates of two classes of outcome as a stacked area chart.
 func drawRates(w *work, title string, lower, upper int, shade []drawn, height int) figure {
 	c := newChart(title, fullWidth, height, w.span.end)
 	first := w.rates[lower]
@@ -165,21 +165,21 @@ func drawRates(w *work, title string, lower, upper int, shade []drawn, height in
 		thousands(w.classes[upper]), classNames[upper])}
 }
 
-// drawLeaders has a row for each node that shows while it led, with the term, and marks
-// where the harness saw a leader from outside.
+// drawLeaders draws one row per node, with a bar for each term in which it was the leader. Thin marks show
+// when the harness's probe observed a new leader.
 func drawLeaders(f *raftFacts, end int64, shade []drawn) template.HTML {
 	rows := max(len(f.nodes), 1)
 	c := newChart("leaders and terms over time", fullWidth, rows*24, end)
 	h := 1 / float64(rows)
-	row := map[string]float64{} // middle
+	row := map[string]float64{} // vertical center of each node's row
 	for i, n := range f.nodes {
 		row[n] = 1 - (float64(i)+.5)*h
 		c.ticks = append(c.ticks, tick{row[n], clip(n, 18)})
 	}
-	merged := len(f.leaders) > mostDrawn
+	merged := len(f.leaders) > maxDrawn
 	step := 1
-	if merged { // each n-th: the page stays small
-		step = len(f.leaders)/mostDrawn + 1
+	if merged { // draw only every n-th leader, to keep the page small
+		step = len(f.leaders)/maxDrawn + 1
 	}
 	for i := 0; i < len(f.leaders); i += step {
 		l := f.leaders[i]
@@ -187,14 +187,14 @@ func drawLeaders(f *raftFacts, end int64, shade []drawn) template.HTML {
 		if !ok {
 			continue
 		}
-		a, b := c.across(l.from), c.across(l.to)
+		a, b := c.toX(l.from), c.toX(l.to)
 		c.box(fmt.Sprintf("lead l%d", i%2), a, b, mid-h*.36, mid+h*.36, fmt.Sprintf("%s leads in term %d, epoch %d: %s", l.node, l.term, l.index, spanText(l.from, l.to)))
 		c.label("in", fmt.Sprintf("term %d", l.term), a, b, mid-4/float64(c.height))
 	}
-	for i := 0; i < min(len(f.seen), mostDrawn); i++ {
+	for i := 0; i < min(len(f.seen), maxDrawn); i++ {
 		s := f.seen[i]
 		if mid, ok := row[nodeName(s.Leader)]; ok {
-			x := c.across(s.At)
+			x := c.toX(s.At)
 			c.box("seen", x-.7, x+.7, mid-h*.48, mid+h*.48, fmt.Sprintf("%s was seen to lead in term %d at %s", clip(s.Leader, 40), s.Term, timeText(s.At)))
 		}
 	}
@@ -210,7 +210,7 @@ func drawTerms(f *raftFacts, end int64) template.HTML {
 	return c.svg()
 }
 
-// drawLag shows, on a log scale that begins at 0, how far each node was behind.
+// drawLag draws the replication lag of each node, on a log scale that starts at 0.
 func drawLag(f *raftFacts, end int64) template.HTML {
 	c := newChart("entries behind the foremost node", fullWidth, 120, end)
 	top := 1.0
@@ -242,14 +242,14 @@ func drawLag(f *raftFacts, end int64) template.HTML {
 	return c.svg()
 }
 
-// nodeColours is how many nodes have a colour of their own.
+// nodeColours is the number of distinct colors for nodes.
 const nodeColours = 6
 
 func spanText(from, to int64) string {
 	return fmt.Sprintf("%s to %s (%s)", timeText(from), timeText(to), durationText(to-from))
 }
 
-func bitText(bit bool, proof string) string {
+func effectText(bit bool, proof string) string {
 	if !bit {
 		return "had no effect: " + clip(proof, 200)
 	}
@@ -270,7 +270,7 @@ func joined(lists ...[]string) string {
 	return s
 }
 
-// kindsDrawn are the kinds that get a chart of their own.
+// kindsDrawn returns the kinds of operation that get their own latency chart.
 func kindsDrawn(list []*kind) []*kind {
 	const most, fewest = 10, 2
 	var out []*kind

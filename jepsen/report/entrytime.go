@@ -8,18 +8,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// placed is a log entry with its place on the harness's clock.
+// placed is a log entry with its estimated time on the harness's clock.
 type placed struct {
 	*history.Entry
 	at int64
 }
 
-// placeEntries takes every entry that any node told of, once, in the order of the log,
-// and estimates when it was applied.
+// placeEntries merges the entries of all nodes in log order, and estimates when each was applied.
 func placeEntries(r *checker.Run) []placed {
-	list := unite(r.Audits)
+	list := mergeAudits(r.Audits)
 	anchored := anchor(list, r.Ops)
-	last := -1 // the latest anchor
+	last := -1 // index of the latest anchored entry
 	for i := range list {
 		if !anchored[i] {
 			continue
@@ -36,7 +35,7 @@ func placeEntries(r *checker.Run) []placed {
 	return list
 }
 
-func unite(audits []*history.Audit) []placed {
+func mergeAudits(audits []*history.Audit) []placed {
 	var list []placed
 	for _, a := range audits {
 		for i := range a.Entries {
@@ -49,7 +48,7 @@ func unite(audits []*history.Audit) []placed {
 	return slices.CompactFunc(list, func(a, b placed) bool { return a.Index == b.Index })
 }
 
-// anchor sets the times of those entries that an answer rests on.
+// anchor sets the time of each entry that has a response, and returns which entries those are.
 func anchor(list []placed, ops []history.Op) []bool {
 	type seen struct {
 		index uint64
@@ -78,7 +77,7 @@ func anchor(list []placed, ops []history.Op) []bool {
 	return anchored
 }
 
-// between places the entries between two anchors; from may be -1 and to the length.
+// between interpolates the times of the entries between two anchored entries. from may be -1, and to may be len(list).
 func between(list []placed, from, to int) {
 	for i := from + 1; i < to; i++ {
 		e := &list[i]

@@ -137,7 +137,7 @@ func TestWithoutALogStatusTellsTheUse(t *testing.T) {
 }
 
 func TestQuantilesAreCloseToTheTruth(t *testing.T) {
-	var s spread
+	var s histogram
 	for i := range int64(1000) {
 		s.add((i + 1) * 1e6)
 	}

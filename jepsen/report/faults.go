@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/checker"
 )
 
-// classOfFamily sorts the families of faults into a few kinds that share a colour.
+// classOfFamily returns the category of a fault, which determines its color.
 func classOfFamily(family string) string {
 	for _, c := range faultClasses {
 		for _, prefix := range c.prefixes {
@@ -31,22 +31,22 @@ var faultClasses = []struct {
 	{"cluster", []string{"transfer", "leader-flap", "membership", "backup", "restore"}},
 }
 
-// family is what is known of one family of faults.
+// family summarizes all faults of one kind.
 type family struct {
 	Name, Class string
 	Made, Bit   int
-	// Longest is the longest gap in service of any, -1 if nobody asked; Limit is what is
-	// promised, 0 if nothing is.
+	// Longest is the longest outage during these faults, or -1 if no client sent a request. Limit is the
+	// longest outage allowed, or 0 if there is no limit.
 	Longest, Limit int64
-	// Lasted is how long they were on, all together.
+	// Lasted is the total duration of the faults.
 	Lasted  int64
 	windows []*checker.Window
 }
 
-// Over says whether the gap is longer than promised.
+// Over reports whether the longest outage exceeds the limit.
 func (f *family) Over() bool { return f.Limit > 0 && f.Longest > f.Limit }
 
-// familiesOf groups the faults, in the order in which the families first appear.
+// familiesOf groups the faults by kind, in order of first appearance.
 func familiesOf(r *checker.Run, gaps []int64) []*family {
 	var list []*family
 	byName := map[string]*family{}
@@ -72,22 +72,22 @@ func familiesOf(r *checker.Run, gaps []int64) []*family {
 	return list
 }
 
-// drawn is a stretch of time in which faults are drawn, in thousandths of the run.
+// drawn is a shaded interval for faults, in thousandths of the run.
 type drawn struct {
 	from, to float64
 	class    string
 	bit      bool
-	fault    *checker.Window // nil where several are drawn as one
+	fault    *checker.Window // nil if the interval merges several faults
 }
 
 const (
-	// mostDrawn is how many faults are drawn one by one; more are drawn in cells.
-	mostDrawn = 600
-	cells     = 1000
+	// maxDrawn is the most faults that are drawn individually. If a run has more, they are merged into cells
+	// of equal width.
+	maxDrawn = 600
+	cells    = 1000
 )
 
-// stretches are the places of faults of one class. Beyond mostDrawn in the whole run they
-// are merged into cells.
+// stretches returns the intervals to shade for faults of one category. If merge is set, it merges them into cells.
 func stretches(windows []*checker.Window, class string, end int64, merge bool) []drawn {
 	at := func(t int64) float64 { return min(max(float64(t)/float64(max(end, 1)), 0), 1) * cells }
 	var list []drawn
@@ -117,7 +117,7 @@ func stretches(windows []*checker.Window, class string, end int64, merge bool) [
 	return list
 }
 
-// shades are the stretches of all faults, by class.
+// shades returns the intervals to shade for all faults, grouped by category.
 func shades(families []*family, end int64, merge bool) []drawn {
 	byClass := map[string][]*checker.Window{}
 	var order []string

@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// fileName is what the page is called.
+// fileName is the name of the report file.
 const fileName = "index.html"
 
 const (
-	// mostFiles bounds the list of files, deepest how far down it looks.
-	mostFiles = 200
-	deepest   = 3
+	// maxFiles limits the number of listed files, and maxDepth limits the directory depth.
+	maxFiles = 200
+	maxDepth = 3
 )
 
-// rawFile is a file of the run that a person may want to open.
+// rawFile is a file of the run that the report links to.
 type rawFile struct {
 	Name, Link, What, Size string
 	rank                   int
 }
 
-// filesOf lists what is in the run's directory. Keys and data files are left out.
+// filesOf lists the files in the run's directory, except for keys and data files.
 func filesOf(dir string) []rawFile {
 	var list []rawFile
 	if dir == "" {
@@ -33,7 +33,7 @@ func filesOf(dir string) []rawFile {
 	}
 	_ = filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
-			return nil // what cannot be read is not listed
+			return nil // skip anything that cannot be read
 		}
 		rel, err := filepath.Rel(dir, name)
 		if err != nil {
@@ -41,7 +41,7 @@ func filesOf(dir string) []rawFile {
 		}
 		rel = filepath.ToSlash(rel)
 		if d.IsDir() {
-			if strings.Count(rel, "/") >= deepest-1 || rel == "clients" || rel == "licences" {
+			if strings.Count(rel, "/") >= maxDepth-1 || rel == "clients" || rel == "licences" {
 				return filepath.SkipDir
 			}
 			return nil
@@ -58,10 +58,10 @@ func filesOf(dir string) []rawFile {
 		return nil
 	})
 	slices.SortStableFunc(list, func(a, b rawFile) int { return a.rank - b.rank })
-	return list[:min(len(list), mostFiles)]
+	return list[:min(len(list), maxFiles)]
 }
 
-// link is a relative address that cannot be read as another scheme.
+// link returns a relative URL for a path. It is escaped so that it cannot be parsed as having a scheme.
 func link(rel string) string {
 	parts := strings.Split(rel, "/")
 	for i, p := range parts {
@@ -70,7 +70,7 @@ func link(rel string) string {
 	return "./" + strings.Join(parts, "/")
 }
 
-// describe says what a file is; empty: not to be listed.
+// describe returns a file's description and sort rank. The description is empty if the file should not be listed.
 func describe(rel string) (what string, rank int) {
 	base := path.Base(rel)
 	if strings.HasPrefix(rel, "nodes/") {

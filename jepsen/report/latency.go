@@ -10,29 +10,29 @@ import (
 const (
 	latencyBuckets = 240
 	rateBuckets    = 300
-	// perDecade is how finely latencies are told apart: 30 a decade is 8 %.
+	// perDecade is the number of histogram bins per power of ten. With 30, each bin is 8% wide.
 	perDecade = 30
-	// fastest and decades bound what is told apart: 10 µs to 1000 s.
+	// fastest and decades give the range of the histogram, from 10 µs to 1000 s.
 	fastest = 10e3
 	decades = 8
 )
 
-// spread counts latencies on a log scale.
-type spread struct {
+// histogram counts latencies in logarithmic bins.
+type histogram struct {
 	bins [perDecade * decades]uint32
 	n    uint32
 	max  int64
 }
 
-func (s *spread) add(ns int64) {
+func (s *histogram) add(ns int64) {
 	at := int(math.Log10(max(float64(ns), fastest)/fastest) * perDecade)
 	s.bins[min(at, len(s.bins)-1)]++
 	s.n++
 	s.max = max(s.max, ns)
 }
 
-// quantile is the upper edge of the bin in which the q-th part ends, in ns.
-func (s *spread) quantile(q float64) int64 {
+// quantile returns the upper edge of the bin that contains the q-quantile, in nanoseconds.
+func (s *histogram) quantile(q float64) int64 {
 	want := uint32(math.Ceil(q * float64(s.n)))
 	var seen uint32
 	for i, n := range s.bins {
@@ -43,16 +43,16 @@ func (s *spread) quantile(q float64) int64 {
 	return s.max
 }
 
-// kind is one kind of operation over time.
+// kind holds the statistics of one kind of operation.
 type kind struct {
-	f       history.F // empty: all
-	spreads []*spread // by bucket; nil where nothing was answered
-	whole   spread
-	counts  [4]int // by class
-	invoked int
+	f          history.F    // empty for all operations together
+	histograms []*histogram // by time bucket; nil if the bucket has no responses
+	whole      histogram
+	counts     [4]int // by class
+	invoked    int
 }
 
-// Classes of an outcome, as they are drawn.
+// The classes of outcome that the charts distinguish.
 const (
 	classOK = iota
 	classDenied
@@ -75,14 +75,14 @@ func classOf(op *history.Op) int {
 	return classOK
 }
 
-// mostWords bounds how many different error texts are counted.
-const mostWords = 1000
+// maxErrorTexts limits how many distinct error messages are counted.
+const maxErrorTexts = 1000
 
-// work is what clients did.
+// work holds the statistics of all client operations.
 type work struct {
-	kinds []*kind // all first, then by number
+	kinds []*kind // the total first, then by descending count
 	rates [4][]float64
-	span  span // of the rates
+	span  span // the time buckets of rates
 	// perPool counts outcomes by pool and "f result".
 	perPool map[pool]map[string]int
 	errors  map[string]int
@@ -90,21 +90,21 @@ type work struct {
 	invoked int
 }
 
-// workDone goes through the history once. It forgives what a malformed history has, so
-// that its page can be looked at, too.
+// workDone computes the statistics in one pass over the history. It tolerates a malformed history, so that
+// such a run still gets a report.
 func workDone(ops []history.Op, end int64, p *pools) *work {
 	w := &work{span: newSpan(end, rateBuckets), perPool: map[pool]map[string]int{}, errors: map[string]int{}}
 	for c := range w.rates {
 		w.rates[c] = make([]float64, rateBuckets)
 	}
-	all := &kind{spreads: make([]*spread, latencyBuckets)}
+	all := &kind{histograms: make([]*histogram, latencyBuckets)}
 	byF := map[history.F]*kind{}
 	s := newSpan(end, latencyBuckets)
 	open := map[history.Process]*history.Op{}
 	finish := func(began, done *history.Op, class int) {
 		k := byF[began.F]
 		if k == nil {
-			k = &kind{f: began.F, spreads: make([]*spread, latencyBuckets)}
+			k = &kind{f: began.F, histograms: make([]*histogram, latencyBuckets)}
 			byF[began.F] = k
 		}
 		w.count(done, class, p)
@@ -112,13 +112,13 @@ func workDone(ops []history.Op, end int64, p *pools) *work {
 			k.invoked++
 			k.counts[class]++
 			if class > classDenied || k == all && began.F == history.FWrite {
-				continue // a write asks the toy resource, not the service
+				continue // a write goes to the mock resource, not to the service
 			}
 			b := s.bucket(done.Time)
-			if k.spreads[b] == nil {
-				k.spreads[b] = &spread{}
+			if k.histograms[b] == nil {
+				k.histograms[b] = &histogram{}
 			}
-			k.spreads[b].add(done.Time - began.Time)
+			k.histograms[b].add(done.Time - began.Time)
 			k.whole.add(done.Time - began.Time)
 		}
 	}
@@ -136,7 +136,7 @@ func workDone(ops []history.Op, end int64, p *pools) *work {
 		}
 	}
 	for _, began := range open {
-		finish(began, began, classInfo) // never answered
+		finish(began, began, classInfo) // the operation never completed
 	}
 	for _, k := range byF {
 		w.kinds = append(w.kinds, k)
@@ -170,7 +170,7 @@ func (w *work) count(done *history.Op, class int, p *pools) {
 		m[string(done.F)+" "+outcome]++
 	}
 	if done.Error != "" {
-		if _, ok := w.errors[done.Error]; ok || len(w.errors) < mostWords {
+		if _, ok := w.errors[done.Error]; ok || len(w.errors) < maxErrorTexts {
 			w.errors[done.Error]++
 		}
 	}

@@ -1,6 +1,6 @@
 (() => {
   "use strict";
-  // One window of time, in thousandths of the run, for all charts.
+  // All charts share one zoom range, measured in thousandths of the run.
   const end = Number(document.body.dataset.end) / 1e9, faults = JSON.parse(document.getElementById("shown").textContent) || [];
   const charts = [...document.querySelectorAll("svg.chart")], tip = document.getElementById("tip"), ns = "http://www.w3.org/2000/svg";
   let from = 0, wide = 1000, drag = null;

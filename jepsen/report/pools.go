@@ -7,7 +7,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// pool names the seats of one feature of one tenant.
+// pool identifies the seats of one feature of one tenant.
 type pool struct{ tenant, feature string }
 
 const defaultTenant = "default"
@@ -26,14 +26,14 @@ func (p pool) String() string {
 	return p.tenant + " / " + p.feature
 }
 
-// pools knows the pools of a run, in the order in which they first appear, and which
-// pool a lease is of. Neither a belief nor a heartbeat names the tenant.
+// pools lists the pools of a run in order of first appearance. It also maps each lease to its pool, because
+// belief records and heartbeats do not include the tenant.
 type pools struct {
 	order   []pool
-	sizes   map[pool]int  // as test.edn has it
+	sizes   map[pool]int  // licensed seats, from test.edn
 	shared  map[pool]bool // several sessions may hold one seat
 	of      map[uint64]pool
-	tenants map[string]string // session to tenant
+	tenants map[string]string // tenant by session
 }
 
 func findPools(r *checker.Run, log []placed) *pools {
@@ -90,7 +90,7 @@ func (p *pools) lease(id uint64, k pool) {
 	p.of[id] = k
 }
 
-// about lists the pools that an operation is about, each once.
+// about returns the distinct pools that an operation affects.
 func (p *pools) about(op *history.Op) []pool {
 	var list []pool
 	add := func(k pool, ok bool) {

@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// lagBuckets is how finely lags are drawn.
+// lagBuckets is the number of time buckets in the replication lag chart.
 const lagBuckets = 400
 
 // leadership is one epoch, from its Lead entry to the next.
@@ -21,27 +21,27 @@ type leadership struct {
 	from, to int64
 }
 
-// change is a change of leader as the harness saw it from outside.
+// change is a leader change that the harness's probe observed.
 type change struct {
 	At     int64
 	Leader string
 	Term   uint64
 }
 
-// raftFacts are what is known of raft.
+// raftFacts holds the data for the Raft charts.
 type raftFacts struct {
 	nodes   []string
 	leaders []leadership
 	seen    []change
 	terms   *series
-	lags    map[string][]float64 // by node and bucket; -1 is unknown
+	lags    map[string][]float64 // by node and time bucket; -1 if unknown
 	entries int
 	last    uint64
 }
 
 var incarnation = regexp.MustCompile(`-[0-9a-f]{8}$`)
 
-// nodeName takes the incarnation off a server id.
+// nodeName strips the incarnation suffix from a server ID.
 func nodeName(id string) string { return incarnation.ReplaceAllString(id, "") }
 
 func raftOf(r *checker.Run, log []placed, seen []change) *raftFacts {
@@ -56,10 +56,10 @@ func raftOf(r *checker.Run, log []placed, seen []change) *raftFacts {
 		}
 		name := nodeName(e.Lead.Node)
 		f.leaders = append(f.leaders, leadership{name, e.Term, e.Index, e.at, r.End})
-		f.know(name)
+		f.addNode(name)
 		f.terms.set(e.at, float64(e.Term))
 	}
-	if len(f.leaders) == 0 { // no log: what was seen from outside
+	if len(f.leaders) == 0 { // there is no log, so use the probe's observations
 		slices.SortStableFunc(seen, func(a, b change) int { return cmp.Compare(a.At, b.At) })
 		for i, c := range seen {
 			to := r.End
@@ -67,7 +67,7 @@ func raftOf(r *checker.Run, log []placed, seen []change) *raftFacts {
 				to = seen[i+1].At
 			}
 			f.leaders = append(f.leaders, leadership{nodeName(c.Leader), c.Term, 0, c.At, to})
-			f.know(nodeName(c.Leader))
+			f.addNode(nodeName(c.Leader))
 			f.terms.set(c.At, float64(c.Term))
 		}
 	}
@@ -77,20 +77,20 @@ func raftOf(r *checker.Run, log []placed, seen []change) *raftFacts {
 	return f
 }
 
-// mostNodes bounds how many nodes are drawn.
-const mostNodes = 12
+// maxNodes limits how many nodes are drawn.
+const maxNodes = 12
 
-func (f *raftFacts) know(name string) {
-	if name != "" && !slices.Contains(f.nodes, name) && len(f.nodes) < mostNodes {
+func (f *raftFacts) addNode(name string) {
+	if name != "" && !slices.Contains(f.nodes, name) && len(f.nodes) < maxNodes {
 		f.nodes = append(f.nodes, name)
 	}
 }
 
-// changes is how often another epoch began.
+// changes returns the number of leader changes.
 func (f *raftFacts) changes() int { return max(0, len(f.leaders)-1) }
 
-// lag is how many entries each node was behind the foremost one in a status answer, at
-// worst in each bucket.
+// lag computes from status responses how many entries each node was behind the most advanced node. It keeps
+// the maximum in each time bucket.
 func (f *raftFacts) lag(r *checker.Run) {
 	s := newSpan(r.End, lagBuckets)
 	for i := range r.Ops {
@@ -99,16 +99,16 @@ func (f *raftFacts) lag(r *checker.Run) {
 			continue
 		}
 		var head uint64
-		applied := map[string]uint64{} // of several incarnations the foremost
+		applied := map[string]uint64{} // highest index among each node's incarnations
 		for _, n := range v.Nodes {
 			head = max(head, n.Applied)
 			name := nodeName(n.ID)
 			applied[name] = max(applied[name], n.Applied)
 		}
 		for name, at := range applied {
-			f.know(name)
+			f.addNode(name)
 			if at == 0 || !slices.Contains(f.nodes, name) {
-				continue // not told
+				continue // the response has no index for this node
 			}
 			list := f.lags[name]
 			if list == nil {

@@ -11,23 +11,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// Extra is what the page shows beside the run and its verdicts. All of it may be missing.
+// Extra holds optional information for the report, in addition to the run and its verdicts.
 type Extra struct {
-	// Dir is the run's directory: nemesis.edn is read from it and its files are listed.
+	// Dir is the run's directory. The report reads nemesis.edn from it and lists its files.
 	Dir string
-	// Repeat is the command that makes the same run again; empty: guessed from the test.
+	// Repeat is the command that repeats the run. If it is empty, the report derives it from the run's parameters.
 	Repeat string
-	// Parameters are shown in this order beside those of the test.
+	// Parameters are shown in this order after the run's own parameters.
 	Parameters []Parameter
-	// Problem says what went wrong with the run itself, as in "the history is malformed".
+	// Problem describes a failure of the run itself, such as "the history is malformed".
 	Problem string
 }
 
 // Parameter is one setting of a run.
 type Parameter struct{ Name, Value string }
 
-// WriteFile writes the page of a run into its directory as index.html. It replaces the
-// page that was there only once the new one is whole.
+// WriteFile writes the report to index.html in the run's directory. It replaces an existing report atomically.
 func WriteFile(dir string, r *checker.Run, rep *checker.Report, x Extra) error {
 	x.Dir = dir
 	var b bytes.Buffer
@@ -41,8 +40,8 @@ func WriteFile(dir string, r *checker.Run, rep *checker.Report, x Extra) error {
 	return os.Rename(name+".new", name)
 }
 
-// Write writes the page of a run. A run without operations, audits or verdicts has a
-// page, too, and so has one with Ops alone, whose history is malformed.
+// Write writes the report of a run to w. It accepts a run without operations, audits or verdicts, and a run
+// with a malformed history that has only Ops.
 func Write(w io.Writer, r *checker.Run, rep *checker.Report, x Extra) error {
 	if r == nil {
 		r = &checker.Run{}
@@ -64,7 +63,7 @@ func Write(w io.Writer, r *checker.Run, rep *checker.Report, x Extra) error {
 	return pageTemplate.Execute(w, makeView(r, rep, x, notes))
 }
 
-// nemesisNotes are the lines of nemesis.edn that the history does not have.
+// nemesisNotes holds the records in nemesis.edn that are not also in the history.
 type nemesisNotes struct {
 	changes []change
 	notes   []noteLine
@@ -75,10 +74,10 @@ type noteLine struct {
 	text string
 }
 
-// mostNotes bounds the notes that are shown.
-const mostNotes = 200
+// maxNotes limits the notes that are shown.
+const maxNotes = 200
 
-// readNemesis reads what is known beside the history; a missing file is no error.
+// readNemesis reads the leader changes and notes from nemesis.edn. A missing file is not an error.
 func readNemesis(dir string) (n nemesisNotes, err error) {
 	if dir == "" {
 		return n, nil
@@ -106,7 +105,7 @@ func readNemesis(dir string) (n nemesisNotes, err error) {
 		switch {
 		case e.Leader != "":
 			n.changes = append(n.changes, change{e.At, e.Leader, e.Term})
-		case e.Note != "" && len(n.notes) < mostNotes:
+		case e.Note != "" && len(n.notes) < maxNotes:
 			n.notes = append(n.notes, noteLine{e.At, e.Note})
 		}
 	}

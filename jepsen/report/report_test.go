@@ -284,7 +284,7 @@ func TestHugeRunHasASmallPageSoon(t *testing.T) {
 	if len(r.Pairs) < calls*4/5 || len(all) < 5000 {
 		t.Fatalf("%d operations, %d faults", len(r.Pairs), len(all))
 	}
-	for _, faults := range []int{mostLabels, mostDrawn, len(all)} { // at the bounds and beyond
+	for _, faults := range []int{maxLabels, maxDrawn, len(all)} { // at the bounds and beyond
 		r.Faults = all[:faults]
 		began := time.Now()
 		size := len(page(t, r, &m.report, Extra{Dir: t.TempDir()}))

@@ -9,19 +9,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/model"
 )
 
-// seatBuckets is how finely seats are drawn: about one bucket for two pixels.
+// seatBuckets is the number of time buckets in a seat chart, about one per two pixels.
 const seatBuckets = 600
 
-// usage is one pool over time.
+// usage holds the seat counts of one pool over time.
 type usage struct {
 	pool                          pool
 	committed, believed, capacity *series
-	// fromStatus: no log tells what was committed, status answers do.
+	// fromStatus is true if committed comes from status responses, because there is no log.
 	fromStatus bool
 }
 
-// charge counts what is in use in one pool. Where sessions share seats, a seat counts
-// once; elsewhere each holder counts, so that a seat issued twice shows.
+// charge counts the seats in use in one pool. If sessions can share seats, each seat counts once. Otherwise
+// each holder counts, so that a seat that was granted twice is visible.
 type charge struct {
 	shared bool
 	seats  map[int]int
@@ -74,9 +74,8 @@ func seatsOverTime(r *checker.Run, log []placed, p *pools, shown []pool) []*usag
 	return list
 }
 
-// committed follows the log: what it grants and ends, and what is licensed. No result
-// names the leases that were reclaimed to serve a checkout; where the log does not list
-// them either, the model says which they were.
+// committed computes the used and licensed seats from the log. Command results omit leases that were
+// reclaimed to serve a checkout, so it takes those from the model unless the entry lists them.
 func committed(log []placed, p *pools, byPool map[pool]*usage) {
 	held := map[uint64]history.AuditLease{}
 	in := charges(p)
@@ -131,10 +130,10 @@ func committed(log []placed, p *pools, byPool map[pool]*usage) {
 	}
 }
 
-// licences are the files that are installed, by tenant and id.
+// licences holds the installed license files by tenant and ID.
 type licences map[pool]*history.LicenceFile
 
-// apply carries out a licence command and gives the sizes of the pools it touched.
+// apply applies a license command and returns the new sizes of the affected pools.
 func (f licences) apply(c *history.Command) map[pool]int {
 	if c.Result.Reason != "" {
 		return nil
@@ -174,7 +173,7 @@ func (f licences) apply(c *history.Command) map[pool]int {
 	return size
 }
 
-// reported takes the use of pools from what status answered.
+// reported computes the usage of the pools from status responses.
 func reported(ops []history.Op, byPool map[pool]*usage) {
 	for _, u := range byPool {
 		u.fromStatus = true
@@ -193,8 +192,8 @@ func reported(ops []history.Op, byPool map[pool]*usage) {
 	}
 }
 
-// killed says from when on leases were taken back by the operator's word: what their
-// holders still believe is nothing that anybody promised.
+// killed returns when an operator asked to revoke each lease. The holder's belief in the lease does not count
+// after that time.
 func killed(ops []history.Op) map[uint64]int64 {
 	at := map[uint64]int64{}
 	asked := map[history.Process]int64{}
@@ -222,7 +221,7 @@ func killed(ops []history.Op) map[uint64]int64 {
 	return at
 }
 
-// believed adds up what clients believed they held.
+// believed computes how many seats clients believed they held over time.
 func believed(r *checker.Run, p *pools, byPool map[pool]*usage) {
 	type turn struct {
 		at int64

@@ -2,7 +2,7 @@ package report
 
 import "math"
 
-// span is a run in equal buckets.
+// span divides the duration of a run into n equal buckets.
 type span struct {
 	end int64 // ns; at least 1
 	n   int
@@ -10,16 +10,16 @@ type span struct {
 
 func newSpan(end int64, n int) span { return span{max(end, 1), n} }
 
-// bucket is where a time lies; times outside lie at the ends.
+// bucket returns the bucket of a time. Times outside the run map to the first or last bucket.
 func (s span) bucket(t int64) int {
 	t = min(max(t, 0), s.end)
 	return min(int(float64(t)/float64(s.end)*float64(s.n)), s.n-1)
 }
 
-// seconds is how long one bucket is.
+// seconds returns the duration of one bucket.
 func (s span) seconds() float64 { return float64(s.end) / float64(s.n) / 1e9 }
 
-// series is a number that stays until it is set again, seen through buckets.
+// series is a step function of time, summarized by its mean and peak in each bucket.
 type series struct {
 	span
 	mean, peak []float64
@@ -32,7 +32,7 @@ func newSeries(s span) *series {
 	return &series{span: s, mean: make([]float64, s.n), peak: make([]float64, s.n)}
 }
 
-// set changes the number at a time. Times that go back count as the last one.
+// set changes the value at time t. If t is before the previous change, it uses the time of that change.
 func (s *series) set(t int64, v float64) {
 	s.hold(min(max(t, s.at), s.end))
 	s.value, s.any = v, true
@@ -40,7 +40,7 @@ func (s *series) set(t int64, v float64) {
 	s.peak[b] = max(s.peak[b], v)
 }
 
-// hold lets the number stand until t.
+// hold extends the current value until t.
 func (s *series) hold(t int64) {
 	width := float64(s.end) / float64(s.n)
 	for first, last, b := s.bucket(s.at), s.bucket(t), 0; first+b <= last; b++ {
@@ -54,11 +54,11 @@ func (s *series) hold(t int64) {
 	s.at = t
 }
 
-// done lets the last number stand to the end.
+// done extends the last value to the end of the run.
 func (s *series) done() *series {
 	s.hold(s.end)
 	for i, v := range s.mean {
-		s.mean[i] = math.Round(v*1e6) / 1e6 // parts of a bucket do not add up to quite 1
+		s.mean[i] = math.Round(v*1e6) / 1e6 // the fractions of a bucket do not sum to exactly 1
 	}
 	return s
 }

@@ -15,7 +15,7 @@ func (v *view) gaps(families []*family) {
 	for _, f := range families {
 		longest = max(longest, f.Longest)
 	}
-	// The bars end at the longest gap: a promise far beyond it would make them all short.
+	// Scale the bars to the longest outage. Scaling to a much larger limit would make all bars short.
 	for _, f := range families {
 		row := gapRow{family: f, Gap: durationText(f.Longest), Lasting: durationText(f.Lasted), Share: 100 * float64(max(f.Longest, 0)) / float64(longest)}
 		if row.LimitText = "none"; f.Limit > 0 {
@@ -50,13 +50,13 @@ func (v *view) counts(w *work, p *pools) {
 	sort.Slice(texts, func(i, j int) bool {
 		return w.errors[texts[i]] > w.errors[texts[j]] || w.errors[texts[i]] == w.errors[texts[j]] && texts[i] < texts[j]
 	})
-	for _, t := range texts[:min(len(texts), mostErrors)] {
-		v.Errors = append(v.Errors, errorRow{thousands(w.errors[t]), clip(t, mostLetters)})
+	for _, t := range texts[:min(len(texts), maxErrors)] {
+		v.Errors = append(v.Errors, errorRow{thousands(w.errors[t]), clip(t, maxChars)})
 	}
 }
 
-// mostColumns bounds the kinds of outcome in the table of pools.
-const mostColumns = 40
+// maxColumns limits the outcome columns in the table of pools.
+const maxColumns = 40
 
 func (v *view) poolTable(w *work, p *pools) {
 	totals := map[string]int{}
@@ -66,15 +66,15 @@ func (v *view) poolTable(w *work, p *pools) {
 		}
 	}
 	v.PoolColumns = slices.Sorted(maps.Keys(totals))
-	v.PoolColumns = v.PoolColumns[:min(len(v.PoolColumns), mostColumns)]
+	v.PoolColumns = v.PoolColumns[:min(len(v.PoolColumns), maxColumns)]
 	order := slices.Clone(p.order)
 	for _, k := range slices.SortedFunc(maps.Keys(w.perPool), func(a, b pool) int { return strings.Compare(a.String(), b.String()) }) {
 		if _, known := p.sizes[k]; !known {
-			order = append(order, k) // asked for, never there
+			order = append(order, k) // a pool that was requested but does not exist
 		}
 	}
-	v.PoolsLeftOut = max(0, len(order)-mostPoolRows)
-	for _, k := range order[:min(len(order), mostPoolRows)] {
+	v.PoolsLeftOut = max(0, len(order)-maxPoolRows)
+	for _, k := range order[:min(len(order), maxPoolRows)] {
 		row := poolRow{Name: clip(k.String(), 80)}
 		for _, c := range v.PoolColumns {
 			row.Cells = append(row.Cells, some(w.perPool[k][c]))
@@ -86,7 +86,7 @@ func (v *view) poolTable(w *work, p *pools) {
 	}
 }
 
-// some is a number, or nothing for none.
+// some formats a count, or returns "" for 0.
 func some(n int) string {
 	if n == 0 {
 		return ""
@@ -101,9 +101,9 @@ func (v *view) faults(r *checker.Run, gaps []int64) {
 			invoked = append(invoked, op.Time)
 		}
 	}
-	slices.Sort(invoked) // as they are, unless the history is malformed
-	v.FaultsLeftOut = max(0, len(r.Faults)-mostFaultRows)
-	for i := range r.Faults[:min(len(r.Faults), mostFaultRows)] {
+	slices.Sort(invoked) // already sorted, unless the history is malformed
+	v.FaultsLeftOut = max(0, len(r.Faults)-maxFaultRows)
+	for i := range r.Faults[:min(len(r.Faults), maxFaultRows)] {
 		w := &r.Faults[i]
 		from, _ := slices.BinarySearch(invoked, w.From)
 		to, _ := slices.BinarySearch(invoked, w.To+1)

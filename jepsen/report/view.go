@@ -28,18 +28,18 @@ var (
 	pageTemplate = template.Must(template.New("page").Parse(pageText))
 )
 
-// Bounds of what one page shows; the files have the rest.
+// Limits on what the report shows. The run's files have the rest.
 const (
-	mostPools     = 24
-	mostPoolRows  = 200
-	mostFaultRows = 500
-	mostEvidence  = 30
-	mostLetters   = 1500 // of one line of evidence
-	mostErrors    = 15
-	mostOnHover   = 500 // faults that the cross-hair names
+	maxPools     = 24
+	maxPoolRows  = 200
+	maxFaultRows = 500
+	maxEvidence  = 30
+	maxChars     = 1500 // per line of evidence
+	maxErrors    = 15
+	maxOnHover   = 500 // faults that the crosshair's tooltip can name
 )
 
-// view is what the template shows.
+// view is the data for the page template.
 type view struct {
 	Style  template.CSS
 	Script template.JS
@@ -90,7 +90,7 @@ type verdict struct {
 	Open                               bool
 }
 
-// hovered is a fault as the cross-hair needs it.
+// hovered is a fault for the crosshair's tooltip.
 type hovered struct {
 	A, B float64 // thousandths of the run
 	T    string
@@ -103,7 +103,7 @@ type nodeKey struct {
 type gapRow struct {
 	*family
 	Gap, LimitText, Lasting string
-	// Share and LimitShare are the lengths of the bar and of its mark in percent.
+	// Share is the length of the bar, and LimitShare is the position of the limit mark, both in percent.
 	Share, LimitShare float64
 }
 
@@ -136,13 +136,13 @@ func makeView(r *checker.Run, rep *checker.Report, x Extra, notes nemesisNotes) 
 	gaps := checker.Gaps(r)
 	families := familiesOf(r, gaps)
 	raft := raftOf(r, log, notes.changes)
-	merge := len(r.Faults) > mostDrawn
+	merge := len(r.Faults) > maxDrawn
 	shade := shades(families, r.End, merge)
 
 	sum := sha256.Sum256([]byte(pageScript))
 	v := &view{Style: template.CSS(pageStyle), Script: template.JS(pageScript), EndNS: max(r.End, 1),
 		Policy:  "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'; base-uri 'none'; form-action 'none'",
-		Problem: clip(x.Problem, mostLetters)}
+		Problem: clip(x.Problem, maxChars)}
 	v.head(r, rep, x)
 	v.tiles(r, w, raft, families, gaps)
 	v.verdicts(rep)
@@ -150,14 +150,14 @@ func makeView(r *checker.Run, rep *checker.Report, x Extra, notes nemesisNotes) 
 	v.Timeline = drawTimeline(families, phasesOf(r), r.End, merge)
 	v.classes(families)
 	for _, n := range notes.notes {
-		v.Notes = append(v.Notes, Parameter{timeText(n.at), clip(n.text, mostLetters)})
+		v.Notes = append(v.Notes, Parameter{timeText(n.at), clip(n.text, maxChars)})
 	}
 	if !merge {
-		for _, s := range shade[:min(len(shade), mostOnHover)] {
+		for _, s := range shade[:min(len(shade), maxOnHover)] {
 			v.Hover = append(v.Hover, hovered{s.from, s.to, clip(s.fault.Family, 40) + " " + joined(s.fault.Nodes)})
 		}
 	}
-	shown := p.order[:min(len(p.order), mostPools)]
+	shown := p.order[:min(len(p.order), maxPools)]
 	v.SeatsLeftOut = len(p.order) - len(shown)
 	for _, u := range seatsOverTime(r, log, p, shown) {
 		v.Seats = append(v.Seats, drawSeats(u, shade))
@@ -172,7 +172,7 @@ func makeView(r *checker.Run, rep *checker.Report, x Extra, notes nemesisNotes) 
 	return v
 }
 
-// resultWords are how a result is shown.
+// resultWords returns the CSS class and the label of a result.
 func resultWords(res checker.Result) (class, word string) {
 	switch res {
 	case checker.Valid:
@@ -233,14 +233,14 @@ func (v *view) head(r *checker.Run, rep *checker.Report, x Extra) {
 func (v *view) parameters(r *checker.Run, x Extra) {
 	add := func(name, value string) {
 		if value != "" {
-			v.Parameters = append(v.Parameters, Parameter{clip(name, 60), clip(strings.TrimSpace(value), mostLetters)})
+			v.Parameters = append(v.Parameters, Parameter{clip(name, 60), clip(strings.TrimSpace(value), maxChars)})
 		}
 	}
 	add("seed", fmt.Sprint(r.Seed))
 	add("name", r.Name)
 	add("nodes", strings.Join(r.Nodes, ", "))
 	add("workload", r.Workload)
-	add("processes at once", zeroless(r.Concurrency))
+	add("processes at once", omitZero(r.Concurrency))
 	add("fault families", strings.Join(r.Nemesis, ", "))
 	var list []string
 	for _, p := range r.Pools {
@@ -258,20 +258,20 @@ func (v *view) parameters(r *checker.Run, x Extra) {
 	}
 }
 
-func zeroless(n int) string {
+func omitZero(n int) string {
 	if n == 0 {
 		return ""
 	}
 	return fmt.Sprint(n)
 }
 
-// guessRepeat makes the command out of what the test tells. Faults that overlap or come
-// often were mixed.
+// guessRepeat derives the command that repeats the run. If faults overlap or recur often, it assumes that the
+// run was a long run with random faults.
 func guessRepeat(r *checker.Run) string {
 	if len(r.Nodes) == 0 {
 		return ""
 	}
-	const often = 3 // a family that does not bite is tried so often
+	const often = 3 // a normal run tries each fault at most this many times
 	mixed := false
 	made := map[string]int{}
 	for i := range r.Faults {
@@ -314,19 +314,19 @@ func (v *view) tiles(r *checker.Run, w *work, raft *raftFacts, families []*famil
 func (v *view) verdicts(rep *checker.Report) {
 	for _, c := range rep.Verdicts {
 		class, word := resultWords(c.Result)
-		x := verdict{Name: c.Name, Title: clip(c.Title, 200), Result: class, Word: word, Summary: clip(c.Summary, mostLetters), Open: c.Result == checker.Invalid}
-		for _, e := range c.Evidence[:min(len(c.Evidence), mostEvidence)] {
-			x.Evidence = append(x.Evidence, clip(e, mostLetters))
+		x := verdict{Name: c.Name, Title: clip(c.Title, 200), Result: class, Word: word, Summary: clip(c.Summary, maxChars), Open: c.Result == checker.Invalid}
+		for _, e := range c.Evidence[:min(len(c.Evidence), maxEvidence)] {
+			x.Evidence = append(x.Evidence, clip(e, maxChars))
 		}
 		x.More = max(0, c.Cases-len(x.Evidence))
-		for _, f := range c.Files[:min(len(c.Files), mostEvidence)] {
+		for _, f := range c.Files[:min(len(c.Files), maxEvidence)] {
 			x.Files = append(x.Files, rawFile{Name: clip(f, 200), Link: link(filepath.ToSlash(f))})
 		}
 		v.Verdicts = append(v.Verdicts, x)
 	}
 }
 
-// phasesOf orders the phases; each lasts to the next.
+// phasesOf returns the phases in order. Each one lasts until the next starts.
 func phasesOf(r *checker.Run) []phase {
 	const most = 50
 	var list []phase

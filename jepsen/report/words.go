@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// durationText words a span of nanoseconds with two or three figures.
+// durationText formats a duration in nanoseconds with up to three significant digits.
 func durationText(ns int64) string {
 	d := time.Duration(ns)
 	three := func(v float64) string { return strconv.FormatFloat(v, 'g', 3, 64) }
@@ -27,7 +27,7 @@ func durationText(ns int64) string {
 	return fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60)
 }
 
-// timeText is a moment of the run.
+// timeText formats a time since the start of the run.
 func timeText(ns int64) string {
 	s := float64(ns) / 1e9
 	if s < 60 {
@@ -39,7 +39,7 @@ func timeText(ns int64) string {
 	return fmt.Sprintf("%d:%02d:%02d", int(s)/3600, int(s)/60%60, int(s)%60)
 }
 
-// thousands groups digits: 12 345.
+// thousands formats a number with grouped digits, such as 12 345.
 func thousands(n int) string {
 	s := strconv.Itoa(n)
 	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {

@@ -12,8 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// readApplied reads what "seatkeeper debug log" prints in the server's own form, and
-// makes the history's form of it.
+// readApplied converts the output of "seatkeeper debug log" to a history.Audit.
 func readApplied(r io.Reader, node string) (*history.Audit, error) {
 	var out bytes.Buffer
 	in := bufio.NewReaderSize(r, 1<<20)
@@ -29,7 +28,7 @@ func readApplied(r io.Reader, node string) (*history.Audit, error) {
 		if err := json.Unmarshal(line, &entry); err != nil {
 			return nil, fmt.Errorf("applied log of %s, line %d: %w", node, n, err)
 		}
-		if entry = plainEntry(entry); entry == nil {
+		if entry = convertEntry(entry); entry == nil {
 			continue
 		}
 		text, err := json.Marshal(entry)
@@ -40,16 +39,15 @@ func readApplied(r io.Reader, node string) (*history.Audit, error) {
 	}
 }
 
-// whole puts before a node's final log what a snapshot has swallowed of it, as the node
-// told it when it applied it. What it told of later entries is left out, because the
-// final log says what lasted; but where it told another hash of the very same entry,
-// that is noted.
-func whole(final, told *history.Audit) *history.Audit {
+// whole returns a node's final log, preceded by the entries that a snapshot has compacted away. It takes
+// those entries from the audit log that the node wrote while it ran. Later audit entries are omitted, because
+// the final log shows what was durable, but any hash mismatch between the two is recorded.
+func whole(final, reported *history.Audit) *history.Audit {
 	if len(final.Entries) == 0 {
 		return final
 	}
-	list := once(told).Entries
-	noteOther(final.Entries, list)
+	list := once(reported).Entries
+	markHashMismatches(final.Entries, list)
 	begins := final.Entries[0].Index
 	if !final.Entries[0].Snapshot {
 		return final
@@ -58,37 +56,38 @@ func whole(final, told *history.Audit) *history.Audit {
 	return &history.Audit{Node: final.Node, Entries: append(before, final.Entries...)}
 }
 
-// recovered adds to what a node told what it did not live to tell before it was recovered,
-// and the recovery itself: what it told of its state when it started with that, at index.
-func recovered(told, was *history.Audit, index uint64) *history.Audit {
-	list := slices.Clone(told.Entries)
+// recovered extends a node's audit log with the entries that the node had not applied when it was killed for
+// a recovery. It also adds a record of the recovery itself, which is the state that the node reported at
+// index when it restarted.
+func recovered(reported, was *history.Audit, index uint64) *history.Audit {
+	list := slices.Clone(reported.Entries)
 	for _, e := range was.Entries {
 		if !e.Snapshot {
 			e.Uncertain = false
 			list = append(list, e)
 		}
 	}
-	at := slices.IndexFunc(told.Entries, func(e history.Entry) bool { return e.Snapshot && e.Index == index })
+	at := slices.IndexFunc(reported.Entries, func(e history.Entry) bool { return e.Snapshot && e.Index == index })
 	if at >= 0 {
-		e := told.Entries[at]
+		e := reported.Entries[at]
 		e.Snapshot, e.Recovered = false, true
 		list = append(list, e)
 	}
-	return &history.Audit{Node: told.Node, Entries: list}
+	return &history.Audit{Node: reported.Node, Entries: list}
 }
 
-// noteOther sets Told in the entries of which a node told another hash than the replay
-// of its log gives. Entries that a lying disk lost, and others took the place of, differ in
-// more than the hash and are passed over.
-func noteOther(final, told []history.Entry) {
+// markHashMismatches sets Told in each entry whose hash in the audit log differs from its hash in the
+// replayed log. It skips entries that differ in more than the hash, because those were lost by a disk that
+// ignored fsync and were then replaced.
+func markHashMismatches(final, reported []history.Entry) {
 	at := map[uint64]*history.Entry{}
 	for i := range final {
 		if e := &final[i]; !e.Snapshot && !e.Stale {
 			at[e.Index] = e
 		}
 	}
-	for i := range told {
-		x := &told[i]
+	for i := range reported {
+		x := &reported[i]
 		e := at[x.Index]
 		if e != nil && !x.Stale && x.Term == e.Term && x.NowNS == e.NowNS && len(x.Commands) == len(e.Commands) && x.Hash != e.Hash {
 			e.Told = x.Hash
@@ -96,12 +95,12 @@ func noteOther(final, told []history.Entry) {
 	}
 }
 
-// once leaves out what a node told again after a restart. What it told otherwise than
-// before is kept, to be seen.
-func once(told *history.Audit) *history.Audit {
+// once removes the duplicate entries that a node reported after a restart. It keeps a duplicate with a
+// different hash, so that the checkers see it.
+func once(reported *history.Audit) *history.Audit {
 	seen := map[uint64]string{}
 	var list []history.Entry
-	for _, e := range told.Entries {
+	for _, e := range reported.Entries {
 		if hash, again := seen[e.Index]; e.Snapshot || again && hash == e.Hash {
 			continue
 		}
@@ -109,11 +108,11 @@ func once(told *history.Audit) *history.Audit {
 		list = append(list, e)
 	}
 	slices.SortStableFunc(list, func(a, b history.Entry) int { return cmp.Compare(a.Index, b.Index) })
-	return &history.Audit{Node: told.Node, Entries: list}
+	return &history.Audit{Node: reported.Node, Entries: list}
 }
 
-// plainEntry brings one line into the history's form; nil for lines that are no entry.
-func plainEntry(e map[string]any) map[string]any {
+// convertEntry converts one line to the history's format. It returns nil if the line is not an entry.
+func convertEntry(e map[string]any) map[string]any {
 	if s, ok := e["snapshot"].(map[string]any); ok {
 		return map[string]any{"snapshot": true, "index": s["index"], "term": s["term"], "epoch": s["epoch"], "now_ns": s["now_ns"],
 			"calendar_ms": s["calendar_ms"], "hash": e["hash"]}
@@ -121,22 +120,22 @@ func plainEntry(e map[string]any) map[string]any {
 	if e["index"] == nil {
 		return nil
 	}
-	// The server tells the proposer's wall clock under that name.
+	// The server reports the proposer's wall clock as calendar_ms.
 	e["wall_ms"] = e["calendar_ms"]
 	delete(e, "calendar_ms")
 	if e["lead"] != nil {
-		delete(e, "epoch") // it begins its own
+		delete(e, "epoch") // a Lead entry starts a new epoch
 	}
 	commands, _ := e["commands"].([]any)
 	for _, c := range commands {
 		if m, ok := c.(map[string]any); ok {
-			plainCommand(m)
+			convertCommand(m)
 		}
 	}
 	return e
 }
 
-func plainCommand(c map[string]any) {
+func convertCommand(c map[string]any) {
 	if p, ok := c["principal"].(map[string]any); ok {
 		for _, key := range []string{"user", "host", "display", "vendor_defined"} {
 			if v, ok := p[key]; ok {
@@ -163,7 +162,7 @@ func plainCommand(c map[string]any) {
 		delete(c, "licence")
 	case history.KindInstall:
 		if l, ok := c["licence"].(map[string]any); ok {
-			plainLicence(l)
+			convertLicense(l)
 		}
 	}
 	if n, ok := c["reason"].(float64); ok {
@@ -171,8 +170,8 @@ func plainCommand(c map[string]any) {
 	}
 }
 
-// releaseName is the API's word for the number of a release reason, as far as a
-// client can ask for one.
+// releaseName returns the API's name for a numeric release reason. It knows only the reasons that a client
+// can request.
 func releaseName(n int) string {
 	switch n {
 	case 1:
@@ -185,10 +184,10 @@ func releaseName(n int) string {
 	return fmt.Sprintf("release_%d", n)
 }
 
-// The letters of a share rule, by the bit of the mask.
+// shareLetters holds the letter for each bit of a share rule's mask.
 const shareLetters = "uhdv"
 
-func plainLicence(l map[string]any) {
+func convertLicense(l map[string]any) {
 	list, _ := l["entitlements"].([]any)
 	for _, x := range list {
 		e, ok := x.(map[string]any)

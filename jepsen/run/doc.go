@@ -1,16 +1,14 @@
-// Package run carries out a whole run of the chaos harness and has it judged: it makes
-// the cluster, lets the clients work, lets the nemesis break things, waits until all is
-// well, closes every session, and stores what was seen.
+// Package run executes and checks one run of the chaos harness. It creates the cluster, starts the clients,
+// injects the faults, waits for the cluster to recover, closes all sessions and stores the results.
 //
-// A run leaves a directory:
+// Each run writes a directory with these files:
 //
-//	test.edn        seed, parameters, versions, pools, limits
-//	history.edn     one operation a line
-//	audit-NODE.edn  the log that each node applied, one entry a line
-//	nemesis.edn     faults with their proofs, changes of leader, what was left out
+//	test.edn        seed, parameters, versions, pools and limits
+//	history.edn     one operation per line
+//	audit-NODE.edn  the log that each node applied, one entry per line
+//	nemesis.edn     faults and their effects, leader changes and skipped faults
 //	results.edn     the verdicts
-//	nodes/NODE/     config, log, and the disk's bytes (backing/data)
+//	nodes/NODE/     the node's configuration, log and disk contents (backing/data)
 //
-// Its one rule: the verdict rests on these files alone, so that a stored run can be
-// judged again.
+// The verdict depends only on these files, so a stored run can be checked again.
 package run

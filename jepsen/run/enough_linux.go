@@ -8,13 +8,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/checker"
 )
 
-// moreAtMost bounds how long the load goes on after the last fault for want of answers.
-const moreAtMost = 90 * time.Second
+// maxExtraLoad limits how long the workload continues after the last fault to collect enough responses.
+const maxExtraLoad = 90 * time.Second
 
-// untilEnough goes on with the load until as much was answered as C0 asks for: a run of
-// few faults on a busy machine is over before its small pools have seen enough.
+// untilEnough continues the workload until it has as many responses as C0 requires. On a busy machine, a run
+// with few faults would otherwise end before its small pools have had enough operations.
 func (w *world) untilEnough(ctx context.Context) error {
-	for end := time.Now().Add(moreAtMost); ctx.Err() == nil && time.Now().Before(end); sleep(ctx, healedFor) {
+	for end := time.Now().Add(maxExtraLoad); ctx.Err() == nil && time.Now().Before(end); sleep(ctx, healedFor) {
 		lacks, err := w.lacks()
 		if err != nil || len(lacks) == 0 {
 			return err
@@ -24,7 +24,7 @@ func (w *world) untilEnough(ctx context.Context) error {
 	return nil
 }
 
-// lacks says what is too little so far.
+// lacks lists the kinds of response that the run does not have enough of yet.
 func (w *world) lacks() ([]string, error) {
 	ops, err := w.opsSoFar()
 	if err != nil {

@@ -6,82 +6,82 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
-// Mutant is a bug that is sown on purpose, and the checker that must see it.
+// Mutant is a deliberate bug, with the checker that must detect it.
 type Mutant struct {
 	Name string
 	// Server names a mutant in the table of tools/mutants, and Client a bug in the
 	// workload's own clients. Exactly one of them is set.
 	Server, Client string
-	// Checker is the one that must turn red, and be valid in the same scene without the bug.
+	// Checker must fail with the bug, and must pass in the same scenario without it.
 	Checker string
 	Scene   *Scene
 	What    string
 }
 
-// Scene is a short run that brings a bug out: who works, and what breaks.
+// Scene is a short scenario that exposes a bug. It defines the workers and the faults.
 type Scene struct {
 	Name string
 	Crew workload.Crew
-	// Ruled: they use what the rules workload uses, with its pools.
+	// Ruled selects the rules workload and its pools.
 	Ruled bool
-	// Rate is how many operations a second one worker starts.
+	// Rate is the number of operations per second for each worker.
 	Rate float64
-	// Warm and After are load before the faults and after them.
+	// Warm and After are how long the workload runs before and after the faults.
 	Warm, After time.Duration
-	// Term, if set, is how long a lease lasts without a heartbeat, a third of it as grace.
+	// Term, if set, is how long a lease lasts without a heartbeat. One third of it is the grace period.
 	Term time.Duration
-	// Plenty: there are so many seats that nobody is refused for want of one.
+	// Plenty makes the pools so large that no checkout is refused for lack of seats.
 	Plenty bool
-	// Faults are families, made one after the other; Last, if set, is how long each lasts.
+	// Faults names the faults to inject in sequence. Last, if set, is the duration of each.
 	Faults []string
 	Last   time.Duration
-	// SnapshotEntries, if set, is after how many entries servers make a snapshot.
+	// SnapshotEntries, if set, is the number of log entries after which a server takes a snapshot.
 	SnapshotEntries int
 }
 
-// The scenes. Workers wait less than in a long run, so that seconds are enough.
+// The scenarios. Workers use a higher rate than in a full run, so a few seconds are enough.
 var (
-	// quiet breaks nothing: the bugs it is for show in ordinary work.
+	// quiet injects no faults. It is for bugs that show up in normal operation.
 	quiet = &Scene{Name: "quiet", Crew: workload.Crew{GRPC: 4, HTTP: 4, Reconnect: 2, Fenced: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second}
-	// staleReads: a leader is cut off from its peers, not from its clients.
+	// staleReads cuts the leader off from its peers, but not from its clients.
 	staleReads = &Scene{Name: "stale-reads", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 12}, Rate: 12, Warm: 2 * time.Second, Term: 3 * time.Second, After: time.Second,
 		Faults: []string{"partition-leader", "partition-leader", "partition-leader", "partition-leader"}, Last: 3 * time.Second}
-	// lateBeats: most clients let their leases run out.
+	// In lateBeats, most clients let their leases expire.
 	lateBeats = &Scene{Name: "late-beats", Crew: workload.Crew{GRPC: 3, Late: 8}, Rate: 4, Warm: 12 * time.Second, Term: 3 * time.Second}
-	// restarted: all nodes come back from snapshots, to clients that ask again.
+	// restarted restarts all nodes from snapshots while clients retry their requests.
 	restarted = &Scene{Name: "restarted", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3, Readers: 2}, Rate: 10, Warm: 3 * time.Second, Term: 3 * time.Second, After: 5 * time.Second,
 		Faults: []string{"answers-lost-restart"}, SnapshotEntries: 8}
-	// asksAgain: requests come in and their answers do not get out. Leases last and seats are
-	// plenty, so that there is one for a second try while the first one has its own.
+	// asksAgain delivers requests but drops their responses. It uses long TTLs and large pools, so that a
+	// retry could get a second seat while the first attempt still holds one.
 	asksAgain = &Scene{Name: "asks-again", Crew: workload.Crew{GRPC: 6, HTTP: 3, Reconnect: 3}, Rate: 8, Warm: 2 * time.Second, Term: 12 * time.Second, Plenty: true,
 		After: 4 * time.Second, Faults: []string{"answers-lost", "answers-lost"}}
-	// clockAhead: the leader's wall clock is put forward by an hour.
+	// clockAhead sets the leader's wall clock forward by an hour.
 	clockAhead = &Scene{Name: "clock-ahead", Crew: workload.Crew{GRPC: 4, HTTP: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"clock-ahead"}}
-	// newLeaders: leadership moves to a process that is young, and back.
+	// newLeaders transfers leadership to a recently started process and back.
 	newLeaders = &Scene{Name: "new-leaders", Crew: workload.Crew{GRPC: 4, HTTP: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"leader-of-another-age"}}
-	// stalledDisk: the leader can commit nothing for longer than a step of cluster time, and
-	// not long enough to give up.
+	// stalledDisk blocks the leader's commits for longer than one step of cluster time, but not long enough
+	// for it to step down.
 	stalledDisk = &Scene{Name: "stalled-disk", Crew: workload.Crew{GRPC: 4, HTTP: 2, Readers: 2}, Rate: 8, Warm: 8 * time.Second, Term: 3 * time.Second, After: 3 * time.Second,
 		Faults: []string{"hung-disk", "hung-disk"}, Last: 3700 * time.Millisecond}
-	// powerCut: the power fails for all nodes at once.
+	// powerCut fails the power of all nodes at once.
 	powerCut = &Scene{Name: "power-cut", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 3 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"power-all"}}
-	// lateAnswers: what clients heard last was old when they heard it.
+	// lateAnswers delays the last responses that clients receive before they are cut off.
 	lateAnswers = &Scene{Name: "late-answers", Crew: workload.Crew{GRPC: 12, HTTP: 3}, Rate: 8, Warm: 2 * time.Second, Term: 3 * time.Second, After: time.Second,
 		Faults: []string{"late-answers-cut", "late-answers-cut", "late-answers-cut", "late-answers-cut"}}
-	// rules: the queue, bookings, borrowed seats and policies, and nothing breaks.
+	// rules uses the wait queue, bookings, borrowing and policies without any faults.
 	rules = &Scene{Name: "rules", Crew: ruledCrew, Ruled: true, Rate: 8, Warm: 25 * time.Second}
-	// writesLate: what the leader sends it has not written itself.
+	// writesLate makes the leader replicate entries before its own disk has them.
 	writesLate = &Scene{Name: "writes-late", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 2 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"leader-writes-late"}}
-	// newDisk: a node with an empty disk is asked for its vote by one that is behind.
+	// newDisk makes a lagging node request the vote of a node whose disk was wiped.
 	newDisk = &Scene{Name: "new-disk", Crew: workload.Crew{GRPC: 4, HTTP: 4, Readers: 2}, Rate: 8, Warm: 2 * time.Second, Term: 3 * time.Second, After: 2 * time.Second,
 		Faults: []string{"empty-disk-votes"}}
 )
 
-// Mutants are the bugs that the harness must find.
+// Mutants returns the bugs that the harness must detect.
 func Mutants() []Mutant {
 	return []Mutant{
 		{Name: "capacity", Server: "capacity", Checker: "C3", Scene: quiet, What: "one seat more is granted than there are"},

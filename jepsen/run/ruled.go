@@ -9,7 +9,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/workload"
 )
 
-// The pools of a run of the rules workload, and what they are for.
+// The features of the rules workload.
 const (
 	queuedPool   = "cad"
 	bookedPool   = "solver"
@@ -24,10 +24,10 @@ func ruledPools() []node.Pool {
 	}
 }
 
-// ruledCrew crowds: more wait than are served.
+// ruledCrew has more clients than there are seats, so that some always wait.
 var ruledCrew = workload.Crew{Waiters: 8, HTTPWaiters: 4, SDKWaiters: 2, Jobs: 3, Borrowers: 3, Operators: 1, Readers: 2}
 
-// describeRuled fills in what test.edn says of such a run.
+// describeRuled fills in the parameters of a rules workload run for test.edn.
 func describeRuled(t *checker.Test, load workload.Config) {
 	t.Ruled = true
 	t.Workload = fmt.Sprintf("rules: waiters %d by gRPC, %d by HTTP, %d by the SDK, jobs %d, borrowers %d, operators %d, readers %d at %.1f/s each",

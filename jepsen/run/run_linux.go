@@ -19,34 +19,35 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Config says what to run.
+// Config describes a run.
 type Config struct {
-	// Name names the run on the machine: letters, digits and dashes, short.
+	// Name identifies the run's resources on the machine. It must be short and contain only letters, digits and dashes.
 	Name string
 	// Dir is where the run is stored.
 	Dir string
-	// Binary is the server.
+	// Binary is the path of the server binary.
 	Binary string
 	// Env is added to the servers' environment.
 	Env   []string
 	Nodes int
 	Seed  uint64
-	// Families are the faults: each once if Mixed is 0, else mixed at random for so long.
+	// Families are the faults to inject. If Mixed is 0, each is injected once. Otherwise they are injected at
+	// random for that duration.
 	Families []nemesis.Family
 	Mixed    time.Duration
-	// AtOnce is how many faults may overlap when mixed.
+	// AtOnce is how many faults may overlap if Mixed is set.
 	AtOnce int
-	// Rate is how many operations a second one worker starts.
+	// Rate is the number of operations per second for each worker.
 	Rate float64
-	// Bug is one that the clients are given, see workload.
+	// Bug enables a deliberate client bug. See workload.Config.
 	Bug string
-	// Idle leaves the workers out: a run in which nothing happens.
+	// Idle starts no workers, so the run has no client activity.
 	Idle bool
-	// Ruled makes it a run of the rules workload.
+	// Ruled selects the rules workload.
 	Ruled bool
-	// Scene, if set, makes this a short run with workers and faults of its own.
+	// Scene, if set, replaces the normal run with a short scenario that has its own workers and faults.
 	Scene *Scene
-	// Only names the checkers that a scene is for; with Early it ends when one is red.
+	// Only names the checkers to run for a scenario. If Early is set, the scenario stops as soon as one of them fails.
 	Only  []string
 	Early bool
 	// Progress, if set, receives one line for each fault, and each problem. These lines and
@@ -54,21 +55,21 @@ type Config struct {
 	Progress func(line string)
 }
 
-// Spans of a run's phases.
+// Durations of the phases of a run.
 const (
 	warmFor = 5 * time.Second
-	// healedFor is load after the last fault, at least.
+	// healedFor is the minimum time that the workload continues after the last fault.
 	healedFor = 6 * time.Second
-	// quietFor is longer than a lease lives without a heartbeat, with two ticks and an
-	// election: what nobody holds is free again after it.
+	// quietFor is longer than the TTL, the grace period, two ticks and an election together, so all abandoned
+	// leases have expired after it.
 	quietFor = maxTerm + 8*time.Second
-	// closeWait bounds the end of all sessions.
+	// closeWait is the timeout for closing all sessions.
 	closeWait = 60 * time.Second
-	// startWait bounds the start of the cluster.
+	// startWait is the timeout for starting the cluster.
 	startWait = 60 * time.Second
 )
 
-// The pools of a run. Leases live for seconds, so that they end during faults.
+// The pools of a run. TTLs are a few seconds, so that leases expire during faults.
 const (
 	lifespan = 4 * time.Second
 	grace    = 2 * time.Second
@@ -86,7 +87,7 @@ func pools() []node.Pool {
 	}
 }
 
-// world is a run under way.
+// world is the state of a run in progress.
 type world struct {
 	cfg     Config
 	log     *runLog
@@ -99,8 +100,8 @@ type world struct {
 	test    checker.Test
 }
 
-// Execute carries out a run and stores it. It takes everything away that it made, also
-// when ctx ends early. Needs root.
+// Execute performs a run and stores its files. It removes all other resources that it created, even if ctx is
+// canceled. It requires root.
 func Execute(ctx context.Context, cfg Config) (err error) {
 	if err := freshDir(cfg.Dir); err != nil {
 		return err
@@ -120,7 +121,7 @@ func Execute(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.cluster.Close()) }()
-	if err := w.found(ctx); err != nil {
+	if err := w.bootstrap(ctx); err != nil {
 		return err
 	}
 	working, stopWork := context.WithCancel(ctx)
@@ -145,8 +146,8 @@ func Execute(ctx context.Context, cfg Config) (err error) {
 	return errors.Join(err, w.store(nem))
 }
 
-// found starts the servers and installs the licences.
-func (w *world) found(ctx context.Context) error {
+// bootstrap starts the servers and installs the licenses.
+func (w *world) bootstrap(ctx context.Context) error {
 	w.probe = nemesis.NewProbe(w.cluster, w.cluster.Group("spare"))
 	if err := w.cluster.Start(); err != nil {
 		return err
@@ -179,7 +180,7 @@ func (w *world) found(ctx context.Context) error {
 	return nil
 }
 
-// install puts a licence in, again while nobody knows whether it is in.
+// install installs a license. It retries while the outcome is unknown.
 func install(ctx context.Context, c *client.Client, signed []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -191,7 +192,7 @@ func install(ctx context.Context, c *client.Client, signed []byte) error {
 	}
 }
 
-// ruled says whether the rules workload works.
+// ruled reports whether the run uses the rules workload.
 func (w *world) ruled() bool { return w.cfg.Ruled || w.cfg.Scene != nil && w.cfg.Scene.Ruled }
 
 func (w *world) pools() []node.Pool {
@@ -219,7 +220,7 @@ func dialFrom(g *node.Group) func(ctx context.Context, address string) (net.Conn
 	}
 }
 
-// begin opens the history and starts the workers.
+// begin creates the history file and starts the workers.
 func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	cfg := workload.Config{Addresses: w.cluster.Addresses(), Seed: w.cfg.Seed, Rate: w.cfg.Rate, Pools: map[string]int{"cad": 5, "solver": 3, "mesh": 2},
 		Guarded: guarded, Bug: w.cfg.Bug, Dir: filepath.Join(w.cfg.Dir, "clients"),
@@ -251,7 +252,7 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	}
 	w.file, w.began = file, time.Now()
 	w.writer = history.NewWriter(file, func() time.Duration { return time.Since(w.began) })
-	concurrency := cfg.Workers() + 1 // and the last reader
+	concurrency := cfg.Workers() + 1 // one more for the final Observer
 	w.rec = workload.NewRecorder(w.writer, concurrency)
 	w.describe(cfg, concurrency)
 	if err := writeEDN(w.cfg.Dir, testFile, &w.test); err != nil {
@@ -260,11 +261,11 @@ func (w *world) begin(ctx context.Context) (*workload.Workers, error) {
 	return workload.Start(ctx, cfg, w.rec)
 }
 
-// gapAlone is the longest gap that one fault alone may make: a leader whose disk hangs
-// needs four seconds to give up, and its election and the clients' next try come on top.
-const gapAlone = 10 * time.Second
+// singleFaultOutage is the longest outage that a single fault may cause. A leader with a hung disk takes four
+// seconds to step down, and the election and the clients' retries add to that.
+const singleFaultOutage = 10 * time.Second
 
-// describe fills in what test.edn says.
+// describe fills in the parameters of the run for test.edn.
 func (w *world) describe(load workload.Config, concurrency int) {
 	version, _ := w.cluster.Command("version")
 	w.test = checker.Test{Seed: w.cfg.Seed, Name: w.cfg.Name, Started: w.began.UTC().Format(time.RFC3339), Nodes: load.Names, Concurrency: concurrency,
@@ -273,7 +274,7 @@ func (w *world) describe(load workload.Config, concurrency int) {
 		Versions: map[string]string{"seatkeeper": string(version), "go": runtime.Version()},
 		Limits:   checker.DefaultLimits(), Require: checker.DefaultRequire()}
 	if w.cfg.Mixed == 0 {
-		w.test.Limits.GapNS = int64(gapAlone)
+		w.test.Limits.GapNS = int64(singleFaultOutage)
 	}
 	if w.ruled() {
 		describeRuled(&w.test, load)
@@ -287,7 +288,7 @@ func (w *world) describe(load workload.Config, concurrency int) {
 	}
 }
 
-// phases is the run itself.
+// phases takes the run through its phases, from warm-up to the final reads.
 func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload.Workers) error {
 	var errs []error
 	w.rec.Phase(history.PhaseWarm)
@@ -298,13 +299,13 @@ func (w *world) phases(ctx context.Context, nem *nemesis.Nemesis, load *workload
 		within, cancel := context.WithTimeout(ctx, w.cfg.Mixed)
 		errs = append(errs, nem.Mixed(within, w.cfg.Families, w.cfg.AtOnce))
 		cancel()
-		errs = append(errs, nem.Once(ctx, nem.Harmless(w.cfg.Families))) // chance was against them
+		errs = append(errs, nem.Once(ctx, nem.Harmless(w.cfg.Families))) // retry the faults that never took effect
 	} else {
 		errs = append(errs, nem.Once(ctx, w.cfg.Families))
 	}
 	load.Control.SetSurge(false)
 	if ctx.Err() != nil {
-		return errors.Join(append(errs, ctx.Err())...) // all of it is taken away at once
+		return errors.Join(append(errs, ctx.Err())...) // no need to heal, because Execute removes the cluster
 	}
 	if err := nem.Heal(context.WithoutCancel(ctx)); err != nil {
 		errs = append(errs, fmt.Errorf("the cluster did not recover after the last fault: %w", err))
@@ -344,7 +345,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// store stops the servers and writes down what is left to write.
+// store stops the servers and writes the remaining files of the run.
 func (w *world) store(nem *nemesis.Nemesis) error {
 	errs := []error{w.writer.Flush(), w.file.Close()}
 	var events []any
@@ -380,13 +381,13 @@ func readAppliedFile(path, node string) (*history.Audit, error) {
 	return readApplied(f, node)
 }
 
-// audit asks the binary what a stopped node applied.
+// audit uses "seatkeeper debug log" to read the entries that a stopped node applied, and stores them.
 func (w *world) audit(n *node.Node) error {
 	path := filepath.Join(w.cfg.Dir, "nodes", n.Name, "applied.jsonl")
 	out, err := w.cluster.Command("debug", "log", "--data-dir", n.DataDir())
 	if err != nil {
 		w.log.progress("cannot read the log of %s: %v", n.Name, err)
-		return nil // the checkers say what they miss
+		return nil // the checkers report the missing log
 	}
 	if err := os.WriteFile(path, out, 0o644); err != nil {
 		return err
@@ -396,7 +397,7 @@ func (w *world) audit(n *node.Node) error {
 		return err
 	}
 	if w.cluster.Audited {
-		told, err := readAppliedFile(n.Audit, n.Name)
+		reported, err := readAppliedFile(n.Audit, n.Name)
 		if err != nil {
 			return err
 		}
@@ -405,9 +406,9 @@ func (w *world) audit(n *node.Node) error {
 			if err != nil {
 				return err
 			}
-			told = recovered(told, was, index)
+			reported = recovered(reported, was, index)
 		}
-		final = whole(final, told)
+		final = whole(final, reported)
 	} else {
 		w.log.detail("%s has no audit log, so the entries before its snapshot cannot be checked", n.Name)
 	}

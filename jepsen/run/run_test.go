@@ -50,9 +50,9 @@ func TestTheServersLogBecomesAnAudit(t *testing.T) {
 func TestWhatASnapshotSwallowedIsToldByTheRunningNode(t *testing.T) {
 	e := func(index uint64, hash string) history.Entry { return history.Entry{Index: index, Hash: hash} }
 	final := &history.Audit{Node: "n1", Entries: []history.Entry{{Index: 3, Hash: "c", Snapshot: true}, e(4, "d")}}
-	told := &history.Audit{Entries: []history.Entry{e(1, "a"), e(2, "b"), e(3, "c"), e(1, "a"), e(2, "x"), e(4, "d"), e(5, "lost")}}
+	reported := &history.Audit{Entries: []history.Entry{e(1, "a"), e(2, "b"), e(3, "c"), e(1, "a"), e(2, "x"), e(4, "d"), e(5, "lost")}}
 	var got []string
-	for _, x := range whole(final, told).Entries {
+	for _, x := range whole(final, reported).Entries {
 		got = append(got, x.Hash)
 	}
 	if want := "a b x c c d"; strings.Join(got, " ") != want {
@@ -64,9 +64,9 @@ func TestWhatASnapshotSwallowedIsToldByTheRunningNode(t *testing.T) {
 // it ran counts for C7.
 func TestANodeThatToldAnotherHashThanItsReplayIsNoted(t *testing.T) {
 	final := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "b"}, {Index: 3, Term: 2, Hash: "c"}}}
-	told := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "x"}, {Index: 3, Term: 1, Hash: "lost with its disk"}}}
+	reported := &history.Audit{Entries: []history.Entry{{Index: 1, Term: 1, Hash: "a"}, {Index: 2, Term: 1, Hash: "x"}, {Index: 3, Term: 1, Hash: "lost with its disk"}}}
 	var got []string
-	for _, e := range whole(final, told).Entries {
+	for _, e := range whole(final, reported).Entries {
 		got = append(got, e.Told)
 	}
 	if want := []string{"", "x", ""}; !slices.Equal(got, want) {
@@ -76,12 +76,12 @@ func TestANodeThatToldAnotherHashThanItsReplayIsNoted(t *testing.T) {
 
 func TestARecoveryIsToldWithWhatItFoundInTheLog(t *testing.T) {
 	const at = 1<<32 + 3
-	told := &history.Audit{Entries: []history.Entry{{Index: 1, Hash: "a"}, {Index: 1, Hash: "a", Snapshot: true}, {Index: 2, Hash: "b"},
+	reported := &history.Audit{Entries: []history.Entry{{Index: 1, Hash: "a"}, {Index: 1, Hash: "a", Snapshot: true}, {Index: 2, Hash: "b"},
 		{Index: at, Hash: "r", Snapshot: true}, {Index: at + 1, Hash: "s"}}}
 	was := &history.Audit{Entries: []history.Entry{{Index: 1, Hash: "a", Snapshot: true}, {Index: 2, Hash: "b"}, {Index: 3, Hash: "c", Uncertain: true}}}
 	final := &history.Audit{Node: "n1", Entries: []history.Entry{{Index: at, Hash: "r", Snapshot: true}, {Index: at + 1, Hash: "s"}}}
 	var got []string
-	for _, x := range whole(final, recovered(told, was, at)).Entries {
+	for _, x := range whole(final, recovered(reported, was, at)).Entries {
 		got = append(got, x.Hash)
 		if x.Uncertain || x.Recovered != (x.Hash == "r" && !x.Snapshot) {
 			t.Errorf("%+v", x)

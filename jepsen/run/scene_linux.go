@@ -18,21 +18,22 @@ import (
 )
 
 const (
-	// glanceEvery is how often a scene is judged while it goes on.
-	glanceEvery = 2 * time.Second
-	// settleFor is load's end to the servers' end: the followers learn what is committed.
+	// checkEvery is how often the checkers run while a scenario is in progress.
+	checkEvery = 2 * time.Second
+	// settleFor is the delay between stopping the workload and stopping the servers, so that the followers
+	// learn the commit index.
 	settleFor = 500 * time.Millisecond
 )
 
-// scene is a short run: load, faults, load, and no farewell. It ends early when a checker
-// that it is for is red.
+// scene runs a short scenario: load, faults, and more load, without closing the sessions. If cfg.Early is
+// set, it stops as soon as one of the selected checkers fails.
 func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() error) error {
 	s := w.cfg.Scene
 	acting, seen := context.WithCancel(ctx)
 	defer seen()
 	var watch sync.WaitGroup
 	if w.cfg.Early {
-		watch.Go(func() { w.glance(acting, seen) })
+		watch.Go(func() { w.checkPeriodically(acting, seen) })
 	}
 	var errs []error
 	w.rec.Phase(history.PhaseWarm)
@@ -46,7 +47,7 @@ func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() err
 		w.rec.Phase(history.PhaseHealed)
 		sleep(acting, s.After)
 	} else {
-		errs = nil // what was broken off is no failure
+		errs = nil // errors from an interrupted fault are not failures
 	}
 	seen()
 	watch.Wait()
@@ -56,15 +57,15 @@ func (w *world) scene(ctx context.Context, nem *nemesis.Nemesis, stop func() err
 	return errors.Join(append(errs, ctx.Err())...)
 }
 
-// glance judges what there is until ctx ends, and calls seen when a checker is red. What
-// is stored in the end decides. C8 can be asked in the end only: it is about final logs.
-func (w *world) glance(ctx context.Context, seen func()) {
+// checkPeriodically checks the partial history until ctx is done, and calls seen if a checker fails. The
+// final verdict still comes from the stored files. It skips C8, which needs the final logs.
+func (w *world) checkPeriodically(ctx context.Context, seen func()) {
 	only := slices.DeleteFunc(slices.Clone(w.cfg.Only), func(name string) bool { return name == "C8" })
 	if len(only) == 0 {
 		return
 	}
-	for sleep(ctx, glanceEvery); ctx.Err() == nil; sleep(ctx, glanceEvery) {
-		r, err := w.sofar()
+	for sleep(ctx, checkEvery); ctx.Err() == nil; sleep(ctx, checkEvery) {
+		r, err := w.partialRun()
 		if err != nil {
 			w.log.detail("cannot check the history yet: %v", err)
 			continue
@@ -80,7 +81,7 @@ func (w *world) glance(ctx context.Context, seen func()) {
 	}
 }
 
-// opsSoFar reads the history as far as it has been written.
+// opsSoFar reads the part of the history that has been written.
 func (w *world) opsSoFar() ([]history.Op, error) {
 	if err := w.writer.Flush(); err != nil {
 		return nil, err
@@ -92,13 +93,13 @@ func (w *world) opsSoFar() ([]history.Op, error) {
 	return history.Read(bytes.NewReader(lines))
 }
 
-// sofar is the run as far as it has come.
-func (w *world) sofar() (*checker.Run, error) {
+// partialRun returns the run so far, for the checkers.
+func (w *world) partialRun() (*checker.Run, error) {
 	ops, err := w.opsSoFar()
 	if err != nil {
 		return nil, err
 	}
-	// Every entry up to the last one that was answered is of a request that ops has.
+	// Use only entries up to the last acknowledged one, because ops contains the requests for all of those.
 	var last uint64
 	for i := range ops {
 		last = max(last, ops[i].RaftIndex)
@@ -109,18 +110,18 @@ func (w *world) sofar() (*checker.Run, error) {
 		if err != nil {
 			return nil, err
 		}
-		told, err := readApplied(bytes.NewReader(lines), n.Name)
+		reported, err := readApplied(bytes.NewReader(lines), n.Name)
 		if err != nil {
 			return nil, err
 		}
-		told = once(told)
-		told.Entries = slices.DeleteFunc(told.Entries, func(e history.Entry) bool { return e.Index > last })
-		audits = append(audits, told)
+		reported = once(reported)
+		reported.Entries = slices.DeleteFunc(reported.Entries, func(e history.Entry) bool { return e.Index > last })
+		audits = append(audits, reported)
 	}
 	return checker.NewRun(w.test, ops, audits)
 }
 
-// wholeLines reads a file that is being written, up to its last whole line.
+// wholeLines reads the complete lines of a file that is still being written.
 func wholeLines(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
 	return data[:bytes.LastIndexByte(data, '\n')+1], err
@@ -139,16 +140,16 @@ func (w *world) stopAll() error {
 	return errors.Join(failed...)
 }
 
-// Trial is one scene that was played, with a bug or without.
+// Trial is the result of running a scenario once, with or without a bug.
 type Trial struct {
 	Verdicts []checker.Verdict
-	// Unsure says why nothing can be concluded.
+	// Unsure explains why the trial is inconclusive. It is empty otherwise.
 	Unsure string
 	Took   time.Duration
 	Dir    string
 }
 
-// Of is the verdict of a checker.
+// Of returns the verdict of the named checker.
 func (t *Trial) Of(name string) checker.Verdict {
 	i := slices.IndexFunc(t.Verdicts, func(v checker.Verdict) bool { return v.Name == name })
 	if i < 0 {
@@ -157,8 +158,8 @@ func (t *Trial) Of(name string) checker.Verdict {
 	return t.Verdicts[i]
 }
 
-// Try plays a scene and has it judged by those checkers. cfg says where, with what bug,
-// and whether to end when it is seen; the scene sets the rest.
+// Try runs a scenario and checks it with the checkers in only. cfg provides the directory, the bug, and
+// whether to stop at the first failure. The scenario sets the rest.
 func Try(ctx context.Context, cfg Config, s *Scene, only ...string) (*Trial, error) {
 	began := time.Now()
 	families, err := nemesis.Named(s.Faults...)
@@ -199,10 +200,10 @@ func Try(ctx context.Context, cfg Config, s *Scene, only ...string) (*Trial, err
 	return t, nil
 }
 
-// plenty is how many times as many seats there are where nobody is to be refused.
+// plenty is the factor by which Scene.Plenty enlarges the pools.
 const plenty = 8
 
-// pools are those of a long run, short-lived or larger if so asked.
+// pools returns the pools of a normal run, with the scenario's TTL and size applied.
 func (s *Scene) pools() []node.Pool {
 	list := pools()
 	for i := range list {

@@ -29,7 +29,7 @@ func writeEDN(dir, name string, v any) error {
 	return os.WriteFile(filepath.Join(dir, name), append(history.MarshalEDN(v), '\n'), 0o644)
 }
 
-// writeLines writes one value a line.
+// writeLines writes one value per line.
 func writeLines[T any](dir, name string, list []T) error {
 	var b bytes.Buffer
 	for _, v := range list {
@@ -46,8 +46,8 @@ func writeAudit(dir string, a *history.Audit) error {
 	return errors.Join(history.WriteAudit(f, a), f.Close())
 }
 
-// Judge judges a stored run, writes results.edn and returns the report. An error means
-// that the files cannot be read.
+// Judge checks a stored run, writes results.edn and index.html, and returns the report. It returns an error
+// if the files cannot be read or written.
 func Judge(dir string) (*checker.Report, error) {
 	r, err := load(dir)
 	if err != nil {
@@ -56,7 +56,7 @@ func Judge(dir string) (*checker.Report, error) {
 	return judge(r, dir, nil)
 }
 
-// judge asks those checkers, or all.
+// judge runs the checkers in only, or all of them if only is empty.
 func judge(r *checker.Run, dir string, only []string) (*checker.Report, error) {
 	report := checker.Judge(r, checker.Options{Dir: dir, Only: only})
 	return &report, errors.Join(writeEDN(dir, resultsFile, &report), page.WriteFile(dir, r, &report, page.Extra{}))
@@ -107,7 +107,7 @@ func readAudits(dir string) ([]*history.Audit, error) {
 	return audits, err
 }
 
-// freshDir makes the directory of a run; it must not be one that holds a run already.
+// freshDir creates the directory of a run. It fails if the directory already exists.
 func freshDir(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return err

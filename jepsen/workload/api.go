@@ -23,14 +23,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Place is where workers run.
+// Place is a network namespace from which workers connect.
 type Place struct {
 	Name string
-	// Dial opens a connection from there.
+	// Dial opens a connection from the namespace.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// api is the service as a worker calls it. Errors are *client.Error.
+// api is the part of the service that workers call. Its errors have the type *client.Error.
 type api interface {
 	Checkout(context.Context, *pb.CheckoutRequest) (*pb.CheckoutResponse, error)
 	Renew(context.Context, *pb.RenewRequest) (*pb.RenewResponse, error)
@@ -49,10 +49,10 @@ type sdkAPI struct {
 	c   *client.Client
 }
 
-// attemptTimeout is shorter than the SDK's default: leases live for seconds here.
+// attemptTimeout is shorter than the SDK's default, because the harness uses TTLs of a few seconds.
 const attemptTimeout = time.Second
 
-// sdkConfig is how the SDK reaches the nodes from a place.
+// sdkConfig returns the SDK configuration for connecting from p.
 func sdkConfig(p Place, addresses []string) client.Config {
 	return client.Config{Addresses: addresses, AttemptTimeout: attemptTimeout, RetryInterval: time.Second,
 		Dial: func(ctx context.Context, hostPort string) (net.Conn, error) { return p.Dial(ctx, "tcp", hostPort) }}
@@ -65,8 +65,8 @@ func newSDK(p Place, addresses []string) (*sdkAPI, error) {
 }
 
 func (a *sdkAPI) Drop() {
-	_ = a.c.Close(context.Background()) // no session of its own: nothing is returned
-	a.c, _ = client.New(a.cfg)          // the settings were good before
+	_ = a.c.Close(context.Background()) // the client has no sessions, so this releases nothing
+	a.c, _ = client.New(a.cfg)          // cannot fail, because the same configuration worked before
 }
 
 func (a *sdkAPI) Checkout(ctx context.Context, r *pb.CheckoutRequest) (*pb.CheckoutResponse, error) {
@@ -91,18 +91,18 @@ func (a *sdkAPI) Kill(ctx context.Context, r *pb.KillRequest) (*pb.KillResponse,
 	return a.c.Cluster().Kill(ctx, r)
 }
 
-// httpAPI calls with plain HTTP and JSON, one node a call and no retries: what somebody
-// with curl -L gets.
+// httpAPI calls the service with plain HTTP and JSON. Like curl -L, it contacts one node per call, follows
+// redirects and does not retry.
 type httpAPI struct {
 	addresses []string
 	pick      func(n int) int
 	transport *http.Transport
 	client    *http.Client
-	// node, if set, is the only one that is asked.
+	// node, if set, receives all requests.
 	node string
 }
 
-// maxHops bounds redirects: a node that does not lead names the one that does.
+// maxHops limits the redirects of one call. A follower redirects to the leader.
 const maxHops = 3
 
 func newHTTP(p Place, addresses []string, pick func(n int) int) *httpAPI {
@@ -177,11 +177,11 @@ func get[T proto.Message](ctx context.Context, a *httpAPI, path string, q url.Va
 	return answer, a.call(ctx, http.MethodGet, path, nil, answer)
 }
 
-// maxAnswer bounds what is read of an answer.
+// maxAnswer limits the size of a response body.
 const maxAnswer = 16 << 20
 
-// call sends one request. Whether it may have been carried out when no answer comes is
-// told by whether any of it was written to a connection.
+// call sends one request. If there is no response, the outcome is unknown if a connection was established,
+// and otherwise the request certainly had no effect.
 func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, answer proto.Message) error {
 	node := a.node
 	if node == "" {
@@ -193,7 +193,7 @@ func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, an
 	if err != nil {
 		return err
 	}
-	req.Header.Set("X-Seatkeeper-Forward", "0") // a node's own answer is judged
+	req.Header.Set("X-Seatkeeper-Forward", "0") // disable forwarding, to check the node's own response
 	resp, err := a.client.Do(req)
 	if err != nil {
 		reason := client.UnknownOutcome
@@ -216,7 +216,7 @@ func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, an
 	return nil
 }
 
-// httpError reads the one shape that errors have.
+// httpError parses the API's JSON error format.
 func httpError(resp *http.Response, data []byte) error {
 	var body struct {
 		Reason, Message string
@@ -231,7 +231,7 @@ func httpError(resp *http.Response, data []byte) error {
 		return &client.Error{Reason: client.UnknownOutcome, Message: fmt.Sprintf("HTTP %d: %.200s", resp.StatusCode, data)}
 	}
 	e := &client.Error{Message: body.Message, Final: body.Final, RetryAfter: time.Duration(body.RetryAfterMS) * time.Millisecond, Position: body.Position}
-	// The reason's type is the rules' own; it is set by conversion from the field's.
+	// The type of e.Reason is defined in a package that the harness must not import.
 	setReason(e, body.Reason)
 	return e
 }

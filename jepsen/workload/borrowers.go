@@ -9,26 +9,26 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// borrower is a worker that takes seats offline.
+// borrower is a worker that borrows seats for offline use.
 type borrower struct {
 	*worker
 	h *holder
 	c *client.Client
-	// ask is a request to borrow without an answer so far.
+	// ask is a borrow request that has no definite response yet.
 	ask *pb.BorrowRequest
-	// seat is what is borrowed; nil: nothing. until is its end on the history's clock,
-	// session the one that borrowed it, under which it is believed in.
+	// seat is the borrowed lease, or nil. session is the session that borrowed it, under which the belief is
+	// recorded. until is the end of the borrow period on the history's clock.
 	seat    *history.Lease
 	session string
 	token   string
 	until   int64
-	// back is the token of a return that may not have been heard.
+	// back is the borrow token of a return that has no definite response yet.
 	back    string
 	backRef history.Return
 }
 
-// runBorrower borrows a seat, one that it holds or a new one, believes in it until its end
-// whatever the cluster says, and returns it early or not at all.
+// runBorrower borrows a new seat or one that it already holds. It then believes that it holds the seat until
+// the borrow period ends, regardless of the cluster's state. Sometimes it returns the seat early.
 func runBorrower(ctx context.Context, w *worker) error {
 	a, err := newSDK(w.place, w.cfg.Addresses)
 	if err != nil {
@@ -51,25 +51,25 @@ func (x *borrower) step(ctx context.Context) {
 	mode := x.control.Mode()
 	switch {
 	case x.h.again != nil:
-		_, _ = x.h.askAgain(call)
+		_, _ = x.h.retryPending(call)
 	case x.back != "":
-		x.giveBack(call)
+		x.sendReturn(call)
 	case x.ask != nil:
 		x.borrow(call)
 	case x.seat != nil && x.rec.Now() >= x.until:
-		x.seat = nil // it ran out
+		x.seat = nil // the borrow period has ended
 	case x.seat != nil && mode == Closing:
 		x.returnSeat(call)
 	case x.seat != nil:
-		x.nap(ctx, 200*time.Millisecond)
+		x.waitBriefly(ctx, 200*time.Millisecond)
 		switch k := x.rng.IntN(100); {
 		case k < 4 && mode == Load:
 			x.returnSeat(call)
 		case k < 7 && mode == Load:
-			x.longer(call)
+			x.extend(call)
 		}
 	case mode != Load:
-		x.nap(ctx, 200*time.Millisecond)
+		x.waitBriefly(ctx, 200*time.Millisecond)
 	case len(x.h.held) > 0:
 		x.begin()
 	default:
@@ -78,11 +78,11 @@ func (x *borrower) step(ctx context.Context) {
 			x.begin()
 			return
 		}
-		_, _ = x.h.checkout(call, x.h.voice.newRequest(), history.Item{Feature: x.cfg.Borrowed, Count: 1})
+		_, _ = x.h.checkout(call, x.h.recording.newRequest(), history.Item{Feature: x.cfg.Borrowed, Count: 1})
 	}
 }
 
-// begin draws a new request, of the session that holds a seat, if it does.
+// begin prepares a new borrow request in the current session, which may already hold a seat.
 func (x *borrower) begin() {
 	x.h.seq++
 	x.ask = &pb.BorrowRequest{Feature: x.cfg.Borrowed, Count: 1, TermMs: 2000 + uint64(x.rng.Int64N(6000)), User: x.h.user, Host: x.h.host, InstanceId: x.name,
@@ -94,7 +94,7 @@ func (x *borrower) borrow(ctx context.Context) {
 	ask := history.Borrow{Item: history.Item{Feature: r.Feature, Count: int(r.Count)}, TermMS: int64(r.TermMs), User: r.User, Host: r.Host}
 	var answer *pb.BorrowResponse
 	sent := x.rec.Now()
-	o := x.voice.do(x.h.op(history.FBorrow, r.SessionId+"/borrow", r.Seq, &ask), func() outcome {
+	o := x.recording.do(x.h.op(history.FBorrow, r.SessionId+"/borrow", r.Seq, &ask), func() outcome {
 		var err error
 		if answer, err = x.c.Borrowing().Borrow(ctx, r); err != nil {
 			return outcome{err: err}
@@ -104,7 +104,7 @@ func (x *borrower) borrow(ctx context.Context) {
 		return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 	})
 	if o.err != nil {
-		if typ, _, _ := judge(o.err); typ == history.OK {
+		if typ, _, _ := classify(o.err); typ == history.OK {
 			x.ask = nil
 			x.leaveSession(ctx)
 		}
@@ -112,54 +112,55 @@ func (x *borrower) borrow(ctx context.Context) {
 	}
 	x.ask = nil
 	l := leaseOf(answer.Lease)
-	delete(x.h.held, l.ID) // from now on it is believed in until its end
+	delete(x.h.held, l.ID) // the belief now lasts until the borrow period ends
 	x.seat, x.session, x.token = &l, r.SessionId, answer.Token
 	x.until = 0
 	x.believe(sent, &l)
 	x.leaveSession(ctx)
 }
 
-// believe notes until when the holder of a token uses its seat: as long after it asked as
-// the answer says that there remains.
+// believe records how long the borrower uses its seat, which is the remaining time in the response, counted
+// from when the request was sent.
 func (x *borrower) believe(sent int64, l *history.Lease) {
 	x.until = max(x.until, sent+l.RemainingMS*1e6)
-	x.voice.fact(history.FBelieve, x.session, &history.Believe{Lease: *l, At: x.rec.Now(), Until: x.until})
+	x.recording.observe(history.FBelieve, x.session, &history.Believe{Lease: *l, At: x.rec.Now(), Until: x.until})
 }
 
-// leaveSession ends the session that borrowed: the seat must stay. The next trip has its own.
+// leaveSession closes or abandons the session that borrowed the seat, which must stay borrowed. The next
+// borrow uses a new session.
 func (x *borrower) leaveSession(ctx context.Context) {
 	if x.rng.IntN(2) == 0 || len(x.h.held) > 0 {
 		_ = x.h.checkin(ctx, true)
 		if x.h.again != nil {
-			return // it is asked again, and a new session begun then
+			return // the check-in will be retried, and a new session starts after that
 		}
 	}
-	x.h.mint()
+	x.h.newSession()
 }
 
-// longer moves the end of the seat.
-func (x *borrower) longer(ctx context.Context) {
+// extend renews the borrow.
+func (x *borrower) extend(ctx context.Context) {
 	sent := x.rec.Now()
 	answer, err := x.c.Borrowing().RenewBorrow(ctx, &pb.RenewBorrowRequest{Token: x.token, TermMs: 2000 + uint64(x.rng.Int64N(4000))})
 	if err != nil {
-		return // the seat stays as it was, as far as its holder knows
+		return // the borrower keeps its previous deadline
 	}
 	l := leaseOf(answer.Lease)
 	x.token = answer.Token
 	x.believe(sent, &l)
 }
 
-// returnSeat ends the use of the seat, and then says so.
+// returnSeat stops using the seat, and then returns it to the cluster.
 func (x *borrower) returnSeat(ctx context.Context) {
-	x.voice.fact(history.FLost, x.session, &history.Lost{ID: x.seat.ID, Token: x.seat.Token, At: x.rec.Now(), Cause: history.CauseReleased})
+	x.recording.observe(history.FLost, x.session, &history.Lost{ID: x.seat.ID, Token: x.seat.Token, At: x.rec.Now(), Cause: history.CauseReleased})
 	x.back, x.backRef = x.token, history.Return{ID: x.seat.ID, Token: x.seat.Token}
 	x.seat = nil
-	x.giveBack(ctx)
+	x.sendReturn(ctx)
 }
 
-func (x *borrower) giveBack(ctx context.Context) {
+func (x *borrower) sendReturn(ctx context.Context) {
 	ask := x.backRef
-	o := x.voice.do(history.Op{F: history.FReturn, Value: &ask, Request: x.name + "/return"}, func() outcome {
+	o := x.recording.do(history.Op{F: history.FReturn, Value: &ask, Request: x.name + "/return"}, func() outcome {
 		answer, err := x.c.Borrowing().ReturnBorrow(ctx, &pb.ReturnBorrowRequest{Token: x.back})
 		if err != nil {
 			return outcome{err: err}
@@ -172,7 +173,7 @@ func (x *borrower) giveBack(ctx context.Context) {
 		return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 	})
 	if o.err != nil {
-		if typ, _, _ := judge(o.err); typ != history.OK {
+		if typ, _, _ := classify(o.err); typ != history.OK {
 			return
 		}
 	}

@@ -13,23 +13,23 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Mode is what workers do at present.
+// Mode selects what the workers are currently doing.
 type Mode int32
 
-// The modes, in the order of a run.
+// The modes, in the order in which a run uses them.
 const (
-	// Load: workers take and give back.
+	// In Load mode, workers check seats out and in.
 	Load Mode = iota
-	// Quiet: they keep what they hold and ask for no more.
+	// In Quiet mode, workers keep their leases but request no new ones.
 	Quiet
-	// Closing: they end their sessions and stop.
+	// In Closing mode, workers close their sessions and stop.
 	Closing
 )
 
-// callTimeout bounds one operation: longer than an election, shorter than a lease.
+// callTimeout is the timeout of one operation. It is longer than an election and shorter than a lease.
 const callTimeout = 3 * time.Second
 
-// Control is how a run steers its workers. It is safe for concurrent use.
+// Control steers the workers of a run. It is safe for concurrent use.
 type Control struct {
 	mode  atomic.Int32
 	surge atomic.Bool
@@ -40,13 +40,13 @@ type Control struct {
 // SetMode changes what workers do.
 func (c *Control) SetMode(m Mode) { c.mode.Store(int32(m)); c.wakeAll() }
 
-// Mode is the present mode.
+// Mode returns the current mode.
 func (c *Control) Mode() Mode { return Mode(c.mode.Load()) }
 
-// SetSurge lets the crowd in or keeps it out.
+// SetSurge starts or pauses the surge workers.
 func (c *Control) SetSurge(on bool) { c.surge.Store(on); c.wakeAll() }
 
-// Storm makes every worker lose its connections and ask again at once.
+// Storm makes the workers drop their connections and reconnect at the same time.
 func (c *Control) Storm() { c.storm.Add(1); c.wakeAll() }
 
 func (c *Control) wakeAll() {
@@ -59,90 +59,88 @@ func (c *Control) wakeAll() {
 	})
 }
 
-// Config says what load to make.
+// Config describes the workload.
 type Config struct {
-	// Addresses are the nodes' APIs; Names are the nodes' names, in the same order.
+	// Addresses are the API addresses of the nodes, and Names are their names in the same order.
 	Addresses, Names []string
-	// Places are where workers run; they are dealt out in turn.
+	// Places are the namespaces that workers connect from. They are assigned round-robin.
 	Places []Place
 	Seed   uint64
-	// Rate is how many operations a second one worker starts, on average.
+	// Rate is the average number of operations per second for each worker.
 	Rate float64
 	Crew
-	// Pools are the features of the seats workload, with how often each is asked for.
+	// Pools maps each feature of the plain workload to its relative request frequency.
 	Pools map[string]int
-	// Guarded is the feature of the fenced resource.
+	// Guarded is the feature whose holders write to the Resource.
 	Guarded string
-	// Tenants are those of the crowd; it asks for CrowdFeature of each.
+	// Tenants are the tenants that surge workers use. They request each tenant's CrowdFeature.
 	Tenants []string
-	// Bug, if set, is one of the bugs below that hand-kept sessions have, to show that a
-	// checker sees it.
+	// Bug, if set, is BugReceipt or BugNewRequest. It enables a deliberate client bug, to verify that a
+	// checker detects it.
 	Bug string
 	// Dir is where clients keep their state files.
 	Dir string
-	// Queued is the feature that waiters crowd at, Booked that of jobs, Borrowed that of
-	// borrowers; waiters ask for all three.
+	// Queued is the feature that waiters compete for, Booked is the one that jobs book, and Borrowed is the
+	// one that borrowers borrow. Waiters request all three.
 	Queued, Booked, Borrowed string
 }
 
-// Crew is how many workers of each kind there are. Late is for scenes that need it.
+// Crew is the number of workers of each kind. Late workers are used only in mutant scenarios.
 type Crew struct {
 	SDK, GRPC, HTTP, Reconnect, Crash, Fenced, Readers, Surge, Late int
-	// Agents are applications whose sessions one client keeps, with heartbeats for all of them.
+	// Agents is the number of applications that share one SDK client, which batches their heartbeats.
 	Agents int
-	// Those of the rules workload: who waits in the queue (by gRPC, by HTTP, by the SDK's
-	// sessions), jobs with bookings, borrowers, and operators who change the policy and
-	// revoke what is borrowed.
+	// These workers make up the rules workload: waiters in the queue (using gRPC, HTTP or SDK sessions), jobs
+	// with bookings, borrowers, and operators who change the policy and revoke borrowed seats.
 	Waiters, HTTPWaiters, SDKWaiters, Jobs, Borrowers, Operators int
 }
 
-// Workers is how many these are.
+// Workers returns the total number of workers.
 func (c Crew) Workers() int {
 	return c.SDK + c.GRPC + c.HTTP + c.Reconnect + c.Crash + c.Fenced + c.Readers + c.Surge + c.Late + c.Agents +
 		c.Waiters + c.HTTPWaiters + c.SDKWaiters + c.Jobs + c.Borrowers + c.Operators
 }
 
-// The bugs that clients can be given.
+// Deliberate client bugs, for Config.Bug.
 const (
-	// BugReceipt counts a lease's time from the answer, not from the request.
+	// BugReceipt computes a lease's deadline from when the response arrived instead of when the request was sent.
 	BugReceipt = "receipt"
-	// BugNewRequest asks again, when an outcome is unknown, as a new session.
+	// BugNewRequest retries a request with an unknown outcome in a new session.
 	BugNewRequest = "new-request"
 )
 
-// CrowdFeature is what the crowd asks for in a tenant: every pool of a run has a name of
-// its own.
+// CrowdFeature returns the feature that surge workers request in a tenant. It includes the tenant's name,
+// because feature names must be unique within a run.
 func CrowdFeature(tenant string) string { return tenant + "-seat" }
 
-// worker is what all kinds have.
+// worker holds the state that all kinds of worker have.
 type worker struct {
-	cfg     *Config
-	control *Control
-	rec     *Recorder
-	voice   *voice
-	place   Place
-	rng     *rand.Rand
-	name    string
-	wake    chan struct{}
-	storms  int64
-	number  int
+	cfg       *Config
+	control   *Control
+	rec       *Recorder
+	recording *recording
+	place     Place
+	rng       *rand.Rand
+	name      string
+	wake      chan struct{}
+	storms    int64
+	number    int
 }
 
-// agents is the kind of worker that shares a client, and so a place.
+// agents is the kind of worker that shares one SDK client, and therefore one namespace.
 const agents = "agent"
 
-// Workers is all workers of a run.
+// Workers controls all workers of a run.
 type Workers struct {
 	Control  *Control
 	Resource *Resource
-	Places   map[string][]string // place → clients there
+	Places   map[string][]string // client names by namespace
 
 	wg     sync.WaitGroup
 	failed chan error
 }
 
-// Start starts the workers. They end in mode Closing, when their sessions are closed, or
-// when ctx ends.
+// Start starts the workers. They stop after closing their sessions in Closing mode, or when ctx is done.
 func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 	w := &Workers{Control: &Control{}, Resource: &Resource{Name: cfg.Guarded}, Places: map[string][]string{}, failed: make(chan error, cfg.Workers())}
 	n := 0
@@ -182,7 +180,7 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 	for _, k := range kinds {
 		for i := range k.count {
 			name := fmt.Sprintf("%s-%d", k.name, i+1)
-			x := &worker{cfg: &cfg, control: w.Control, rec: rec, voice: rec.voice(name, k.transport), name: name, number: n,
+			x := &worker{cfg: &cfg, control: w.Control, rec: rec, recording: rec.recording(name, k.transport), name: name, number: n,
 				place: cfg.Places[n%len(cfg.Places)], rng: rand.New(rand.NewPCG(cfg.Seed, uint64(n)+1)), wake: make(chan struct{}, 1)}
 			if k.name == agents {
 				x.place = cfg.Places[0]
@@ -200,7 +198,7 @@ func Start(ctx context.Context, cfg Config, rec *Recorder) (*Workers, error) {
 	return w, nil
 }
 
-// Wait waits until all workers have ended and returns what went wrong in the harness.
+// Wait waits until all workers have stopped, and returns their internal errors.
 func (w *Workers) Wait() error {
 	w.wg.Wait()
 	close(w.failed)
@@ -214,27 +212,27 @@ func (w *Workers) Wait() error {
 	return nil
 }
 
-// think waits until the worker's next operation, or until something changes.
+// think waits for a random time before the worker's next operation. It returns early if Control wakes the worker.
 func (w *worker) think(ctx context.Context) {
 	mean := float64(time.Second) / w.cfg.Rate
-	w.nap(ctx, time.Duration(w.rng.ExpFloat64()*mean))
+	w.waitBriefly(ctx, time.Duration(w.rng.ExpFloat64()*mean))
 }
 
-// Who wants a seat asks this often, for so long.
+// A worker that insists on a seat retries every askEvery, for up to retryFor.
 const (
 	askEvery = 50 * time.Millisecond
-	patience = 500 * time.Millisecond
+	retryFor = 500 * time.Millisecond
 )
 
-// patiently asks until it is enough or patience ends.
-func (w *worker) patiently(ctx context.Context, enough func() bool) {
-	for began := time.Now(); !enough() && time.Since(began) < patience && ctx.Err() == nil && w.control.Mode() == Load; {
-		w.nap(ctx, askEvery)
+// retryUntil calls enough repeatedly until it returns true, retryFor has passed, or Load mode ends.
+func (w *worker) retryUntil(ctx context.Context, enough func() bool) {
+	for began := time.Now(); !enough() && time.Since(began) < retryFor && ctx.Err() == nil && w.control.Mode() == Load; {
+		w.waitBriefly(ctx, askEvery)
 	}
 }
 
-// nap waits for d, at most a second, or until something changes.
-func (w *worker) nap(ctx context.Context, d time.Duration) {
+// waitBriefly waits for d, but at most one second. It returns early if Control wakes the worker.
+func (w *worker) waitBriefly(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(min(max(d, time.Millisecond), time.Second))
 	defer t.Stop()
 	select {
@@ -244,8 +242,8 @@ func (w *worker) nap(ctx context.Context, d time.Duration) {
 	}
 }
 
-// storming says once per storm that there is one.
-func (w *worker) storming() bool {
+// newStorm reports whether Control.Storm has been called since the worker last checked.
+func (w *worker) newStorm() bool {
 	n := w.control.storm.Load()
 	if n == w.storms {
 		return false
@@ -254,16 +252,16 @@ func (w *worker) storming() bool {
 	return true
 }
 
-// api makes the worker's way to call.
+// api returns a client for the worker's transport.
 func (w *worker) api() (api, error) {
-	if w.voice.transport == "http" {
+	if w.recording.transport == "http" {
 		return newHTTP(w.place, w.cfg.Addresses, w.rng.IntN), nil
 	}
 	return newSDK(w.place, w.cfg.Addresses)
 }
 
-// count is how many seats of a feature the worker asks for. It is always the same: a
-// session that holds one may not ask for two of the same.
+// count returns how many seats of a feature the worker requests. The count never changes, because a session
+// that holds a feature cannot request it again with a different count.
 func (w *worker) count(feature string) int {
 	if strings.HasSuffix(w.name, "2") && feature == sorted(w.cfg.Pools)[0] {
 		return 2
@@ -271,8 +269,8 @@ func (w *worker) count(feature string) int {
 	return 1
 }
 
-// pools are those that the worker uses: all but one, so that not everybody meets in
-// every pool. More than ten at once in one cannot be searched for an order.
+// pools returns the pools that the worker uses. Each worker skips one pool, because the linearizability
+// search cannot handle more than ten concurrent clients in a pool.
 func (w *worker) pools() []string {
 	names := sorted(w.cfg.Pools)
 	if len(names) < 3 {
@@ -282,8 +280,8 @@ func (w *worker) pools() []string {
 	return slices.Delete(names, skip, skip+1)
 }
 
-// feature draws one of the worker's pools by weight. Names are drawn in a fixed order, so that a
-// seed gives the same run.
+// feature picks one of the worker's pools at random, by weight. It iterates over the names in sorted order,
+// so that the seed determines the choice.
 func (w *worker) feature() string {
 	names := w.pools()
 	total := 0

@@ -1,18 +1,17 @@
-// Package workload is what clients do to the service while it is being broken: take
-// seats and give them back, come back after a lost connection or a crash, write to a
-// resource that is guarded by fencing tokens, read from every node, and come in crowds.
+// Package workload implements the clients that use the service while faults are injected. They check seats
+// out and in, recover from lost connections and crashes, write to a resource that checks fencing tokens, read
+// from every node, and arrive in surges.
 //
-// Its words: a worker is one client doing one thing at a time; a place is where it runs
-// (a network namespace); a holder is a session that a worker keeps by hand; the recorder
-// writes the history; the resource is the guarded toy.
+// A worker is one client that performs one operation at a time. A Place is the network namespace that it
+// connects from. A holder is a session that a worker manages itself, without the SDK's session logic. The
+// Recorder writes the history.
 //
-// Its one rule: what is written down is what the client knew, when it knew it. An
-// operation is noted before it is sent and after its answer; a belief is noted not
-// earlier than it began and its end not later than it ended.
+// The history records what a client knew and when it knew it. An operation is recorded before it is sent and
+// again after its response arrives. The recorded interval in which a client believes it holds a lease never
+// starts earlier or ends later than the real one.
 //
-// Workers use the service as anybody would: by the SDK's sessions, one to a client or several
-// with common heartbeats, as an agent has them; by the SDK's generated clients; and by plain
-// HTTP with JSON.
+// Workers use the same interfaces as real applications: SDK sessions (one per client, or several with batched
+// heartbeats, as in the agent), the SDK's generated gRPC clients, and plain HTTP with JSON.
 //
-// Its clock is the recorder's; leases are timed by the SDK's own clock and rules.
+// Timestamps come from the Recorder's clock. Lease deadlines follow the SDK's own clock and rules.
 package workload

@@ -14,26 +14,26 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// holder is a session that is kept by hand: it numbers its requests, asks again with
-// the same number when an outcome is unknown, and times its leases by the SDK's rules.
+// holder is a session that the worker manages without the SDK's session logic. It numbers its requests,
+// retries with the same number if an outcome is unknown, and computes lease deadlines with the SDK's rules.
 type holder struct {
-	api    api
-	voice  *voice
-	rng    *mathrand.Rand
-	tenant string
-	user   string
-	host   string
+	api       api
+	recording *recording
+	rng       *mathrand.Rand
+	tenant    string
+	user      string
+	host      string
 
 	id, secret       string
 	incarnation, seq uint64
 	held             map[uint64]*hold
-	nextBeat         client.Instant
+	nextHeartbeat    client.Instant
 	bug              string
-	// queue is how long the next checkout wants a place in the queue, wait how long it lets
-	// the server wait for it; booking is the one whose seats it uses.
+	// These fields apply to the next checkout. queue is how long it may stay in the wait queue, wait is how
+	// long the server may delay its response, and booking names the booking to use.
 	queue, wait time.Duration
 	booking     string
-	// again is a request whose outcome is unknown, to be asked again.
+	// again is a request with an unknown outcome, which must be retried.
 	again *asked
 }
 
@@ -42,24 +42,24 @@ type hold struct {
 	belief client.Belief
 }
 
-// asked is one numbered request.
+// asked is a numbered request that may need to be retried.
 type asked struct {
 	checkout *pb.CheckoutRequest
 	checkin  *pb.CheckinRequest
 	request  string
-	// unsure: an earlier try may have been heard.
+	// unsure is true if an earlier attempt may have taken effect.
 	unsure bool
 }
 
 func newHolder(a api, w *worker, tenant string) *holder {
-	v := w.voice
-	h := &holder{api: a, voice: v, rng: w.rng, tenant: tenant, bug: w.cfg.Bug, user: v.client, host: v.client + "-host"}
-	h.mint()
+	v := w.recording
+	h := &holder{api: a, recording: v, rng: w.rng, tenant: tenant, bug: w.cfg.Bug, user: v.client, host: v.client + "-host"}
+	h.newSession()
 	return h
 }
 
-// mint begins another session. What was held is not believed in any more.
-func (h *holder) mint() {
+// newSession starts a new session, and records the loss of all leases of the old one.
+func (h *holder) newSession() {
 	h.loseAll("session_unknown")
 	var id [16]byte
 	var secret [32]byte
@@ -68,11 +68,11 @@ func (h *holder) mint() {
 	h.id, h.secret = hex.EncodeToString(id[:]), hex.EncodeToString(secret[:])
 	h.incarnation, h.seq, h.again = 1, 0, nil
 	h.held = map[uint64]*hold{}
-	h.nextBeat = 0
+	h.nextHeartbeat = 0
 }
 
-// loseAll notes the end of every belief. It is called before anything is sent that may
-// free a seat.
+// loseAll records that the client no longer believes in any of its leases. Call it before sending a request
+// that may free a seat.
 func (h *holder) loseAll(cause string) {
 	for _, id := range h.ids() {
 		h.lose(id, cause)
@@ -86,7 +86,7 @@ func (h *holder) lose(id uint64, cause string) {
 	}
 	delete(h.held, id)
 	if x.belief.State(client.SystemClock()) != client.Lost {
-		h.voice.fact(history.FLost, h.id, &history.Lost{ID: id, Token: x.lease.Token, At: h.voice.r.Now(), Cause: cause})
+		h.recording.observe(history.FLost, h.id, &history.Lost{ID: id, Token: x.lease.Token, At: h.recording.r.Now(), Cause: cause})
 	}
 }
 
@@ -99,7 +99,7 @@ func (h *holder) ids() []uint64 {
 	return ids
 }
 
-// sweep forgets leases that may not be believed in any more, by the clock.
+// sweep forgets the leases whose deadline has passed.
 func (h *holder) sweep() {
 	now := client.SystemClock()
 	for id, x := range h.held {
@@ -109,8 +109,8 @@ func (h *holder) sweep() {
 	}
 }
 
-// confirm takes in a lease of an answer to what was sent at sent. One that is being given
-// back is nobody's any more, whether the cluster knows that already or not.
+// confirm records a lease from the response to a request that was sent at the time sent. It ignores a lease
+// that the client is checking in, even if the cluster has not processed the check-in yet.
 func (h *holder) confirm(sent client.Instant, l *pb.Lease) {
 	if h.returning(l.Id) {
 		return
@@ -127,14 +127,14 @@ func (h *holder) confirm(sent client.Instant, l *pb.Lease) {
 	if l.State == "active" || l.State == "" {
 		x.belief.Confirm(sent, time.Duration(l.RemainingMs)*time.Millisecond, time.Duration(l.GraceMs)*time.Millisecond)
 	}
-	// The history's clock is read before the lease's, so that the end is not too late.
-	at, now := h.voice.r.Now(), client.SystemClock()
+	// Read the history's clock before the lease clock, so that the recorded end is never too late.
+	at, now := h.recording.r.Now(), client.SystemClock()
 	if left := x.belief.Remaining(now); left > 0 {
-		h.voice.fact(history.FBelieve, h.id, &history.Believe{Lease: x.lease, At: h.voice.r.Now(), Until: at + int64(left)})
+		h.recording.observe(history.FBelieve, h.id, &history.Believe{Lease: x.lease, At: h.recording.r.Now(), Until: at + int64(left)})
 	}
 }
 
-// returning says whether a check-in without an answer may have been about the lease.
+// returning reports whether a pending check-in includes the lease.
 func (h *holder) returning(id uint64) bool {
 	if h.again == nil || h.again.checkin == nil {
 		return false
@@ -160,15 +160,16 @@ func leasesOf(list []*pb.Lease) []history.Lease {
 	return out
 }
 
-// op begins the line of a request of this session.
+// op returns the history record for a request in this session.
 func (h *holder) op(f history.F, request string, seq uint64, value any) history.Op {
 	return history.Op{F: f, Value: value, Request: request, Session: h.id, Incarnation: h.incarnation, Seq: seq}
 }
 
-// checkout asks for items. A request is a wish: the same one may be asked twice.
+// checkout requests the items. The request ID identifies the application's intent, so a caller may pass the
+// same one twice.
 func (h *holder) checkout(ctx context.Context, request string, items ...history.Item) ([]history.Lease, error) {
 	h.seq++
-	r := &pb.CheckoutRequest{User: h.user, Host: h.host, InstanceId: h.voice.client, SessionId: h.id, SessionSecret: h.secret,
+	r := &pb.CheckoutRequest{User: h.user, Host: h.host, InstanceId: h.recording.client, SessionId: h.id, SessionSecret: h.secret,
 		Incarnation: h.incarnation, Seq: h.seq, Tenant: h.tenant,
 		WaitMs: uint32(h.wait.Milliseconds()), QueueMs: uint32(h.queue.Milliseconds()), Booking: h.booking}
 	for _, it := range items {
@@ -185,7 +186,7 @@ func (h *holder) sendCheckout(ctx context.Context, a *asked) ([]history.Lease, e
 	}
 	var answer *pb.CheckoutResponse
 	var sent client.Instant
-	o := h.voice.do(h.op(history.FCheckout, a.request, r.Seq, &ask), func() outcome {
+	o := h.recording.do(h.op(history.FCheckout, a.request, r.Seq, &ask), func() outcome {
 		var err error
 		sent = client.SystemClock()
 		if answer, err = h.api.Checkout(ctx, r); err != nil {
@@ -201,44 +202,44 @@ func (h *holder) sendCheckout(ctx context.Context, a *asked) ([]history.Lease, e
 	for _, l := range answer.Leases {
 		h.confirm(sent, l)
 	}
-	h.planBeat(answer.Session, sent)
+	h.scheduleHeartbeat(answer.Session, sent)
 	return leasesOf(answer.Leases), nil
 }
 
-// after keeps a request whose outcome is unknown, and begins another session when this
-// one is over.
+// after handles the outcome of a request. It keeps the request for a retry if the outcome is unknown, and
+// starts a new session if the current one is no longer valid.
 func (h *holder) after(a *asked, err error) {
 	h.again = nil
 	if err == nil {
 		return
 	}
-	switch typ, _, _ := judge(err); typ {
+	switch typ, _, _ := classify(err); typ {
 	case history.Info:
 		a.unsure = true
 		h.again = a
 		return
 	case history.Fail:
-		if a.unsure { // this try was not heard, one before may have been
+		if a.unsure { // this attempt had no effect, but an earlier one may have
 			h.again = a
 			return
 		}
-		h.seq-- // nobody saw the number
+		h.seq-- // the server never saw this sequence number
 		return
 	}
 	switch reasonOf(err) {
 	case sessionUnknown, fenced, staleRequest:
-		h.mint()
+		h.newSession()
 	}
 }
 
-// askAgain repeats what is in doubt. It returns false when nothing is.
-func (h *holder) askAgain(ctx context.Context) (bool, error) {
+// retryPending retries the request with an unknown outcome. It returns false if there is none.
+func (h *holder) retryPending(ctx context.Context) (bool, error) {
 	a := h.again
 	switch {
 	case a == nil:
 		return false, nil
 	case a.checkout != nil && h.bug == BugNewRequest:
-		h.mint()
+		h.newSession()
 		h.seq = 1
 		a.checkout.SessionId, a.checkout.SessionSecret, a.checkout.Incarnation, a.checkout.Seq = h.id, h.secret, 1, 1
 		_, err := h.sendCheckout(ctx, a)
@@ -250,16 +251,18 @@ func (h *holder) askAgain(ctx context.Context) (bool, error) {
 	return true, h.sendCheckin(ctx, a)
 }
 
-func (h *holder) planBeat(s *pb.Session, sent client.Instant) {
+func (h *holder) scheduleHeartbeat(s *pb.Session, sent client.Instant) {
 	every := time.Duration(s.GetHeartbeatMs()) * time.Millisecond
 	if every == 0 {
 		every = time.Second
 	}
-	h.nextBeat = sent.Add(every - time.Duration(h.rng.Float64()*0.2*float64(every)))
+	h.nextHeartbeat = sent.Add(every - time.Duration(h.rng.Float64()*0.2*float64(every)))
 }
 
-// beatDue says whether a heartbeat is due.
-func (h *holder) beatDue() bool { return len(h.held) > 0 && client.SystemClock() >= h.nextBeat }
+// heartbeatDue reports whether it is time for a heartbeat.
+func (h *holder) heartbeatDue() bool {
+	return len(h.held) > 0 && client.SystemClock() >= h.nextHeartbeat
+}
 
 // renew sends one heartbeat.
 func (h *holder) renew(ctx context.Context) error {
@@ -272,7 +275,7 @@ func (h *holder) renew(ctx context.Context) error {
 	}
 	var answer *pb.RenewResponse
 	var sent client.Instant
-	o := h.voice.do(h.op(history.FRenew, "", 0, &ask), func() outcome {
+	o := h.recording.do(h.op(history.FRenew, "", 0, &ask), func() outcome {
 		var err error
 		sent = client.SystemClock()
 		if answer, err = h.api.Renew(ctx, r); err != nil {
@@ -286,10 +289,10 @@ func (h *holder) renew(ctx context.Context) error {
 		return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 	})
 	if o.err != nil {
-		h.nextBeat = client.SystemClock().Add(200 * time.Millisecond)
+		h.nextHeartbeat = client.SystemClock().Add(200 * time.Millisecond)
 		switch reasonOf(o.err) {
 		case sessionUnknown, fenced:
-			h.mint()
+			h.newSession()
 		}
 		return o.err
 	}
@@ -303,12 +306,12 @@ func (h *holder) renew(ctx context.Context) error {
 			h.lose(id, "not_confirmed")
 		}
 	}
-	h.planBeat(answer.Session, sent)
+	h.scheduleHeartbeat(answer.Session, sent)
 	return nil
 }
 
-// resume goes on as the next run of the same application: what it held it may learn
-// again from the answer.
+// resume simulates a restart of the application. It forgets its leases, increments the incarnation, and
+// learns from a heartbeat which leases the session still holds.
 func (h *holder) resume(ctx context.Context) error {
 	h.loseAll(history.CauseCrashed)
 	h.incarnation++
@@ -317,7 +320,7 @@ func (h *holder) resume(ctx context.Context) error {
 	return h.renew(ctx)
 }
 
-// checkin gives leases back; none means all. close ends the session too.
+// checkin releases the given leases, or all leases if there are no IDs. If end is true, it also closes the session.
 func (h *holder) checkin(ctx context.Context, end bool, ids ...uint64) error {
 	h.seq++
 	r := &pb.CheckinRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Seq: h.seq, Close: end, Tenant: h.tenant}
@@ -332,7 +335,7 @@ func (h *holder) checkin(ctx context.Context, end bool, ids ...uint64) error {
 	for _, id := range ids {
 		h.lose(id, history.CauseReleased)
 	}
-	return h.sendCheckin(ctx, &asked{checkin: r, request: h.voice.newRequest()})
+	return h.sendCheckin(ctx, &asked{checkin: r, request: h.recording.newRequest()})
 }
 
 func (h *holder) sendCheckin(ctx context.Context, a *asked) error {
@@ -341,7 +344,7 @@ func (h *holder) sendCheckin(ctx context.Context, a *asked) error {
 	for _, ref := range r.Refs {
 		ask.Refs = append(ask.Refs, history.Ref{ID: ref.Id, Token: ref.FencingToken})
 	}
-	o := h.voice.do(h.op(history.FCheckin, a.request, r.Seq, &ask), func() outcome {
+	o := h.recording.do(h.op(history.FCheckin, a.request, r.Seq, &ask), func() outcome {
 		answer, err := h.api.Checkin(ctx, r)
 		if err != nil {
 			return outcome{err: err}
@@ -354,15 +357,15 @@ func (h *holder) sendCheckin(ctx context.Context, a *asked) error {
 		return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 	})
 	if h.after(a, o.err); o.err == nil && r.Close {
-		h.mint()
+		h.newSession()
 	}
 	return o.err
 }
 
-// closeSession ends the session, trying until ctx ends. It suits the end of a run.
+// closeSession closes the session at the end of a run. It retries until ctx is done.
 func (h *holder) closeSession(ctx context.Context) error {
 	if h.seq == 0 && len(h.held) == 0 && h.again == nil {
-		return nil // never opened
+		return nil // the session was never opened
 	}
 	for {
 		err := h.finish(ctx)
@@ -380,12 +383,12 @@ func (h *holder) finish(ctx context.Context) error {
 	one, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if h.again != nil {
-		if _, err := h.askAgain(one); h.again != nil {
+		if _, err := h.retryPending(one); h.again != nil {
 			return err
 		}
 	}
 	if h.seq == 0 {
-		return nil // a new session was begun meanwhile
+		return nil // the retry already ended the old session
 	}
 	err := h.checkin(one, true)
 	var e *client.Error

@@ -35,7 +35,7 @@ func TestALeaseThatIsBeingReturnedIsNotBelievedInAgain(t *testing.T) {
 	for _, ids := range [][]uint64{{7}, nil} {
 		ops := recorded(t, 5, func(r *Recorder) {
 			service := lostCheckin{lease: &pb.Lease{Id: 7, Feature: "cad", FencingToken: 3, RemainingMs: 60_000}}
-			w := &worker{cfg: &Config{}, voice: r.voice("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}
+			w := &worker{cfg: &Config{}, recording: r.recording("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}
 			h := newHolder(service, w, "")
 			if _, err := h.checkout(t.Context(), "a/1", history.Item{Feature: "cad", Count: 1}); err != nil {
 				t.Fatal(err)
@@ -83,11 +83,11 @@ func (s *deafThenNobody) Checkout(_ context.Context, r *pb.CheckoutRequest) (*pb
 func TestANumberInDoubtStaysWithItsRequest(t *testing.T) {
 	service := &deafThenNobody{}
 	recorded(t, 5, func(r *Recorder) {
-		w := &worker{cfg: &Config{}, voice: r.voice("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}
+		w := &worker{cfg: &Config{}, recording: r.recording("a", "grpc"), rng: rand.New(rand.NewPCG(1, 1))}
 		h := newHolder(service, w, "")
 		_, _ = h.checkout(t.Context(), "a/1", history.Item{Feature: "cad", Count: 1})
 		for h.again != nil && len(service.asked) < 10 {
-			_, _ = h.askAgain(t.Context())
+			_, _ = h.retryPending(t.Context())
 		}
 		_, _ = h.checkout(t.Context(), "a/2", history.Item{Feature: "cad", Count: 1})
 	})

@@ -15,16 +15,16 @@ type job struct {
 	*worker
 	h *holder
 	c *client.Client
-	// ask is the booking at hand; nil: none. sure: it was acknowledged.
+	// ask is the current booking, or nil. sure is true once the cluster has acknowledged it.
 	ask  *history.Book
 	sure bool
 	uses int // checkouts left
 	jobs int
-	then time.Time // what is held is given back, or the booking let go
+	then time.Time // when to check in the current lease
 }
 
-// runJob books seats, takes some of them a moment later, gives them back, takes them once
-// more, and cancels what is left or lets it run out.
+// runJob repeatedly books seats and checks some of them out and in, once or twice. It then cancels the
+// booking or lets it expire.
 func runJob(ctx context.Context, w *worker) error {
 	a, err := newSDK(w.place, w.cfg.Addresses)
 	if err != nil {
@@ -47,24 +47,24 @@ func (x *job) step(ctx context.Context) {
 	load := x.control.Mode() == Load
 	switch {
 	case x.h.again != nil:
-		if _, err := x.h.askAgain(call); err != nil {
-			x.nap(ctx, askEvery)
+		if _, err := x.h.retryPending(call); err != nil {
+			x.waitBriefly(ctx, askEvery)
 		}
-	case len(x.h.held) > 0 && x.h.beatDue():
+	case len(x.h.held) > 0 && x.h.heartbeatDue():
 		_ = x.h.renew(call)
 	case len(x.h.held) > 0 && load && time.Now().After(x.then):
 		_ = x.h.checkin(call, false)
 	case len(x.h.held) > 0:
-		x.nap(ctx, 100*time.Millisecond)
+		x.waitBriefly(ctx, 100*time.Millisecond)
 	case x.ask != nil && !x.sure && (load || x.ask.QueueMS == 0):
 		x.book(call)
 	case x.ask != nil && x.uses > 0 && load:
-		x.nap(ctx, time.Duration(x.rng.Int64N(int64(time.Second))))
+		x.waitBriefly(ctx, time.Duration(x.rng.Int64N(int64(time.Second))))
 		x.use(call)
 	case x.ask != nil:
 		x.end(call)
 	case !load:
-		x.nap(ctx, time.Second)
+		x.waitBriefly(ctx, time.Second)
 	default:
 		x.think(ctx)
 		x.jobs++
@@ -78,11 +78,11 @@ func (x *job) step(ctx context.Context) {
 	}
 }
 
-// book asks for the current booking, or keeps its place in the queue. Repeating it has no further effect.
+// book requests the current booking, or refreshes its queue entry. The request is idempotent.
 func (x *job) book(ctx context.Context) {
 	it := x.ask.Items[0]
 	r := &pb.BookingCreateRequest{Id: x.ask.ID, Items: []*pb.Item{{Feature: it.Feature, Count: int32(it.Count)}}, ForMs: uint64(x.ask.ForMS), User: x.ask.User}
-	o := x.voice.do(history.Op{F: history.FBook, Value: x.ask, Request: x.ask.ID}, func() outcome {
+	o := x.recording.do(history.Op{F: history.FBook, Value: x.ask, Request: x.ask.ID}, func() outcome {
 		if x.ask.QueueMS > 0 {
 			return x.hold(ctx, r)
 		}
@@ -98,11 +98,11 @@ func (x *job) book(ctx context.Context) {
 		x.sure = true
 		return
 	}
-	switch typ, result, _ := judge(o.err); {
+	switch typ, result, _ := classify(o.err); {
 	case typ == history.OK && result == history.Queued:
-		x.nap(ctx, askEvery)
+		x.waitBriefly(ctx, askEvery)
 	case typ == history.OK:
-		x.ask, x.sure = nil, false // a definite no
+		x.ask, x.sure = nil, false // the booking was refused
 	}
 }
 
@@ -117,21 +117,21 @@ func (x *job) hold(ctx context.Context, r *pb.BookingCreateRequest) outcome {
 	return outcome{value: &got, index: answer.RaftIndex, term: answer.Term}
 }
 
-// use takes all or some of what is booked.
+// use checks out some or all of the booked seats.
 func (x *job) use(ctx context.Context) {
 	x.uses--
 	it := x.ask.Items[0]
 	it.Count = 1 + x.rng.IntN(it.Count)
 	x.h.booking = x.ask.ID
-	_, _ = x.h.checkout(ctx, x.h.voice.newRequest(), it)
+	_, _ = x.h.checkout(ctx, x.h.recording.newRequest(), it)
 	x.then = time.Now().Add(time.Duration(x.rng.Int64N(int64(holdFor))))
 }
 
-// end cancels the booking, or forgets it.
+// end cancels the booking, or leaves it to expire.
 func (x *job) end(ctx context.Context) {
 	if x.rng.IntN(2) == 0 {
 		ask := history.Book{ID: x.ask.ID}
-		x.voice.do(history.Op{F: history.FCancel, Value: &ask, Request: ask.ID + "/cancel"}, func() outcome {
+		x.recording.do(history.Op{F: history.FCancel, Value: &ask, Request: ask.ID + "/cancel"}, func() outcome {
 			answer, err := x.c.Queue().BookingCancel(ctx, &pb.BookingCancelRequest{Id: ask.ID})
 			if err != nil {
 				return outcome{err: err}

@@ -7,13 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// lateWithin is how long after the end of its time a late client sends its heartbeat: any
-// moment of the tick in which the leader finds the lease due.
+// lateWithin is the longest that a late client waits after its lease has expired before it sends a heartbeat.
+// It covers the whole tick in which the leader notices the expiry.
 const lateWithin = time.Second
 
-// runLate is a client that wakes up when its lease is over, believes in it no more, and
-// sends a heartbeat all the same. Either that or the reclaim comes first in the log, and
-// what comes second must have no effect.
+// runLate is a client that sleeps until its lease has expired and then sends a heartbeat anyway. The heartbeat races
+// with the leader's expiry command, and whichever comes second in the log must have no effect.
 func runLate(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -40,12 +39,12 @@ func (w *worker) lateStep(ctx context.Context, h *holder) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if again, _ := h.askAgain(ctx); again {
+	if again, _ := h.retryPending(ctx); again {
 		return
 	}
 	if longest > 0 && h.renew(ctx) == nil && len(h.held) > 0 {
 		return
 	}
-	w.nap(ctx, 200*time.Millisecond)
-	_, _ = h.checkout(ctx, h.voice.newRequest(), history.Item{Feature: sorted(w.cfg.Pools)[0], Count: 1})
+	w.waitBriefly(ctx, 200*time.Millisecond)
+	_, _ = h.checkout(ctx, h.recording.newRequest(), history.Item{Feature: sorted(w.cfg.Pools)[0], Count: 1})
 }

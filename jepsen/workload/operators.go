@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// changeEvery is how often an operator does something, on average.
+// changeEvery is the average time between an operator's actions.
 const changeEvery = 1500 * time.Millisecond
 
 // runOperator changes the policy and revokes borrowed seats.
@@ -42,12 +42,12 @@ func runOperator(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// policy puts one of a few policies in place. Jobs and borrowers are in none: what they are
-// promised no rule of somebody else may take away.
+// policy applies the n-th policy. No policy names jobs or borrowers, so no rule can take away the seats that
+// they were granted.
 func (w *worker) policy(ctx context.Context, c *client.Client, n int) {
 	name, p := w.draw(n)
 	ask := history.Policy{Name: name}
-	w.voice.do(history.Op{F: history.FPolicy, Value: &ask, Request: w.voice.newRequest()}, func() outcome {
+	w.recording.do(history.Op{F: history.FPolicy, Value: &ask, Request: w.recording.newRequest()}, func() outcome {
 		answer, err := pb.NewPoliciesClient(c).PolicyApply(ctx, &pb.PolicyApplyRequest{Policy: p})
 		if err != nil {
 			return outcome{err: err}
@@ -58,42 +58,42 @@ func (w *worker) policy(ctx context.Context, c *client.Client, n int) {
 	})
 }
 
-// The waiters that policies name.
+// The groups and users that the policies refer to.
 const (
-	capped   = "capped"
-	fast     = "fast"
-	favoured = "waiter-3" // has seats reserved
-	shunned  = "shunned"  // are excluded now and then
+	capped      = "capped"
+	fast        = "fast"
+	reservedFor = "waiter-3" // has a reservation in some policies
+	excluded    = "shunned"  // excluded by some policies
 )
 
-// draw makes the n-th policy: priorities always, and by turns a cap, a reservation, an
-// exclusion, or all of them.
+// draw returns the n-th policy. Every policy sets priorities, and successive policies cycle through
+// combinations of a cap, a reservation and an exclusion.
 func (w *worker) draw(n int) (name string, p *pb.Policy) {
 	p = &pb.Policy{Groups: []*pb.PolicyGroup{
 		{Name: fast, Members: []string{"waiter-1", "webwaiter-1"}, Priority: 10},
 		{Name: capped, Members: []string{"waiter-2", "webwaiter-2", "sdkwaiter-2"}},
-		{Name: shunned, Members: []string{"waiter-4", "webwaiter-4"}},
+		{Name: excluded, Members: []string{"waiter-4", "webwaiter-4"}},
 	}}
 	seats := 1 + w.rng.IntN(2)
 	capRule := &pb.PolicyRule{Kind: "max", Feature: w.cfg.Queued, WhoType: "group", Who: capped, Seats: int32(seats)}
-	keep := &pb.PolicyRule{Kind: "reserve", Feature: w.cfg.Queued, WhoType: "user", Who: favoured, Seats: int32(seats)}
-	shun := &pb.PolicyRule{Kind: "exclude", Feature: w.cfg.Queued, WhoType: "group", Who: shunned}
+	keep := &pb.PolicyRule{Kind: "reserve", Feature: w.cfg.Queued, WhoType: "user", Who: reservedFor, Seats: int32(seats)}
+	excludeRule := &pb.PolicyRule{Kind: "exclude", Feature: w.cfg.Queued, WhoType: "group", Who: excluded}
 	switch n % 5 {
 	case 0:
 		p.Rules = append(p.Rules, capRule)
 	case 1:
-		p.Rules = append(p.Rules, keep, shun)
+		p.Rules = append(p.Rules, keep, excludeRule)
 	case 2:
 		p.Rules = append(p.Rules, capRule, keep)
 	case 3:
-		p.Rules = append(p.Rules, shun, capRule)
+		p.Rules = append(p.Rules, excludeRule, capRule)
 	}
 	return fmt.Sprintf("%d of %d", n%5, seats), p
 }
 
-// revoke forbids the use of some borrowed seat, whose holder does not hear of it.
+// revoke revokes a borrowed seat. Its holder is offline and is not notified.
 func (w *worker) revoke(ctx context.Context, a *sdkAPI) {
-	listed := readLeases(ctx, w.voice, a, "", w.cfg.Borrowed, false, "")
+	listed := readLeases(ctx, w.recording, a, "", w.cfg.Borrowed, false, "")
 	if listed == nil {
 		return
 	}
@@ -102,7 +102,7 @@ func (w *worker) revoke(ctx context.Context, a *sdkAPI) {
 			continue
 		}
 		ask := history.Return{ID: l.Id, Token: l.FencingToken}
-		w.voice.do(history.Op{F: history.FRevoke, Value: &ask, Request: w.voice.newRequest()}, func() outcome {
+		w.recording.do(history.Op{F: history.FRevoke, Value: &ask, Request: w.recording.newRequest()}, func() outcome {
 			answer, err := a.c.Borrowing().RevokeBorrow(ctx, &pb.RevokeBorrowRequest{LeaseId: l.Id})
 			if err != nil {
 				return outcome{err: err}

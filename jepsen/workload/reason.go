@@ -2,18 +2,18 @@ package workload
 
 import "github.com/seatkeeper/seatkeeper/rpc/client"
 
-// Reasons that workers act on, as the API spells them.
+// The API reason codes that workers handle.
 const (
 	sessionUnknown = "session_unknown"
 	fenced         = "fenced"
 	staleRequest   = "stale_request"
 )
 
-// setReason spells a reason into an error: its type has a name in a room that the
-// harness does not know.
-func setReason(e *client.Error, text string) { spell(&e.Reason, text) }
+// setReason sets an error's reason code. It uses a generic helper, because the reason's type is defined in a
+// package that the harness must not import.
+func setReason(e *client.Error, text string) { setString(&e.Reason, text) }
 
-func spell[R ~string](r *R, text string) { *r = R(text) }
+func setString[R ~string](r *R, text string) { *r = R(text) }
 
-// reasonOf is the reason of an error as the API spells it.
+// reasonOf returns the API reason code of an error.
 func reasonOf(err error) string { return string(client.ReasonOf(err)) }

@@ -7,14 +7,12 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/history"
 )
 
-// reconnectLeases is how many leases a session of the reconnect workload holds: one, or
-// several of different features.
+// reconnectLeases is the most leases that a reconnecting worker holds, each for a different feature.
 const reconnectLeases = 3
 
-// runReconnect is the story of a client whose connection breaks while it holds seats (or
-// while it asks for them) and that asks again for the same: it must end up with what
-// it asked for once, not twice. It comes back in one of three ways: on a new connection
-// with the same number, on a new connection with a new number, and as a new run of the
+// runReconnect is a client that loses its connection while it holds or requests seats, and then repeats the
+// request. It must end up with the seats only once. It repeats the request in one of three ways: on a new
+// connection with the same sequence number, on a new connection with a new sequence number, or as a restarted
 // application.
 func runReconnect(ctx context.Context, w *worker) error {
 	a, err := w.api()
@@ -36,14 +34,14 @@ func runReconnect(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// reconnectRound takes leases, loses the connection, and asks again.
+// reconnectRound checks out seats, drops the connection, and repeats the request.
 func (w *worker) reconnectRound(ctx context.Context, h *holder) {
 	features := []string{w.feature()}
 	if w.rng.IntN(2) == 0 {
 		features = w.pools()
 		features = features[:min(len(features), reconnectLeases)]
 	}
-	request := h.voice.newRequest()
+	request := h.recording.newRequest()
 	items := make([]history.Item, len(features))
 	for i, f := range features {
 		items[i] = history.Item{Feature: f, Count: 1}
@@ -51,12 +49,12 @@ func (w *worker) reconnectRound(ctx context.Context, h *holder) {
 	ask := func(within time.Duration) {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
-		if again, _ := h.askAgain(ctx); !again {
+		if again, _ := h.retryPending(ctx); !again {
 			_, _ = h.checkout(ctx, request, items...)
 		}
 	}
 	if w.rng.IntN(6) == 0 {
-		// The connection breaks before the answer can be here: milliseconds.
+		// Time out within a few milliseconds, before the response can arrive.
 		ask(time.Duration(1+w.rng.IntN(4)) * time.Millisecond)
 	} else {
 		ask(callTimeout)
@@ -70,7 +68,7 @@ func (w *worker) reconnectRound(ctx context.Context, h *holder) {
 			_ = h.resume(ctx)
 		}()
 	}
-	ask(callTimeout) // for what it may hold already
+	ask(callTimeout) // the session may already hold these seats
 	for range 2 {
 		if w.control.Mode() != Load {
 			return
@@ -85,10 +83,10 @@ func (w *worker) reconnectRound(ctx context.Context, h *holder) {
 	}
 }
 
-// keep renews if it is time.
+// keep sends a heartbeat if one is due.
 func (w *worker) keep(ctx context.Context, h *holder) {
 	h.sweep()
-	if !h.beatDue() {
+	if !h.heartbeatDue() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -96,8 +94,8 @@ func (w *worker) keep(ctx context.Context, h *holder) {
 	_ = h.renew(ctx)
 }
 
-// runFenced works on the guarded resource while it believes in its seat, and sometimes
-// after: a client that stood still writes with a token that is old by then.
+// runFenced writes to the guarded resource while it holds the seat. Sometimes it also writes afterward with
+// an outdated fencing token, as a paused client would.
 func runFenced(ctx context.Context, w *worker, resource *Resource) error {
 	a, err := w.api()
 	if err != nil {
@@ -118,13 +116,13 @@ func runFenced(ctx context.Context, w *worker, resource *Resource) error {
 func (w *worker) fencedStep(ctx context.Context, h *holder, resource *Resource, n int) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if again, _ := h.askAgain(ctx); again || w.control.Mode() != Load {
+	if again, _ := h.retryPending(ctx); again || w.control.Mode() != Load {
 		return
 	}
 	ids := h.ids()
 	if len(ids) == 0 {
-		w.patiently(ctx, func() bool {
-			got, _ := h.checkout(ctx, h.voice.newRequest(), history.Item{Feature: w.cfg.Guarded, Count: 1})
+		w.retryUntil(ctx, func() bool {
+			got, _ := h.checkout(ctx, h.recording.newRequest(), history.Item{Feature: w.cfg.Guarded, Count: 1})
 			return len(got) > 0 || h.again != nil
 		})
 		return
@@ -134,13 +132,13 @@ func (w *worker) fencedStep(ctx context.Context, h *holder, resource *Resource, 
 	case k < 4:
 		_ = h.checkin(ctx, false, held.ID)
 		if w.rng.IntN(2) == 0 {
-			w.write(h, resource, held, n) // too late: somebody may have it
+			w.write(h, resource, held, n) // a late write; another client may hold the seat by now
 		}
-	case k == 4: // stands still for longer than its lease
+	case k == 4: // pause for longer than the lease lasts
 		w.sleep(ctx, callTimeout)
 		w.write(h, resource, held, n)
 	case k < 9:
-		_ = h.renew(ctx) // before its time: else a short run sees too few and goes on for long
+		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for C0
 	default:
 		w.write(h, resource, held, n)
 	}
@@ -155,10 +153,10 @@ func (w *worker) sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// write asks the resource. It is in this process and answers always.
+// write writes to the resource, which is in this process and always responds.
 func (w *worker) write(h *holder, resource *Resource, held history.Lease, n int) {
 	ask := history.Write{Resource: resource.Name, ID: held.ID, Token: held.Token, Data: w.name + "/" + time.Duration(n).String()}
-	h.voice.do(h.op(history.FWrite, "", 0, &ask), func() outcome {
+	h.recording.do(h.op(history.FWrite, "", 0, &ask), func() outcome {
 		got := ask
 		accepted, order, highest := resource.Write(held.Token, ask.Data)
 		got.Result, got.Order, got.Highest = history.Rejected, order, highest

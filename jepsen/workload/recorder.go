@@ -10,7 +10,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Recorder writes what workers do into a history. It is safe for concurrent use.
+// Recorder writes the workers' operations to a history. It is safe for concurrent use.
 type Recorder struct {
 	w           *history.Writer
 	concurrency int
@@ -20,19 +20,19 @@ type Recorder struct {
 	counts map[Count]int
 }
 
-// Count is one kind of outcome.
+// Count is a kind of outcome. It is the key by which the Recorder counts operations.
 type Count struct {
 	F      history.F
 	Type   history.Type
 	Result history.Result
 }
 
-// NewRecorder writes to w for up to concurrency workers.
+// NewRecorder returns a Recorder that writes to w, for up to concurrency workers.
 func NewRecorder(w *history.Writer, concurrency int) *Recorder {
 	return &Recorder{w: w, concurrency: concurrency, counts: map[Count]int{}}
 }
 
-// Counts are the outcomes so far.
+// Counts returns the number of operations so far, by outcome.
 func (r *Recorder) Counts() map[Count]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -43,7 +43,7 @@ func (r *Recorder) Counts() map[Count]int {
 	return all
 }
 
-// Answered is how many operations were answered so far.
+// Answered returns how many operations have had a definite response from the service.
 func (r *Recorder) Answered() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,22 +55,22 @@ func (r *Recorder) Answered() (n int) {
 	return n
 }
 
-// Now is the history's clock.
+// Now returns the current time on the history's clock.
 func (r *Recorder) Now() int64 { return r.w.Now() }
 
-// Phase marks a turn of the run.
+// Phase records the start of a phase of the run.
 func (r *Recorder) Phase(name string) {
 	r.Nemesis(history.FPhase, &history.Phase{Name: name})
 }
 
-// Nemesis notes what is done to the service.
+// Nemesis records an action of the nemesis.
 func (r *Recorder) Nemesis(f history.F, value any) history.Op {
 	return r.w.Append(history.Op{Process: history.Nemesis, Type: history.Info, F: f, Value: value})
 }
 
-// voice is one worker's way to write: it has a process number, and takes another one
-// after an operation whose outcome nobody knows.
-type voice struct {
+// recording is one worker's handle for writing to the history. It holds the worker's process number, which
+// changes after each operation with an unknown outcome.
+type recording struct {
 	r         *Recorder
 	client    string
 	transport string
@@ -78,15 +78,15 @@ type voice struct {
 	requests  int
 }
 
-// newRequest names a new wish of the client.
-func (v *voice) newRequest() string {
+// newRequest returns a new request ID for the client.
+func (v *recording) newRequest() string {
 	v.requests++
 	return fmt.Sprintf("%s/%d", v.client, v.requests)
 }
 
-// Voice gives a worker its first process number.
-func (r *Recorder) voice(client, transport string) *voice {
-	return &voice{r: r, client: client, transport: transport, process: history.Process(r.workers.Add(1) - 1)}
+// recording returns a new worker's handle, with its first process number.
+func (r *Recorder) recording(client, transport string) *recording {
+	return &recording{r: r, client: client, transport: transport, process: history.Process(r.workers.Add(1) - 1)}
 }
 
 // outcome is how an operation ended.
@@ -98,9 +98,9 @@ type outcome struct {
 	session     string
 }
 
-// do notes an operation around the call that carries it out. The value that call returns
-// repeats the request; for an error it is completed here by the refusal's reason.
-func (v *voice) do(op history.Op, call func() outcome) outcome {
+// do records an invocation, runs call, and records the completion. The value that call returns must include
+// the request's fields. If call returns a refusal, do adds the reason to the value.
+func (v *recording) do(op history.Op, call func() outcome) outcome {
 	op.Process, op.Type, op.Client, op.Transport = v.process, history.Invoke, v.client, v.transport
 	v.r.w.Append(op)
 	o := call()
@@ -112,7 +112,7 @@ func (v *voice) do(op history.Op, call func() outcome) outcome {
 	done.Type = history.OK
 	if o.err != nil {
 		var result history.Result
-		done.Type, result, done.Error = judge(o.err)
+		done.Type, result, done.Error = classify(o.err)
 		if done.Value == nil {
 			done.Value = op.Value
 		}
@@ -131,14 +131,14 @@ func (v *voice) do(op history.Op, call func() outcome) outcome {
 	return o
 }
 
-// fact notes what the client knows about itself.
-func (v *voice) fact(f history.F, session string, value any) {
+// observe records a change in which leases the client believes it holds.
+func (v *recording) observe(f history.F, session string, value any) {
 	v.r.w.Append(history.Op{Process: history.Observer, Type: history.Info, F: f, Value: value,
 		Client: v.client, Session: session, Transport: v.transport})
 }
 
-// judge says what an error means for the history: a definite no is an answer.
-func judge(err error) (history.Type, history.Result, string) {
+// classify maps an error to its type in the history. A definite refusal is an :ok.
+func classify(err error) (history.Type, history.Result, string) {
 	var e *client.Error
 	if !errors.As(err, &e) {
 		return history.Info, "", err.Error()
@@ -152,7 +152,7 @@ func judge(err error) (history.Type, history.Result, string) {
 	return history.OK, history.Result(e.Reason), ""
 }
 
-// refuse puts a refusal's reason into a copy of a request's value.
+// refuse returns a copy of a request's value with the refusal as its result.
 func refuse(value any, result history.Result, err error) any {
 	var e *client.Error
 	errors.As(err, &e)

@@ -30,7 +30,7 @@ func TestErrorsAreAnswersOnlyWhenTheServiceGaveThem(t *testing.T) {
 		{context.DeadlineExceeded, history.Info, ""},
 		{errors.New("anything"), history.Info, ""},
 	} {
-		if typ, result, _ := judge(c.err); typ != c.want || result != c.result {
+		if typ, result, _ := classify(c.err); typ != c.want || result != c.result {
 			t.Errorf("%v is :%s %s, want :%s %s", c.err, typ, result, c.want, c.result)
 		}
 	}
@@ -55,8 +55,8 @@ func recorded(t *testing.T, concurrency int, do func(*Recorder)) []history.Op {
 func TestAClientGoesOnUnderAnotherNumberWhenNobodyKnows(t *testing.T) {
 	const concurrency = 5
 	ops := recorded(t, concurrency, func(r *Recorder) {
-		first, second := r.voice("a", "grpc"), r.voice("b", "grpc")
-		ask := func(v *voice, err error) {
+		first, second := r.recording("a", "grpc"), r.recording("b", "grpc")
+		ask := func(v *recording, err error) {
 			v.do(history.Op{F: history.FCheckin, Value: &history.Checkin{}}, func() outcome {
 				return outcome{value: &history.Checkin{Result: history.Done}, err: err}
 			})
@@ -87,7 +87,7 @@ func TestAClientGoesOnUnderAnotherNumberWhenNobodyKnows(t *testing.T) {
 func TestARefusalKeepsTheRequestAndItsReason(t *testing.T) {
 	ask := &history.Checkout{Items: []history.Item{{Feature: "cad", Count: 1}}}
 	ops := recorded(t, 1, func(r *Recorder) {
-		r.voice("a", "http").do(history.Op{F: history.FCheckout, Value: ask}, func() outcome {
+		r.recording("a", "http").do(history.Op{F: history.FCheckout, Value: ask}, func() outcome {
 			return outcome{err: &client.Error{Reason: "no_seats", Final: false}}
 		})
 	})

@@ -2,8 +2,9 @@ package workload
 
 import "sync"
 
-// Resource is what licensed work writes to: it accepts a write only with a fencing token
-// at least as high as any it has seen, and so needs no clock and trusts no client.
+// Resource is a mock of a resource that licensed applications write to. It accepts a write only if its
+// fencing token is at least as high as every token seen before, so it needs no clock and does not have to
+// trust clients.
 type Resource struct {
 	Name string
 
@@ -13,7 +14,7 @@ type Resource struct {
 	last    string
 }
 
-// Write asks the resource to take data. order numbers all requests as they were judged.
+// Write attempts a write. order is the position of this write among all that the resource has processed.
 func (r *Resource) Write(token uint64, data string) (accepted bool, order, highest uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

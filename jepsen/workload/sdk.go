@@ -11,8 +11,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// application is a program that uses the SDK's sessions as the documentation says. The
-// SDK heartbeats by itself; what it believes is read from its leases.
+// application is a program that uses SDK sessions as documented. The SDK sends the heartbeats, and the
+// application polls its leases to record which of them the SDK considers valid.
 type application struct {
 	w *worker
 	c *client.Client
@@ -20,11 +20,11 @@ type application struct {
 
 	mu       sync.Mutex
 	leases   []*client.Lease
-	believed map[*client.Lease]int64 // until when, as last noted
+	believed map[*client.Lease]int64 // the last recorded deadline of each lease
 }
 
-// sampleEvery is how often the SDK is asked what it believes. A confirmation is noted that
-// much late at most, and never early.
+// sampleEvery is how often the application polls its leases. A renewal is recorded up to this much late, and
+// never early.
 const sampleEvery = 100 * time.Millisecond
 
 func newApplication(w *worker) (*application, error) {
@@ -32,12 +32,12 @@ func newApplication(w *worker) (*application, error) {
 	return newApplicationOf(w, c), err
 }
 
-// newApplicationOf has a client that may keep the sessions of others too.
+// newApplicationOf returns an application whose SDK client may be shared with other applications.
 func newApplicationOf(w *worker, c *client.Client) *application {
 	return &application{w: w, c: c, believed: map[*client.Lease]int64{}}
 }
 
-// open opens the session, a remembered one if file is set.
+// open opens the session. If file is set, the session is saved to and resumed from that state file.
 func (a *application) open(ctx context.Context, file string) error {
 	s, err := a.c.OpenSession(ctx, client.SessionConfig{InstanceID: a.w.name, StateFile: file, Principal: principal(a.w.name)})
 	if err != nil {
@@ -57,7 +57,7 @@ func principal(name string) (p struct {
 	return p
 }
 
-// sample notes what the SDK believes by now.
+// sample records the current state of all leases.
 func (a *application) sample() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -66,22 +66,21 @@ func (a *application) sample() {
 	}
 }
 
-// note writes down a belief that became longer, or ended before its time. The caller
-// holds mu.
+// note records that a lease was extended or lost early. The caller holds mu.
 func (a *application) note(l *client.Lease) {
 	at := a.w.rec.Now()
 	until := at + int64(l.Remaining())
 	before := a.believed[l]
-	const slack = int64(time.Millisecond) // two clocks are read one after the other
+	const slack = int64(time.Millisecond) // the two clocks are not read at the same instant
 	switch {
 	case until > before+slack && until > at:
 		a.believed[l] = until
-		a.w.voice.fact(history.FBelieve, a.s.ID().String(), &history.Believe{Lease: heldOf(l), At: a.w.rec.Now(), Until: until})
+		a.w.recording.observe(history.FBelieve, a.s.ID().String(), &history.Believe{Lease: heldOf(l), At: a.w.rec.Now(), Until: until})
 	case until == at && before > at+slack:
-		// The cluster took it back. It was believed in until some moment since the last
-		// look; the earliest is the one that is certain.
+		// The cluster revoked the lease at some point since the last sample. Record the earliest possible
+		// time, because only that is certain.
 		delete(a.believed, l)
-		a.w.voice.fact(history.FLost, a.s.ID().String(), &history.Lost{ID: uint64(l.ID()), Token: uint64(l.Token()), At: at - int64(sampleEvery), Cause: string(l.Reason())})
+		a.w.recording.observe(history.FLost, a.s.ID().String(), &history.Lost{ID: uint64(l.ID()), Token: uint64(l.Token()), At: at - int64(sampleEvery), Cause: string(l.Reason())})
 	}
 }
 
@@ -90,8 +89,9 @@ func heldOf(l *client.Lease) history.Lease {
 		Seats: l.Seats(), Token: uint64(l.Token())}
 }
 
-// disown ends a belief at once, before anything is sent.
-func (a *application) disown(l *client.Lease, cause string) {
+// endBelief records that the application has stopped using a lease. Call it before sending a request that
+// releases the lease.
+func (a *application) endBelief(l *client.Lease, cause string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note(l)
@@ -102,13 +102,13 @@ func (a *application) disown(l *client.Lease, cause string) {
 		}
 	}
 	if at := a.w.rec.Now(); a.believed[l] > at {
-		a.w.voice.fact(history.FLost, a.s.ID().String(), &history.Lost{ID: uint64(l.ID()), Token: uint64(l.Token()), At: at, Cause: cause})
+		a.w.recording.observe(history.FLost, a.s.ID().String(), &history.Lost{ID: uint64(l.ID()), Token: uint64(l.Token()), At: at, Cause: cause})
 	}
 	delete(a.believed, l)
 }
 
 func (a *application) op(f history.F, value any) history.Op {
-	return history.Op{F: f, Value: value, Request: a.w.voice.newRequest(), Session: a.s.ID().String(), Incarnation: a.s.Incarnation()}
+	return history.Op{F: f, Value: value, Request: a.w.recording.newRequest(), Session: a.s.ID().String(), Incarnation: a.s.Incarnation()}
 }
 
 func (a *application) checkout(ctx context.Context, feature string) (granted bool) {
@@ -119,7 +119,7 @@ func (a *application) checkoutWait(ctx context.Context, wait time.Duration, feat
 	p := principal(a.w.name)
 	ask := history.Checkout{Items: []history.Item{{Feature: feature, Count: 1}}, User: p.User, Host: p.Host, WaitMS: wait.Milliseconds()}
 	var got []*client.Lease
-	a.w.voice.do(a.op(history.FCheckout, &ask), func() outcome {
+	a.w.recording.do(a.op(history.FCheckout, &ask), func() outcome {
 		var err error
 		got, err = a.s.CheckoutWait(ctx, wait, client.Item{Feature: feature, Count: 1})
 		if err != nil {
@@ -142,9 +142,9 @@ func (a *application) checkoutWait(ctx context.Context, wait time.Duration, feat
 }
 
 func (a *application) checkin(ctx context.Context, l *client.Lease) {
-	a.disown(l, history.CauseReleased)
+	a.endBelief(l, history.CauseReleased)
 	ask := history.Checkin{Refs: []history.Ref{{ID: uint64(l.ID()), Token: uint64(l.Token())}}}
-	a.w.voice.do(a.op(history.FCheckin, &ask), func() outcome {
+	a.w.recording.do(a.op(history.FCheckin, &ask), func() outcome {
 		if err := l.CheckIn(ctx); err != nil {
 			return outcome{err: err}
 		}
@@ -154,7 +154,7 @@ func (a *application) checkin(ctx context.Context, l *client.Lease) {
 	})
 }
 
-// forget drops leases that are lost for good.
+// forget drops the leases that are permanently lost.
 func (a *application) forget() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -195,13 +195,13 @@ func (a *application) watch() (stop func()) {
 	return func() { close(done); <-ended }
 }
 
-// close ends the session properly and notes that.
+// close closes the session gracefully and records the operation.
 func (a *application) close(ctx context.Context) error {
 	for _, l := range a.hold() {
-		a.disown(l, history.CauseReleased)
+		a.endBelief(l, history.CauseReleased)
 	}
 	ask := history.Checkin{Close: true}
-	o := a.w.voice.do(a.op(history.FCheckin, &ask), func() outcome {
+	o := a.w.recording.do(a.op(history.FCheckin, &ask), func() outcome {
 		if err := a.s.Close(ctx); err != nil {
 			return outcome{err: err}
 		}
@@ -212,17 +212,17 @@ func (a *application) close(ctx context.Context) error {
 	return o.err
 }
 
-// crash ends the program as a kill would: nothing is given back, nothing is said.
+// crash simulates a killed application, which sends no check-in or other request.
 func (a *application) crash() {
 	for _, l := range a.hold() {
-		a.disown(l, history.CauseCrashed)
+		a.endBelief(l, history.CauseCrashed)
 	}
 	dead, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = a.c.Close(dead)
 }
 
-// runSDK is a worker of the seats workload that leaves everything to the SDK.
+// runSDK is a worker of the plain workload that lets the SDK manage its session.
 func runSDK(ctx context.Context, w *worker) error {
 	a, err := newApplication(w)
 	if err != nil {
@@ -243,7 +243,7 @@ func (a *application) run(ctx context.Context) error {
 		if w.control.Mode() == Closing {
 			return a.close(ctx)
 		}
-		w.storming()
+		w.newStorm()
 		if w.control.Mode() == Load {
 			w.sdkStep(ctx, a)
 		}
@@ -259,12 +259,12 @@ func (w *worker) sdkStep(ctx context.Context, a *application) {
 	held := a.hold()
 	switch k := w.rng.IntN(100); {
 	case k < 55 && len(held) < maxHeld:
-		// Asking twice for the same shares one lease within the SDK, and giving one of
-		// the two back asks nobody: that is the SDK's business and no operation.
+		// Skip features that are already held. The SDK would share the existing lease locally and send no
+		// request, so there would be no operation to record.
 		f := w.feature()
 		if !slices.ContainsFunc(held, func(l *client.Lease) bool { return l.Feature() == f }) {
 			if granted := a.checkout(ctx, f); !granted && w.rng.IntN(2) == 0 {
-				w.patiently(ctx, func() bool { return a.checkout(ctx, f) })
+				w.retryUntil(ctx, func() bool { return a.checkout(ctx, f) })
 			}
 		}
 	case k < 95 && len(held) > 0:
@@ -272,12 +272,12 @@ func (w *worker) sdkStep(ctx context.Context, a *application) {
 	}
 }
 
-// runCrash is an application that crashes while it holds seats and is started again: at
-// once, late (when grace runs) or too late.
+// runCrash is an application that repeatedly crashes while it holds seats. It restarts immediately, during
+// the grace period, or after its leases have expired.
 func runCrash(ctx context.Context, w *worker) error {
 	file := filepath.Join(w.cfg.Dir, w.name+".json")
 	for ctx.Err() == nil {
-		ended, err := w.crashLife(ctx, file)
+		ended, err := w.runUntilCrash(ctx, file)
 		if ended || err != nil {
 			return err
 		}
@@ -289,13 +289,13 @@ func runCrash(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// crashLife is one run of the application; ended is true when it was the last.
-func (w *worker) crashLife(ctx context.Context, file string) (ended bool, err error) {
+// runUntilCrash runs the application once. ended is true if it must not be restarted.
+func (w *worker) runUntilCrash(ctx context.Context, file string) (ended bool, err error) {
 	a, err := newApplication(w)
 	if err != nil {
 		return true, err
 	}
-	if err := a.openNoted(ctx, file); err != nil {
+	if err := a.resumeSession(ctx, file); err != nil {
 		a.crash()
 		return w.control.Mode() == Closing && ctx.Err() != nil, nil
 	}
@@ -311,7 +311,7 @@ func (w *worker) crashLife(ctx context.Context, file string) (ended bool, err er
 		}
 	}
 	for w.control.Mode() == Quiet && ctx.Err() == nil {
-		w.nap(ctx, time.Second)
+		w.waitBriefly(ctx, time.Second)
 	}
 	if w.control.Mode() == Closing {
 		return true, a.close(ctx)
@@ -320,8 +320,8 @@ func (w *worker) crashLife(ctx context.Context, file string) (ended bool, err er
 	return false, nil
 }
 
-// openNoted opens the remembered session; what it resumes is noted as one heartbeat.
-func (a *application) openNoted(ctx context.Context, file string) error {
+// resumeSession opens the session from its state file, and records the leases that it resumed.
+func (a *application) resumeSession(ctx context.Context, file string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := a.open(ctx, file); err != nil {

@@ -12,10 +12,10 @@ import (
 
 func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// maxHeld bounds what one worker of the seats workload holds.
+// maxHeld limits the leases that one worker of the plain workload holds.
 const maxHeld = 3
 
-// runHeld is a worker of the seats workload that keeps its session by hand.
+// runHeld is a worker of the plain workload that manages its own session with a holder.
 func runHeld(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -24,7 +24,7 @@ func runHeld(ctx context.Context, w *worker) error {
 	h := newHolder(a, w, "")
 	for ctx.Err() == nil {
 		w.think(ctx)
-		if w.storming() {
+		if w.newStorm() {
 			a.Drop()
 		}
 		if w.control.Mode() == Closing {
@@ -35,23 +35,23 @@ func runHeld(ctx context.Context, w *worker) error {
 	return nil
 }
 
-// seatsStep is one operation of a worker with a session of its own.
+// seatsStep performs one random operation in the holder's session.
 func (w *worker) seatsStep(ctx context.Context, h *holder) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	h.sweep()
-	if h.beatDue() {
+	if h.heartbeatDue() {
 		_ = h.renew(ctx)
 		return
 	}
-	if again, _ := h.askAgain(ctx); again || w.control.Mode() != Load {
+	if again, _ := h.retryPending(ctx); again || w.control.Mode() != Load {
 		return
 	}
 	ids := h.ids()
 	switch k := w.rng.IntN(100); {
 	case k < 45 && len(ids) < maxHeld:
 		f := w.feature()
-		_, _ = h.checkout(ctx, h.voice.newRequest(), history.Item{Feature: f, Count: w.count(f)})
+		_, _ = h.checkout(ctx, h.recording.newRequest(), history.Item{Feature: f, Count: w.count(f)})
 	case k < 68 && len(ids) > 0:
 		_ = h.checkin(ctx, false, ids[w.rng.IntN(len(ids))])
 	case k < 71 && len(ids) > 0:
@@ -65,13 +65,13 @@ func (w *worker) seatsStep(ctx context.Context, h *holder) {
 	case k == 86:
 		h.kill(ctx, w.feature())
 	case k < 98 && len(ids) > 0:
-		_ = h.renew(ctx) // before its time: else a short run sees too few
+		_ = h.renew(ctx) // renew early, so that a short run has enough renewals for C0
 	}
 }
 
 func (h *holder) verify(ctx context.Context, id uint64) {
 	ask := history.Verify{ID: id, Token: h.held[id].lease.Token}
-	h.voice.do(h.op(history.FVerify, "", 0, &ask), func() outcome {
+	h.recording.do(h.op(history.FVerify, "", 0, &ask), func() outcome {
 		answer, err := h.api.Verify(ctx, &pb.VerifyRequest{LeaseId: ask.ID, FencingToken: ask.Token, Tenant: h.tenant})
 		if err != nil {
 			return outcome{err: err}
@@ -82,13 +82,12 @@ func (h *holder) verify(ctx context.Context, id uint64) {
 	})
 }
 
-// status and leases read from the leader, or with a node's name from that node's own
-// state.
+// status reads the pools from the leader, or from a node's local state if stale is set.
 func (h *holder) status(ctx context.Context, stale bool, node string) {
-	readStatus(ctx, h.voice, h.api, h.tenant, stale, node)
+	readStatus(ctx, h.recording, h.api, h.tenant, stale, node)
 }
 
-func readStatus(ctx context.Context, v *voice, a api, tenant string, stale bool, node string) *pb.StatusResponse {
+func readStatus(ctx context.Context, v *recording, a api, tenant string, stale bool, node string) *pb.StatusResponse {
 	ask := history.Status{Stale: stale}
 	var answer *pb.StatusResponse
 	v.do(history.Op{F: history.FStatus, Value: &ask, Node: node}, func() outcome {
@@ -112,10 +111,10 @@ func readStatus(ctx context.Context, v *voice, a api, tenant string, stale bool,
 }
 
 func (h *holder) leases(ctx context.Context, feature string, stale bool, node string) {
-	readLeases(ctx, h.voice, h.api, h.tenant, feature, stale, node)
+	readLeases(ctx, h.recording, h.api, h.tenant, feature, stale, node)
 }
 
-func readLeases(ctx context.Context, v *voice, a api, tenant, feature string, stale bool, node string) *pb.LeasesResponse {
+func readLeases(ctx context.Context, v *recording, a api, tenant, feature string, stale bool, node string) *pb.LeasesResponse {
 	ask := history.Leases{Feature: feature, Stale: stale}
 	var answer *pb.LeasesResponse
 	v.do(history.Op{F: history.FLeases, Value: &ask, Node: node}, func() outcome {
@@ -143,16 +142,15 @@ func entryOf(l *pb.LeaseEntry) history.Lease {
 	return x
 }
 
-// kill takes back, as an operator would, whatever somebody holds of a feature: one
-// lease at random.
+// kill revokes a random lease of a feature, as an operator would.
 func (h *holder) kill(ctx context.Context, feature string) {
-	listed := readLeases(ctx, h.voice, h.api, h.tenant, feature, false, "")
+	listed := readLeases(ctx, h.recording, h.api, h.tenant, feature, false, "")
 	if listed == nil || len(listed.Leases) == 0 {
 		return
 	}
 	victim := listed.Leases[h.rng.IntN(len(listed.Leases))]
 	ask := history.Kill{IDs: []uint64{victim.Id}}
-	h.voice.do(h.op(history.FKill, h.voice.newRequest(), 0, &ask), func() outcome {
+	h.recording.do(h.op(history.FKill, h.recording.newRequest(), 0, &ask), func() outcome {
 		answer, err := h.api.Kill(ctx, &pb.KillRequest{Tenant: h.tenant, LeaseIds: ask.IDs})
 		if err != nil {
 			return outcome{err: err}
@@ -166,7 +164,7 @@ func (h *holder) kill(ctx context.Context, feature string) {
 	})
 }
 
-// runReader reads from every node in turn, and now and then from the leader.
+// runReader reads the local state of each node in turn. Every third read is a consistent read from the leader.
 func runReader(ctx context.Context, w *worker) error {
 	a := newHTTP(w.place, w.cfg.Addresses, w.rng.IntN)
 	for i := 0; ctx.Err() == nil; i++ {
@@ -180,19 +178,19 @@ func runReader(ctx context.Context, w *worker) error {
 			switch {
 			case i%3 == 0:
 				a.node = ""
-				readStatus(ctx, w.voice, a, "", false, "")
+				readStatus(ctx, w.recording, a, "", false, "")
 			default:
 				k := i % len(w.cfg.Addresses)
 				a.node = w.cfg.Addresses[k]
-				readStatus(ctx, w.voice, a, "", true, w.cfg.Names[k])
+				readStatus(ctx, w.recording, a, "", true, w.cfg.Names[k])
 			}
 		}()
 	}
 	return nil
 }
 
-// runSurge is one of a crowd: it comes in when the crowd is let in, takes a seat of
-// some tenant, and leaves.
+// runSurge is a surge worker. While the surge is on, it repeatedly checks out a seat in a random tenant and
+// closes its session.
 func runSurge(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -207,7 +205,7 @@ func runSurge(ctx context.Context, w *worker) error {
 			return nil
 		}
 		if h == nil && !w.control.surge.Load() || w.control.Mode() == Quiet {
-			w.nap(ctx, time.Second)
+			w.waitBriefly(ctx, time.Second)
 			continue
 		}
 		if h == nil {
@@ -216,45 +214,45 @@ func runSurge(ctx context.Context, w *worker) error {
 		if w.surgeStep(ctx, h) {
 			h = nil
 		}
-		w.nap(ctx, time.Duration(20+w.rng.IntN(60))*time.Millisecond)
+		w.waitBriefly(ctx, time.Duration(20+w.rng.IntN(60))*time.Millisecond)
 	}
 	return nil
 }
 
-// surgeStep takes a seat and ends the session; it says whether the session is over.
+// surgeStep checks out a seat or closes the session. It reports whether the session has ended.
 func (w *worker) surgeStep(ctx context.Context, h *holder) bool {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if again, _ := h.askAgain(ctx); again {
+	if again, _ := h.retryPending(ctx); again {
 		return h.again == nil && h.seq == 0
 	}
 	if h.seq == 0 {
-		_, _ = h.checkout(ctx, h.voice.newRequest(), history.Item{Feature: CrowdFeature(h.tenant), Count: 1})
+		_, _ = h.checkout(ctx, h.recording.newRequest(), history.Item{Feature: CrowdFeature(h.tenant), Count: 1})
 		return h.again == nil && h.seq == 0
 	}
 	_ = h.checkin(ctx, true)
 	return h.again == nil && h.seq == 0
 }
 
-// Observer makes the looks at the pools that the end of a run needs.
+// Observer performs the final reads of the pools that the checkers need.
 type Observer struct {
-	voice *voice
-	api   api
+	recording *recording
+	api       api
 }
 
-// NewObserver looks from a place that no fault touches.
+// NewObserver returns an Observer that connects from p, which must be unaffected by faults.
 func NewObserver(rec *Recorder, p Place, addresses []string) *Observer {
 	next := 0
-	return &Observer{voice: rec.voice("observer", "http"), api: newHTTP(p, addresses, func(n int) int { next++; return next % n })}
+	return &Observer{recording: rec.recording("observer", "http"), api: newHTTP(p, addresses, func(n int) int { next++; return next % n })}
 }
 
-// Look reads pools and leases, asking every node a few times.
+// Look reads the pools and leases several times, rotating through the nodes.
 func (o *Observer) Look(ctx context.Context) {
 	const looks = 6
 	for range looks {
 		one, cancel := context.WithTimeout(ctx, callTimeout)
-		readStatus(one, o.voice, o.api, "", false, "")
-		readLeases(one, o.voice, o.api, "", "", false, "")
+		readStatus(one, o.recording, o.api, "", false, "")
+		readLeases(one, o.recording, o.api, "", "", false, "")
 		cancel()
 	}
 }

@@ -10,26 +10,26 @@ import (
 )
 
 const (
-	// queueFor is how long a place in the queue is asked for: longer than anybody waits.
+	// queueFor is how long a request may stay in the queue. It is longer than any expected wait.
 	queueFor = 20 * time.Second
-	// waitAtServer is how long every other request lets the server wait.
+	// waitAtServer is how long the server may delay its response, for half of the requests.
 	waitAtServer = 300 * time.Millisecond
-	// holdFor is how long seats that were waited for are held, at most.
+	// holdFor is the longest that a worker holds seats after waiting for them.
 	holdFor = 1200 * time.Millisecond
 )
 
-// waiter is a worker that stands in the queue for one thing at a time.
+// waiter is a worker that waits in the queue for one request at a time.
 type waiter struct {
 	*worker
 	h *holder
-	// request is the wish at hand; empty: none.
+	// request is the ID of the current request, or "" if there is none.
 	request string
 	item    history.Item
-	until   time.Time // what is held is given back then
+	until   time.Time // when to check in the current lease
 }
 
-// runWaiter waits for seats, holds them for a moment and gives them back. Now and then it
-// gives up, properly or by not coming back.
+// runWaiter waits for seats, holds them briefly and checks them in. Occasionally it gives up, either by
+// leaving the queue or by abandoning its session.
 func runWaiter(ctx context.Context, w *worker) error {
 	a, err := w.api()
 	if err != nil {
@@ -40,7 +40,7 @@ func runWaiter(ctx context.Context, w *worker) error {
 		if w.control.Mode() == Closing {
 			return x.h.closeSession(ctx)
 		}
-		if w.storming() {
+		if w.newStorm() {
 			a.Drop()
 		}
 		x.step(ctx)
@@ -56,21 +56,21 @@ func (x *waiter) step(ctx context.Context) {
 	session := x.h.id
 	switch {
 	case x.h.again != nil:
-		_, err := x.h.askAgain(call)
+		_, err := x.h.retryPending(call)
 		if err != nil {
-			x.nap(ctx, askEvery)
+			x.waitBriefly(ctx, askEvery)
 		} else {
-			x.request = "" // also if what it was granted is over by now: the next is another wish
+			x.request = "" // the request is finished, even if its lease has already ended
 		}
 		x.settle(session)
-	case len(x.h.held) > 0 && x.h.beatDue():
+	case len(x.h.held) > 0 && x.h.heartbeatDue():
 		_ = x.h.renew(call)
 	case len(x.h.held) > 0 && load && time.Now().After(x.until):
 		_ = x.h.checkin(call, false)
 	case len(x.h.held) > 0:
-		x.nap(ctx, 100*time.Millisecond)
+		x.waitBriefly(ctx, 100*time.Millisecond)
 	case x.request != "" && !load:
-		x.giveUp(call)
+		x.leave(call)
 	case x.request != "":
 		x.ask(call)
 		x.settle(session)
@@ -78,16 +78,16 @@ func (x *waiter) step(ctx context.Context) {
 			x.pause(ctx, call)
 		}
 	case !load:
-		x.nap(ctx, time.Second)
+		x.waitBriefly(ctx, time.Second)
 	default:
 		x.think(ctx)
-		x.request, x.item = x.h.voice.newRequest(), x.wish()
+		x.request, x.item = x.h.recording.newRequest(), x.nextItem()
 	}
 }
 
-// wish draws what is wanted next. Every third is a large one, which others could keep from
-// ever being served.
-func (x *waiter) wish() history.Item {
+// nextItem picks the next item to request. Every third waiter requests three seats, which smaller requests
+// could starve if the queue were unfair.
+func (x *waiter) nextItem() history.Item {
 	feature := x.cfg.Queued
 	switch k := x.rng.IntN(10); {
 	case k < 1:
@@ -102,20 +102,20 @@ func (x *waiter) wish() history.Item {
 	return history.Item{Feature: feature, Count: n}
 }
 
-// ask asks once for the wish at hand.
+// ask sends the current request once.
 func (x *waiter) ask(ctx context.Context) {
 	x.h.queue, x.h.wait = queueFor, 0
 	if x.rng.IntN(2) == 0 {
 		x.h.wait = waitAtServer
 	}
 	if _, err := x.h.checkout(ctx, x.request, x.item); err != nil {
-		if typ, result, _ := judge(err); typ == history.OK && result != history.Queued {
+		if typ, result, _ := classify(err); typ == history.OK && result != history.Queued {
 			x.request = ""
 		}
 	}
 }
 
-// settle looks whether the wish is over: served, or its session gone.
+// settle finishes the current request if it was granted or its session has ended.
 func (x *waiter) settle(session string) {
 	switch {
 	case len(x.h.held) > 0:
@@ -126,28 +126,28 @@ func (x *waiter) settle(session string) {
 	}
 }
 
-// pause waits until the next try, or ends the wait.
+// pause waits until the next attempt, or occasionally gives up.
 func (x *waiter) pause(ctx, call context.Context) {
 	switch k := x.rng.IntN(100); {
-	case x.h.again != nil: // whatever became of the last try comes first
+	case x.h.again != nil: // first resolve the outcome of the last attempt
 	case k < 2:
-		x.giveUp(call)
+		x.leave(call)
 		return
 	case k == 2:
-		x.h.mint() // as if it had crashed: nobody asks for that place again
+		x.h.newSession() // simulate a crash by abandoning the queue entry
 		x.request = ""
 		return
 	}
-	x.nap(ctx, 100*time.Millisecond+time.Duration(x.rng.Int64N(int64(300*time.Millisecond))))
+	x.waitBriefly(ctx, 100*time.Millisecond+time.Duration(x.rng.Int64N(int64(300*time.Millisecond))))
 }
 
-// giveUp leaves the queue. If nobody knows whether that was heard, the session is left
-// behind: what it is granted is nobody's.
-func (x *waiter) giveUp(ctx context.Context) {
+// leave leaves the queue. If that fails or its outcome is unknown, it abandons the session, along with any
+// seats that are later granted to it.
+func (x *waiter) leave(ctx context.Context) {
 	ask := history.Leave{}
 	h := x.h
 	r := &pb.QueueLeaveRequest{SessionId: h.id, SessionSecret: h.secret, Incarnation: h.incarnation, Tenant: h.tenant}
-	o := h.voice.do(h.op(history.FLeave, h.voice.newRequest(), 0, &ask), func() outcome {
+	o := h.recording.do(h.op(history.FLeave, h.recording.newRequest(), 0, &ask), func() outcome {
 		answer, err := leaveQueue(ctx, h.api, r)
 		if err != nil {
 			return outcome{err: err}
@@ -161,7 +161,7 @@ func (x *waiter) giveUp(ctx context.Context) {
 	})
 	x.request = ""
 	if o.err != nil {
-		h.mint()
+		h.newSession()
 	}
 }
 
@@ -172,7 +172,7 @@ func leaveQueue(ctx context.Context, a api, r *pb.QueueLeaveRequest) (*pb.QueueL
 	return a.(*sdkAPI).c.Queue().QueueLeave(ctx, r)
 }
 
-// runSDKWaiter is an application that lets the SDK wait.
+// runSDKWaiter is an application that waits for seats through the SDK.
 func runSDKWaiter(ctx context.Context, w *worker) error {
 	a, err := newApplication(w)
 	if err != nil {
@@ -193,7 +193,7 @@ func runSDKWaiter(ctx context.Context, w *worker) error {
 			continue
 		}
 		if held := a.hold(); len(held) > 0 {
-			w.nap(ctx, time.Duration(w.rng.Int64N(int64(holdFor))))
+			w.waitBriefly(ctx, time.Duration(w.rng.Int64N(int64(holdFor))))
 			w.sdkReturn(ctx, a, held[0])
 			continue
 		}
@@ -209,7 +209,7 @@ func (w *worker) sdkReturn(ctx context.Context, a *application, l *client.Lease)
 	a.checkin(ctx, l)
 }
 
-// refuseRule is refuse for the kinds of the rules workload.
+// refuseRule implements refuse for the operations of the rules workload.
 func refuseRule(value any, result history.Result) any {
 	switch v := value.(type) {
 	case *history.Leave:

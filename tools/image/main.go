@@ -1,7 +1,6 @@
-// Command image writes the container image of a static seatkeeper binary as a tarball that
-// docker load, podman load and skopeo take, without a container engine. The same binary
-// and version give the same bytes. What is in it is said in deploy/image/Dockerfile, too,
-// for those who build with one.
+// Command image builds the container image for a static seatkeeper binary without a container engine. It
+// writes a tarball that docker load, podman load and skopeo accept. The output is reproducible for the same
+// binary and version. deploy/image/Dockerfile describes the same image for builds with a container engine.
 package main
 
 import (
@@ -22,13 +21,13 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// uid is who the image runs as: the number that other images without root use, too.
+// uid is the user ID that the container runs as. Other non-root images use the same number.
 const uid = 65532
 
-// configFile is where the node's config is to be mounted.
+// configFile is where the node's configuration file must be mounted.
 const configFile = "/etc/seatkeeper/seatkeeper.yaml"
 
-// epoch is the date of everything in the image, so that building it twice is the same.
+// epoch is the timestamp of everything in the image, so that the build is reproducible.
 var epoch = time.Unix(0, 0).UTC()
 
 func main() {
@@ -76,7 +75,7 @@ func write(binary, licences, arch, version, out string) error {
 	return nil
 }
 
-// static reads the binary and refuses one that needs a loader: there is none in the image.
+// static reads the binary. It rejects a dynamically linked one, because the image has no loader.
 func static(path, arch string) ([]byte, error) {
 	program, err := os.ReadFile(path)
 	if err != nil {
@@ -98,7 +97,7 @@ func static(path, arch string) ([]byte, error) {
 	return program, nil
 }
 
-// build makes the image: one layer, and how it is run.
+// build creates the image from one layer and its runtime configuration.
 func build(program, licences []byte, arch, version string) (v1.Image, error) {
 	files, err := layer(program, licences)
 	if err != nil {
@@ -118,7 +117,7 @@ func build(program, licences []byte, arch, version string) (v1.Image, error) {
 func config(img v1.Image, arch, version string) *v1.ConfigFile {
 	c, err := img.ConfigFile()
 	if err != nil {
-		panic(err) // of an image in memory
+		panic(err) // cannot happen for an in-memory image
 	}
 	c = c.DeepCopy()
 	c.OS, c.Architecture, c.Created = "linux", arch, v1.Time{Time: epoch}
@@ -142,7 +141,8 @@ func config(img v1.Image, arch, version string) *v1.ConfigFile {
 	return c
 }
 
-// layer is the file system: the binary, its user, and folders that it may write to.
+// layer returns the image's file system as a tar archive. It contains the binary, its user account and the
+// directories that it may write to.
 func layer(program, licences []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -169,7 +169,7 @@ func layer(program, licences []byte) ([]byte, error) {
 	file("usr/share/doc/seatkeeper/copyright", 0o644, licences)
 	dir("var", 0o755, 0)
 	dir("var/lib", 0o755, 0)
-	// A new volume takes over owner and mode from here.
+	// A new volume inherits its owner and mode from this directory.
 	dir("var/lib/seatkeeper", 0o700, uid)
 	errs = append(errs, w.Close())
 	return out.Bytes(), errors.Join(errs...)

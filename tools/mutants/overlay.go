@@ -32,7 +32,7 @@ var activeMutant, mutantStart = os.Getenv("` + selector + `"), time.Now()
 func mutantUptime() time.Duration { return time.Since(mutantStart) }
 `
 
-// mutate returns the files that differ from those in root, by slash-separated path.
+// mutate returns the mutated and added source files, keyed by slash-separated path under root.
 //
 // Recompiling for each mutant would take much longer than the tests, so all mutants go into
 // one build. A mutated function starts with a modified copy of its body for each mutant:

@@ -1,5 +1,5 @@
-// Provider runs ZITADEL's OpenID provider on loopback, for the tests of signing in. It prints its
-// issuer, and knows the client "seatkeeper" with the secret "secret".
+// Command provider runs ZITADEL's OpenID Connect provider on loopback, for the single sign-on tests. It
+// prints its issuer URL, and accepts the client "seatkeeper" with the secret "secret".
 //
 //	provider USERS.json REDIRECT_URI...
 package main
@@ -28,12 +28,12 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// To a browser, localhost is another site than the nodes at 127.0.0.1.
+	// Browsers treat localhost as a different site from the nodes at 127.0.0.1.
 	issuer := fmt.Sprintf("http://localhost:%d/", listener.Addr().(*net.TCPAddr).Port)
 	storage.RegisterClients(storage.WebClient("seatkeeper", "secret", os.Args[2:]...))
 	mux := http.NewServeMux()
 	mux.Handle("/", exampleop.SetupServer(issuer, storage.NewStorage(users), slog.Default(), false))
-	mux.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {}) // keeps the browser's console empty
+	mux.HandleFunc("/favicon.ico", func(http.ResponseWriter, *http.Request) {}) // avoids a 404 error in the browser's console
 	fmt.Println(issuer)
 	log.Fatal(http.Serve(listener, mux))
 }

@@ -1,5 +1,5 @@
-// Writes the types of the JSON API, so that the dashboard is checked against the .proto files.
-// Reads their descriptors, as JSON, from stdin; the one argument is the file of routes.
+// Generates TypeScript types for the JSON API, so that the dashboard can be checked against the .proto files.
+// It reads the proto descriptors as JSON from stdin. Its only argument is the file that defines the HTTP routes.
 import { readFileSync } from 'node:fs';
 
 const files = JSON.parse(readFileSync(0, 'utf8')).file.filter((f) => f.package === 'seatkeeper.v1');

@@ -19,7 +19,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-// settings are the flags of all commands that make a run.
+// settings holds the flags of all commands that start a run.
 type settings struct {
 	binary, store, families string
 	only                    string
@@ -93,7 +93,7 @@ func (c *cli) fail(format string, args ...any) int {
 	return checker.ExitNotConclusive
 }
 
-// families are those that were named, or all.
+// chosen returns the fault families that -faults names, or all of them.
 func (c *cli) chosen() ([]nemesis.Family, error) {
 	if c.settings.families == "" {
 		return nemesis.All(), nil
@@ -101,7 +101,7 @@ func (c *cli) chosen() ([]nemesis.Family, error) {
 	return nemesis.Named(strings.Split(c.settings.families, ",")...)
 }
 
-// config makes the config of one run.
+// config returns the configuration of one run.
 func (c *cli) config(name string, families []nemesis.Family) (run.Config, error) {
 	binary, err := filepath.Abs(c.binary)
 	if err != nil {
@@ -115,7 +115,7 @@ func (c *cli) config(name string, families []nemesis.Family) (run.Config, error)
 		Binary: binary, Nodes: c.nodes, Seed: c.seed, Families: families, AtOnce: c.atOnce, Rate: c.rate, Idle: c.idle}, nil
 }
 
-// ready says what keeps a run from starting, after cleaning up after earlier ones.
+// ready returns an error if a run cannot start. It also cleans up after crashed runs.
 func (c *cli) ready() error {
 	if os.Geteuid() != 0 {
 		return fmt.Errorf("root is required to create network namespaces, mounts and cgroups")
@@ -130,14 +130,14 @@ func (c *cli) ready() error {
 	return err
 }
 
-// rulesShare is the part of a mixed run of both workloads that the rules have.
+// With -workload both, the rules workload gets 1/rulesShare of the duration of a long run.
 const rulesShare = 4
 
-// ruledFaults are those that the rules workload meets unless others are named: one of each
-// kind of trouble. Restores and recoveries are not among them: R1 to R5 do not follow them.
+// ruledFaults are the default faults for the rules workload. They cover each category, except for restores
+// and recoveries, which R1 to R5 do not support.
 const ruledFaults = "kill,pause,partition-leader,partition-ring,power-all,power-one-torn,hung-disk,full-disk,clock-jump,transfer,membership,delay,loss,client-cut,half-open,retry-storm"
 
-// runs carries out one run for each workload that was asked for.
+// runs performs one run for each selected workload.
 func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 	if err := c.ready(); err != nil {
 		return c.fail("%v", err)
@@ -164,15 +164,15 @@ func (c *cli) runs(ctx context.Context, mixed time.Duration) int {
 		}
 		fmt.Fprintln(c.out)
 		second := c.run(ctx, mixed/rulesShare, ruled, true)
-		code := graver(first, second)
+		code := worseExitCode(first, second)
 		fmt.Fprintf(c.out, "\nOverall: %s (plain workload %s, rules workload %s)\n", verdicts[code], strings.ToLower(verdicts[first]), strings.ToLower(verdicts[second]))
 		return code
 	}
 	return c.fail("-workload must be plain, rules or both, not %q", c.workload)
 }
 
-// graver is the exit code of two runs: invalid before not conclusive.
-func graver(a, b int) int {
+// worseExitCode combines the exit codes of two runs. Invalid takes precedence over inconclusive.
+func worseExitCode(a, b int) int {
 	if a == checker.ExitInvalid || b == checker.ExitInvalid {
 		return checker.ExitInvalid
 	}
@@ -200,7 +200,7 @@ func (c *cli) run(ctx context.Context, mixed time.Duration, families []nemesis.F
 	return c.judge(cfg.Dir)
 }
 
-// judge judges a stored run and prints its verdicts.
+// judge checks a stored run and prints its verdicts.
 func (c *cli) judge(dir string) int {
 	report, err := run.Judge(dir)
 	if err != nil {

@@ -17,22 +17,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/jepsen/run"
 )
 
-// trials is how often a scene is tried that allows no conclusion. A verdict that is not
-// the one that was hoped for is never tried again.
+// trials limits the attempts at an inconclusive scenario. A conclusive result is never retried, even if it is
+// not the expected one.
 const trials = 3
 
 const verdictCaught = "caught"
 
-// mutantRow is a line of the table: a sown bug, or the same scene without any.
+// mutantRow is one row of the results: a scenario with a mutant, or its control run without one.
 type mutantRow struct {
 	bug, what, faults, checker, verdict, evidence string
 	took                                          time.Duration
 	code                                          int
 }
 
-// mutants plays a scene for each sown bug, which must turn the checker named for it red,
-// and each scene once without a bug, which that checker must find valid: otherwise red
-// proves nothing. Exit codes: 0 all so, 1 a bug was not seen, 2 not conclusive.
+// mutants runs the scenario of each mutant, whose checker must fail. It also runs each scenario once without
+// a mutant, where the checker must pass, because a failure would otherwise prove nothing. It returns 0 on
+// success, 1 if a mutant was missed, and 2 if the result is inconclusive.
 func (c *cli) mutants(ctx context.Context) int {
 	if err := c.ready(); err != nil {
 		return c.fail("%v", err)
@@ -75,7 +75,7 @@ func (c *cli) mutants(ctx context.Context) int {
 	return worst(rows)
 }
 
-// worst is the exit code of a table: a bug that was not seen before all else.
+// worst returns the exit code for all rows. A missed mutant takes precedence over an inconclusive result.
 func worst(rows []mutantRow) int {
 	code := checker.ExitValid
 	for _, r := range rows {
@@ -87,7 +87,7 @@ func worst(rows []mutantRow) int {
 	return code
 }
 
-// try plays a scene until there is something to conclude.
+// try runs a scenario until it is conclusive, up to trials times.
 func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, only ...string) (*run.Trial, error) {
 	var t *run.Trial
 	for n := range trials {
@@ -105,7 +105,7 @@ func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, 
 		sure := t.Unsure == ""
 		for _, v := range t.Verdicts {
 			if v.Result == checker.Invalid {
-				return t, nil // whatever else went wrong, this was seen
+				return t, nil // a violation is conclusive, even if something else went wrong
 			}
 			sure = sure && v.Result == checker.Valid
 		}
@@ -117,7 +117,7 @@ func (c *cli) try(ctx context.Context, name string, s *run.Scene, m run.Mutant, 
 	return t, nil
 }
 
-// control plays a scene without a bug, for all checkers that somebody in list names.
+// control runs a scenario without a mutant, with the checkers of all mutants in list that use it.
 func (c *cli) control(ctx context.Context, s *run.Scene, list []run.Mutant) (rows []mutantRow) {
 	var names []string
 	for _, m := range list {
@@ -129,10 +129,10 @@ func (c *cli) control(ctx context.Context, s *run.Scene, list []run.Mutant) (row
 	for _, name := range names {
 		rows = append(rows, controlRow(run.Mutant{Name: "(" + s.Name + ")", What: "no mutant", Checker: name, Scene: s}, t, err))
 	}
-	return c.tell(rows...)
+	return c.printRows(rows...)
 }
 
-// controlRow judges a scene without a bug: the checker must find it valid.
+// controlRow evaluates a scenario without a mutant, where the checker must pass.
 func controlRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := row(m, t, err)
 	switch {
@@ -145,14 +145,14 @@ func controlRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	return r
 }
 
-// mutant plays the scene of a bug.
+// mutant runs the scenario of one mutant.
 func (c *cli) mutant(ctx context.Context, m run.Mutant) mutantRow {
 	t, err := c.try(ctx, m.Name, m.Scene, m, m.Checker)
-	return c.tell(sownRow(m, t, err))[0]
+	return c.printRows(mutantResult(m, t, err))[0]
 }
 
-// sownRow judges the scene of a bug: the checker must find it invalid.
-func sownRow(m run.Mutant, t *run.Trial, err error) mutantRow {
+// mutantResult evaluates a scenario with a mutant, where the checker must fail.
+func mutantResult(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := row(m, t, err)
 	switch {
 	case err != nil:
@@ -164,7 +164,7 @@ func sownRow(m run.Mutant, t *run.Trial, err error) mutantRow {
 	return r
 }
 
-// row is what is known whatever the verdict; there is none yet.
+// row returns a row with the evidence of a trial. Its verdict is inconclusive until the caller sets another.
 func row(m run.Mutant, t *run.Trial, err error) mutantRow {
 	r := mutantRow{bug: m.Name, what: m.What, faults: strings.Join(slices.Compact(slices.Clone(m.Scene.Faults)), ", "), checker: m.Checker,
 		verdict: "inconclusive", code: checker.ExitNotConclusive}
@@ -184,7 +184,7 @@ func row(m run.Mutant, t *run.Trial, err error) mutantRow {
 	return r
 }
 
-func (c *cli) tell(rows ...mutantRow) []mutantRow {
+func (c *cli) printRows(rows ...mutantRow) []mutantRow {
 	for _, r := range rows {
 		line := fmt.Sprintf("%-22s %-4s %s", r.bug, r.checker, r.verdict)
 		if r.code != checker.ExitValid {
@@ -195,7 +195,7 @@ func (c *cli) tell(rows ...mutantRow) []mutantRow {
 	return rows
 }
 
-// maxEvidence keeps a line of the table on a screen.
+// maxEvidence limits the evidence column, so that a row fits on the screen.
 const maxEvidence = 140
 
 func printTable(out io.Writer, rows []mutantRow) {

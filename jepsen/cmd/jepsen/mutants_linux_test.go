@@ -45,7 +45,7 @@ func TestATrialIsWorthWhatItShows(t *testing.T) {
 		"no run":                    {nil, errors.New("no namespace"), checker.ExitNotConclusive, checker.ExitNotConclusive},
 	} {
 		m := run.Mutant{Name: "m", Checker: "C3", Scene: &run.Scene{}}
-		if got := sownRow(m, c.trial, c.err).code; got != c.sown {
+		if got := mutantResult(m, c.trial, c.err).code; got != c.sown {
 			t.Errorf("%s, with the bug: %d, want %d", name, got, c.sown)
 		}
 		if got := controlRow(m, c.trial, c.err).code; got != c.unsown {

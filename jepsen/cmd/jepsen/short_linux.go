@@ -38,7 +38,7 @@ func rotatingFaults(seed uint64) []string {
 	return others
 }
 
-// short is the run for CI.
+// short implements the short run that CI uses.
 func (c *cli) short(ctx context.Context) int {
 	if err := c.ready(); err != nil {
 		return c.fail("%v", err)
