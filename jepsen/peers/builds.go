@@ -16,12 +16,12 @@ import (
 // compareBuilds runs one benchmark alternately with two builds of Seatkeeper.
 func compareBuilds(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("builds", flag.ContinueOnError)
-	rounds := flags.Int("rounds", 6, "how often each build is measured")
+	rounds := flags.Int("rounds", 6, "number of times to measure each build")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	if flags.NArg() < 3 || *rounds < 1 {
-		return errors.New("use: peers builds [-rounds N] BEFORE AFTER BENCHMARK [its flags]")
+		return errors.New("usage: peers builds [-rounds N] BEFORE AFTER BENCHMARK [benchmark flags]")
 	}
 	c := &comparison{results: &results{}}
 	order := []string{flags.Arg(0), flags.Arg(1)}

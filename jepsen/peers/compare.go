@@ -72,14 +72,14 @@ type comparison struct {
 
 func compare(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("compare", flag.ContinueOnError)
-	seatkeeper := flags.String("seatkeeper", "bin/seatkeeper", "the binary that is measured")
-	out := flags.String("out", "docs/benchmarks.md", "the page to write")
-	plots := flags.String("plots", "docs/bench", "folder of the plots; the page links to it by its path from the page")
-	keep := flags.String("keep", "bin/bench.json", "where all numbers are kept")
-	from := flags.String("from", "", "write the page from numbers that were kept, measure nothing")
-	resume := flags.Bool("resume", false, "go on where the run that wrote -keep was stopped")
-	quick := flags.Bool("quick", false, "short steps and two rounds: shows that everything works, not how fast")
-	rounds := flags.Int("rounds", 0, "rounds (default: 3, quick 2)")
+	seatkeeper := flags.String("seatkeeper", "bin/seatkeeper", "Seatkeeper binary to measure")
+	out := flags.String("out", "docs/benchmarks.md", "Markdown file to write")
+	plots := flags.String("plots", "docs/bench", "directory for the plots, which the page links to with a relative path")
+	keep := flags.String("keep", "bin/bench.json", "JSON file in which to save all results")
+	from := flags.String("from", "", "generate the page from this file of saved results, without measuring")
+	resume := flags.Bool("resume", false, "resume the interrupted run whose results are in the -keep file")
+	quick := flags.Bool("quick", false, "run two short rounds as a smoke test; the figures are not reliable")
+	rounds := flags.Int("rounds", 0, "number of rounds (default 3, or 2 with -quick)")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func compare(ctx context.Context, args []string) error {
 	if err := os.WriteFile(*out, page(r, filepath.ToSlash(link)), 0o644); err != nil {
 		return err
 	}
-	fmt.Printf("\nwritten: %s and %s/*.svg\n", *out, *plots)
+	fmt.Printf("\nWrote %s and %s/*.svg\n", *out, *plots)
 	return nil
 }
 
@@ -249,10 +249,10 @@ func (c *comparison) measure(ctx context.Context, args []string) (*load.Report, 
 		return nil, fmt.Errorf("%s: %w", line, err)
 	}
 	if r.Schema != load.Schema {
-		return nil, errors.New(line + ": the report has the schema " + r.Schema)
+		return nil, errors.New(line + ": the report has the unsupported schema " + r.Schema)
 	}
 	if rounds := c.results.Rounds; len(rounds) > 0 && args[0] == c.seatkeeper && r.Version != rounds[0][runCycle].Version {
-		return nil, fmt.Errorf("this is Seatkeeper %s, and what was measured before is of %s: measure all of it anew instead of resuming", r.Version, rounds[0][runCycle].Version)
+		return nil, fmt.Errorf("cannot resume: this is Seatkeeper %s, but the saved results are from %s; run the whole comparison again without -resume", r.Version, rounds[0][runCycle].Version)
 	}
 	return r, nil
 }

@@ -98,11 +98,11 @@ func startEtcd(ctx context.Context, o options) (*peer, error) {
 			{"heartbeat stream", true, clientsOf(e.leader, newKeepAliveStream)},
 		},
 		notes: []string{
-			fmt.Sprintf("etcd %s by its embed package, bbolt %s, grpc %s; %d members with default settings",
+			fmt.Sprintf("etcd %s (embed package), bbolt %s, grpc %s; %d members with default settings",
 				moduleVersion("go.etcd.io/etcd/server/v3"), moduleVersion("go.etcd.io/bbolt"), moduleVersion("google.golang.org/grpc"), members),
-			"clients talk to the leader only; those with all members are given the addresses of all, as etcd's documentation shows it, and their library asks one after the other",
-			"every client has a seat key of its own, so no two ever want the same: that favours etcd, where a pool would need a search",
-			"a KeepAlive is answered by the leader from memory; nothing of it is replicated or on disk",
+			"clients connect only to the leader, except in the all-members variants, which use all addresses in rotation as etcd's documentation shows",
+			"each client has its own seat key, so clients never conflict; this favors etcd, because a real pool would need a search for a free seat",
+			"the leader serves a KeepAlive from memory, without replicating it or writing it to disk",
 		},
 		close: func() { stopAll(list) },
 	}, nil
@@ -141,7 +141,7 @@ func (e *etcd) find(ctx context.Context) error {
 		}
 	}
 	if e.leader == nil {
-		return errors.New("no member leads")
+		return errors.New("no member is the leader")
 	}
 	return nil
 }
@@ -243,7 +243,7 @@ func (w *leaseOnce) Do(ctx context.Context, m *load.Meter) error {
 	began = time.Now()
 	r, err := w.Txn(ctx).If(clientv3.Compare(clientv3.LeaseValue(w.key), "=", w.lease)).Then(clientv3.OpDelete(w.key)).Commit()
 	if err == nil && !r.Succeeded {
-		err = errors.New("the seat is another's")
+		err = errors.New("another client holds the seat")
 	}
 	if err == nil {
 		m.Part("checkin", began)

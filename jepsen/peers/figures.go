@@ -100,45 +100,45 @@ func (r *results) latencyFigures() []figure {
 	tail := lower(r.of(etcdEach, 64, p99), r.of(etcdOnce, 64, p99))
 	alone := r.of(series{run: runCycle, row: "cycle checkout"}, 1, p50)
 	return []figure{
-		{"p99 of a cycle / etcd's, 64 clients, Go SDK", over(r.of(sdk, 64, p99), tail)},
-		{"p99 of a cycle / etcd's, 64 clients, unary", over(r.of(ours, 64, p99), tail)},
-		{"one checkout alone, median in µs", alone},
-		{"the same / its bare steps in sequence (gRPC echo, fsync, Raft round trip, fsync)", r.value(runCycle, valueAloneRatio)},
-		{"the same / the sum of these steps, each in a loop of its own", over(alone, r.value(runCycle, valueAloneSum))},
-		{valueSixtyMean + ", ms", r.single("surge", valueSixtyMean, 1000)},
+		{"p99 cycle latency with 64 Go SDK clients, as a ratio to etcd", over(r.of(sdk, 64, p99), tail)},
+		{"p99 cycle latency with 64 unary clients, as a ratio to etcd", over(r.of(ours, 64, p99), tail)},
+		{"Median checkout latency with one client (µs)", alone},
+		{"That latency as a ratio to its basic steps run in sequence (gRPC echo, fsync, Raft round trip, fsync)", r.value(runCycle, valueAloneRatio)},
+		{"That latency as a ratio to the sum of those steps, each measured separately", over(alone, r.value(runCycle, valueAloneSum))},
+		{"Mean checkout latency with 60 requests in flight (ms)", r.single("surge", valueSixtyMean, 1000)},
 	}
 }
 
 func (r *results) failoverFigures() []figure {
 	elections, minutes := r.elections()
 	return []figure{
-		{fmt.Sprintf("median of %.0f kills, s", r.single("failover", valueKills, 1).median()), r.singleRow("failover", rowFailover, p50, 1e6)},
-		{"p95, s", r.singleRow("failover", rowFailover, p95, 1e6)},
-		{fmt.Sprintf("elections in %.0f minutes of full load without a kill", minutes), spread{elections}},
+		{fmt.Sprintf("Median failover time over %.0f kills (s)", r.single("failover", valueKills, 1).median()), r.singleRow("failover", rowFailover, p50, 1e6)},
+		{"p95 failover time (s)", r.singleRow("failover", rowFailover, p95, 1e6)},
+		{fmt.Sprintf("Elections during %.0f minutes of full load without a kill", minutes), spread{elections}},
 	}
 }
 
 func (r *results) fairnessFigures() (list []figure) {
 	var refused spread
-	for i, others := range []string{"SDK clients, which heed Retry-After", "clients that retry at once", "the same on shared streams", "requests of one client of its own tenant"} {
-		list = append(list, figure{"p99 / alone, among " + others, r.single("surge", "p99, "+quietRows[i]+" / alone", 1)})
+	for i, others := range []string{"SDK clients, which honor Retry-After", "clients that retry immediately", "clients that retry immediately on shared streams", "one greedy client in the same tenant"} {
+		list = append(list, figure{"p99 latency ratio when competing with " + others, r.single("surge", "p99, "+quietRows[i]+" / alone", 1)})
 		refused = append(refused, r.single("surge", "refused or failed, "+quietRows[i], 1)...)
 	}
 	return append(list,
-		figure{"quiet requests refused or failed, worst run", refused.only(slices.Max)},
-		figure{"SDK clients of the busy tenant that were served, worst run", r.single("surge", valuePoliteServed, 1).only(slices.Min)})
+		figure{"Quiet requests that were refused or failed, in the worst run", refused.only(slices.Max)},
+		figure{"SDK clients of the busy tenant that were served, in the worst run", r.single("surge", valuePoliteServed, 1).only(slices.Min)})
 }
 
 func (r *results) growthFigures() []figure {
 	value := func(name string, unit float64) spread { return r.single("million", name, unit) }
 	return []figure{
-		{fmt.Sprintf("median of a checkout / that at %.0f leases", r.setting("million", "few")), value(valueGrowth, 1)},
-		{fmt.Sprintf("p99 of others while %.0f leases expire together / before", r.setting("million", "expiring")), value(valueExpiry, 1)},
-		{"all nodes killed and started, to the next checkout, s", value(valueRestart, 1)},
-		{"live heap per lease, with its session and indexes, bytes", value(valueHeap, 1)},
-		{"resident set of the largest node, GB", value(valueRSS, 1e9)},
-		{"pause of the ledger for a snapshot, ms", value(valueSnapshot, 1)},
-		{"cores of the leader for all heartbeats, in batches", value(valueAlive, 1)},
-		{fmt.Sprintf("cores of the leader for %.0f sessions with unary heartbeats", r.setting("steady", "sessions")), r.single("steady", valueSteadyCores, 1)},
+		{fmt.Sprintf("Median checkout latency, as a ratio to that with %.0f leases", r.setting("million", "few")), value(valueGrowth, 1)},
+		{fmt.Sprintf("p99 latency of other requests while %.0f leases expire at once, as a ratio to that before", r.setting("million", "expiring")), value(valueExpiry, 1)},
+		{"Time to the next checkout after all nodes are killed and restarted (s)", value(valueRestart, 1)},
+		{"Live heap per lease, including its session and indexes (bytes)", value(valueHeap, 1)},
+		{"Resident memory of the largest node (GB)", value(valueRSS, 1e9)},
+		{"Pause of the state machine for a snapshot (ms)", value(valueSnapshot, 1)},
+		{"Leader CPU for the batched heartbeats of all sessions (cores)", value(valueAlive, 1)},
+		{fmt.Sprintf("Leader CPU for the unary heartbeats of %.0f sessions (cores)", r.setting("steady", "sessions")), r.single("steady", valueSteadyCores, 1)},
 	}
 }

@@ -41,7 +41,7 @@ func run(ctx context.Context, args []string) error {
 			return command(ctx, args[1:])
 		}
 	}
-	return errors.New("use: peers run|compare|builds (-h says more)")
+	return errors.New("usage: peers run|compare|builds [flags]; add -h to list a command's flags")
 }
 
 // options configures the benchmark of one system.
@@ -77,19 +77,19 @@ var systems = map[string]func(ctx context.Context, o options) (*peer, error){
 func runPeer(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("run", flag.ContinueOnError)
 	var o options
-	system := flags.String("system", "etcd", "etcd or redis")
-	clients := flags.String("clients", "1,64,256", "clients at the same time, one step for each number")
-	heartbeats := flags.String("heartbeats", "1,64", "the same for heartbeats")
-	flags.DurationVar(&o.beatTime, "heartbeat-duration", 5*time.Second, "how long each step of heartbeats is measured")
-	flags.DurationVar(&o.duration, "duration", 8*time.Second, "how long each step is measured")
-	flags.DurationVar(&o.warmup, "warmup", 2*time.Second, "how long each step runs before; thrown away")
-	flags.StringVar(&o.dir, "data-dir", "", "folder on a disk (default: a temporary one)")
+	system := flags.String("system", "etcd", "system to measure: etcd or redis")
+	clients := flags.String("clients", "1,64,256", "comma-separated numbers of concurrent clients; each is measured as one step")
+	heartbeats := flags.String("heartbeats", "1,64", "comma-separated numbers of concurrent clients for the heartbeat steps")
+	flags.DurationVar(&o.beatTime, "heartbeat-duration", 5*time.Second, "measured duration of each heartbeat step")
+	flags.DurationVar(&o.duration, "duration", 8*time.Second, "measured duration of each cycle step")
+	flags.DurationVar(&o.warmup, "warmup", 2*time.Second, "warm-up time before each step, which is not measured")
+	flags.StringVar(&o.dir, "data-dir", "", "directory for the servers' data, on a real disk (default: a temporary directory)")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	start := systems[*system]
 	if start == nil {
-		return fmt.Errorf("system %q: use etcd or redis", *system)
+		return fmt.Errorf("unknown system %q; use etcd or redis", *system)
 	}
 	var err error
 	if o.clients, err = numbers(*clients); err != nil {
@@ -147,7 +147,7 @@ func numbers(list string) ([]int, error) {
 	for s := range strings.SplitSeq(list, ",") {
 		n, err := strconv.Atoi(s)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("%q is no number of clients", s)
+			return nil, fmt.Errorf("%q is not a valid number of clients", s)
 		}
 		ns = append(ns, n)
 	}

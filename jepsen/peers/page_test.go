@@ -73,7 +73,7 @@ func TestPageAndPlotsAreMadeFromResultsAlone(t *testing.T) {
 		"surge": {surged(1, 0), surged(9, 2), surged(2, 0)},
 	}}
 	text := string(page(r, "docs/bench"))
-	for _, want := range []string{"retry at once | 2.00 (1.00..9.00) |", "refused or failed, worst run | 2.00 |", "](docs/bench/surge.svg)", "seatkeeper bench cycle"} {
+	for _, want := range []string{"retry immediately | 2.00 (1.00..9.00) |", "refused or failed, in the worst run | 2.00 |", "](docs/bench/surge.svg)", "seatkeeper bench cycle"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in the page", want)
 		}

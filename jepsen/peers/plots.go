@@ -43,8 +43,8 @@ func drawPlots(r *results, dir string) error {
 		list           []series
 		f              field
 	}{
-		{"cycles.svg", "Checkout and check-in, durable", "cycles/s", cycles, perSecond},
-		{"latency.svg", "p99 of a cycle", "ms", cycles, func(r load.Row) float64 { return r.Latency.P99 / 1000 }},
+		{"cycles.svg", "Durable checkout and check-in", "cycles/s", cycles, perSecond},
+		{"latency.svg", "p99 cycle latency", "ms", cycles, func(r load.Row) float64 { return r.Latency.P99 / 1000 }},
 		{"heartbeats.svg", "Heartbeats", "sessions renewed/s", heartbeats, perSecond},
 	} {
 		clients := r.clients(each.list...)
@@ -76,10 +76,15 @@ func drawSurge(r *results, dir string) error {
 		return nil
 	}
 	var lines []line
-	for _, name := range []string{"quiet tenant alone", "quiet tenant beside polite ones", "quiet tenant beside rude ones", "quiet tenant beside streamed ones"} {
-		l := line{title: name}
+	for _, each := range []struct{ row, title string }{
+		{"quiet tenant alone", "no competing load"},
+		{"quiet tenant beside polite ones", "SDK clients, which honor Retry-After"},
+		{"quiet tenant beside rude ones", "clients that retry immediately"},
+		{"quiet tenant beside streamed ones", "clients that retry immediately on shared streams"},
+	} {
+		l := line{title: each.title}
 		for i, f := range []field{p50, p90, p95, p99, func(row load.Row) float64 { return row.Latency.Max }} {
-			if ms := r.singleRow("surge", name, f, 1000); ms.median() > 0 {
+			if ms := r.singleRow("surge", each.row, f, 1000); ms.median() > 0 {
 				l.at, l.y = append(l.at, i), append(l.y, ms)
 			}
 		}
@@ -87,7 +92,7 @@ func drawSurge(r *results, dir string) error {
 			lines = append(lines, l)
 		}
 	}
-	return drawLines(filepath.Join(dir, "surge.svg"), "A quiet tenant beside one that misbehaves", "percentile of a cycle", "ms",
+	return drawLines(filepath.Join(dir, "surge.svg"), "Latency of a quiet tenant under competing load", "percentile of cycle latency", "ms",
 		[]string{"p50", "p90", "p95", "p99", "max"}, lines)
 }
 

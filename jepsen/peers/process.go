@@ -91,13 +91,13 @@ func waitReady(ctx context.Context, list []*process, check func(context.Context)
 			select {
 			case <-p.exited:
 				text, _ := os.ReadFile(p.log)
-				return fmt.Errorf("a server has ended: %s", text[max(0, len(text)-500):])
+				return fmt.Errorf("a server exited: %s", text[max(0, len(text)-500):])
 			default:
 			}
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not ready within %s: %w", readyTimeout, err)
+			return fmt.Errorf("the servers were not ready within %s: %w", readyTimeout, err)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

@@ -32,7 +32,7 @@ return redis.call('INCR', KEYS[2])`)
 func startRedis(ctx context.Context, o options) (*peer, error) {
 	binary, err := exec.LookPath("redis-server")
 	if err != nil {
-		return nil, errors.New("redis-server is missing: apt-get install redis-server")
+		return nil, errors.New("redis-server is missing; install it with apt-get install redis-server")
 	}
 	version, err := exec.CommandContext(ctx, binary, "--version").Output()
 	if err != nil {
@@ -57,7 +57,7 @@ func startRedis(ctx context.Context, o options) (*peer, error) {
 	return &peer{
 		version: redisVersion(string(version)),
 		steps:   []step{{"cycle", false, r.open}},
-		notes:   []string{"one node, appendfsync always, a semaphore in Lua: no replica, so the loss of its disk loses everything it answered"},
+		notes:   []string{"one node with appendfsync always and a semaphore in Lua; there is no replica, so losing its disk loses all acknowledged writes"},
 		close:   func() { stopAll(list) },
 	}, nil
 }

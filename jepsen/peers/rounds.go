@@ -167,7 +167,7 @@ var (
 	etcdAll    = series{"etcd, lease per session, all members", runEtcd, "cycle, lease per session, all members"}
 	redisOne   = series{"Redis, appendfsync always", runRedis, "cycle"}
 	cycles     = []series{sdk, ours, etcdEach, etcdOnce, etcdAll, redisOne}
-	beatsOurs  = []series{{"Seatkeeper, unary", runHeartbeat, "heartbeat unary"}, {"Seatkeeper, streams", runHeartbeat, "heartbeat stream"}, {"Seatkeeper, 100 sessions a message", runHeartbeat, "heartbeat batch"}, {"Seatkeeper, streams of 100 sessions a message", runHeartbeat, "heartbeat stream-batch"}}
+	beatsOurs  = []series{{"Seatkeeper, unary", runHeartbeat, "heartbeat unary"}, {"Seatkeeper, streams", runHeartbeat, "heartbeat stream"}, {"Seatkeeper, 100 sessions per message", runHeartbeat, "heartbeat batch"}, {"Seatkeeper, streams of 100 sessions per message", runHeartbeat, "heartbeat stream-batch"}}
 	beatsEtcd  = []series{{"etcd KeepAlive, unary, NOT replicated", runEtcd, "heartbeat unary"}, {"etcd KeepAlive, unary, all members, NOT replicated", runEtcd, "heartbeat unary, all members"}, {"etcd KeepAlive, streams, NOT replicated", runEtcd, "heartbeat stream"}}
 	heartbeats = slices.Concat(beatsOurs, beatsEtcd)
 )
