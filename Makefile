@@ -108,7 +108,7 @@ peers-build:
 
 .PHONY: bench
 bench: build peers-build ## benchmark against etcd and Redis and write docs/benchmarks.md; QUICK=1 for a trial, RESUME=1 to continue (needs redis-server)
-	@command -v redis-server >/dev/null || { echo 'redis-server is missing: apt-get install redis-server' >&2; exit 1; }
+	@command -v redis-server >/dev/null || { echo 'redis-server is missing; install it with apt-get install redis-server' >&2; exit 1; }
 	@bin/peers compare $(if $(RESUME),-resume) -seatkeeper bin/seatkeeper \
 	  $(if $(QUICK),-quick -keep bin/bench-quick.json -out bin/bench-quick.md -plots bin/bench-quick,-keep bin/bench.json -out docs/benchmarks.md -plots docs/bench)
 
@@ -140,7 +140,7 @@ packages: build third-party $(TOOLS)/nfpm ## build Debian and RPM packages for a
 packages-check: packages ## check that the packages are reproducible and have the right contents
 	@cd bin/packages && sha256sum *.deb *.rpm > ../packages.sha256
 	@$(MAKE) --no-print-directory packages >/dev/null
-	@cd bin/packages && sha256sum --quiet -c ../packages.sha256 && echo "packages are the same each time"
+	@cd bin/packages && sha256sum --quiet -c ../packages.sha256 && echo "the packages are reproducible"
 	@go test -count=1 -run 'TestPackagesHold' ./deploy
 
 .PHONY: cleanroot
@@ -148,11 +148,11 @@ cleanroot: $(ROOT:0=bin/cleanroot.tar) ## build a minimal Debian root for instal
 
 .PHONY: install-check
 install-check: packages cleanroot ## install, upgrade, remove and purge the packages on a minimal Debian (needs root and debootstrap)
-	@$(if $(ROOT),,echo 'not root: the packages were NOT installed';) \
+	@$(if $(ROOT),,echo 'SKIPPING the installation tests, because they need root';) \
 	SEATKEEPER_CLEAN_ROOT=$(ROOT:0=$(CURDIR)/bin/cleanroot.tar) go test -count=1 -timeout 10m -v -run 'Package' ./deploy
 
 .PHONY: test-runbook
-test-runbook: packages cleanroot ## run the runbook's procedures on the Debian package under client load (needs root and debootstrap)
+test-runbook: packages cleanroot ## run the documented operating procedures on the Debian package under client load (needs root and debootstrap)
 	@deploy/drill.sh bin/packages/seatkeeper_*_$$(dpkg --print-architecture).deb
 
 bin/cleanroot.tar: deploy/cleanroot.sh
@@ -170,7 +170,7 @@ chart-check: image ## validate the Helm chart and the Compose file, and run thei
 KUBERNETES ?= bin/kubernetes/bin
 
 .PHONY: test-kubernetes
-test-kubernetes: $(KUBERNETES) ## send 1,000 pods through the gate on a local API server (needs micromamba, or KUBERNETES=directory)
+test-kubernetes: $(KUBERNETES) ## send 1,000 pods through the scheduling gate on a local API server (needs micromamba, or KUBERNETES=directory)
 	@go test -vet=off -count=1 -v ./cmd/seatkeeper/e2e -run TestPodsTakeTurns -pods 1000 -kubernetes $(abspath $(KUBERNETES))
 
 bin/kubernetes/bin:
@@ -234,10 +234,10 @@ gen-check: $(TOOLS)/buf $(TOOLS)/protogen ## check that the generated code match
 	PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate rpc/proto --template rpc/proto/buf.gen.hot.yaml --path $(HOT_PROTO) -o "$$tmp" && \
 	PATH="$(CURDIR)/$(TOOLS):$$PATH" buf generate fsm/proto --template fsm/proto/buf.gen.yaml -o "$$tmp" && \
 	for f in $$(cd "$$tmp" && find . -name '*.go'); do \
-	  cmp -s "$$tmp/$$f" "$$f" || { echo "$$f is not what its .proto says: run make gen" >&2; exit 1; }; \
+	  cmp -s "$$tmp/$$f" "$$f" || { echo "$$f does not match its .proto file; run make gen" >&2; exit 1; }; \
 	done && \
 	for f in $$(find rpc/proto fsm/proto -name '*.pb*.go'); do \
-	  [ -f "$$tmp/$$f" ] || { echo "$$f comes from no .proto file: remove it" >&2; exit 1; }; \
+	  [ -f "$$tmp/$$f" ] || { echo "$$f is not generated from any .proto file; remove it" >&2; exit 1; }; \
 	done
 
 .PHONY: cross-build

@@ -36,14 +36,14 @@ func CheckAvailable(r *Run) Verdict {
 			limit = x
 		}
 		if limit > 0 && gap > limit {
-			vb.violation("fault %s (%s): no answer for %s from %s on; at most %s is promised", w.ID, w.Family, seconds(gap), seconds(at), seconds(limit))
+			vb.violation("fault %s (%s): clients got no response for %s, starting at %s; the limit is %s", w.ID, w.Family, seconds(gap), seconds(at), seconds(limit))
 		}
 	}
 	var parts []string
 	for _, family := range slices.Sorted(maps.Keys(longest)) {
 		parts = append(parts, fmt.Sprintf("%s %s", family, seconds(longest[family])))
 	}
-	return vb.done("longest gap: %s", strings.Join(parts, ", "))
+	return vb.done("longest outage: %s", strings.Join(parts, ", "))
 }
 
 // Gaps returns the longest outage for each fault, in the order of r.Faults. The value is -1 if no client that

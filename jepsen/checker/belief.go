@@ -41,7 +41,7 @@ func CheckBelief(r *Run) Verdict {
 		for _, n := range b.Lease.Seats {
 			vb.checked++
 			if pool != nil && (n < 1 || n > pool.Total) {
-				vb.violation("%s believes in seat %d of %s from %s on; %d are licensed", b.Client, n, b.Lease.Feature, seconds(b.From), pool.Total)
+				vb.violation("%s believes that it holds seat %d of %s from %s, but the licensed count is %d", b.Client, n, b.Lease.Feature, seconds(b.From), pool.Total)
 			}
 			k := seat{b.Lease.Feature, b.Lease.Version, n}
 			if seats[k] == nil {
@@ -62,7 +62,7 @@ func CheckBelief(r *Run) Verdict {
 				rival = other
 			}
 			if rival != nil && rival.to > s.from {
-				vb.violation("seat %d of %s: %s (lease %d, token %d) and %s (lease %d, token %d) both believe in it from %s to %s", k.number, k.feature,
+				vb.violation("seat %d of %s: %s (lease %d, token %d) and %s (lease %d, token %d) both believe that they hold it from %s to %s", k.number, k.feature,
 					rival.b.Client, rival.b.Lease.ID, rival.b.Lease.Token, s.b.Client, s.b.Lease.ID, s.b.Lease.Token, seconds(s.from), seconds(min(rival.to, s.to)))
 			}
 			switch {
@@ -75,7 +75,7 @@ func CheckBelief(r *Run) Verdict {
 			}
 		}
 	}
-	return vb.done("%d beliefs in %d seats", len(r.Beliefs), len(order))
+	return vb.done("checked %d holding intervals of %d seats", len(r.Beliefs), len(order))
 }
 
 // killed records when an operator asked to revoke each lease.

@@ -16,7 +16,7 @@ func CheckTime(r *Run) Verdict {
 	r.timeShown(vb)
 	r.timeNotFast(vb)
 	healthy := r.timeMoves(vb)
-	return vb.done("%d entries and answers looked at, %d healthy stretches", vb.checked, healthy)
+	return vb.done("checked %d entries and responses, and %d intervals without faults", vb.checked, healthy)
 }
 
 func (r *Run) timeInLogs(vb *verdictBuilder) {
@@ -60,7 +60,7 @@ func (r *Run) timeShown(vb *verdictBuilder) {
 		}
 		vb.checked++
 		if v, _ := statusOf(p); v.ClusterTimeMS < high {
-			vb.violation("operation %d shows cluster time %d ms after %d ms were shown", p.Done.Index, v.ClusterTimeMS, high)
+			vb.violation("operation %d shows cluster time %d ms, but an earlier response showed %d ms", p.Done.Index, v.ClusterTimeMS, high)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (r *Run) timeNotFast(vb *verdictBuilder) {
 		}
 		vb.checked++
 		if base != math.MaxInt64 && now-a.pair.Done.Time > base+rounding {
-			vb.violation("operation %d: by entry %d cluster time ran %s ahead of real time", a.pair.Done.Index, a.index, seconds(now-a.pair.Done.Time-base))
+			vb.violation("operation %d: at entry %d, cluster time was %s ahead of real time", a.pair.Done.Index, a.index, seconds(now-a.pair.Done.Time-base))
 			base = now - a.pair.Done.Time // report each jump only once
 		}
 	}
@@ -130,11 +130,11 @@ func (r *Run) timeMoves(vb *verdictBuilder) (healthy int) {
 			}
 		}
 		if t1-t0 < passed*9/10-lost {
-			vb.violation("between operations %d and %d cluster time moved by %s in %s without a fault", first.pair.Done.Index, last.pair.Done.Index, seconds(t1-t0), seconds(passed))
+			vb.violation("between operations %d and %d, cluster time advanced by only %s in %s, although there was no fault", first.pair.Done.Index, last.pair.Done.Index, seconds(t1-t0), seconds(passed))
 		}
 	}
 	if healthy == 0 {
-		vb.inconclusive("no stretch without faults is long enough to see cluster time move")
+		vb.inconclusive("no interval without faults is long enough to measure the rate of cluster time")
 	}
 	return healthy
 }
@@ -183,7 +183,7 @@ func CheckReads(r *Run) Verdict {
 		}
 		vb.checked++
 		if a.index < high.index {
-			vb.violation("operation %d (%s on %s) read at %d, and operation %d had been answered at %d before it was asked",
+			vb.violation("operation %d (%s on %s) read the state at index %d, but operation %d had already completed at index %d before it started",
 				a.pair.Done.Index, a.pair.Done.F, a.pair.Done.Node, a.index, high.pair.Done.Index, high.index)
 		}
 	}

@@ -22,7 +22,7 @@ func CheckExpiry(r *Run) Verdict {
 	vb := newVerdictBuilder("C10", "no lease expires early")
 	inLog := r.expiryInLog(vb)
 	told := r.expiryInResponses(vb)
-	return vb.done("%d leases reclaimed in the log, %d told as lost", inLog, told)
+	return vb.done("%d leases reclaimed in the log, %d reported to clients as lost", inLog, told)
 }
 
 // watched is a lease that C10 tracks.
@@ -60,7 +60,7 @@ func (r *Run) expiryInLog(vb *verdictBuilder) int {
 		}
 		after, by := r.appliedAfter(last.index), r.appliedBy(e.Index)
 		if by-after < term-rounding && !r.clockBroken(after, by) {
-			vb.violation("entry %d: lease %d is reclaimed at most %s after it was renewed; it was promised %s", e.Index, id, seconds(by-after), seconds(term))
+			vb.violation("entry %d: lease %d is reclaimed at most %s after its last renewal, but must last %s", e.Index, id, seconds(by-after), seconds(term))
 		}
 	}
 	for _, e := range r.log.Entries {
@@ -160,7 +160,7 @@ func (r *Run) expiryInResponses(vb *verdictBuilder) int {
 			n++
 			vb.checked++
 			if early := promised[x.ID] - rounding - p.Done.Time; early > 0 && !r.clockBroken(p.Invoke.Time, p.Done.Time) {
-				vb.violation("operation %d: lease %d is told as lost by a missed heartbeat %s before its time", p.Done.Index, x.ID, seconds(early))
+				vb.violation("operation %d: lease %d is reported as lost because of a missed heartbeat %s before its deadline", p.Done.Index, x.ID, seconds(early))
 			}
 		}
 	}

@@ -133,7 +133,7 @@ func FactsOf(t Test, ops []history.Op) (Facts, error) {
 				open[v.ID] = len(f.Faults)
 				f.Faults = append(f.Faults, Window{Fault: *v, From: op.Time, To: -1})
 			case !ok:
-				return f, fmt.Errorf("fault %s stops and never started", v.ID)
+				return f, fmt.Errorf("fault %s stops but never started", v.ID)
 			default:
 				w := &f.Faults[at]
 				w.To, w.Bit, w.Proof = op.Time, v.Bit, v.Proof

@@ -43,7 +43,7 @@ func (r *Run) tokensInLog(vb *verdictBuilder) int {
 				for _, n := range x.Seats {
 					k := seatKey{x.Feature, x.Version, n}
 					if x.Token <= last[k] {
-						vb.violation("entry %d: seat %d of %s is granted with token %d after %d", e.Index, n, x.Feature, x.Token, last[k])
+						vb.violation("entry %d: seat %d of %s is granted with fencing token %d, which is not higher than the earlier token %d", e.Index, n, x.Feature, x.Token, last[k])
 					}
 					last[k] = max(last[k], x.Token)
 				}
@@ -93,7 +93,7 @@ func (r *Run) tokensInResponses(vb *verdictBuilder) {
 				}
 			}
 			if g.x.ID != high.x.ID && g.x.Token <= high.x.Token {
-				vb.violation("seat %d of %s: lease %d was granted with token %d after lease %d with %d", k.number, k.feature, g.x.ID, g.x.Token, high.x.ID, high.x.Token)
+				vb.violation("seat %d of %s: lease %d was granted with fencing token %d, but the earlier lease %d had token %d", k.number, k.feature, g.x.ID, g.x.Token, high.x.ID, high.x.Token)
 			}
 		}
 	}
@@ -126,10 +126,10 @@ func (r *Run) writes(vb *verdictBuilder) int {
 			n++
 			vb.checked++
 			if v.Result == history.Accepted && v.Token < max(high, v.Highest) {
-				vb.violation("operation %d: resource %s accepted token %d after %d", op.Index, name, v.Token, max(high, v.Highest))
+				vb.violation("operation %d: resource %s accepted fencing token %d after token %d", op.Index, name, v.Token, max(high, v.Highest))
 			}
 			if v.Result == history.Rejected && v.Highest != 0 && v.Token >= v.Highest {
-				vb.violation("operation %d: resource %s rejected token %d, the highest it saw is %d", op.Index, name, v.Token, v.Highest)
+				vb.violation("operation %d: resource %s rejected fencing token %d, although the highest token that it had seen is %d", op.Index, name, v.Token, v.Highest)
 			}
 			if v.Result == history.Accepted {
 				high = max(high, v.Token)

@@ -23,7 +23,7 @@ func CheckLeaks(r *Run) Verdict {
 	vb := newVerdictBuilder("C5", "no seat leaks")
 	healed, ok := r.Phases[history.PhaseHealed]
 	if !ok {
-		vb.inconclusive("the run never came to the phase %q", history.PhaseHealed)
+		vb.inconclusive("the run did not reach the phase %q", history.PhaseHealed)
 		return vb.done("")
 	}
 	healed = max(healed, r.healed())
@@ -49,10 +49,10 @@ func CheckLeaks(r *Run) Verdict {
 			mine = slices.DeleteFunc(mine, func(s holdInterval) bool { return s.to < asked-wait })
 			low, high := heldBounds(mine, asked, answered, wait)
 			if in > high {
-				vb.violation("operation %d: %d seats of %s are in use at %s, at most %d can be in anybody's hands", pair.Done.Index, in, p.Feature, seconds(answered), high)
+				vb.violation("operation %d: %d seats of %s are in use at %s, but clients can hold at most %d", pair.Done.Index, in, p.Feature, seconds(answered), high)
 			}
 			if in < low {
-				vb.violation("operation %d: %d seats of %s are in use at %s, clients believe in %d", pair.Done.Index, in, p.Feature, seconds(answered), low)
+				vb.violation("operation %d: %d seats of %s are in use at %s, but clients believe that they hold %d", pair.Done.Index, in, p.Feature, seconds(answered), low)
 			}
 			if hasClosed && asked >= max(closed, healed)+wait {
 				empty[p.Feature]++
@@ -62,10 +62,10 @@ func CheckLeaks(r *Run) Verdict {
 			}
 		}
 		if empty[p.Feature] == 0 {
-			vb.inconclusive("pool %s was not looked at %s after all sessions were closed", p.Feature, seconds(wait))
+			vb.inconclusive("the status of pool %s was never read %s or more after all sessions were closed", p.Feature, seconds(wait))
 		}
 	}
-	return vb.done("%d looks at pools after healing", vb.checked)
+	return vb.done("%d pool status reads after the last fault", vb.checked)
 }
 
 // usedBy returns how many seats of the pool are in use according to a consistent status response.

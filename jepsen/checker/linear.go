@@ -43,7 +43,7 @@ func CheckLinear(r *Run, dir string) Verdict {
 	for i := range r.Pools {
 		p := &r.Pools[i]
 		if r.pool(p.Feature, "") != p {
-			l.vb.note("pool %s has several versions: left to C1", p.Feature)
+			l.vb.note("pool %s has several versions, so only C1 checks it", p.Feature)
 			l.vb.v.Cases--
 			continue
 		}
@@ -51,14 +51,14 @@ func CheckLinear(r *Run, dir string) Verdict {
 		w := l.windows(p, min(until, l.r.beforeRestores()))
 		windows, crowded, vague = windows+w.searched, crowded+w.crowded, vague+w.vague
 		if w.searched <= w.vague {
-			l.vb.inconclusive("pool %s: without the log %d windows could be searched, %d had more than %d processes and in %d too much was unanswered",
+			l.vb.inconclusive("pool %s: too few windows could be checked without the log: %d were searched, %d had more than %d processes, and %d had too many unknown outcomes",
 				p.Feature, w.searched, w.crowded, windowProcesses, w.vague)
 		}
 		if len(steps[p.Feature]) == 0 {
-			l.vb.inconclusive("pool %s: the log says nothing of it", p.Feature)
+			l.vb.inconclusive("pool %s: the log has no operations for it", p.Feature)
 		}
 	}
-	return l.vb.done("%d operations with the log; %d windows without it (left out: %d with too many processes, %d with too much unanswered)", patched, windows, crowded, vague)
+	return l.vb.done("%d operations checked with the log, %d windows without it (skipped: %d with too many processes, %d with too many unknown outcomes)", patched, windows, crowded, vague)
 }
 
 type linear struct {
@@ -144,9 +144,9 @@ func (l *linear) whole(p *Pool, ops []timed, until int64) int {
 		verdict := l.search(p, state, part, fmt.Sprintf("log-%d", at))
 		switch {
 		case verdict == Invalid, verdict == Unknown && !inOrder:
-			l.vb.violation("pool %s: operations %d to %d of the patched history cannot be put in order", p.Feature, at, at+len(part)-1)
+			l.vb.violation("pool %s: operations %d to %d of the history completed from the log are not linearizable", p.Feature, at, at+len(part)-1)
 		case verdict == Unknown && !inTime(part):
-			l.vb.inconclusive("pool %s: the search of operations %d to %d was given up", p.Feature, at, at+len(part)-1)
+			l.vb.inconclusive("pool %s: the search of operations %d to %d reached its step limit", p.Feature, at, at+len(part)-1)
 		}
 		state = next
 	}
@@ -171,7 +171,7 @@ func (l *linear) patch() map[string][]timed {
 	r := l.r
 	out := map[string][]timed{}
 	if !r.log.Whole {
-		l.vb.inconclusive("the history cannot be patched: %s", r.log.Why)
+		l.vb.inconclusive("the history cannot be completed from the log: %s", r.log.Why)
 		return out
 	}
 	where := map[uint64]string{} // feature by lease ID

@@ -23,7 +23,7 @@ func CheckOnce(r *Run) Verdict {
 	vb := newVerdictBuilder("C6", "each request takes effect once")
 	again := r.onceInResponses(vb)
 	grants := r.onceInLog(vb, again)
-	return vb.done("%d grants counted against who asked for them", grants)
+	return vb.done("%d grants matched to client requests", grants)
 }
 
 // holder identifies one session's lease in one pool.
@@ -60,16 +60,16 @@ func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 					fresh++
 					h := holder{c.Session, x.Feature, x.Version}
 					if other, ok := held[h]; ok {
-						vb.violation("entry %d: session %s gets lease %d of %s and holds lease %d of it", e.Index, c.Session, x.ID, x.Feature, other)
+						vb.violation("entry %d: session %s gets lease %d of %s, but already holds lease %d of that feature", e.Index, c.Session, x.ID, x.Feature, other)
 					}
 					if n < len(c.Items) && (x.Count != c.Items[n].Count || len(x.Seats) != c.Items[n].Count) {
-						vb.violation("entry %d: session %s asked for %d of %s and got %d", e.Index, c.Session, c.Items[n].Count, x.Feature, max(x.Count, len(x.Seats)))
+						vb.violation("entry %d: session %s requested %d of %s, but got %d", e.Index, c.Session, c.Items[n].Count, x.Feature, max(x.Count, len(x.Seats)))
 					}
 					held[h], where[x.ID] = x.ID, h
 					if w, ok := clientRequests[numbered{c.Session, c.Incarnation, c.Seq}]; ok {
 						w.feature = x.Feature
 						if other := got[w]; other != 0 && held[where[other]] == other {
-							vb.violation("entry %d: request %s of client %s gets lease %d of %s and has got lease %d, which lasts", e.Index, w.request, w.client, x.ID, x.Feature, other)
+							vb.violation("entry %d: request %s of client %s gets lease %d of %s, but still holds lease %d from the same request", e.Index, w.request, w.client, x.ID, x.Feature, other)
 						}
 						got[w] = x.ID
 					}
@@ -81,7 +81,7 @@ func (r *Run) onceInLog(vb *verdictBuilder, again map[perClient]int) int {
 				vb.checked++
 				if k := (numbered{c.Session, c.Incarnation, c.Seq}); c.Seq != 0 && fresh > 0 {
 					if at, twice := effects[k]; twice && !r.log.undone(at, e.Index) {
-						vb.violation("entry %d: request %d of session %s takes seats again; it did at entry %d", e.Index, c.Seq, c.Session, at)
+						vb.violation("entry %d: request %d of session %s is granted again, after its first grant at entry %d", e.Index, c.Seq, c.Session, at)
 					}
 					effects[k] = e.Index
 				}
@@ -153,7 +153,7 @@ func (r *Run) perClient(vb *verdictBuilder, grants map[perClient][]granted, agai
 	})
 	for _, k := range keys {
 		if n, most := len(grants[k]), len(asked[k])+again[k]; n > most {
-			vb.violation("client %s was granted %s %d times; it asked %d times%s", k.client, k.feature, n, most, r.unreportedLeases(grants[k]))
+			vb.violation("client %s was granted %s %d times, but its requests allow at most %d%s", k.client, k.feature, n, most, r.unreportedLeases(grants[k]))
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (r *Run) unreportedLeases(list []granted) string {
 	text := ""
 	for _, g := range list {
 		if !told[g.lease] {
-			text += fmt.Sprintf("; no answer told of lease %d of entry %d", g.lease, g.entry)
+			text += fmt.Sprintf("; no response reported lease %d from entry %d", g.lease, g.entry)
 		}
 	}
 	return text
@@ -218,12 +218,12 @@ func (r *Run) onceInResponses(vb *verdictBuilder) (again map[perClient]int) {
 			case end != 0 && end <= p.Done.RaftIndex: // for example, an operator revoked it while the client was down
 				again[perClient{p.Invoke.Client, x.Feature}]++
 			default:
-				vb.violation("operation %d: request %s of %s got lease %d of %s, it had got lease %d", p.Done.Index, p.Invoke.Request, p.Invoke.Client, x.ID, x.Feature, old.ID)
+				vb.violation("operation %d: request %s of %s got lease %d of %s, but had already got lease %d", p.Done.Index, p.Invoke.Request, p.Invoke.Client, x.ID, x.Feature, old.ID)
 			}
 			first[k] = x
 		}
 		if got > asked {
-			vb.violation("operation %d: %s asked for %d seats and got %d", p.Done.Index, p.Invoke.Client, asked, got)
+			vb.violation("operation %d: %s requested a seat count of %d, but got %d", p.Done.Index, p.Invoke.Client, asked, got)
 		}
 	}
 	return again

@@ -48,7 +48,7 @@ func CheckQueue(r *Run) Verdict {
 		}
 		vb.checked++
 		if free := unclaimed(feature, 0); free < n {
-			vb.violation("entry %d: %s gets %s; those before it wait for %d seats, %d are free", acc.At.Index, what, feature, n, max(free, 0))
+			vb.violation("entry %d: %s gets %s, although earlier waiters need %d seats and only %d are free", acc.At.Index, what, feature, n, max(free, 0))
 		}
 	}
 	// ahead selects the queue entries ahead of own. If own is nil, it selects those ahead of a new request by the user.
@@ -63,7 +63,7 @@ func CheckQueue(r *Run) Verdict {
 	acc = r.newAccount(model.Hooks{
 		Queued: func(x *model.Place) {
 			if want := model.Priority(acc.Policy, x.User); x.Priority != want {
-				vb.violation("entry %d: %s waits with priority %d, its groups say %d", acc.At.Index, x.User, x.Priority, want)
+				vb.violation("entry %d: %s waits with priority %d, but its groups give it priority %d", acc.At.Index, x.User, x.Priority, want)
 			}
 		},
 		Granted: func(p *model.Lease, _ *history.Command, _ int) {
@@ -87,7 +87,7 @@ func CheckQueue(r *Run) Verdict {
 				for _, x := range line {
 					n := acc.Wants(x, feature)
 					if n > 0 && n <= left && len(x.Items) == 1 && x.Booking == "" && acc.MayHave(x, feature) {
-						vb.violation("entry %d: %s waits (ticket %d) for %d seats of %s, and %d are free beside those ahead", acc.At.Index, x.User, x.Ticket, n, feature, left)
+						vb.violation("entry %d: %s (ticket %d) still waits for %d seats of %s, although %d are free and not needed by earlier waiters", acc.At.Index, x.User, x.Ticket, n, feature, left)
 					}
 					left -= n
 				}
@@ -230,7 +230,7 @@ func (r *Run) overtaken(acc *model.Account, vb *verdictBuilder) int {
 				acc.EverNamed("max", a.feature, a.client) || acc.EverNamed("include", a.feature, a.client) || acc.EverNamed("exclude", a.feature, a.client) || r.clockBroken(a.told, a.last.Time) {
 				continue
 			}
-			vb.violation("operation %d: %s, which asked at %s, is served %s; %s waits for it since %s and was told to wait on at operation %d", b.op.Index, b.user, seconds(b.asked),
+			vb.violation("operation %d: %s asked at %s and was granted %s, although %s has waited for it since %s and was still queued at operation %d", b.op.Index, b.user, seconds(b.asked),
 				b.feature, a.client, seconds(a.told), a.last.Index)
 		}
 	}

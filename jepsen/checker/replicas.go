@@ -26,7 +26,7 @@ func CheckReplicas(r *Run) Verdict {
 		compared++
 		vb.checked++
 		if old.hash != hash {
-			vb.violation("at %d %s has the hash %.16s and %s has %.16s", index, old.by, old.hash, by, hash)
+			vb.violation("at index %d, %s has the hash %.16s, but %s has %.16s", index, old.by, old.hash, by, hash)
 		}
 	}
 	first := map[uint64]*history.Entry{}
@@ -40,12 +40,12 @@ func CheckReplicas(r *Run) Verdict {
 				continue
 			}
 			if e.Told != "" {
-				vb.violation("entry %d gave %s the hash %.16s when it applied it, and %.16s when its log was replayed", e.Index, a.Node, e.Told, e.Hash)
+				vb.violation("entry %d: %s computed the hash %.16s when it applied the entry, but %.16s when its log was replayed", e.Index, a.Node, e.Told, e.Hash)
 			}
 			if o := first[e.Index]; o == nil {
 				first[e.Index] = e
 			} else if o.Term != e.Term || o.Stale != e.Stale || o.NowNS != e.NowNS || len(o.Commands) != len(e.Commands) {
-				vb.violation("entry %d differs on %s: term %d, stale %t, time %d, %d commands; elsewhere %d, %t, %d, %d",
+				vb.violation("entry %d differs on %s: term=%d stale=%t time=%d commands=%d, but another node has term=%d stale=%t time=%d commands=%d",
 					e.Index, a.Node, e.Term, e.Stale, e.NowNS, len(e.Commands), o.Term, o.Stale, o.NowNS, len(o.Commands))
 			}
 		}
@@ -59,12 +59,12 @@ func CheckReplicas(r *Run) Verdict {
 			for _, n := range v.Nodes {
 				if n.Hash != "" {
 					shown++
-					look(n.Applied, n.Hash, n.ID+" (as it ran)")
+					look(n.Applied, n.Hash, n.ID+" (while running)")
 				}
 			}
 		}
 	}
-	return vb.done("%d hashes of %d nodes compared, %d of them shown by running nodes", compared, len(r.Audits), shown)
+	return vb.done("%d hashes of %d nodes compared, %d of them reported by running nodes", compared, len(r.Audits), shown)
 }
 
 // CheckDurable is C8. It checks that every acknowledged write is in the final logs of a quorum, at the index
@@ -74,7 +74,7 @@ func CheckDurable(r *Run) Verdict {
 	vb := newVerdictBuilder("C8", "acknowledged writes are durable")
 	majority := len(r.Nodes)/2 + 1
 	if len(r.Audits) < majority {
-		vb.inconclusive("final logs of %d nodes; a majority of %d is %d", len(r.Audits), len(r.Nodes), majority)
+		vb.inconclusive("only %d of %d nodes have a final log, but a quorum is %d", len(r.Audits), len(r.Nodes), majority)
 		return vb.done("")
 	}
 	type holding struct {
@@ -110,9 +110,9 @@ func CheckDurable(r *Run) Verdict {
 			}
 		}
 		if have < majority {
-			vb.violation("operation %d (%s of %s) was answered at %d in term %d; %d of %d nodes have it", a.pair.Done.Index, a.pair.Done.F,
+			vb.violation("operation %d (%s by %s) was acknowledged at index %d in term %d, but only %d of %d nodes have that entry", a.pair.Done.Index, a.pair.Done.F,
 				a.pair.Done.Client, a.index, a.pair.Done.Term, have, len(r.Nodes))
 		}
 	}
-	return vb.done("%d acknowledged operations looked for on %d nodes", vb.checked, len(r.Audits))
+	return vb.done("%d acknowledged operations checked on %d nodes", vb.checked, len(r.Audits))
 }

@@ -19,7 +19,7 @@ func (r *Run) newAccount(h model.Hooks) *model.Account {
 // follow replays the log in acc, and reports whether it reached the end.
 func (r *Run) follow(acc *model.Account, vb *verdictBuilder) bool {
 	if !r.log.Whole {
-		vb.inconclusive("the log cannot be followed: %s", r.log.Why)
+		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
 		return false
 	}
 	err := acc.Walk()
@@ -42,10 +42,10 @@ func CheckPromised(r *Run) Verdict {
 		}
 		vb.checked++
 		if n := acc.Charged(feature); n > pool.Total {
-			vb.violation("entry %d: with %s %d seats of %s are in use, %d are licensed", acc.At.Index, what, n, feature, pool.Total)
+			vb.violation("entry %d: after %s, %d seats of %s are in use, but the licensed count is %d", acc.At.Index, what, n, feature, pool.Total)
 		}
 		if n := acc.Promised(feature); n > pool.Total && n > before {
-			vb.violation("entry %d: with %s %d seats of %s are promised (%d in use, %d booked, %d reserved), %d are licensed", acc.At.Index, what,
+			vb.violation("entry %d: after %s, %d seats of %s are committed (%d in use, %d booked, %d reserved), but the licensed count is %d", acc.At.Index, what,
 				n, feature, acc.Charged(feature), acc.Kept(feature, 0), acc.Unfilled(feature), pool.Total)
 		}
 	}
@@ -57,7 +57,7 @@ func CheckPromised(r *Run) Verdict {
 				reads++
 				for _, p := range v.Pools {
 					if n := acc.Charged(p.Feature); acc.Pools[p.Feature] != nil && n != p.InUse {
-						vb.violation("operation %d: %d seats of %s are in use, the log says %d", a.pair.Done.Index, p.InUse, p.Feature, n)
+						vb.violation("operation %d: the status shows %d seats of %s in use, but the log shows %d", a.pair.Done.Index, p.InUse, p.Feature, n)
 					}
 				}
 			}
@@ -66,7 +66,7 @@ func CheckPromised(r *Run) Verdict {
 	acc = r.newAccount(model.Hooks{
 		Entry: func(e *history.Entry) { read(e.Index) },
 		Granted: func(p *model.Lease, _ *history.Command, before int) {
-			validate("the lease of "+p.User, p.Feature, before)
+			validate("the grant to "+p.User, p.Feature, before)
 		},
 		Booked: func(x *model.Booking, feature string, before int) { validate("booking "+x.ID, feature, before) },
 	})
@@ -88,7 +88,7 @@ func CheckBorrowed(r *Run) Verdict {
 		Granted: func(p *model.Lease, _ *history.Command, _ int) {
 			for _, o := range acc.Leases {
 				if o != p && o.Feature == p.Feature && slices.ContainsFunc(o.Seats, func(n int) bool { return slices.Contains(p.Seats, n) }) {
-					vb.violation("entry %d: lease %d is given seats %v of %s; lease %d of %s has %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
+					vb.violation("entry %d: lease %d is granted seats %v of %s, but lease %d of %s holds seats %v", acc.At.Index, p.ID, p.Seats, p.Feature, o.ID, o.User, o.Seats)
 				}
 			}
 		},
@@ -104,20 +104,20 @@ func CheckBorrowed(r *Run) Verdict {
 			case named && c.Kind == history.KindReturn:
 			case named && c.Kind == history.KindRevoke && c.Borrow != nil && c.Borrow.AtOnce:
 			default:
-				vb.violation("entry %d: the seat of lease %d, borrowed by %s, comes free by %s %s before its end", acc.At.Index, p.ID, p.User, c.Kind, seconds(p.End-acc.Now))
+				vb.violation("entry %d: the seat of lease %d, borrowed by %s, is freed by the command %s %s before the borrow period ends", acc.At.Index, p.ID, p.User, c.Kind, seconds(p.End-acc.Now))
 			}
 		},
 		After: func(c *history.Command) { // revoking a borrow must not free the seat early
 			if c.Kind == history.KindRevoke && c.Result.Reason == "" && len(c.Refs) == 1 && (c.Borrow == nil || !c.Borrow.AtOnce) {
 				vb.checked++
 				if acc.Leases[c.Refs[0].ID] == nil {
-					vb.violation("entry %d: lease %d was revoked, and is not in quarantine", acc.At.Index, c.Refs[0].ID)
+					vb.violation("entry %d: lease %d was revoked, but is not in quarantine", acc.At.Index, c.Refs[0].ID)
 				}
 			}
 		},
 	})
 	r.follow(acc, vb)
-	return vb.done("%d borrowed seats came free", lent)
+	return vb.done("%d borrowed seats were freed", lent)
 }
 
 // noSeat lists the refusals that mean that no seat is available.
@@ -142,13 +142,13 @@ func CheckBooked(r *Run) Verdict {
 		}
 		vb.checked++
 		if slices.Contains(noSeat, c.Result.Reason) {
-			vb.violation("entry %d: %s asks for %v of booking %s, which keeps %v of which %v are used, and is refused: %s", acc.At.Index, acc.User[c.Session], c.Items,
+			vb.violation("entry %d: %s requests %v from booking %s (booked: %v, used: %v), but is refused with %s", acc.At.Index, acc.User[c.Session], c.Items,
 				x.ID, x.Count, x.Used, c.Result.Reason)
 		}
 	}})
 	r.follow(acc, vb)
 	told := r.bookedInResponses(vb)
-	return vb.done("%d uses in the log, %d answers", vb.checked-told, told)
+	return vb.done("%d uses of bookings in the log, %d in responses", vb.checked-told, told)
 }
 
 // bookedInResponses checks bookings using only the responses that clients received.
@@ -183,7 +183,7 @@ func (r *Run) bookedInResponses(vb *verdictBuilder) (n int) {
 			n++
 			vb.checked++
 			if result := history.ResultOf(p.Done.Value); slices.Contains(noSeat, string(result)) {
-				vb.violation("operation %d: %s is refused (%s) what booking %s keeps for it, %s before its end", p.Done.Index, p.Invoke.Client, result, v.Booking,
+				vb.violation("operation %d: %s is refused (%s) seats from its booking %s, %s before the booking expires", p.Done.Index, p.Invoke.Client, result, v.Booking,
 					seconds(x.until-p.Done.Time))
 			}
 		}
@@ -203,13 +203,13 @@ func CheckPolicy(r *Run) Verdict {
 		}
 		vb.checked++
 		if acc.Named("exclude", p.Feature, p.User) {
-			vb.violation("entry %d: %s is granted %s (lease %d), and is excluded", acc.At.Index, p.User, p.Feature, p.ID)
+			vb.violation("entry %d: %s is granted %s (lease %d), although the policy excludes that user", acc.At.Index, p.User, p.Feature, p.ID)
 		}
 		if acc.Named("reserve", p.Feature, p.User) {
 			return // caps and include lists do not apply to a user's reserved seats
 		}
 		if len(model.Rules(acc.Policy, "include", p.Feature)) > 0 && !acc.Named("include", p.Feature, p.User) {
-			vb.violation("entry %d: %s is granted %s (lease %d), which is for others only", acc.At.Index, p.User, p.Feature, p.ID)
+			vb.violation("entry %d: %s is granted %s (lease %d), although that user is not on the include list", acc.At.Index, p.User, p.Feature, p.ID)
 		}
 		for _, x := range model.Rules(acc.Policy, "max", p.Feature) {
 			if !model.Means(acc.Policy, x, p.User) || p.Booked == p.Count { // booked seats were checked when they were booked
@@ -217,7 +217,7 @@ func CheckPolicy(r *Run) Verdict {
 			}
 			capped++
 			if n := acc.Held(x, p.Feature); n > x.Seats {
-				vb.violation("entry %d: with lease %d of %s, %s %s holds %d seats of %s, at most %d may be", acc.At.Index, p.ID, p.User, x.WhoType, x.Who, n, p.Feature, x.Seats)
+				vb.violation("entry %d: with lease %d of %s, %s %s holds %d seats of %s, but the cap is %d", acc.At.Index, p.ID, p.User, x.WhoType, x.Who, n, p.Feature, x.Seats)
 			}
 		}
 	}, Booked: func(b *model.Booking, feature string, _ int) {
@@ -229,7 +229,7 @@ func CheckPolicy(r *Run) Verdict {
 	}})
 	r.follow(acc, vb)
 	if capped == 0 {
-		vb.inconclusive("nobody was granted a seat under a cap")
+		vb.inconclusive("no seat was granted to a user with a cap")
 	}
 	return vb.done("%d grants under a policy, %d of them under a cap", vb.checked, capped)
 }

@@ -160,14 +160,14 @@ func merge(audits []*history.Audit) Log {
 	slices.SortFunc(l.Entries, func(a, b *history.Entry) int { return cmp.Compare(a.Index, b.Index) })
 	switch {
 	case len(l.Entries) == 0:
-		l.Why = "no node's log is there"
+		l.Why = "no node has a log"
 	case firstIsMarker:
-		l.Why = "the beginning of the log is in a snapshot on every node"
+		l.Why = "every node has compacted the start of its log into a snapshot"
 	default:
 		l.Whole = true
 		for _, m := range markers {
 			if l.at[m.Index] == nil {
-				l.Whole, l.Why = false, "entries before a snapshot are on no node"
+				l.Whole, l.Why = false, "no node has the entries before a snapshot"
 			}
 		}
 	}

@@ -274,7 +274,7 @@ func (p *Pool) porcupineModel(from poolState, budget int) (m porcupine.Model, ov
 func (in step) String() string {
 	maybe := ""
 	if in.optional {
-		maybe = " (perhaps)"
+		maybe = " (outcome unknown)"
 	}
 	switch in.kind {
 	case stepGrant:

@@ -71,7 +71,7 @@ func (l *linear) windows(p *Pool, until int64) (n windowCount) {
 		}
 		switch result {
 		case Invalid:
-			l.vb.violation("pool %s: the answers from operation %d on (%d of them) cannot be put in order", p.Feature, v.ops[at].op, size)
+			l.vb.violation("pool %s: the responses starting at operation %d (%d in total) are not linearizable", p.Feature, v.ops[at].op, size)
 			n.searched++
 		case Valid:
 			n.searched++

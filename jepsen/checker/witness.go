@@ -32,13 +32,13 @@ func CheckWitness(r *Run) Verdict {
 	}
 	if !r.log.Whole {
 		vb.inconclusive("the log cannot be replayed: %s", r.log.Why)
-		return vb.done("%d answers compared with the log", matched)
+		return vb.done("%d responses compared with the log", matched)
 	}
 	if r.Ruled { // R1 to R5 replay this kind of log with model.Account
-		return vb.done("%d answers compared with the log", matched)
+		return vb.done("%d responses compared with the log", matched)
 	}
 	entries, reads := r.replay(vb)
-	return vb.done("%d entries replayed, %d answers and %d reads compared", entries, matched, reads)
+	return vb.done("%d entries replayed, %d responses and %d reads compared", entries, matched, reads)
 }
 
 // realTimeOrder checks that an operation that completed before another one started also precedes it in the log.
@@ -59,7 +59,7 @@ func (r *Run) realTimeOrder(vb *verdictBuilder) {
 			index, higher = a.index, pending
 		}
 		if higher.done < a.pair.Invoke.Time {
-			vb.violation("operation %d stands at %d in the log, before operation %d (%d), which was answered before the first was asked",
+			vb.violation("operation %d is at log index %d, before operation %d (index %d), which completed before it started",
 				a.pair.Done.Index, a.index, higher.op.Index, higher.op.RaftIndex)
 		}
 		if t := a.pair.Done.Time; t < pending.done {
@@ -115,19 +115,19 @@ func matchesCommand(p history.Pair, c *history.Command) bool {
 func differs(op *history.Op, c *history.Command) string {
 	result := history.ResultOf(op.Value)
 	if reason := c.Result.Reason; result.Refused() && string(result) != reason || !result.Refused() && reason != "" {
-		return fmt.Sprintf("answered %s, the log says %q", result, reason)
+		return fmt.Sprintf("the response is %s, but the log has %q", result, reason)
 	}
 	switch v := op.Value.(type) {
 	case *history.Checkout:
 		if !result.Refused() && v.Replayed != c.Result.Replayed {
-			return fmt.Sprintf("answered as a repetition: %t, the log says %t", v.Replayed, c.Result.Replayed)
+			return fmt.Sprintf("the response has replayed=%t, but the log has replayed=%t", v.Replayed, c.Result.Replayed)
 		}
 		return sameLeases(v.Leases, c.Result.Leases)
 	case *history.Renew:
 		return sameLeases(v.Leases, c.Result.Leases)
 	case *history.Checkin:
 		if !result.Refused() && v.Replayed != c.Result.Replayed {
-			return fmt.Sprintf("answered as a repetition: %t, the log says %t", v.Replayed, c.Result.Replayed)
+			return fmt.Sprintf("the response has replayed=%t, but the log has replayed=%t", v.Replayed, c.Result.Replayed)
 		}
 		return sameEnded(ids(v.Released), c.Result.Released)
 	case *history.Kill:
@@ -156,15 +156,15 @@ func ids(list []history.Ended) []uint64 {
 
 func sameLeases(said []history.Lease, logged []history.AuditLease) string {
 	if len(said) != len(logged) {
-		return fmt.Sprintf("%d leases answered, the log has %d", len(said), len(logged))
+		return fmt.Sprintf("the number of leases is %d in the response, but %d in the log", len(said), len(logged))
 	}
 	for _, x := range said {
 		at := slices.IndexFunc(logged, func(y history.AuditLease) bool { return y.ID == x.ID })
 		if at < 0 {
-			return fmt.Sprintf("lease %d answered, the log does not have it", x.ID)
+			return fmt.Sprintf("the response lists lease %d, but the log does not", x.ID)
 		}
 		if y := &logged[at]; x.Token != y.Token || !slices.Equal(x.Seats, y.Seats) {
-			return fmt.Sprintf("lease %d answered with token %d and seats %v, the log has %d and %v", x.ID, x.Token, x.Seats, y.Token, y.Seats)
+			return fmt.Sprintf("the response lists lease %d with fencing token %d and seats %v, but the log has token %d and seats %v", x.ID, x.Token, x.Seats, y.Token, y.Seats)
 		}
 	}
 	return ""
@@ -172,11 +172,11 @@ func sameLeases(said []history.Lease, logged []history.AuditLease) string {
 
 func sameEnded(said []uint64, logged []history.AuditEnded) string {
 	if len(said) != len(logged) {
-		return fmt.Sprintf("%d leases answered as ended, the log has %d", len(said), len(logged))
+		return fmt.Sprintf("the number of released leases is %d in the response, but %d in the log", len(said), len(logged))
 	}
 	for _, id := range said {
 		if !slices.ContainsFunc(logged, func(y history.AuditEnded) bool { return y.ID == id }) {
-			return fmt.Sprintf("lease %d answered as ended, the log does not have it", id)
+			return fmt.Sprintf("the response lists lease %d as released, but the log does not", id)
 		}
 	}
 	return ""
@@ -219,12 +219,12 @@ func readDiffers(h *model.House, op *history.Op) string {
 				tenant = "default"
 			}
 			if u := pools[[3]string{tenant, p.Feature, p.Version}]; u.Taken != p.InUse || u.Licensed != p.Total {
-				return fmt.Sprintf("pool %s: %d of %d in use, must be %d of %d", p.Feature, p.InUse, p.Total, u.Taken, u.Licensed)
+				return fmt.Sprintf("pool %s: %d of %d seats in use, want %d of %d", p.Feature, p.InUse, p.Total, u.Taken, u.Licensed)
 			}
 		}
 	case *history.Verify:
 		if live := h.Live(v.ID, v.Token); v.Result == history.Done && live != v.Valid {
-			return fmt.Sprintf("lease %d with token %d: valid is %t, must be %t", v.ID, v.Token, v.Valid, live)
+			return fmt.Sprintf("lease %d with fencing token %d: valid is %t, want %t", v.ID, v.Token, v.Valid, live)
 		}
 	case *history.Leases:
 		if v.Result != history.Done || !v.Complete {
@@ -236,7 +236,7 @@ func readDiffers(h *model.House, op *history.Op) string {
 		}
 		slices.Sort(got)
 		if want := h.LeaseIDs(v.Feature); !slices.Equal(got, want) {
-			return fmt.Sprintf("lists the leases %v, must be %v", got, want)
+			return fmt.Sprintf("the response lists the leases %v, want %v", got, want)
 		}
 	}
 	return ""

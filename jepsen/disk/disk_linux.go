@@ -101,7 +101,7 @@ func (d *Disk) Mount() error {
 	d.server = server
 	for end := time.Now().Add(mountWait); !IsMounted(d.Mountpoint); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			return fmt.Errorf("mount %s: is not there after %v", d.Mountpoint, mountWait)
+			return fmt.Errorf("mount %s: the mount did not appear within %v", d.Mountpoint, mountWait)
 		}
 	}
 	return nil

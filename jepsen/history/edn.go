@@ -96,7 +96,7 @@ func appendEDN(b []byte, v reflect.Value) []byte {
 	case reflect.Struct:
 		return appendStruct(b, v)
 	}
-	panic(fmt.Sprintf("edn: no form for %s", v.Type()))
+	panic(fmt.Sprintf("edn: cannot encode type %s", v.Type()))
 }
 
 var processNames = map[Process]string{Nemesis: "nemesis", Observer: "observer"}

@@ -71,7 +71,7 @@ func (p *parser) value() (any, error) {
 		return nil, p.errorf("a value is missing")
 	}
 	if p.depth++; p.depth > maxDepth {
-		return nil, p.errorf("nested too deep")
+		return nil, p.errorf("values are nested too deeply")
 	}
 	defer func() { p.depth-- }()
 	switch c := p.s[p.at]; c {
@@ -158,7 +158,7 @@ func (p *parser) text() (any, error) {
 			return string(b), nil
 		case '\\':
 			if p.at >= len(p.s) {
-				return nil, p.errorf("a string does not end")
+				return nil, p.errorf("unterminated string")
 			}
 			e := p.s[p.at]
 			p.at++
@@ -173,22 +173,22 @@ func (p *parser) text() (any, error) {
 				b = append(b, e)
 			case 'u':
 				if p.at+4 > len(p.s) {
-					return nil, p.errorf("a string does not end")
+					return nil, p.errorf("unterminated string")
 				}
 				r, err := strconv.ParseUint(string(p.s[p.at:p.at+4]), 16, 16)
 				if err != nil {
-					return nil, p.errorf("escape \\u%s", p.s[p.at:p.at+4])
+					return nil, p.errorf("invalid escape \\u%s", p.s[p.at:p.at+4])
 				}
 				p.at += 4
 				b = utf8.AppendRune(b, rune(r))
 			default:
-				return nil, p.errorf("escape \\%c", e)
+				return nil, p.errorf("invalid escape \\%c", e)
 			}
 		default:
 			b = append(b, c)
 		}
 	}
-	return nil, p.errorf("a string does not end")
+	return nil, p.errorf("unterminated string")
 }
 
 // word consumes and returns the text up to the next delimiter.
@@ -222,7 +222,7 @@ func (p *parser) atom() (any, error) {
 	if f, err := strconv.ParseFloat(strings.TrimSuffix(w, "M"), 64); err == nil && !math.IsNaN(f) {
 		return f, nil
 	}
-	return nil, p.errorf("%.40q is no value", w)
+	return nil, p.errorf("%.40q is not a valid value", w)
 }
 
 // fill sets v from a parsed EDN or JSON value.
@@ -350,7 +350,7 @@ func fillNumber(v reflect.Value, x any) error {
 }
 
 func mismatch(v reflect.Value, x any) error {
-	return fmt.Errorf("edn: %.60v (%T) does not fit %s", x, x, v.Type())
+	return fmt.Errorf("edn: cannot store %.60v (%T) in %s", x, x, v.Type())
 }
 
 func fillStruct(v reflect.Value, x any) error {

@@ -138,9 +138,9 @@ func TestPairs(t *testing.T) {
 		{"two clients interleaved", []Op{line(0, 0, Invoke), line(1, 1, Invoke), line(2, 0, OK), line(3, 1, Fail), line(4, 0, Invoke)}, ""},
 		{"a client goes on under a new number", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, NextProcess(0, 10), Invoke)}, ""},
 		{"a process speaks after an info", []Op{line(0, 0, Invoke), line(1, 0, Info), line(2, 0, Invoke)}, "after an :info"},
-		{"two operations at once", []Op{line(0, 0, Invoke), line(1, 0, Invoke)}, "under way"},
+		{"two operations at once", []Op{line(0, 0, Invoke), line(1, 0, Invoke)}, "in progress"},
 		{"a completion of nothing", []Op{line(0, 0, OK)}, "did not invoke"},
-		{"time goes back", []Op{line(0, 0, Invoke), {Index: 1, Time: -1, Process: 0, Type: OK, F: FRenew}}, "does not follow"},
+		{"time goes back", []Op{line(0, 0, Invoke), {Index: 1, Time: -1, Process: 0, Type: OK, F: FRenew}}, "is out of order"},
 		{"a fault completes nothing", []Op{line(0, Nemesis, OK)}, "must be :info"},
 	} {
 		_, err := Pairs(c.ops)

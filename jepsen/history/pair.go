@@ -27,11 +27,11 @@ func Pairs(ops []Op) ([]Pair, error) {
 	for i := range ops {
 		op := &ops[i]
 		if i > 0 && (op.Index <= ops[i-1].Index || op.Time < ops[i-1].Time) {
-			return nil, fmt.Errorf("history: operation %d does not follow %d", op.Index, ops[i-1].Index)
+			return nil, fmt.Errorf("history: operation %d is out of order after operation %d", op.Index, ops[i-1].Index)
 		}
 		if !op.IsClient() {
 			if op.Type != Info {
-				return nil, fmt.Errorf("history: operation %d: %s by no client must be :info", op.Index, op.F)
+				return nil, fmt.Errorf("history: operation %d: %s is not a client operation, so its type must be :info", op.Index, op.F)
 			}
 			continue
 		}
@@ -39,10 +39,10 @@ func Pairs(ops []Op) ([]Pair, error) {
 		switch op.Type {
 		case Invoke:
 			if over[op.Process] {
-				return nil, fmt.Errorf("history: operation %d: process %d goes on after an :info", op.Index, op.Process)
+				return nil, fmt.Errorf("history: operation %d: process %d continues after an :info", op.Index, op.Process)
 			}
 			if at != 0 {
-				return nil, fmt.Errorf("history: operation %d: process %d has an operation under way", op.Index, op.Process)
+				return nil, fmt.Errorf("history: operation %d: process %d already has an operation in progress", op.Index, op.Process)
 			}
 			pairs = append(pairs, Pair{Invoke: op})
 			open[op.Process] = len(pairs)
@@ -54,7 +54,7 @@ func Pairs(ops []Op) ([]Pair, error) {
 			delete(open, op.Process)
 			over[op.Process] = op.Type == Info
 		default:
-			return nil, fmt.Errorf("history: operation %d has the type %q", op.Index, op.Type)
+			return nil, fmt.Errorf("history: operation %d has the unknown type %q", op.Index, op.Type)
 		}
 	}
 	return pairs, nil

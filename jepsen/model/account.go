@@ -123,7 +123,7 @@ func (acc *Account) Walk() error {
 		for i := range e.Commands {
 			c := &e.Commands[i]
 			if acc.applyCommand(c); c.Kind == history.KindRestore || c.Kind == history.KindFence {
-				return fmt.Errorf("entry %d: a restore puts everything back, which is not followed", e.Index)
+				return fmt.Errorf("entry %d is a restore, which this check does not support", e.Index)
 			}
 		}
 	}

@@ -49,7 +49,7 @@ func (h *House) checkout(c *history.Command) {
 		}
 	}
 	if c.Result.Replayed {
-		h.mismatch("answered as a repetition, and it is new")
+		h.mismatch("the response is marked as replayed, but the request is new")
 	}
 	who := s
 	if who == nil {
@@ -103,7 +103,7 @@ func (h *House) refused(c *history.Command, s *session, tenant string) {
 // repeatCheckout validates the response to a repeated checkout.
 func (h *House) repeatCheckout(c *history.Command, s *session) {
 	if !c.Result.Replayed {
-		h.mismatch("request %d of the session was carried out a second time", c.Seq)
+		h.mismatch("request %d of the session was executed twice", c.Seq)
 		if c.Result.Reason == "" { // adopt the server's result
 			h.granted(c, s, s.tenant, nil, true)
 			return
@@ -121,12 +121,12 @@ func (h *House) repeatCheckout(c *history.Command, s *session) {
 		} else {
 			gone++
 			if !names(c.Result.Lost, r.ID) {
-				h.mismatch("lease %d of the first answer is gone and not told as lost", r.ID)
+				h.mismatch("lease %d from the first response has ended, but is not reported as lost", r.ID)
 			}
 		}
 	}
 	if len(c.Result.Lost) != gone {
-		h.mismatch("%d leases told as lost, must be %d", len(c.Result.Lost), gone)
+		h.mismatch("the number of leases reported as lost is %d, want %d", len(c.Result.Lost), gone)
 	}
 	h.shown(c, held)
 }
@@ -229,7 +229,7 @@ func (h *House) granted(c *history.Command, s *session, tenant string, placement
 	h.heartbeat(s)
 	s.rev = max(s.rev, 2) // a revision above 1 means that the session has had a lease
 	if len(c.Result.Leases) != len(c.Items) {
-		h.mismatch("%d leases for %d items", len(c.Result.Leases), len(c.Items))
+		h.mismatch("the number of leases (%d) differs from the number of requested items (%d)", len(c.Result.Leases), len(c.Items))
 	}
 	var done answer
 	done.kind = history.KindCheckout
@@ -243,12 +243,12 @@ func (h *House) granted(c *history.Command, s *session, tenant string, placement
 			w = h.guess(c.Items[i], tenant, s, x)
 		}
 		if w.pool == nil {
-			h.mismatch("lease %d is of no pool that is licensed", x.ID)
+			h.mismatch("lease %d does not belong to a licensed pool", x.ID)
 			continue
 		}
 		t := w.held
 		if t != nil && t.id != x.ID {
-			h.mismatch("the session holds lease %d of %s and got another one, %d", t.id, w.item.Feature, x.ID)
+			h.mismatch("the session already holds lease %d of %s, but was also granted lease %d", t.id, w.item.Feature, x.ID)
 			t = nil
 		}
 		if t == nil {
@@ -295,13 +295,13 @@ func (h *House) seat(s *session, w *placement, x *history.AuditLease) *lease {
 		switch {
 		case i < len(group.occupied):
 			if group.occupied[i] != n {
-				h.mismatch("lease %d shows seat %d, those who share it sit on %d", x.ID, n, group.occupied[i])
+				h.mismatch("lease %d has seat %d, but its share group has seat %d", x.ID, n, group.occupied[i])
 			}
 			continue
 		case p.occupied[n] != nil:
 			h.mismatch("seat %d of %s is given to lease %d while %s holds it", n, p.terms.Feature, x.ID, p.occupied[n].holders())
 		case n < 1 || n > p.licensed:
-			h.mismatch("seat %d of %s is given, and %d are licensed", n, p.terms.Feature, p.licensed)
+			h.mismatch("seat %d of %s is granted, but the licensed count is %d", n, p.terms.Feature, p.licensed)
 		}
 		p.occupied[n] = group
 		group.occupied = append(group.occupied, n)
@@ -324,13 +324,13 @@ func (h *House) token(p *pool, x *history.AuditLease) {
 	low := max(h.at, h.minToken+1)
 	for _, n := range x.Seats {
 		if x.Token <= p.lastToken[n] {
-			h.mismatch("seat %d of %s gets token %d after %d", n, p.terms.Feature, x.Token, p.lastToken[n])
+			h.mismatch("seat %d of %s gets fencing token %d, which is not higher than the earlier token %d", n, p.terms.Feature, x.Token, p.lastToken[n])
 		}
 		low = max(low, p.lastToken[n]+1)
 		p.lastToken[n] = max(p.lastToken[n], x.Token)
 	}
 	if x.Token < low || x.Token > low && !h.tokensRaised {
-		h.mismatch("lease %d has token %d, must be %d", x.ID, x.Token, low)
+		h.mismatch("lease %d has fencing token %d, want %d", x.ID, x.Token, low)
 	}
 	h.topToken = max(h.topToken, x.Token)
 }

@@ -23,17 +23,17 @@ func (h *House) compare(t *lease, x *history.AuditLease) {
 	p := t.seatGroup.pool
 	switch {
 	case x.Token != t.token:
-		h.mismatch("lease %d shows token %d, has %d", x.ID, x.Token, t.token)
+		h.mismatch("lease %d has fencing token %d, want %d", x.ID, x.Token, t.token)
 	case x.Feature != p.terms.Feature || x.Version != p.terms.Version:
-		h.mismatch("lease %d shows %s %s, is of %s %s", x.ID, x.Feature, x.Version, p.terms.Feature, p.terms.Version)
+		h.mismatch("lease %d is for %s %s, want %s %s", x.ID, x.Feature, x.Version, p.terms.Feature, p.terms.Version)
 	case x.Count != t.count || len(x.Seats) != t.count:
-		h.mismatch("lease %d shows %d seats and the numbers of %d, was asked for %d", x.ID, x.Count, len(x.Seats), t.count)
+		h.mismatch("lease %d has count %d and a seat list of length %d, want %d for both", x.ID, x.Count, len(x.Seats), t.count)
 	case !slices.Equal(x.Seats, t.occupied()):
-		h.mismatch("lease %d shows the seats %v, sits on %v", x.ID, x.Seats, t.occupied())
+		h.mismatch("lease %d has the seats %v, want %v", x.ID, x.Seats, t.occupied())
 	case x.DeadlineNS != t.deadline():
-		h.mismatch("lease %d shows the deadline %d, must be %d", x.ID, x.DeadlineNS, t.deadline())
+		h.mismatch("lease %d has the deadline %d, want %d", x.ID, x.DeadlineNS, t.deadline())
 	case x.Rev != 0 && x.Rev != t.session.rev:
-		h.mismatch("lease %d shows revision %d, must be %d", x.ID, x.Rev, t.session.rev)
+		h.mismatch("lease %d has revision %d, want %d", x.ID, x.Rev, t.session.rev)
 	}
 }
 
@@ -44,7 +44,7 @@ func (h *House) shown(c *history.Command, want []*lease) {
 		x := &c.Result.Leases[i]
 		at := slices.IndexFunc(want, func(t *lease) bool { return t.id == x.ID })
 		if at < 0 || seen[x.ID] {
-			h.mismatch("lease %d is shown as held, and is not", x.ID)
+			h.mismatch("the response lists lease %d, which the session does not hold", x.ID)
 			continue
 		}
 		seen[x.ID] = true
@@ -52,7 +52,7 @@ func (h *House) shown(c *history.Command, want []*lease) {
 	}
 	for _, t := range want {
 		if !seen[t.id] {
-			h.mismatch("lease %d is held and not shown", t.id)
+			h.mismatch("the response omits lease %d, which the session holds", t.id)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (h *House) renewMany(c *history.Command) {
 			Result: history.CommandResult{Reason: x.Reason}}
 		s, reason := h.enter(&one)
 		if x.Reason != reason {
-			h.mismatch("session %s answered %s, must be %s", x.Session, word(x.Reason), word(reason))
+			h.mismatch("the result for session %s is %s, want %s", x.Session, word(x.Reason), word(reason))
 		}
 		if x.Reason != "" || reason != "" {
 			continue
@@ -91,7 +91,7 @@ func (h *House) renewMany(c *history.Command) {
 		}
 		news := h.Now < h.fencedUntil(s.tenant) || slices.ContainsFunc(s.lostLeases, func(n lostLease) bool { return !n.told })
 		if x.Leases != len(s.held()) || x.RemainingNS != remaining || x.News != news {
-			h.mismatch("session %s is told of %d leases for %d and news %v, must be %d, %d, %v",
+			h.mismatch("the result for session %s is leases=%d remaining=%d news=%v, want leases=%d remaining=%d news=%v",
 				x.Session, x.Leases, x.RemainingNS, x.News, len(s.held()), remaining, news)
 		}
 	}
@@ -119,12 +119,12 @@ func (h *House) checkLost(c *history.Command, s *session) {
 	for _, x := range c.Result.Lost {
 		told[x.ID] = true
 		if !must[x.ID] {
-			h.mismatch("lease %d is told as lost (%s) without need", x.ID, x.Reason)
+			h.mismatch("lease %d is wrongly reported as lost (%s)", x.ID, x.Reason)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(must)) {
 		if !told[id] {
-			h.mismatch("lease %d is lost and the heartbeat does not say so", id)
+			h.mismatch("lease %d is lost, but the heartbeat response does not report it", id)
 		}
 	}
 	s.lostLeases = slices.DeleteFunc(s.lostLeases, func(n lostLease) bool { return !must[n.id] })
@@ -151,7 +151,7 @@ func (h *House) checkin(c *history.Command) {
 		return
 	}
 	if c.Result.Replayed {
-		h.mismatch("answered as a repetition, and it is new")
+		h.mismatch("the response is marked as replayed, but the request is new")
 	}
 	var back []*lease
 	var lost []uint64
@@ -202,12 +202,12 @@ func (h *House) closeSession(s *session) {
 
 func (h *House) repeatCheckin(c *history.Command, s *session) {
 	if !c.Result.Replayed {
-		h.mismatch("request %d of the session was carried out a second time", c.Seq)
+		h.mismatch("request %d of the session was executed twice", c.Seq)
 		return
 	}
 	h.expectReason(c, s.last.reason)
 	if len(c.Result.Released) != len(s.last.released) {
-		h.mismatch("%d leases told as returned, the first answer had %d", len(c.Result.Released), len(s.last.released))
+		h.mismatch("the number of released leases is %d, but was %d in the first response", len(c.Result.Released), len(s.last.released))
 	}
 }
 
@@ -217,16 +217,16 @@ func (h *House) releasedAre(c *history.Command, want []*lease, why string) {
 		at := slices.IndexFunc(want, func(t *lease) bool { return t.id == x.ID })
 		switch {
 		case at < 0:
-			h.mismatch("lease %d is told as ended, and must not be", x.ID)
+			h.mismatch("lease %d is wrongly reported as released", x.ID)
 		case want[at].token != x.Token:
-			h.mismatch("lease %d ended with token %d, has %d", x.ID, x.Token, want[at].token)
+			h.mismatch("lease %d was released with fencing token %d, want %d", x.ID, x.Token, want[at].token)
 		case x.Reason != why:
-			h.mismatch("lease %d ended by %s, must be %s", x.ID, x.Reason, why)
+			h.mismatch("lease %d has the release reason %s, want %s", x.ID, x.Reason, why)
 		}
 	}
 	for _, t := range want {
 		if !names(c.Result.Released, t.id) {
-			h.mismatch("lease %d must have ended (%s)", t.id, why)
+			h.mismatch("lease %d should have ended (%s)", t.id, why)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func (h *House) expire(c *history.Command) {
 	}
 	if !h.expectReason(c, reason) {
 		if c.Result.Reason == "" && t != nil { // the server expired a lease that it should have kept
-			h.mismatch("lease %d was reclaimed; it may be at %d, at revision %d, by token %d", c.ID, t.dueAt(), t.session.rev, t.token)
+			h.mismatch("lease %d was wrongly reclaimed: that requires cluster time %d, revision %d and fencing token %d", c.ID, t.dueAt(), t.session.rev, t.token)
 			h.drop(c.ID, "missed_heartbeat")
 		}
 		return

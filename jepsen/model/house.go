@@ -82,7 +82,7 @@ func (h *House) Apply(e *history.Entry) []Problem {
 	h.problems, h.at, h.command, h.kind = nil, e.Index, -1, ""
 	h.ended = map[uint64]string{}
 	if e.Index <= h.lastIndex || e.Term < h.lastTerm {
-		h.mismatch("follows entry %d of term %d", h.lastIndex, h.lastTerm)
+		h.mismatch("the entry is out of order after entry %d of term %d", h.lastIndex, h.lastTerm)
 	}
 	switch {
 	case e.Recovered:
@@ -91,7 +91,7 @@ func (h *House) Apply(e *history.Entry) []Problem {
 		h.epochIndex, h.epochTerm = e.Index, e.Term
 		h.clock(e, h.Now)
 		if e.Stale {
-			h.mismatch("the start of an epoch is never stale")
+			h.mismatch("the first entry of an epoch is marked as stale")
 		}
 	case e.Epoch != h.epochIndex || e.Term != h.epochTerm:
 		h.deposed(e)
@@ -106,7 +106,7 @@ func (h *House) Apply(e *history.Entry) []Problem {
 // deposed validates an entry from an old epoch or term, which must not change anything.
 func (h *House) deposed(e *history.Entry) {
 	if !e.Stale {
-		h.mismatch("was applied, though it is of epoch %d, term %d and the current is %d, term %d", e.Epoch, e.Term, h.epochIndex, h.epochTerm)
+		h.mismatch("the entry was applied although it is from epoch %d, term %d and the cluster is in epoch %d, term %d", e.Epoch, e.Term, h.epochIndex, h.epochTerm)
 		h.applyEntry(e)
 		return
 	}
@@ -121,7 +121,7 @@ func (h *House) deposed(e *history.Entry) {
 
 func (h *House) current(e *history.Entry) {
 	if e.Stale {
-		h.mismatch("was refused as stale, though it is of the current epoch %d and term %d", h.epochIndex, h.epochTerm)
+		h.mismatch("the entry was rejected as stale although it is from the current epoch %d and term %d", h.epochIndex, h.epochTerm)
 		return
 	}
 	h.applyEntry(e)
@@ -149,7 +149,7 @@ func (h *House) clock(e *history.Entry, want int64) {
 	case e.NowNS < h.Now:
 		h.mismatch("cluster time went back from %d to %d", h.Now, e.NowNS)
 	case e.NowNS != want:
-		h.mismatch("cluster time is %d, must be %d", e.NowNS, want)
+		h.mismatch("cluster time is %d, want %d", e.NowNS, want)
 	}
 	passed := e.NowNS - h.Now
 	h.Now = e.NowNS
@@ -161,7 +161,7 @@ func (h *House) clock(e *history.Entry, want int64) {
 			date = e.WallMS
 		}
 	case date < h.Calendar:
-		h.mismatch("the licence calendar went back from %d to %d", h.Calendar, date)
+		h.mismatch("the license calendar went back from %d to %d", h.Calendar, date)
 	}
 	if date != h.Calendar {
 		if h.Calendar = date; h.dated {
@@ -173,16 +173,16 @@ func (h *House) clock(e *history.Entry, want int64) {
 func (h *House) checkEnded(told []history.AuditEnded) {
 	for _, x := range told {
 		if why, ok := h.ended[x.ID]; !ok {
-			h.mismatch("lease %d ended (%s) and must not have", x.ID, x.Reason)
+			h.mismatch("lease %d ended (%s), but should not have", x.ID, x.Reason)
 			h.drop(x.ID, x.Reason)
 		} else if why != x.Reason {
-			h.mismatch("lease %d ended by %s, must be %s", x.ID, x.Reason, why)
+			h.mismatch("lease %d has the release reason %s, want %s", x.ID, x.Reason, why)
 		}
 	}
 	if len(told) < len(h.ended) {
 		for _, id := range slices.Sorted(maps.Keys(h.ended)) {
 			if !slices.ContainsFunc(told, func(x history.AuditEnded) bool { return x.ID == id }) {
-				h.mismatch("lease %d must have ended (%s)", id, h.ended[id])
+				h.mismatch("lease %d should have ended (%s)", id, h.ended[id])
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func (h *House) applyCommand(c *history.Command) {
 	case history.KindRestore:
 		h.restore(c)
 	default:
-		h.mismatch("no such kind of command")
+		h.mismatch("unknown kind of command")
 	}
 }
 
@@ -224,7 +224,7 @@ func (h *House) applyCommand(c *history.Command) {
 // whether the command succeeded in both the server and the model.
 func (h *House) expectReason(c *history.Command, want string) bool {
 	if c.Result.Reason != want {
-		h.mismatch("answered %s, must be %s", word(c.Result.Reason), word(want))
+		h.mismatch("the result is %s, want %s", word(c.Result.Reason), word(want))
 	}
 	return c.Result.Reason == "" && want == ""
 }

@@ -156,7 +156,7 @@ func (h *House) poolOf(x *history.LicenceFile, e *history.Entitlement) *pool {
 func (h *House) install(c *history.Command) {
 	x := c.Licence
 	if x == nil {
-		h.mismatch("the dump does not show the licence")
+		h.mismatch("the log dump does not include the license")
 		return
 	}
 	at := slices.IndexFunc(h.licences, func(o *history.LicenceFile) bool { return o.Tenant == x.Tenant && o.Vendor == x.Vendor && o.ID == x.ID })

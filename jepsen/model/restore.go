@@ -21,7 +21,7 @@ func (h *House) restore(c *history.Command) {
 		return
 	}
 	if c.Restore == nil {
-		h.mismatch("the dump does not say what is restored")
+		h.mismatch("the log dump does not identify the restored backup")
 		return
 	}
 	was := New()
@@ -31,7 +31,7 @@ func (h *House) restore(c *history.Command) {
 		}
 	}
 	if was.lastHash != c.Restore.Hash && c.Restore.Hash != "" {
-		h.mismatch("the backup of entry %d has the hash %.16s, the log has %.16s", c.Restore.Index, c.Restore.Hash, was.lastHash)
+		h.mismatch("the backup of entry %d has the hash %.16s, but the log has %.16s", c.Restore.Index, c.Restore.Hash, was.lastHash)
 	}
 	h.fenceFor(0, h, was)
 	was.keepOnly(h)

@@ -40,13 +40,13 @@ func TestModelFindsWrongRestores(t *testing.T) {
 		{"what ended since comes back", func(e []history.Entry) {
 			e[14].Commands[0] = history.Command{Kind: history.KindRenew, Session: "bob", Digest: "dbob", Incarnation: 1,
 				Result: history.CommandResult{Leases: []history.AuditLease{{ID: 12, Token: 5, Feature: "cad", Version: "1.0", Count: 1, Seats: []int{2}, DeadlineNS: 17 * second}}}}
-		}, "lease 12 is shown as held, and is not"},
-		{"a later lease survives", func(e []history.Entry) { e[13].Ended = nil }, "lease 13 must have ended"},
+		}, "lists lease 12, which the session does not hold"},
+		{"a later lease survives", func(e []history.Entry) { e[13].Ended = nil }, "lease 13 should have ended"},
 		{"no fence", func(e []history.Entry) {
 			e[15].Commands[0].Result = history.CommandResult{Leases: e[16].Commands[0].Result.Leases}
-		}, "answered done, must be overloaded"},
+		}, "the result is done, want overloaded"},
 		{"an older token", func(e []history.Entry) { e[16].Commands[0].Result.Leases[0].Token = 17 }, "token 17"},
-		{"an entry of the epoch before", func(e []history.Entry) { e[14].Epoch = 12 }, "was applied, though it is of epoch 12"},
+		{"an entry of the epoch before", func(e []history.Entry) { e[14].Epoch = 12 }, "was applied although it is from epoch 12"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			entries := restoredStory()
@@ -93,10 +93,10 @@ func TestModelFindsWrongRecoveries(t *testing.T) {
 		{"the story as it is", func([]history.Entry) {}, ""},
 		{"no fence", func(e []history.Entry) {
 			e[2].Commands[0].Result = e[3].Commands[0].Result
-		}, "answered done, must be overloaded"},
+		}, "the result is done, want overloaded"},
 		{"an older token", func(e []history.Entry) { e[3].Commands[0].Result.Leases[0].Token = 1<<32 + 1 }, "token"},
 		{"time goes back", func(e []history.Entry) { e[0].NowNS -= second }, "cluster time went back"},
-		{"an entry of before", func(e []history.Entry) { e[2].Epoch, e[2].Term = 12, 4 }, "was applied, though it is of epoch 12"},
+		{"an entry of before", func(e []history.Entry) { e[2].Epoch, e[2].Term = 12, 4 }, "was applied although it is from epoch 12"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			entries := recoveredStory()

@@ -18,8 +18,8 @@ func TestModelKnowsWhoSharesASeat(t *testing.T) {
 	}{
 		{"as it must be", [5]int{1, 1, 2, 2, 1}, ""},
 		{"three on a seat", [5]int{1, 1, 1, 2, 2}, "seat 1 of cad is given to lease 3 while lease 1, lease 2 holds it"},
-		{"the third is refused", [5]int{1, 1, 0, 2, 2}, "answered no_seats, must be done"},
-		{"who is not heard makes no room", [5]int{1, 1, 2, 2, 3}, "lease 5 shows seat 3, those who share it sit on 1"},
+		{"the third is refused", [5]int{1, 1, 0, 2, 2}, "the result is no_seats, want done"},
+		{"who is not heard makes no room", [5]int{1, 1, 2, 2, 3}, "lease 5 has seat 3, but its share group has seat 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := New()

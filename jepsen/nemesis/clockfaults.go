@@ -46,7 +46,7 @@ func clockJump(jumps ...time.Duration) func(context.Context, *attempt) (*active,
 				if x.Running() {
 					err = x.Bend(node.Clock{})
 				}
-				return bit, fmt.Sprintf("%s shows a wall clock that is off by %v (%v were asked for)", x.Name, off, jump), err
+				return bit, fmt.Sprintf("the wall clock of %s is off by %v (requested: %v)", x.Name, off, jump), err
 			}}
 		return f.on(one, nil), nil
 	}
@@ -73,7 +73,7 @@ func clockRate(_ context.Context, a *attempt) (*active, error) {
 			if x.Running() {
 				err = x.Bend(node.Clock{})
 			}
-			return bit, fmt.Sprintf("%s ran %+.0f %% for %v and is off by about %v", x.Name, 100*rate, time.Since(since).Round(time.Millisecond), off), err
+			return bit, fmt.Sprintf("the clocks of %s drifted by %+.0f%% for %v and are off by about %v", x.Name, 100*rate, time.Since(since).Round(time.Millisecond), off), err
 		}}
 	return f.on(one, nil), nil
 }

@@ -56,7 +56,7 @@ func transfer(_ context.Context, a *attempt) (*active, error) {
 		return err
 	}, end: func(context.Context) (bool, string, error) {
 		after, _ := a.Probe.Leader()
-		return after != "" && after != before, fmt.Sprintf("%s led, %s leads", before, after), nil
+		return after != "" && after != before, fmt.Sprintf("the leader was %s and is now %s", before, after), nil
 	}}
 	return f, nil
 }
@@ -140,7 +140,7 @@ func membership(_ context.Context, a *attempt) (*active, error) {
 		if id != "" {
 			err = errors.Join(err, a.removeMember(ctx, id))
 		}
-		return role == "learner" || role == "follower", fmt.Sprintf("%s joined as %q and was taken out", id, role), errors.Join(err, a.Cluster.Dismiss(added))
+		return role == "learner" || role == "follower", fmt.Sprintf("%s joined as %q and was removed", id, role), errors.Join(err, a.Cluster.Dismiss(added))
 	}}
 	return f, nil
 }
@@ -172,9 +172,9 @@ func emptyDisk(_ context.Context, a *attempt) (*active, error) {
 		err = errors.Join(err, a.Probe.WaitHealthy(ctx, startWait, x))
 		after := a.Probe.ServerID(x)
 		if after == before {
-			err = errors.Join(err, fmt.Errorf("%s has its old id on an empty disk", x.Name))
+			err = errors.Join(err, fmt.Errorf("%s kept its old ID after its disk was wiped", x.Name))
 		}
-		return after != "" && after != before, fmt.Sprintf("%d files gone; %s is now %s, a %s", files, before, after, a.Probe.Role(x.Name)), err
+		return after != "" && after != before, fmt.Sprintf("%d files deleted; %s is now %s, with the role %s", files, before, after, a.Probe.Role(x.Name)), err
 	}}
 	return f.on(one, one), nil
 }
@@ -203,7 +203,7 @@ func backupRestore(_ context.Context, a *attempt) (*active, error) {
 			return false, fmt.Sprintf("a backup of %d bytes was not restored: %v", backup.Len(), err), nil
 		}
 		wait(ctx, time.Duration(r.CheckoutsWaitMs)*time.Millisecond) // the fence after the restore counts as part of the fault
-		return r.RaftIndex > r.BackupRaftIndex, fmt.Sprintf("the state of entry %d was restored at %d (%d sessions, %d leases); checkouts wait for %d ms",
+		return r.RaftIndex > r.BackupRaftIndex, fmt.Sprintf("the state at index %d was restored at index %d (%d sessions, %d leases); checkouts were fenced for %d ms",
 			r.BackupRaftIndex, r.RaftIndex, r.Sessions, r.Leases, r.CheckoutsWaitMs), nil
 	}}
 	return f, nil
@@ -229,7 +229,7 @@ func Named(names ...string) ([]Family, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("no fault family is called %q", name)
+			return nil, fmt.Errorf("unknown fault %q; docs/testing.md lists the names", name)
 		}
 	}
 	return list, nil

@@ -50,11 +50,11 @@ func (a *attempt) badDisk(faults disk.Faults, down bool) (*active, error) {
 		end: func(context.Context) (bool, string, error) {
 			x.Disk.SetFaults(disk.Faults{})
 			c := x.Disk.Counts().Minus(before)
-			proof := fmt.Sprintf("%s: of %d writes and %d syncs %d were slow, %d hung, %d failed, %d found no room",
+			proof := fmt.Sprintf("%s: of %d writes and %d syncs, %d were delayed, %d hung, %d failed with EIO and %d failed with ENOSPC",
 				x.Name, c.Writes, c.Syncs, c.Delayed, c.Hung, c.Failed, c.NoRoom)
 			if now := x.Exits(); len(now) > exits {
 				last := now[len(now)-1]
-				proof += fmt.Sprintf("; the process ended %d times, last by %v: %q", len(now)-exits, last, last.LastLine)
+				proof += fmt.Sprintf("; process exits: %d, the last with %v: %q", len(now)-exits, last, last.LastLine)
 			}
 			return c.Touched() > 0, proof, x.Start()
 		}}
@@ -81,7 +81,7 @@ func lyingFsync(_ context.Context, a *attempt) (*active, error) {
 		if err == nil {
 			err = x.Start()
 		}
-		return lied > 0, fmt.Sprintf("%s: %d syncs were lies, %d changes rested on them when it was killed", x.Name, lied, pending), err
+		return lied > 0, fmt.Sprintf("%s: %d syncs were ignored, and %d changes were not durable when the server was killed", x.Name, lied, pending), err
 	}
 	return f, nil
 }
@@ -137,7 +137,7 @@ func (a *attempt) damage(pattern string, do func(*attempt, string) (change, erro
 		stopped := len(now) > exits
 		if stopped {
 			last := now[len(now)-1]
-			proof += fmt.Sprintf("; the server refused it: %v, %q", last, last.LastLine)
+			proof += fmt.Sprintf("; the server refused to start: %v, %q", last, last.LastLine)
 		} else {
 			proof += "; the server did not notice"
 		}
@@ -196,7 +196,7 @@ func truncate(_ *attempt, path string) (change, error) {
 		return change{}, err
 	}
 	half := int64(len(used(data)) / 2)
-	return change{path: path, was: data, length: int64(len(data)), description: fmt.Sprintf("%s cut from %d to %d bytes", filepath.Base(path), len(data), half)},
+	return change{path: path, was: data, length: int64(len(data)), description: fmt.Sprintf("%s truncated from %d to %d bytes", filepath.Base(path), len(data), half)},
 		os.Truncate(path, half)
 }
 

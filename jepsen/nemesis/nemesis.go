@@ -154,14 +154,14 @@ func (n *Nemesis) begin(ctx context.Context, f Family, rng *rand.Rand) (end func
 		bit, proof, err := a.end(ctx)
 		n.release(a)
 		if made != nil {
-			bit, proof = false, "was not made: "+made.Error()
+			bit, proof = false, "injection failed: "+made.Error()
 		}
 		fault.Bit, fault.Proof = bit, proof
 		if changes := n.w.Probe.Changes(); len(changes) > before {
-			fault.Proof += fmt.Sprintf("; %d changes of leader", len(changes)-before)
+			fault.Proof += fmt.Sprintf("; leader changes: %d", len(changes)-before)
 		}
 		if err != nil {
-			fault.Proof += "; healing: " + err.Error()
+			fault.Proof += "; undoing the fault failed: " + err.Error()
 		}
 		n.record(history.FStop, fault)
 		n.w.Log("%s ends: %s", name, fault.Proof)

@@ -28,7 +28,7 @@ func (a *attempt) apply(r rules) *active {
 		make: func(context.Context) error { a.Cluster.Switch.Apply(a.name, r); return nil },
 		end: func(context.Context) (bool, string, error) {
 			c := a.Cluster.Switch.Remove(a.name)
-			return c.Touched() > 0, fmt.Sprintf("%d packets cut, %d lost, %d delayed, %d duplicated on %d links",
+			return c.Touched() > 0, fmt.Sprintf("%d packets blocked, %d lost, %d delayed and %d duplicated on %d links",
 				c.Cut, c.Lost, c.Delayed, c.Duplicated, len(r)), nil
 		},
 	}
@@ -250,7 +250,7 @@ func retryStorm(_ context.Context, a *attempt) (*active, error) {
 		bit, proof, err := off(ctx)
 		a.Workers.Control.Storm()
 		wait(ctx, time.Second)
-		return bit, proof + fmt.Sprintf("; %d clients came back at once", len(all)), err
+		return bit, proof + fmt.Sprintf("; %d clients reconnected at once", len(all)), err
 	}
 	return f, nil
 }
@@ -288,7 +288,7 @@ func halfOpen(_ context.Context, a *attempt) (*active, error) {
 		_, _ = again.Write([]byte(request))
 		wait(ctx, 200*time.Millisecond)
 		open, err := established(x, a.Spare.Addr)
-		return open >= 2, proof + fmt.Sprintf("; %s has %d established connections of a client that has one", x.Name, open), err
+		return open >= 2, proof + fmt.Sprintf("; %s has %d established connections to a client that has only one", x.Name, open), err
 	}
 	return f, nil
 }

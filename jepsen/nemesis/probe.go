@@ -220,7 +220,7 @@ func (p *Probe) WaitHealthy(ctx context.Context, within time.Duration, want ...*
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("not healthy after %v: %s", time.Since(began).Round(time.Second), strings.Join(unhealthy, ", "))
+			return fmt.Errorf("the cluster is not healthy after %v: %s", time.Since(began).Round(time.Second), strings.Join(unhealthy, ", "))
 		case <-time.After(100 * time.Millisecond):
 		}
 	}

@@ -61,7 +61,7 @@ func (a *attempt) kill(x *node.Node) (*active, error) {
 		end: func(context.Context) (bool, string, error) {
 			err := x.Start()
 			exits := x.Exits()
-			return len(exits) > 0, fmt.Sprintf("%s: pid %d ended by %v", x.Name, pid, exits[len(exits)-1]), err
+			return len(exits) > 0, fmt.Sprintf("%s: pid %d exited with %v", x.Name, pid, exits[len(exits)-1]), err
 		}}
 	return f.on(one, one), nil
 }
@@ -77,7 +77,7 @@ func (a *attempt) suspend(x *node.Node, stop, resume func(*node.Node) error) (*a
 		end: func(context.Context) (bool, string, error) {
 			silent := !a.Probe.Answers(x)
 			err := resume(x)
-			return silent, fmt.Sprintf("%s stood still for %v, answered: %v", x.Name, time.Since(since).Round(time.Millisecond), !silent), err
+			return silent, fmt.Sprintf("%s was suspended for %v; reachable during that time: %v", x.Name, time.Since(since).Round(time.Millisecond), !silent), err
 		}}
 	return f.on(one, one), nil
 }
@@ -94,7 +94,7 @@ func starveCPU(_ context.Context, a *attempt) (*active, error) {
 		end: func(context.Context) (bool, string, error) {
 			err := x.StarveCPU(0)
 			held := x.Throttled() - before
-			return held > 0, fmt.Sprintf("%s had %.0f %% of a processor, was held up %d times", x.Name, 100*share, held), err
+			return held > 0, fmt.Sprintf("%s was limited to %.0f%% of a CPU and was throttled %d times", x.Name, 100*share, held), err
 		}}
 	return f.on(one, one), nil
 }
@@ -126,7 +126,7 @@ func starveMemory(_ context.Context, a *attempt) (*active, error) {
 	}, end: func(context.Context) (bool, string, error) {
 		err := x.StarveMemory(0)
 		refused, ended := x.MemoryRefused()-before, len(x.Exits())-exits
-		return refused > 0 || ended > 0, fmt.Sprintf("%s was limited to %d KiB of %d KiB: refused %d times, ended %d times",
+		return refused > 0 || ended > 0, fmt.Sprintf("%s was limited to %d KiB while using %d KiB; limit hits: %d, process exits: %d",
 			x.Name, limit>>10, used>>10, refused, ended), err
 	}}
 	return f.on(one, one), nil
@@ -150,7 +150,7 @@ func starveFiles(_ context.Context, a *attempt) (*active, error) {
 		if x.Running() {
 			_, err = x.LimitFiles(0)
 		}
-		return silent, fmt.Sprintf("%s had %d descriptors and got no more: new connections answered: %v", x.Name, open, !silent), err
+		return silent, fmt.Sprintf("%s had %d file descriptors open and could open no more; accepted new connections: %v", x.Name, open, !silent), err
 	}}
 	return f.on(one, one), nil
 }
@@ -213,7 +213,7 @@ func rollingRestart(_ context.Context, a *attempt) (*active, error) {
 			began := time.Now()
 			errs = append(errs, x.Stop(), x.Start(), a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...))
 			exits := x.Exits()
-			told = append(told, fmt.Sprintf("%s: %v, back after %v", x.Name, exits[len(exits)-1], time.Since(began).Round(time.Millisecond)))
+			told = append(told, fmt.Sprintf("%s: %v, healthy again after %v", x.Name, exits[len(exits)-1], time.Since(began).Round(time.Millisecond)))
 		}
 		return errors.Join(errs...)
 	}, end: func(context.Context) (bool, string, error) {

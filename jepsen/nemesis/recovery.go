@@ -61,7 +61,7 @@ func oldNodesReturn(_ context.Context, a *attempt) (*active, error) {
 			if !x.Running() && len(exits) > 0 && exits[len(exits)-1].ForGood() {
 				ended++
 			}
-			told = append(told, fmt.Sprintf("%s came back and ended %d times, runs: %t", x.Name, len(exits), x.Running()))
+			told = append(told, fmt.Sprintf("%s was restarted (exits: %d, running: %t)", x.Name, len(exits), x.Running()))
 			errs = append(errs, x.Kill())
 			_, err := x.Disk.Wipe()
 			x.Env = nil
@@ -81,7 +81,7 @@ func (a *attempt) waitVoting(ctx context.Context, list []*node.Node) error {
 	for _, x := range list {
 		for role := a.Probe.Role(x.Name); role != "follower" && role != "leader"; role = a.Probe.Role(x.Name) {
 			if ctx.Err() != nil {
-				return fmt.Errorf("%s has no vote after %v: it is %q", x.Name, startWait, role)
+				return fmt.Errorf("%s is not a voter after %v: its role is %q", x.Name, startWait, role)
 			}
 			wait(ctx, 100*time.Millisecond)
 		}

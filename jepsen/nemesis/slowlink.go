@@ -53,9 +53,9 @@ func slowLink(_ context.Context, a *attempt) (*active, error) {
 		}
 		began := time.Now()
 		caughtUp = a.catchesUp(ctx, slow, goal)
-		summary = fmt.Sprintf("%s missed %d entries; level: %t, after %v", slow.Name, goal-had, caughtUp, time.Since(began).Round(time.Second))
+		summary = fmt.Sprintf("%s missed %d entries; caught up: %t, after %v", slow.Name, goal-had, caughtUp, time.Since(began).Round(time.Second))
 		next, err := a.serveWithoutLeader(ctx)
-		summary += fmt.Sprintf("; without the leader %q led", next)
+		summary += fmt.Sprintf("; after the leader was killed, the new leader was %q", next)
 		return err
 	}
 	f.end = func(ctx context.Context) (bool, string, error) {

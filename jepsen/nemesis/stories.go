@@ -57,7 +57,7 @@ func leaderOfAnotherAge(_ context.Context, a *attempt) (*active, error) {
 		return err
 	}, end: func(ctx context.Context) (bool, string, error) {
 		again, err := a.transferTo(ctx, old)
-		return led && again, fmt.Sprintf("%s was started again and led: %t, then %s led again: %t", young.Name, led, old.Name, again), err
+		return led && again, fmt.Sprintf("%s was restarted and became the leader: %t; %s became the leader again: %t", young.Name, led, old.Name, again), err
 	}}
 	return f.on([]*node.Node{young}, nil).withoutQuorum(), nil
 }
@@ -107,7 +107,7 @@ func answersLostRestart(_ context.Context, a *attempt) (*active, error) {
 	f.end = func(ctx context.Context) (bool, string, error) {
 		errs := a.all(func(x *node.Node) error { return errors.Join(x.Kill(), x.Start()) })
 		bit, proof, err := off(ctx)
-		return bit, proof + fmt.Sprintf("; %d nodes were ended and started", len(a.Cluster.Nodes)), errors.Join(errs, err)
+		return bit, proof + fmt.Sprintf("; %d nodes were killed and restarted", len(a.Cluster.Nodes)), errors.Join(errs, err)
 	}
 	return f, nil
 }
@@ -147,7 +147,7 @@ func lateAnswersCut(_ context.Context, a *attempt) (*active, error) {
 	f.end = func(ctx context.Context) (bool, string, error) {
 		c := a.Cluster.Switch.Remove(a.name + "-late")
 		bit, proof, err := off(ctx)
-		return bit && c.Touched() > 0, proof + fmt.Sprintf("; before that %d packets late by %v", c.Delayed, late), err
+		return bit && c.Touched() > 0, proof + fmt.Sprintf("; before that, %d packets were delayed by %v", c.Delayed, late), err
 	}
 	f.cutOff = a.Workers.Places[g.Name]
 	return f, nil
@@ -210,7 +210,7 @@ func leaderWritesLate(_ context.Context, a *attempt) (*active, error) {
 	}, end: func(ctx context.Context) (bool, string, error) {
 		slow := leader.Disk.Counts().Minus(before).Delayed
 		err := a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...)
-		return slow > 0 && led != "", fmt.Sprintf("%d syncs of %s took %v; then it was ended together with %s; without that %q led", slow, leader.Name, sync, ready.Name, led), err
+		return slow > 0 && led != "", fmt.Sprintf("%d syncs on %s took %v each; it was then killed together with %s; while the latter was down, the leader was %q", slow, leader.Name, sync, ready.Name, led), err
 	}}
 	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }
@@ -264,7 +264,7 @@ func emptyDiskVotes(_ context.Context, a *attempt) (*active, error) {
 			err = a.removeMember(bounded, before)
 		}
 		err = errors.Join(err, a.Probe.WaitHealthy(ctx, startWait, a.Cluster.Nodes...))
-		return files > 0, fmt.Sprintf("%d files of %s gone, it was %s and is %s; without %s %q led", files, wiped.Name, before, after, leader.Name, led), err
+		return files > 0, fmt.Sprintf("%d files of %s deleted; its ID was %s and is now %s; while %s was down, the leader was %q", files, wiped.Name, before, after, leader.Name, led), err
 	}}
 	return f.on(a.Cluster.Nodes, a.Cluster.Nodes).withoutQuorum(), nil
 }

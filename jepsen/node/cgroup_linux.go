@@ -62,7 +62,7 @@ func (g groups) add(pid int) error {
 func (g groups) set(controller, file, value string) error {
 	dir, ok := g[controller]
 	if !ok {
-		return fmt.Errorf("this machine has no %s controller of control groups version 1: %w", controller, errors.ErrUnsupported)
+		return fmt.Errorf("this machine has no cgroup v1 %s controller: %w", controller, errors.ErrUnsupported)
 	}
 	return writeFile(dir, file, value)
 }
@@ -85,7 +85,7 @@ func (g groups) freeze() error {
 	}
 	for end := time.Now().Add(freezeWait); g.get("freezer", "freezer.state") != "FROZEN"; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			return errors.Join(fmt.Errorf("not frozen after %v", freezeWait), g.thaw())
+			return errors.Join(fmt.Errorf("the cgroup did not freeze within %v", freezeWait), g.thaw())
 		}
 	}
 	return nil

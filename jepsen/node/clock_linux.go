@@ -16,7 +16,7 @@ type Clock struct {
 }
 
 // ErrNoClock is returned on platforms where a process's clocks cannot be skewed.
-var ErrNoClock = errors.New("a process's clocks can be bent on amd64 only")
+var ErrNoClock = errors.New("clock faults are supported only on amd64")
 
 // clock is the skew that is currently applied to the running process.
 type clock struct {
@@ -44,7 +44,7 @@ func (n *Node) Bend(c Clock) error {
 	defer n.life.Unlock()
 	pid := n.PID()
 	if pid == 0 {
-		return fmt.Errorf("%s does not run", n.Name)
+		return fmt.Errorf("%s is not running", n.Name)
 	}
 	stopped, err := n.stopOutsideVDSO(pid)
 	if err != nil {

@@ -148,7 +148,7 @@ func (c *Cluster) addGroup(name string, last byte) error {
 func (c *Cluster) addNode() (*Node, error) {
 	c.next++
 	if c.next >= firstGroup {
-		return nil, fmt.Errorf("%d nodes: no address is left for another", c.next)
+		return nil, fmt.Errorf("cannot add node %d: the subnet has no more node addresses", c.next)
 	}
 	name := fmt.Sprintf("n%d", c.next)
 	ns, addr, err := c.namespace(name, byte(c.next))

@@ -81,7 +81,7 @@ func OpenLedger(run string) (*Ledger, error) {
 	}
 	l := &Ledger{path: filepath.Join(LedgerDir, run+".json"), resources: resources{Harness: self}}
 	if _, err := os.Stat(l.path); err == nil {
-		return nil, fmt.Errorf("%s: a run of that name was not cleaned up: use the clean command", l.path)
+		return nil, fmt.Errorf("%s: an earlier run with this name was not cleaned up; run make jepsen-clean", l.path)
 	}
 	return l, l.save()
 }
@@ -172,7 +172,7 @@ func (m *resources) undo() error {
 	}
 	for end := time.Now().Add(exitWait); slices.ContainsFunc(m.Processes, running); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			errs = append(errs, fmt.Errorf("a process does not end: %v", m.Processes))
+			errs = append(errs, fmt.Errorf("a killed process did not exit: %v", m.Processes))
 			break
 		}
 	}

@@ -230,7 +230,7 @@ func lastLine(path string) string {
 func (n *Node) Signal(s syscall.Signal) error {
 	pid := n.PID()
 	if pid == 0 {
-		return fmt.Errorf("%s does not run", n.Name)
+		return fmt.Errorf("%s is not running", n.Name)
 	}
 	return syscall.Kill(pid, s)
 }
@@ -275,7 +275,7 @@ func (n *Node) end(s syscall.Signal) error {
 	case <-p.exited:
 		return nil
 	case <-time.After(stopWait):
-		return fmt.Errorf("%s (pid %d) does not die", n.Name, p.id.PID)
+		return fmt.Errorf("%s (pid %d) did not exit after SIGKILL", n.Name, p.id.PID)
 	}
 }
 
@@ -338,7 +338,7 @@ func (n *Node) MemoryRefused() int {
 func (n *Node) LimitFiles(limit uint64) (open int, err error) {
 	pid := n.PID()
 	if pid == 0 {
-		return 0, fmt.Errorf("%s does not run", n.Name)
+		return 0, fmt.Errorf("%s is not running", n.Name)
 	}
 	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	if err != nil {

@@ -67,7 +67,7 @@ func assemble() []byte {
 	head[jaAt] = byte(good - (jaAt + 1))
 	binary.LittleEndian.PutUint32(head[leaAt:], uint32(table-(leaAt+4)))
 	if len(head) > table {
-		panic("the routine reaches into its table")
+		panic("the routine overlaps its table")
 	}
 	return append(append(head, make([]byte, table-len(head))...), make([]byte, 48)...)
 }
@@ -85,17 +85,17 @@ func patchClock(pid int) (*clock, error) {
 	defer mem.Close()
 	image := make([]byte, end-start)
 	if _, err := mem.ReadAt(image, int64(start)); err != nil {
-		return nil, fmt.Errorf("vDSO of %d: %w", pid, err)
+		return nil, fmt.Errorf("read the vDSO of process %d: %w", pid, err)
 	}
 	at, size, err := patchArea(image)
 	if err != nil {
 		return nil, err
 	}
 	if size < uint64(len(routine)) {
-		return nil, fmt.Errorf("vDSO: __vdso_clock_gettime and what may be overwritten after it have %d bytes, %d are needed", size, len(routine))
+		return nil, fmt.Errorf("vDSO: only %d bytes can be overwritten at __vdso_clock_gettime, but the patch needs %d", size, len(routine))
 	}
 	if _, err := mem.WriteAt(routine, int64(start+at)); err != nil {
-		return nil, fmt.Errorf("patch vDSO of %d: %w", pid, err)
+		return nil, fmt.Errorf("patch the vDSO of process %d: %w", pid, err)
 	}
 	return &clock{table: start + at + table}, nil
 }
@@ -198,7 +198,7 @@ func (n *Node) stopOutsideVDSO(pid int) (func(), error) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	return nil, fmt.Errorf("process %d: some thread was always reading the clock", pid)
+	return nil, fmt.Errorf("cannot patch the clock of process %d: a thread was in the vDSO at every attempt", pid)
 }
 
 // outside waits until all threads have stopped, and reports whether all of their program counters are outside
@@ -233,5 +233,5 @@ func stoppedPC(pid int, tid string) (uint64, error) {
 		}
 		return strconv.ParseUint(strings.TrimPrefix(fields[len(fields)-1], "0x"), 16, 64)
 	}
-	return 0, fmt.Errorf("thread %s of %d does not stand still", tid, pid)
+	return 0, fmt.Errorf("thread %s of process %d did not stop", tid, pid)
 }

@@ -96,12 +96,12 @@ func drawSeats(u *usage, shade []drawn) figure {
 	}
 	c.dots("dot over-capacity", beyond, share)
 	c.faultLabels(shade)
-	f.Note = fmt.Sprintf("at most %s committed, %s believed, of %s", count(u.committed.highest()), count(u.believed.highest()), count(u.capacity.highest()))
+	f.Note = fmt.Sprintf("peak: %s in use in the log, %s held according to clients, %s licensed", count(u.committed.highest()), count(u.believed.highest()), count(u.capacity.highest()))
 	if u.fromStatus {
-		f.Note += " · committed as status answers told it: no log is there"
+		f.Note += " · usage comes from status responses, because there is no log"
 	}
 	if f.Over {
-		f.Note += " · more than there are"
+		f.Note += " · exceeds the licensed count"
 	}
 	f.Chart = c.svg()
 	return f
@@ -140,7 +140,7 @@ func drawLatency(k *kind, width int, shade []drawn, end int64) figure {
 	c.line("line p99", p99, share)
 	c.line("line p50", p50, share)
 	c.faultLabels(shade)
-	return figure{Title: title, Chart: c.svg(), Note: fmt.Sprintf("%s answered · p50 %s · p99 %s · longest %s", thousands(int(k.whole.n)),
+	return figure{Title: title, Chart: c.svg(), Note: fmt.Sprintf("%s responses · p50 %s · p99 %s · max %s", thousands(int(k.whole.n)),
 		durationText(k.whole.quantile(.5)), durationText(k.whole.quantile(.99)), durationText(k.whole.max))}
 }
 
@@ -188,14 +188,14 @@ func drawLeaders(f *raftFacts, end int64, shade []drawn) template.HTML {
 			continue
 		}
 		a, b := c.toX(l.from), c.toX(l.to)
-		c.box(fmt.Sprintf("lead l%d", i%2), a, b, mid-h*.36, mid+h*.36, fmt.Sprintf("%s leads in term %d, epoch %d: %s", l.node, l.term, l.index, spanText(l.from, l.to)))
+		c.box(fmt.Sprintf("lead l%d", i%2), a, b, mid-h*.36, mid+h*.36, fmt.Sprintf("%s is the leader in term %d, epoch %d: %s", l.node, l.term, l.index, spanText(l.from, l.to)))
 		c.label("in", fmt.Sprintf("term %d", l.term), a, b, mid-4/float64(c.height))
 	}
 	for i := 0; i < min(len(f.seen), maxDrawn); i++ {
 		s := f.seen[i]
 		if mid, ok := row[nodeName(s.Leader)]; ok {
 			x := c.toX(s.At)
-			c.box("seen", x-.7, x+.7, mid-h*.48, mid+h*.48, fmt.Sprintf("%s was seen to lead in term %d at %s", clip(s.Leader, 40), s.Term, timeText(s.At)))
+			c.box("seen", x-.7, x+.7, mid-h*.48, mid+h*.48, fmt.Sprintf("the probe saw %s as the leader of term %d at %s", clip(s.Leader, 40), s.Term, timeText(s.At)))
 		}
 	}
 	c.faultLabels(shade)
@@ -203,7 +203,7 @@ func drawLeaders(f *raftFacts, end int64, shade []drawn) template.HTML {
 }
 
 func drawTerms(f *raftFacts, end int64) template.HTML {
-	c := newChart("raft term over time", fullWidth, 60, end)
+	c := newChart("Raft term over time", fullWidth, 60, end)
 	ticks, scale := countTicks(f.terms.highest(), 1)
 	c.ticks = ticks
 	c.steps("line committed", f.terms.peak, func(v float64) float64 { return v / scale })
@@ -212,7 +212,7 @@ func drawTerms(f *raftFacts, end int64) template.HTML {
 
 // drawLag draws the replication lag of each node, on a log scale that starts at 0.
 func drawLag(f *raftFacts, end int64) template.HTML {
-	c := newChart("entries behind the foremost node", fullWidth, 120, end)
+	c := newChart("replication lag in log entries", fullWidth, 120, end)
 	top := 1.0
 	for _, list := range f.lags {
 		for _, v := range list {

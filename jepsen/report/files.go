@@ -76,11 +76,11 @@ func describe(rel string) (what string, rank int) {
 	if strings.HasPrefix(rel, "nodes/") {
 		switch {
 		case base == "log" || strings.HasSuffix(base, ".log"):
-			return "what the node logged", 7
+			return "the server's log output", 7
 		case strings.HasPrefix(base, "config"):
 			return "the node's configuration", 8
 		case strings.HasSuffix(base, ".jsonl") || base == "audit.json":
-			return "what the node told of itself, as it told it", 9
+			return "the node's raw report of the entries that it applied", 9
 		}
 		return "", 0
 	}
@@ -92,15 +92,15 @@ func describe(rel string) (what string, rank int) {
 	case base == "results.edn":
 		return "the verdicts", 2
 	case base == "history.edn":
-		return "every operation, one a line", 3
+		return "all operations, one per line", 3
 	case base == "nemesis.edn":
-		return "the faults with their proofs, and changes of leader", 4
+		return "the faults and their effects, and leader changes", 4
 	case strings.HasPrefix(base, "audit-") && strings.HasSuffix(base, ".edn"):
-		return "the log that the node applied", 5
+		return "the log entries that the node applied", 5
 	case strings.HasPrefix(base, "porcupine-") && strings.HasSuffix(base, ".html"):
-		return "operations that cannot be put in order, drawn", 6
+		return "a visualization of operations that are not linearizable", 6
 	case strings.HasSuffix(base, ".log") || strings.HasSuffix(base, ".edn") || strings.HasSuffix(base, ".html"):
-		return "made by the run", 10
+		return "other output of the run", 10
 	}
 	return "", 0
 }

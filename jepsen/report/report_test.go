@@ -172,7 +172,7 @@ func TestRunInWhichNothingHappenedHasAPage(t *testing.T) {
 	for name, r := range map[string]*checker.Run{"no run": nil, "no operations": empty} {
 		t.Run(name, func(t *testing.T) {
 			got := page(t, r, nil, Extra{Problem: "the servers did not start"})
-			for _, want := range []string{"not conclusive", "No checker has judged this run", "the servers did not start", "There was no fault"} {
+			for _, want := range []string{"inconclusive", "This run has not been checked", "the servers did not start", "No fault was injected"} {
 				if !strings.Contains(got, want) {
 					t.Errorf("%q is not said", want)
 				}
@@ -198,7 +198,7 @@ func TestMalformedHistoryHasAPage(t *testing.T) {
 		t.Fatal("the history is well-formed")
 	}
 	got := words(page(t, &checker.Run{Facts: checker.Facts{Test: m.test}, Ops: m.ops}, nil, Extra{Problem: err.Error()}))
-	for _, want := range []string{err.Error(), "lasted 10 s", "operations, 83.3 % answered"} {
+	for _, want := range []string{err.Error(), "lasted 10 s", "operations, 83.3% with a response"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is not said", want)
 		}
@@ -206,7 +206,7 @@ func TestMalformedHistoryHasAPage(t *testing.T) {
 }
 
 func TestVerdictIsShownAsItIs(t *testing.T) {
-	for result, want := range map[checker.Result]string{checker.Valid: "valid", checker.Invalid: "INVALID", checker.Unknown: "not conclusive", "": "not conclusive"} {
+	for result, want := range map[checker.Result]string{checker.Valid: "valid", checker.Invalid: "INVALID", checker.Unknown: "inconclusive", "": "inconclusive"} {
 		got := page(t, nil, &checker.Report{Result: result}, Extra{})
 		if !strings.Contains(got, ">"+want+"</span>") {
 			t.Errorf("%q is not shown as %q", result, want)

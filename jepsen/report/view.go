@@ -163,7 +163,7 @@ func makeView(r *checker.Run, rep *checker.Report, x Extra, notes nemesisNotes) 
 		v.Seats = append(v.Seats, drawSeats(u, shade))
 	}
 	v.latencies(w, shade, r.End)
-	v.Rates = []figure{drawRates(w, "answered", classOK, classDenied, shade, 130), drawRates(w, "not answered", classFail, classInfo, shade, 70)}
+	v.Rates = []figure{drawRates(w, "with a response", classOK, classDenied, shade, 130), drawRates(w, "without a definite response", classFail, classInfo, shade, 70)}
 	v.raft(raft, r.End, shade)
 	v.gaps(families)
 	v.counts(w, p)
@@ -180,7 +180,7 @@ func resultWords(res checker.Result) (class, word string) {
 	case checker.Invalid:
 		return "invalid", "INVALID"
 	}
-	return "unknown", "not conclusive"
+	return "unknown", "inconclusive"
 }
 
 func (v *view) head(r *checker.Run, rep *checker.Report, x Extra) {
@@ -196,16 +196,16 @@ func (v *view) head(r *checker.Run, rep *checker.Report, x Extra) {
 	}
 	var why []string
 	if len(bad) > 0 {
-		why = append(why, "Against it: "+strings.Join(bad, ", ")+".")
+		why = append(why, "Failed checks: "+strings.Join(bad, ", ")+".")
 	}
 	if len(unsure) > 0 {
-		why = append(why, "Too little was seen for "+strings.Join(unsure, ", ")+".")
+		why = append(why, "Inconclusive checks: "+strings.Join(unsure, ", ")+".")
 	}
 	switch {
 	case len(rep.Verdicts) == 0:
-		why = append(why, "No checker has judged this run.")
+		why = append(why, "This run has not been checked.")
 	case len(why) == 0:
-		why = append(why, fmt.Sprintf("All %d checkers saw enough and found nothing.", len(rep.Verdicts)))
+		why = append(why, fmt.Sprintf("All %d checks passed.", len(rep.Verdicts)))
 	}
 	v.Why = strings.Join(why, " ")
 	v.Seed = fmt.Sprint(r.Seed)
@@ -240,15 +240,15 @@ func (v *view) parameters(r *checker.Run, x Extra) {
 	add("name", r.Name)
 	add("nodes", strings.Join(r.Nodes, ", "))
 	add("workload", r.Workload)
-	add("processes at once", omitZero(r.Concurrency))
-	add("fault families", strings.Join(r.Nemesis, ", "))
+	add("concurrent clients", omitZero(r.Concurrency))
+	add("kinds of fault", strings.Join(r.Nemesis, ", "))
 	var list []string
 	for _, p := range r.Pools {
-		list = append(list, fmt.Sprintf("%s: %d seats, lifespan %s, grace %s", poolOf(p.Tenant, p.Feature), p.Total, durationText(p.LifespanNS), durationText(p.GraceNS)))
+		list = append(list, fmt.Sprintf("%s: %d seats, TTL %s, grace period %s", poolOf(p.Tenant, p.Feature), p.Total, durationText(p.LifespanNS), durationText(p.GraceNS)))
 	}
 	add("pools", strings.Join(list, "; "))
 	l := r.Limits
-	add("promises", fmt.Sprintf("tick %s, largest step of cluster time %s, election %s, gap in service %s",
+	add("limits", fmt.Sprintf("tick %s, largest step of cluster time %s, election %s, outage %s",
 		durationText(l.TickNS), durationText(l.MaxStepNS), durationText(l.ElectionNS), durationText(l.GapNS)))
 	for _, p := range x.Parameters {
 		add(p.Name, p.Value)
@@ -297,16 +297,16 @@ func (v *view) tiles(r *checker.Run, w *work, raft *raftFacts, families []*famil
 		longest = max(longest, g)
 	}
 	answered := w.classes[classOK] + w.classes[classDenied]
-	share := "none answered"
+	share := "none with a response"
 	if w.invoked > 0 {
-		share = fmt.Sprintf("%.1f %% answered", 100*float64(answered)/float64(w.invoked))
+		share = fmt.Sprintf("%.1f%% with a response", 100*float64(answered)/float64(w.invoked))
 	}
 	v.Tiles = []tile{
 		{thousands(w.invoked), "operations, " + share, ""},
-		{fmt.Sprintf("%s of %s", thousands(bit), thousands(len(r.Faults))), fmt.Sprintf("faults bit, of %d families", kinds), ""},
-		{thousands(raft.changes()), "changes of leader", ""},
-		{durationText(longest), "longest gap in service", ""},
-		{thousands(len(r.Beliefs)), "beliefs in seats", ""},
+		{fmt.Sprintf("%s of %s", thousands(bit), thousands(len(r.Faults))), fmt.Sprintf("faults took effect (kinds: %d)", kinds), ""},
+		{thousands(raft.changes()), "leader changes", ""},
+		{durationText(longest), "longest outage", ""},
+		{thousands(len(r.Beliefs)), "lease holding intervals", ""},
 		{thousands(raft.entries), "log entries", ""},
 	}
 }
@@ -368,8 +368,8 @@ func (v *view) raft(f *raftFacts, end int64, shade []drawn) {
 			v.Lagging = append(v.Lagging, nodeKey{clip(n, 40), fmt.Sprintf("node%d", i%nodeColours)})
 		}
 	}
-	v.RaftNote = fmt.Sprintf("%s epochs, last index %s", thousands(len(f.leaders)), thousands(int(f.last)))
+	v.RaftNote = fmt.Sprintf("epochs: %s, last index: %s", thousands(len(f.leaders)), thousands(int(f.last)))
 	if f.entries == 0 {
-		v.RaftNote = fmt.Sprintf("%s leaders seen from outside; no log is there", thousands(len(f.leaders)))
+		v.RaftNote = fmt.Sprintf("leaders seen by the probe: %s (no log is available)", thousands(len(f.leaders)))
 	}
 }

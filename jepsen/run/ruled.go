@@ -30,7 +30,7 @@ var ruledCrew = workload.Crew{Waiters: 8, HTTPWaiters: 4, SDKWaiters: 2, Jobs: 3
 // describeRuled fills in the parameters of a rules workload run for test.edn.
 func describeRuled(t *checker.Test, load workload.Config) {
 	t.Ruled = true
-	t.Workload = fmt.Sprintf("rules: waiters %d by gRPC, %d by HTTP, %d by the SDK, jobs %d, borrowers %d, operators %d, readers %d at %.1f/s each",
+	t.Workload = fmt.Sprintf("rules: %d gRPC waiters, %d HTTP waiters, %d SDK waiters, jobs %d, borrowers %d, operators %d, readers %d at %.1f/s each",
 		load.Waiters, load.HTTPWaiters, load.SDKWaiters, load.Jobs, load.Borrowers, load.Operators, load.Readers, load.Rate)
 	t.Require = checker.Require{
 		PerPool: map[string]int{"checkout/granted": 10, "checkin/done": 5},

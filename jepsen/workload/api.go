@@ -211,7 +211,7 @@ func (a *httpAPI) call(ctx context.Context, method, path string, body []byte, an
 		return httpError(resp, data)
 	}
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, answer); err != nil {
-		return fmt.Errorf("answer to %s: %w", path, err)
+		return fmt.Errorf("invalid response to %s: %w", path, err)
 	}
 	return nil
 }
@@ -226,7 +226,7 @@ func httpError(resp *http.Response, data []byte) error {
 	}
 	if err := json.Unmarshal(data, &body); err != nil || body.Reason == "" {
 		if resp.StatusCode == http.StatusTemporaryRedirect {
-			return &client.Error{Reason: client.NotLeader, Message: "redirected to nowhere we know"}
+			return &client.Error{Reason: client.NotLeader, Message: "redirected to an unknown address"}
 		}
 		return &client.Error{Reason: client.UnknownOutcome, Message: fmt.Sprintf("HTTP %d: %.200s", resp.StatusCode, data)}
 	}

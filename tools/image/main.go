@@ -31,11 +31,11 @@ const configFile = "/etc/seatkeeper/seatkeeper.yaml"
 var epoch = time.Unix(0, 0).UTC()
 
 func main() {
-	binary := flag.String("binary", "", "the static binary")
-	licences := flag.String("licences", "", "the licence texts of what is linked into it")
-	arch := flag.String("arch", "", "amd64 or arm64")
-	version := flag.String("version", "", "the image's tag")
-	out := flag.String("out", "", "the tarball to write")
+	binary := flag.String("binary", "", "path of the statically linked seatkeeper binary")
+	licences := flag.String("licences", "", "file with the license texts of the linked libraries")
+	arch := flag.String("arch", "", "target architecture: amd64 or arm64")
+	version := flag.String("version", "", "version to use as the image tag")
+	out := flag.String("out", "", "path of the tarball to write")
 	flag.Parse()
 	if err := write(*binary, *licences, *arch, *version, *out); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
@@ -87,7 +87,7 @@ func static(path, arch string) ([]byte, error) {
 	}
 	machines := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}
 	if want, ok := machines[arch]; !ok || f.Machine != want {
-		return nil, fmt.Errorf("%s is for %v and not for %s", path, f.Machine, arch)
+		return nil, fmt.Errorf("%s is built for %v, not for %s", path, f.Machine, arch)
 	}
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP || p.Type == elf.PT_DYNAMIC {

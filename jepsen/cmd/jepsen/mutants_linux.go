@@ -176,7 +176,7 @@ func row(m run.Mutant, t *run.Trial, err error) mutantRow {
 	v := t.Of(m.Checker)
 	r.took, r.evidence = t.Took, v.Summary
 	if len(v.Evidence) > 0 {
-		r.evidence = fmt.Sprintf("%s (%d cases)", v.Evidence[0], v.Cases)
+		r.evidence = fmt.Sprintf("%s (cases: %d)", v.Evidence[0], v.Cases)
 	}
 	if v.Result != checker.Invalid && t.Unsure != "" {
 		r.evidence = t.Unsure
