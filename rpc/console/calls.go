@@ -8,7 +8,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// pageCalls are the routes that the page uses and not every role may, each with its method.
+// pageCalls maps each role-restricted route that the dashboard uses to its gRPC method.
 var pageCalls = map[string]string{
 	"GET /v1/leases":            pb.Cluster_Leases_FullMethodName,
 	"POST /v1/kill":             pb.Cluster_Kill_FullMethodName,
@@ -30,14 +30,14 @@ var pageCalls = map[string]string{
 	"GET /v1/tokens":            pb.Access_TokenList_FullMethodName,
 }
 
-// identity is what /v1/whoami says of a viewer's rights.
+// identity holds the fields of the /v1/whoami response that determine a viewer's permissions.
 type identity struct {
 	Role, Tenant string
 	Enforced     bool
 }
 
-// calls lists the pageCalls that the viewer may make. It decides what the page offers, and
-// nothing more: the API judges each call again.
+// calls lists the pageCalls that the viewer may make. The list only controls which features the page shows. The API
+// still authorizes every call.
 func (who identity) calls() []string {
 	role, _ := access.ParseRole(who.Role)
 	allowed := []string{}

@@ -16,28 +16,28 @@ import (
 //go:embed assets
 var embedded embed.FS
 
-// Path is where the dashboard lives; it ends with a slash.
+// Path is the URL path of the dashboard. It ends with a slash.
 const Path = "/ui/"
 
-// policy lets the page run its own scripts and styles, talk to its own node, and nothing
-// else: not even a script that a hostile name would smuggle in.
+// policy is the Content-Security-Policy. It allows only the page's own scripts and styles and connections to its own
+// node, so a script injected through a user or host name cannot run.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; " +
 	"frame-ancestors 'none'; base-uri 'none'; form-action 'self'; require-trusted-types-for 'script'; trusted-types 'none'"
 
-// Console serves the dashboard below Path.
+// Console serves the dashboard under Path.
 type Console struct {
 	files map[string]file
 	hub   *hub
 }
 
-// file is one embedded file as it is sent.
+// file is an embedded asset with its content type and ETag.
 type file struct {
 	kind, tag string
 	data      []byte
 }
 
-// New makes a Console that reads from api, the handler of the node's public API. Streams
-// end when stopping is closed.
+// New returns a Console that reads from api, the handler of the node's public API. Closing stopping closes all event
+// streams.
 func New(api http.Handler, stopping <-chan struct{}) *Console {
 	c := &Console{files: map[string]file{}, hub: newHub(api, stopping)}
 	err := fs.WalkDir(embedded, "assets", func(name string, d fs.DirEntry, err error) error {
@@ -46,17 +46,18 @@ func New(api http.Handler, stopping <-chan struct{}) *Console {
 		}
 		data, err := embedded.ReadFile(name)
 		sum := sha256.Sum256(data)
-		c.files[path.Base(name)] = file{kindOf(name), `"` + hex.EncodeToString(sum[:8]) + `"`, data}
+		c.files[path.Base(name)] = file{contentType(name), `"` + hex.EncodeToString(sum[:8]) + `"`, data}
 		return err
 	})
 	if err != nil {
-		panic(fmt.Sprintf("console: embedded files: %v", err)) // cannot happen: they are in the binary
+		panic(fmt.Sprintf("console: embedded files: %v", err)) // unreachable, because the files are compiled into the binary
 	}
 	return c
 }
 
-// kindOf does not ask the machine's table of types: a script must be one everywhere.
-func kindOf(name string) string {
+// contentType returns the MIME type of an asset. Known types are hard-coded, because the system's MIME table may have
+// the wrong type for scripts.
+func contentType(name string) string {
 	switch path.Ext(name) {
 	case ".html":
 		return "text/html; charset=utf-8"
@@ -70,8 +71,8 @@ func kindOf(name string) string {
 	return mime.TypeByExtension(path.Ext(name))
 }
 
-// ServeHTTP serves the page, its files and its events. Only GET and HEAD are allowed:
-// what the page changes, it changes by the API.
+// ServeHTTP serves the page, its assets and its event stream. It allows only GET and HEAD, because the page makes all
+// changes through the API.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	secure(w.Header())
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -94,7 +95,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	h := w.Header()
 	h.Set("Content-Type", f.kind)
-	h.Set("Cache-Control", "no-cache") // asked for again each time: 304 unless the binary changed
+	h.Set("Cache-Control", "no-cache") // always revalidate; the response is 304 unless the binary has changed
 	h.Set("ETag", f.tag)
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.data))
 }
@@ -105,5 +106,5 @@ func secure(h http.Header) {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
-	h.Set("X-Frame-Options", "DENY") // for browsers that do not know frame-ancestors
+	h.Set("X-Frame-Options", "DENY") // for browsers that do not support frame-ancestors
 }

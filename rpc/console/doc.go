@@ -1,26 +1,25 @@
-// Package console is the web dashboard of a node, at /ui/ on the API's port.
+// Package console serves a node's web dashboard at /ui/ on the API port.
 //
-// It is a client like any other: the page reads the public JSON API of the node it came
-// from and nothing else, and this package calls that API, too, as an http.Handler, with
-// the headers of whoever looks. It knows nothing of what is behind it, so a role that may
-// not read something by curl cannot see it here.
+// The dashboard is an ordinary API client. The page reads only the public JSON API of the node that served it, and
+// this package calls the same API through an http.Handler with the user's credentials. A role therefore cannot see
+// anything in the dashboard that it could not read with curl.
 //
-// Its words:
+// The package uses these terms:
 //
-//	frame      what one look at the cluster showed: status, peers and the node's own name
-//	feed       the frames for all viewers with the same credentials and tenant: one look a
-//	           second serves them all, and none is made while nobody watches
-//	viewer     one open page: a stream of Server-Sent Events at /ui/events
+//	frame      the result of polling the cluster once: its status, its peers and the serving node's identity
+//	feed       the frames for all viewers with the same credentials and tenant; a feed polls at most once a
+//	           second, and only while it has viewers
+//	viewer     one open page, which receives frames as Server-Sent Events from /ui/events
 //
-// To the page a refusal is an answer (Refusals): a browser's console is for mistakes.
+// API errors are sent to the page with status 200, so that they do not fill the browser's console. See [Refusals].
 //
-// Any node serves it. Followers ask the leader (X-Seatkeeper-Forward: 1), so everything
-// stays on one origin and no CORS is needed; without a leader the node says what it knows
-// itself and that it may be old.
+// Every node serves the dashboard. Followers forward requests to the leader (X-Seatkeeper-Forward: 1), so the page
+// uses a single origin and needs no CORS. If there is no leader, the node returns its local state and marks it as stale.
 //
-// Its one rule: what a user, a host or a licence file wrote is text. The page builds
-// elements and sets textContent; a Content-Security-Policy with Trusted Types and a test
-// keep it so. There is no build step and no foreign code: what is in assets is what runs.
+// Text from users, hosts and license files is never treated as HTML. The page creates elements and sets textContent,
+// and a Content-Security-Policy with Trusted Types and a test enforce this. The files in assets are served as they
+// are, with no build step and no third-party code.
 //
-// Its clock assumption: none. Times come from the API and the node's Date header; only the zone is the viewer's.
+// The page does not rely on the browser's clock. Times come from the API and the node's Date header, and only the
+// time zone comes from the browser.
 package console

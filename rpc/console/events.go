@@ -13,78 +13,76 @@ import (
 )
 
 const (
-	// lookEvery is the shortest time between two looks at the cluster, and so between two
-	// frames: faster than people read.
-	lookEvery = time.Second
-	// frameUnit: a larger frame comes more seldom in proportion, so that a cluster of
-	// thousands of pools costs a viewer no more than this many bytes a second.
-	frameUnit = 64 << 10
-	// lookSeldom is the longest time between two looks, for the largest frames.
-	lookSeldom = 10 * time.Second
-	// lookTimeout bounds one look: a majority that does not answer by then will not.
-	lookTimeout = 4 * time.Second
-	// maxViewers bounds the open pages of a node; each is a connection and a goroutine.
+	// pollInterval is the minimum time between two polls of the cluster, and therefore between two frames.
+	pollInterval = time.Second
+	// maxBytesPerSecond limits the data rate for each viewer. Larger frames, such as those of a cluster with
+	// thousands of pools, are sent proportionally less often.
+	maxBytesPerSecond = 64 << 10
+	// maxPollInterval is the maximum time between two polls, however large the frames are.
+	maxPollInterval = 10 * time.Second
+	// pollTimeout limits one poll. A quorum that has not responded by then is assumed to be unavailable.
+	pollTimeout = 4 * time.Second
+	// maxViewers limits the number of open dashboards per node, because each uses a connection and a goroutine.
 	maxViewers = 64
-	// aliveEvery lets the page notice a dead connection within seconds, and keeps proxies from
-	// closing a stream on which nothing changes.
-	aliveEvery = time.Second
+	// keepaliveInterval is how often a keepalive is sent. Keepalives let the page detect a dead connection within
+	// seconds and stop proxies from closing an idle stream.
+	keepaliveInterval = time.Second
 )
 
-// hub keeps the feeds.
+// hub manages the feeds and counts their viewers.
 type hub struct {
 	api      http.Handler
 	stopping <-chan struct{}
 
 	mu      sync.Mutex
-	feeds   map[viewed]*feed
+	feeds   map[feedKey]*feed
 	viewers int
 }
 
-// viewed is what makes two viewers see the same: who they are and which tenant they chose.
-type viewed struct {
+// feedKey identifies the viewers who can share a feed because they have the same credentials and selected tenant.
+type feedKey struct {
 	authorization, tenant string
 	certificate           [sha256.Size]byte
 }
 
-// frame is what is sent. Its parts are the API's own JSON.
+// frame is one update sent to the page. It embeds the API's JSON responses.
 type frame struct {
-	// Stale: no leader answered; this is the node's own state and may be old.
+	// Stale is true if no leader responded, in which case Status is the node's local state and may be out of date.
 	Stale  bool            `json:"stale"`
 	Status json.RawMessage `json:"status"`
 	Peers  json.RawMessage `json:"peers,omitempty"`
 	Who    json.RawMessage `json:"who"`
-	// Calls are those of pageCalls that this viewer may make.
+	// Calls lists the pageCalls that this viewer may make.
 	Calls []string `json:"calls"`
-	// Self is /v1/sys/health of the node that serves the page.
+	// Self is the /v1/sys/health response of the node that serves the page.
 	Self json.RawMessage `json:"self,omitempty"`
 }
 
-// answer is what the API said to one call.
+// answer is the API's response to one call.
 type answer struct {
 	code int
 	body []byte
 }
 
 func newHub(api http.Handler, stopping <-chan struct{}) *hub {
-	return &hub{api: api, stopping: stopping, feeds: map[viewed]*feed{}}
+	return &hub{api: api, stopping: stopping, feeds: map[feedKey]*feed{}}
 }
 
-func viewedBy(r *http.Request) viewed {
-	v := viewed{authorization: r.Header.Get("Authorization"), tenant: r.URL.Query().Get("tenant")}
+func feedKeyOf(r *http.Request) feedKey {
+	v := feedKey{authorization: r.Header.Get("Authorization"), tenant: r.URL.Query().Get("tenant")}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		v.certificate = sha256.Sum256(r.TLS.PeerCertificates[0].Raw)
 	}
 	return v
 }
 
-// serve is one viewer: it is sent the newest frame whenever there is a newer one, never
-// a backlog.
+// serve streams frames to one viewer. A slow viewer skips frames and receives only the newest one.
 func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" {
 		http.Error(w, "a page of another site cannot watch here", http.StatusForbidden)
 		return
 	}
-	first, refused := h.look(r.Context(), r)
+	first, refused := h.poll(r.Context(), r)
 	if refused != nil {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(refused.code)
@@ -93,8 +91,8 @@ func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Accel-Buffering", "no") // of nginx, which else keeps events back
-	if r.URL.Query().Get("once") == "true" {  // a browser that is short of connections
+	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the events
+	if r.URL.Query().Get("once") == "true" {  // the browser is short of connections and polls instead
 		_, _ = w.Write(event("frame", first))
 		return
 	}
@@ -122,13 +120,13 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 	if !send(event("frame", first)) {
 		return
 	}
-	alive := time.NewTicker(aliveEvery)
+	alive := time.NewTicker(keepaliveInterval)
 	defer alive.Stop()
 	for {
 		sent := true
 		select {
 		case data, ok := <-frames:
-			if !ok { // refused: the page finds out why when it comes back
+			if !ok { // the API rejected the viewer; the page gets the error when it reconnects
 				return
 			}
 			sent = send(event("frame", data))
@@ -145,10 +143,10 @@ func (h *hub) stream(w http.ResponseWriter, r *http.Request, first []byte, frame
 	}
 }
 
-// look asks the API what there is. refused is an answer that no other node would give
-// differently: without a token, or with a wrong tenant.
-func (h *hub) look(ctx context.Context, r *http.Request) (data []byte, refused *answer) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+// poll builds a frame from the API's responses. If the API returns an error, for example because the access token is
+// missing or the tenant is wrong, poll returns that response as refused.
+func (h *hub) poll(ctx context.Context, r *http.Request) (data []byte, refused *answer) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	query := url.Values{}
 	if tenant := r.URL.Query().Get("tenant"); tenant != "" {
@@ -183,7 +181,8 @@ func (h *hub) look(ctx context.Context, r *http.Request) (data []byte, refused *
 	return data, nil
 }
 
-// withoutTime takes the wall clock out of the health, which else made each frame new.
+// withoutTime removes the server time from a health response. Otherwise every frame would differ from the previous
+// one.
 func withoutTime(health []byte) json.RawMessage {
 	var fields map[string]any
 	if json.Unmarshal(health, &fields) != nil {
@@ -194,7 +193,7 @@ func withoutTime(health []byte) json.RawMessage {
 	return out
 }
 
-// call sends one GET to the API as the viewer would.
+// call sends a GET request to the API with the viewer's credentials.
 func (h *hub) call(ctx context.Context, viewer *http.Request, path string, query url.Values) answer {
 	r := viewer.Clone(ctx)
 	r.URL = &url.URL{Path: path, RawQuery: query.Encode()}
@@ -210,7 +209,7 @@ func (h *hub) call(ctx context.Context, viewer *http.Request, path string, query
 	return w.answer
 }
 
-// recorder keeps an answer instead of sending it.
+// recorder is an http.ResponseWriter that stores the response in memory.
 type recorder struct {
 	header http.Header
 	answer answer

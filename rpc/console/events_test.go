@@ -139,22 +139,22 @@ func TestAFrameComesPerChangeAndAtMostOnceASecond(t *testing.T) {
 		begun := time.Now()
 		api.set(func() { api.index = 2 })
 		_, _ = p.next(t)
-		if took := time.Since(begun); took > lookEvery {
+		if took := time.Since(begun); took > pollInterval {
 			t.Errorf("a change was shown after %s", took)
 		}
 		for i := range 20 { // ten changes a second for two seconds
 			api.set(func() { api.index = 100 + i })
-			time.Sleep(lookEvery / 10)
+			time.Sleep(pollInterval / 10)
 		}
-		time.Sleep(lookEvery)
+		time.Sleep(pollInterval)
 		if n := p.drain(); n < 2 || n > 3 {
 			t.Errorf("%d frames in three seconds of changes, want one a second", n)
 		}
-		time.Sleep(10 * lookEvery)
+		time.Sleep(10 * pollInterval)
 		if n := p.drain(); n != 0 {
 			t.Errorf("%d frames although nothing changed", n)
 		}
-		time.Sleep(aliveEvery)
+		time.Sleep(keepaliveInterval)
 		synctest.Wait()
 		if n := len(p.chunks); n == 0 {
 			t.Error("a stream without changes says nothing: proxies would close it")
@@ -199,7 +199,7 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 			leave()
 		}
 		before := api.lookCount()
-		time.Sleep(10*lookEvery + lookEvery/2)
+		time.Sleep(10*pollInterval + pollInterval/2)
 		if n := api.lookCount() - before; n > 10 {
 			t.Errorf("%d looks in ten seconds for %d viewers, want one a second", n, maxViewers)
 		}
@@ -208,7 +208,7 @@ func TestViewersShareTheLooksAndTheLastOneEndsThem(t *testing.T) {
 		}
 		synctest.Wait()
 		before = api.lookCount()
-		time.Sleep(10 * lookEvery)
+		time.Sleep(10 * pollInterval)
 		if n := api.lookCount() - before; n != 0 {
 			t.Errorf("%d looks although nobody watches", n)
 		}
@@ -276,7 +276,7 @@ func TestStreamsEndWhenTheNodeStops(t *testing.T) {
 }
 
 func TestALargeFrameComesMoreSeldom(t *testing.T) {
-	for size, want := range map[int]time.Duration{0: lookEvery, frameUnit: lookEvery, 3 * frameUnit: 3 * lookEvery, 1000 * frameUnit: lookSeldom} {
+	for size, want := range map[int]time.Duration{0: pollInterval, maxBytesPerSecond: pollInterval, 3 * maxBytesPerSecond: 3 * pollInterval, 1000 * maxBytesPerSecond: maxPollInterval} {
 		if got := pauseAfter(size); got != want {
 			t.Errorf("after %d bytes: %s, want %s", size, got, want)
 		}

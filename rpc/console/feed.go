@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// feed looks for all viewers who see the same.
+// feed polls the cluster on behalf of all viewers with the same feedKey.
 type feed struct {
 	viewers map[chan []byte]struct{}
 	stop    context.CancelFunc
 }
 
-// join adds a viewer; frames is closed when the API refuses it from now on. It fails when
-// there are as many viewers as may be.
+// join adds a viewer to its feed. The frames channel is closed if the API later rejects the viewer's credentials. ok
+// is false if the node already has maxViewers viewers.
 func (h *hub) join(r *http.Request) (frames <-chan []byte, leave func(), ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -22,10 +22,10 @@ func (h *hub) join(r *http.Request) (frames <-chan []byte, leave func(), ok bool
 		return nil, nil, false
 	}
 	h.viewers++
-	key := viewedBy(r)
+	key := feedKeyOf(r)
 	f := h.feeds[key]
 	if f == nil {
-		// The feed outlives the request of its first viewer, and asks as it did.
+		// The feed uses its first viewer's credentials, but must keep running after that viewer disconnects.
 		ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
 		f = &feed{viewers: map[chan []byte]struct{}{}, stop: stop}
 		h.feeds[key] = f
@@ -36,7 +36,7 @@ func (h *hub) join(r *http.Request) (frames <-chan []byte, leave func(), ok bool
 	return ch, func() { h.leave(key, f, ch) }, true
 }
 
-func (h *hub) leave(key viewed, f *feed, ch chan []byte) {
+func (h *hub) leave(key feedKey, f *feed, ch chan []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.viewers--
@@ -46,18 +46,18 @@ func (h *hub) leave(key viewed, f *feed, ch chan []byte) {
 	}
 }
 
-// end forgets a feed; its lock is held.
-func (h *hub) end(key viewed, f *feed) {
+// end stops and removes a feed. The caller must hold h.mu.
+func (h *hub) end(key feedKey, f *feed) {
 	f.stop()
 	if h.feeds[key] == f {
 		delete(h.feeds, key)
 	}
 }
 
-// run looks again and again until the last viewer has left.
-func (h *hub) run(ctx context.Context, key viewed, f *feed, r *http.Request) {
+// run polls the cluster until the last viewer has left.
+func (h *hub) run(ctx context.Context, key feedKey, f *feed, r *http.Request) {
 	var last []byte
-	pause := time.NewTimer(lookEvery)
+	pause := time.NewTimer(pollInterval)
 	defer pause.Stop()
 	for {
 		select {
@@ -67,7 +67,7 @@ func (h *hub) run(ctx context.Context, key viewed, f *feed, r *http.Request) {
 			return
 		case <-pause.C:
 		}
-		data, refused := h.look(ctx, r)
+		data, refused := h.poll(ctx, r)
 		if ctx.Err() != nil {
 			return
 		}
@@ -83,12 +83,12 @@ func (h *hub) run(ctx context.Context, key viewed, f *feed, r *http.Request) {
 	}
 }
 
-// pauseAfter is the time to the next look after a frame of so many bytes.
+// pauseAfter returns the delay before the next poll, given the size of the last frame in bytes.
 func pauseAfter(size int) time.Duration {
-	return min(max(lookEvery, lookEvery*time.Duration(size)/frameUnit), lookSeldom)
+	return min(max(pollInterval, pollInterval*time.Duration(size)/maxBytesPerSecond), maxPollInterval)
 }
 
-// publish gives each viewer the frame in place of one that it has not taken yet.
+// publish sends a frame to every viewer, replacing any frame that the viewer has not read yet.
 func (h *hub) publish(f *feed, data []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -97,12 +97,12 @@ func (h *hub) publish(f *feed, data []byte) {
 		case <-ch:
 		default:
 		}
-		ch <- data // has room: nobody else sends
+		ch <- data // cannot block, because the buffer is empty and there is no other sender
 	}
 }
 
-// refuse sends all viewers of a feed away.
-func (h *hub) refuse(key viewed, f *feed) {
+// refuse disconnects all viewers of a feed.
+func (h *hub) refuse(key feedKey, f *feed) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for ch := range f.viewers {

@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// Header is what the page sends with every call. A form or an image of a foreign page
-// cannot send it, and a foreign script may not without a CORS answer, which no node gives.
+// Header is sent by the dashboard with every API call, as a defense against cross-site request forgery. A form or
+// image on another site cannot set it. A script on another site would need CORS approval, which nodes never give.
 const Header = "X-Seatkeeper-Console"
 
-// origins is the check of the standard library: Sec-Fetch-Site, or else Origin against
-// Host. Requests with neither do not come from a browser of today.
+// origins is the standard library's cross-origin check. It uses Sec-Fetch-Site, or else compares Origin with Host. A
+// request with neither header does not come from a modern browser.
 var origins = http.NewCrossOriginProtection()
 
-// ErrForeign is returned by CheckOrigin for a change that a foreign page asks for.
+// ErrForeign is returned by CheckOrigin when a page on another site requests a change.
 var ErrForeign = errors.New("a page of another site cannot change anything here")
 
-// CheckOrigin returns ErrForeign if r would change something and a browser sends it for
-// another page than the node's own. It lets all others pass: curl, the SDK, other nodes.
+// CheckOrigin returns ErrForeign if r is a write request that a browser sent from any page other than the node's own
+// dashboard. Requests from other clients, such as curl, the SDKs and other nodes, are allowed.
 func CheckOrigin(r *http.Request) error {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions:
@@ -36,12 +36,12 @@ func CheckOrigin(r *http.Request) error {
 	return nil
 }
 
-// ErrRebound is returned by CheckHost.
+// ErrRebound is returned by CheckHost for a request that may be a DNS rebinding attack.
 var ErrRebound = errors.New("this node is asked by a name that may be anybody's: ask it as localhost, or make tokens (seatkeeper acl bootstrap)")
 
-// CheckHost returns ErrRebound if r came over the loopback interface under a full domain name. A
-// foreign page can have its own name lead to 127.0.0.1 (DNS rebinding) and is then of one origin with
-// the node, which serves everybody who reaches it until there are tokens.
+// CheckHost returns ErrRebound if r arrived on the loopback interface with a fully qualified domain name as its host.
+// A malicious site can point its own name at 127.0.0.1 (DNS rebinding) and so share an origin with the node. Until
+// authentication is enabled, the node would accept all of that site's requests.
 func CheckHost(r *http.Request) error {
 	at, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if at == nil || !at.IP.IsLoopback() {

@@ -5,13 +5,14 @@ import (
 	"strconv"
 )
 
-// StatusHeader has the status of what was refused to the page.
+// StatusHeader carries the real HTTP status of an error response sent to the dashboard.
 const StatusHeader = "X-Seatkeeper-Status"
 
-// Refusals has next refuse what the page asks for (its Header tells) by an answer of 200
-// whose StatusHeader is the status, with the same body. A browser writes every answer of 400 and
-// more into its console by itself: of a token that has ended, and of each election. There
-// only stands what is wrong with the page. All others get the status itself.
+// Refusals wraps next so that error responses to the dashboard, whose requests carry Header, are sent with status 200
+// and the real status in StatusHeader. The body is unchanged, and other clients get the real status.
+//
+// Browsers log every response with a status of 400 or higher. Without this wrapper, expected errors such as an
+// expired access token or a leader election would hide the page's real bugs in the console.
 func Refusals(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get(Header) != "" {
@@ -26,7 +27,7 @@ type refusals struct{ http.ResponseWriter }
 func (w *refusals) WriteHeader(code int) {
 	if code >= http.StatusBadRequest {
 		w.Header().Set(StatusHeader, strconv.Itoa(code))
-		w.Header().Set("Cache-Control", "no-store") // an answer of 200 could be kept
+		w.Header().Set("Cache-Control", "no-store") // a 200 response could otherwise be cached
 		code = http.StatusOK
 	}
 	w.ResponseWriter.WriteHeader(code)

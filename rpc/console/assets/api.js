@@ -1,9 +1,10 @@
-// The API as this page uses it: same origin, forwarded by followers, with the token in a
-// header and nowhere else.
+// The API client. Requests go to the page's own origin, and followers forward them to the leader. The access token is
+// sent only in the Authorization header.
 
 const STORE = 'seatkeeper-token';
 
-// The tabs of a browser share the token. It is no cookie, which other ports of the host would get too.
+// The access token is kept in localStorage, so all tabs share it. A cookie would also be sent to other ports of the
+// same host.
 export const token = {
   get: () => localStorage.getItem(STORE) ?? '',
   /** @param {string} value */
@@ -12,7 +13,7 @@ export const token = {
   onChange: (listener) => addEventListener('storage', (e) => { if (e.key === STORE || e.key === null) listener(); }),
 };
 
-// Problem is a refusal of the API.
+// Problem is an error response from the API, or a failure to reach the API.
 export class Problem extends Error {
   /** @param {number} code @param {{message?: string, reason?: string} | null} body */
   constructor(code, body) {
@@ -30,15 +31,15 @@ export function headers(more) {
   return out;
 }
 
-// status is that of an answer; to the page a refusal comes as 200 with this header, so
-// that the browser's console is left to what is wrong.
+// status returns the real HTTP status of a response. The server sends errors to the dashboard as 200 with the real
+// status in a header, so that expected errors do not fill the browser's console.
 export const status = (/** @type {Response} */ resp) => Number(resp.headers.get('X-Seatkeeper-Status')) || resp.status;
 
 /** @param {Response} resp */
-export async function refusal(resp) {
+export async function toProblem(resp) {
   let body = null;
   const text = await resp.text();
-  try { body = JSON.parse(text); } catch { // not the API's
+  try { body = JSON.parse(text); } catch { // the response did not come from the API
     if (resp.headers.get('Content-Type')?.startsWith('text/plain')) body = { message: text.trim().slice(0, 300) };
   }
   return new Problem(status(resp), body);
@@ -51,7 +52,7 @@ const query = (params) => {
   return q.size ? `?${q}` : '';
 };
 
-// TIMEOUT bounds a call: the server's own bound is ten seconds.
+// TIMEOUT limits one request. It is a little longer than the server's own timeout of ten seconds.
 const TIMEOUT = 12_000;
 
 /** @param {string} method @param {string} path @param {object | null} [params] @param {object} [body] */
@@ -63,10 +64,10 @@ export async function call(method, path, params, body) {
       cache: 'no-store', credentials: 'omit', redirect: 'error', signal: AbortSignal.timeout(TIMEOUT),
     });
     if (status(resp) < 400) return await resp.json();
-  } catch { // a browser's own words differ, and say less
+  } catch { // browsers word network errors differently, and none of them is helpful
     throw new Problem(0, { message: `${location.host} does not answer${method !== 'GET' ? ': it may have been done all the same, look again' : ''}` });
   }
-  throw await refusal(resp);
+  throw await toProblem(resp);
 }
 
 /** @type {<P extends keyof Api.GET>(path: P, params?: Api.GET[P]['request']) => Promise<Api.GET[P]['response']>} */

@@ -1,5 +1,6 @@
-// The page: one stream of frames, one section at a time, chosen by the part after #.
-import { h, byId, say, mark, report, READING } from './dom.js';
+// The dashboard's entry point. It reads one stream of status frames and shows one section at a time, selected by the
+// URL fragment.
+import { h, byId, setText, setAttr, report, LOADING } from './dom.js';
 import { day, joined, minute, nodeName, zone } from './format.js';
 import { Problem, get, token } from './api.js';
 import { now } from './clock.js';
@@ -7,8 +8,8 @@ import { Stream } from './stream.js';
 import { Link } from './link.js';
 import { History } from './history.js';
 import { Notes } from './notes.js';
-import { judge } from './verdict.js';
-import { offer } from './filters.js';
+import { evaluate } from './verdict.js';
+import { setOptions } from './filters.js';
 import { closeDialogs } from './dialog.js';
 import { copyRows } from './table.js';
 import { overview } from './overview.js';
@@ -24,13 +25,13 @@ import { signIn, signOut } from './signin.js';
 /** @import { Frame, State } from './stream.js' */
 
 /**
- * A View is a section. None is made before the first frame.
+ * A View is one section of the dashboard. Views are created only after the first frame has arrived.
  * @typedef {object} View
  * @property {HTMLElement[]} parts
- * @property {(params: URLSearchParams) => void} [show] takes over what the address says
+ * @property {(params: URLSearchParams) => void} [show] restores the view's state from the URL
  * @property {() => void} [update] draws the newest frame
- * @property {() => unknown} [load] reads what is not in a frame
- * @property {number} [every] milliseconds between two loads; without it, only on demand
+ * @property {() => unknown} [load] fetches the data that frames do not include
+ * @property {number} [every] the reload interval in milliseconds; if absent, the view loads only on demand
  */
 
 /** @type {Record<string, {title: string, make(app: App): View}>} */
@@ -56,10 +57,10 @@ export class App {
   #section = 'overview';
   #timer = 0;
   #links = Object.fromEntries(Object.entries(SECTIONS).map(([name, { title }]) => [name, h('a', { href: `#${name}`, text: title })]));
-  #door = signIn((value) => { token.set(value); location.reload(); });
+  #signInDialog = signIn((value) => { token.set(value); location.reload(); });
   #tenants = /** @type {HTMLSelectElement} */ (byId('tenants'));
 
-  // The tenant chosen in the header; empty: all that the viewer may see.
+  // tenant is the tenant selected in the header. If it is empty, the page shows every tenant that the user may see.
   tenant = new URLSearchParams(location.search).get('tenant') ?? '';
   link = new Link();
   past = new History();
@@ -76,8 +77,8 @@ export class App {
   start() {
     byId('nav').append(...Object.values(this.#links));
     this.#links.tokens.hidden = true;
-    byId('main').append(h('p', { class: 'empty', text: READING }));
-    document.body.append(this.#door.el);
+    byId('main').append(h('p', { class: 'empty', text: LOADING }));
+    document.body.append(this.#signInDialog.el);
     window.addEventListener('hashchange', () => this.#route());
     document.addEventListener('keydown', (e) => this.#key(e));
     document.addEventListener('copy', copyRows);
@@ -97,20 +98,24 @@ export class App {
 
   get status() { return this.frame.status; }
 
-  // oneTenant is the tenant of what only one can have, such as a policy.
+  // oneTenant is the tenant to use for requests that need exactly one, such as reading a policy.
   get oneTenant() { return this.tenant || this.frame.who.tenant || 'default'; }
 
-  /** may reports whether the viewer's role allows a call. @param {Api.Call} call */
+  /** may reports whether the user's role allows an API call. @param {Api.Call} call */
   may(call) { return this.frame.calls.includes(call); }
 
-  /** notFor says why something is not shown to this viewer. @param {string} what */
-  notFor(what) {
+  /** deniedMessage explains that the user's role may not view something. @param {string} what */
+  deniedMessage(what) {
     const { role } = this.frame.who;
     const better = this.may('GET /v1/leases') || this.#section === 'tokens' ? 'admin for all tenants' : 'viewer or operator';
     return `A token of the role ${role} may not see ${what}; sign in with one of the role ${better}.`;
   }
 
-  /** explain words a failed call, and asks for another token if this one has ended. @param {unknown} err */
+  /**
+   * explain returns the message of a failed request. If the access token is no longer valid, it also opens the
+   * sign-in dialog.
+   * @param {unknown} err
+   */
   explain(err) {
     if (!(err instanceof Problem)) throw err;
     if (err.status === 401) this.#signIn(err);
@@ -124,12 +129,13 @@ export class App {
     const wrong = this.findings.filter((f) => f.level !== 'note' && !this.notes.of(f)).length;
     const count = wrong ? `(${wrong}) ` : '';
     const prefix = { live: count, opening: count, paused: '', lost: 'No answer: ' }[this.link.state];
-    say(byId('title'), `${prefix}${SECTIONS[this.#section].title} · Seatkeeper`);
+    setText(byId('title'), `${prefix}${SECTIONS[this.#section].title} · Seatkeeper`);
   }
 
   /**
-   * address keeps what a section shows, for a reload, a link and the menu.
-   * @param {Record<string, string>} params @param {boolean} [step] Back is to return to what was shown before
+   * address stores the section's state in the URL and in its menu link, so that the state survives a reload or a
+   * shared link.
+   * @param {Record<string, string>} params @param {boolean} [step] adds a history entry, so that Back restores the previous state
    */
   address(params, step) {
     const query = new URLSearchParams(Object.entries(params).filter(([, v]) => v));
@@ -147,7 +153,7 @@ export class App {
     this.link.heard = now();
     if (resumed) this.past.resume();
     this.past.add(frame.status.pools);
-    this.findings = judge(frame);
+    this.findings = evaluate(frame);
     if (first) this.#route();
     else this.redraw();
     if (resumed || licensed) this.#offerTenants();
@@ -166,12 +172,12 @@ export class App {
     const { self, who, status } = this.#frame;
     const tenant = this.tenant || who.tenant;
     const whose = joined(`cluster ${status.cluster_id || '–'}`, tenant && `tenant ${tenant}`);
-    say(byId('source'), joined(whose, `served by ${nodeName(self?.node)} ${self?.version ?? ''}`,
+    setText(byId('source'), joined(whose, `served by ${nodeName(self?.node)} ${self?.version ?? ''}`,
       who.enforced && `signed in as ${[who.role, who.user].filter(Boolean).join(', ')}`, `times in ${zone()}`));
-    say(byId('printed'), joined(`${day(this.link.heard)} ${minute(this.link.heard)} ${zone()}`, whose));
+    setText(byId('printed'), joined(`${day(this.link.heard)} ${minute(this.link.heard)} ${zone()}`, whose));
   }
 
-  // route shows the section that the address names; what was there keeps its state.
+  // route shows the section named in the URL. The previous section keeps its state.
   #route() {
     if (!this.#frame || this.#stream.ended) return;
     const [name, query] = location.hash.slice(1).split('?');
@@ -181,16 +187,16 @@ export class App {
     if (this.#view !== view) {
       const main = byId('main');
       const inside = main.contains(document.activeElement);
-      if (this.#view) say(byId('section'), title);
+      if (this.#view) setText(byId('section'), title);
       this.#view = view;
       report('');
       closeDialogs();
       main.replaceChildren(h('div', null, h('h1', { class: 'unseen', text: title }), view.parts));
-      if (inside) main.focus({ preventScroll: true }); // the link that led here is gone
+      if (inside) main.focus({ preventScroll: true }); // the focused link has just been removed
       window.scrollTo(0, 0);
     }
     const current = this.#links[this.#section];
-    for (const a of Object.values(this.#links)) mark(a, 'aria-current', a === current && 'page');
+    for (const a of Object.values(this.#links)) setAttr(a, 'aria-current', a === current && 'page');
     if (name === this.#section) current.href = location.hash;
     view.show?.(new URLSearchParams(query));
     this.redraw();
@@ -199,22 +205,23 @@ export class App {
     if (view.every) this.#timer = setInterval(() => { if (this.link.state === 'live') this.refresh(); }, view.every);
   }
 
-  // The header grows with its banner, and focus has to stay below it.
+  // fitHeader tells the stylesheet the header's height, which grows when the banner is shown, so that the header
+  // never covers the focused element.
   #fitHeader() {
     document.documentElement.style.setProperty('--masthead', `${byId('masthead').offsetHeight}px`);
   }
 
   async #offerTenants() {
     if (this.frame.who.tenant) return;
-    // Without a leader there is no list, and the pools name most of them.
+    // The tenant list is unavailable without a leader, but most tenants also appear in the pools.
     const listed = this.may('GET /v1/tenants') ? await get('/v1/tenants').catch(() => null) : null;
-    offer(this.#tenants, [...this.status.pools.map((p) => p.tenant), ...listed?.tenants.map((t) => t.name) ?? []], this.tenant);
+    setOptions(this.#tenants, [...this.status.pools.map((p) => p.tenant), ...listed?.tenants.map((t) => t.name) ?? []], this.tenant);
     this.#tenants.hidden = [...this.#tenants.options].every((o) => ['', 'default'].includes(o.value));
   }
 
   /** @param {string} tenant */
   #chooseTenant(tenant) {
-    this.#tenants.value = this.tenant; // for Back, and for a viewer who stays with an unsaved text
+    this.#tenants.value = this.tenant; // reset the menu in case the user comes back, or stays because of unsaved edits
     location.assign(`${location.pathname}${tenant && `?${new URLSearchParams({ tenant })}`}#${this.#section}`);
   }
 
@@ -234,18 +241,18 @@ export class App {
   /** @param {Problem} why */
   #fail(why) {
     this.#setState('paused');
-    say(byId('news'), why.message);
+    setText(byId('news'), why.message);
     byId('banner').hidden = false;
   }
 
-  /** signIn takes away all that a token showed. @param {Problem} why */
+  /** signIn hides all cluster data and opens the sign-in dialog. @param {Problem} why */
   #signIn(why) {
     this.#stream.stop();
     clearInterval(this.#timer);
     for (const id of ['main', 'banner', 'session', 'nav', 'outcome']) byId(id).hidden = true;
     closeDialogs();
-    for (const id of ['source', 'printed']) say(byId(id), '');
-    this.#door.open(token.get() ? why.message : '', why.status);
+    for (const id of ['source', 'printed']) setText(byId(id), '');
+    this.#signInDialog.open(token.get() ? why.message : '', why.status);
   }
 }
 

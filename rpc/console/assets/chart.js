@@ -1,18 +1,18 @@
-// Plots: steps in inline SVG, because seats are taken and given back at once. Scales, marks
-// and what the pointer is at are HTML over it, so that no letter is stretched.
-import { s, h, say, mark } from './dom.js';
+// Charts are inline SVG step lines, because seat counts change in jumps. Axis labels and tooltips are HTML on top of
+// the SVG, so that text is not stretched when the chart is resized.
+import { s, h, setText, setAttr } from './dom.js';
 import { DAY, day, moment, hour, minute, number } from './format.js';
 
-/** @typedef {{t: number, used: number, total: number}} Point total is 0 where no number of seats applies */
+/** @typedef {{t: number, used: number, total: number}} Point total is 0 if there is no seat limit to draw */
 /** @typedef {{points: Point[], from: number, until: number}} Series */
 
 const W = 600;
 const H = 100;
-const MARKS = 5; // at most, of times below a plot
+const MARKS = 5; // the maximum number of labels on the time axis
 const STRIDES = [10, 30, 60, 300, 600, 1800, 3600, 7200, 10_800, 21_600, 43_200].map((sec) => sec * 1000);
 /** @type {Record<string, number>} */
 const KEYS = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1, PageDown: -6, PageUp: 6, Home: -48, End: 48 };
-const KEY_STEP = 1 / 48; // half an hour of a day
+const KEY_STEP = 1 / 48; // one key press moves half an hour on a 24-hour chart
 
 /** @param {Point} p */
 const inUse = (p) => number(p.used) + (p.total ? ` of ${number(p.total)}` : '');
@@ -31,13 +31,13 @@ function steps({ points, from, until }) {
   return { top, used, area: used && `${used}V${H}H${x(points[0].t)}Z`, total: points.some((p) => p.total) ? line('total') : '' };
 }
 
-/** meter is a bar that repeats a number of its row. @template T @param {(item: T) => number} share */
+/** meter creates a bar that visualizes a value in a table row. @template T @param {(item: T) => number} share */
 export function meter(share) {
   const filled = h('i', { class: 'used' });
   return { el: h('span', { class: 'bar meter' }, filled), update(/** @type {T} */ item) { filled.style.width = `${share(item) * 100 || 0}%`; } };
 }
 
-// spark is a plot without words, for a table.
+// spark creates a sparkline, a small chart without labels for a table cell.
 export function spark() {
   const area = s('path', { class: 'area' });
   const line = s('path', { class: 'line' });
@@ -46,18 +46,19 @@ export function spark() {
     el,
     update(/** @type {Series} */ series) {
       const p = steps(series);
-      mark(area, 'd', p.area || null);
-      mark(line, 'd', p.used || null);
+      setAttr(area, 'd', p.area || null);
+      setAttr(line, 'd', p.used || null);
     },
   };
 }
 
-// marks are round times of the viewer's clock between two times, as shares of the way.
+// marks returns the labels of the time axis. They fall on round local times, and each has its position as a fraction
+// of the width.
 /** @param {number} from @param {number} until */
 function marks(from, until) {
   const width = until - from;
   const stride = STRIDES.find((x) => width / x <= MARKS) ?? Math.ceil(width / (MARKS - 1) / DAY) * DAY;
-  const date = (/** @type {number} */ t) => day(t + DAY / 2).slice(width > 366 * DAY ? 0 : 5); // at noon: midnight moves with summer time
+  const date = (/** @type {number} */ t) => day(t + DAY / 2).slice(width > 366 * DAY ? 0 : 5); // use noon, because daylight saving time shifts midnight
   const time = stride < 60e3 ? minute : hour;
   const shift = new Date(until).getTimezoneOffset() * 60e3;
   const out = [];
@@ -67,12 +68,12 @@ function marks(from, until) {
   return out;
 }
 
-// place puts words below or over a plot at a share of its width; CSS does the rest.
+// place positions a label at a fraction of the chart's width, using a CSS variable.
 /** @param {HTMLElement} el @param {number} share */
 const place = (el, share) => el.style.setProperty('--at', share.toFixed(4));
 
-// plot is one with scales, a title, what the pointer or the arrow keys are at, and a
-// sentence for those who cannot see it.
+// plot creates a full chart with axes, a title, a tooltip that follows the pointer or the arrow keys, and a summary
+// for screen readers.
 /** @param {string} title @param {string} note */
 export function plot(title, note, { live = true } = {}) {
   const area = s('path', { class: 'area' });
@@ -90,7 +91,7 @@ export function plot(title, note, { live = true } = {}) {
     h('figcaption', null, h('strong', { text: title, title }), h('span', { class: 'muted', text: note }), now), h('div', { class: 'pad' }, scale, field), axis);
   /** @type {Series} */
   let shown = { points: [], from: 0, until: 1 };
-  /** @type {number | null} share of the width */
+  /** @type {number | null} the cursor position as a fraction of the width */
   let at = null;
 
   function point() {
@@ -99,14 +100,14 @@ export function plot(title, note, { live = true } = {}) {
     const t = from + share * (until - from);
     const p = points.findLast((q) => q.t <= t);
     const text = `${moment(t, until - from)}: ${p ? `${inUse(p)} seats` : 'not known'}`;
-    mark(field, 'aria-valuenow', Math.round(share * 100));
-    mark(field, 'aria-valuetext', text);
+    setAttr(field, 'aria-valuenow', Math.round(share * 100));
+    setAttr(field, 'aria-valuetext', text);
     cursor.hidden = tip.hidden = at === null;
     if (at === null) return;
-    say(tip, text);
+    setText(tip, text);
     place(cursor, at);
     place(tip, at);
-    mark(tip, 'data-side', at > 0.5 ? 'left' : 'right');
+    setAttr(tip, 'data-side', at > 0.5 ? 'left' : 'right');
   }
   const move = (/** @type {number | null} */ to) => { at = to === null ? null : Math.min(1, Math.max(0, to)); point(); };
   field.addEventListener('pointermove', (e) => { const r = field.getBoundingClientRect(); move((e.clientX - r.left) / Math.max(1, r.width)); });
@@ -127,16 +128,16 @@ export function plot(title, note, { live = true } = {}) {
       const last = points.at(-1) ?? { t: until, used: 0, total: 0 };
       const peak = Math.max(0, ...points.map((q) => q.used));
       const { top: most, ...p } = steps(series);
-      mark(area, 'd', p.area || null);
-      mark(line, 'd', p.used || null);
-      mark(total, 'd', p.total || null);
-      mark(field, 'aria-label', `${title} ${note}: ${live ? `${inUse(last)} seats in use now, ` : ''}${number(peak)} at most since ${moment(from, until - from)}`);
-      [most, most % 2 ? '' : most / 2, 0].forEach((n, i) => say(scale[i], n === '' ? '' : number(n)));
-      say(now, `${live ? `${inUse(last)}, ` : ''}peak ${number(peak)}`);
+      setAttr(area, 'd', p.area || null);
+      setAttr(line, 'd', p.used || null);
+      setAttr(total, 'd', p.total || null);
+      setAttr(field, 'aria-label', `${title} ${note}: ${live ? `${inUse(last)} seats in use now, ` : ''}${number(peak)} at most since ${moment(from, until - from)}`);
+      [most, most % 2 ? '' : most / 2, 0].forEach((n, i) => setText(scale[i], n === '' ? '' : number(n)));
+      setText(now, `${live ? `${inUse(last)}, ` : ''}peak ${number(peak)}`);
       const times = marks(from, until);
       while (axis.children.length > times.length) axis.lastElementChild?.remove();
       while (axis.children.length < times.length) axis.append(h('span'));
-      axis.querySelectorAll('span').forEach((label, i) => { say(label, times[i].text); place(label, times[i].at); });
+      axis.querySelectorAll('span').forEach((label, i) => { setText(label, times[i].text); place(label, times[i].at); });
       point();
     },
   };

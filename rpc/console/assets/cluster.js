@@ -1,5 +1,5 @@
-// Cluster: members, by their own word and by gossip's, and what the cluster itself raises.
-import { h, say, Rows, card } from './dom.js';
+// The Cluster section shows each member's own status, its health according to gossip, and the cluster's alarms.
+import { h, setText, Rows, card } from './dom.js';
 import { number, nodeName } from './format.js';
 import { Table } from './table.js';
 import { pageOf } from './link.js';
@@ -34,7 +34,7 @@ export function cluster(app) {
   const figures = h('dl', { class: 'facts' });
   const facts = new Rows(figures, (/** @type {[string, string]} */ [name]) => name, ([name]) => {
     const dd = h('dd');
-    return { el: h('div', null, h('dt', { text: name }), dd), update: ([, text]) => say(dd, text) };
+    return { el: h('div', null, h('dt', { text: name }), dd), update: ([, text]) => setText(dd, text) };
   });
   return {
     parts: [card('Members', null, members.el), card('Alarms', null, list, none), card('Cluster', null, figures)],

@@ -1,10 +1,10 @@
-// Denials: who was refused and why, with totals over the whole period.
-import { h, say, button, card, report, Rows } from './dom.js';
+// The Denials section lists denied checkouts and their reasons, with totals for the selected period.
+import { h, setText, button, card, report, Rows } from './dom.js';
 import { GAP, number, plural, when, words } from './format.js';
 import { get } from './api.js';
 import { tenantColumn } from './pools.js';
 import { Table } from './table.js';
-import { Filters, choice, offer, period, searchField } from './filters.js';
+import { Filters, choice, setOptions, period, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { download } from './csv.js';
 /** @import { App, View } from './app.js' */
@@ -12,9 +12,9 @@ import { download } from './csv.js';
 
 const PAGE = 50;
 const TOP = 5;
-const MOST_SAVED = 50_000;
+const MAX_EXPORTED = 50_000;
 
-/** @type {Record<string, string>} the common codes of a refusal in words */
+/** @type {Record<string, string>} labels for the common reason codes */
 const REASONS = {
   no_seats: 'no seat was free',
   no_feature: 'no licence has it',
@@ -49,7 +49,10 @@ const columns = (app) => [
   { name: 'Got it at', text: (d) => when(d.served) },
 ];
 
-/** ranking lists the largest counts; a click on one filters by it. @param {string} title @param {(key: string) => void} choose */
+/**
+ * ranking lists the highest denial counts. Clicking an entry filters the table by it.
+ * @param {string} title @param {(key: string) => void} choose
+ */
 function ranking(title, choose, name = (/** @type {string} */ key) => key || 'not named') {
   const list = h('ul');
   let most = 1;
@@ -59,7 +62,7 @@ function ranking(title, choose, name = (/** @type {string} */ key) => key || 'no
     return {
       el,
       update(c) {
-        say(count, `${number(c.denials)} (${number(c.true_denials)} true)`);
+        setText(count, `${number(c.denials)} (${number(c.true_denials)} true)`);
         el.style.setProperty('--share', String(c.denials / most));
       },
     };
@@ -80,7 +83,7 @@ async function save(filter) {
     const page = await get('/v1/denials', { ...filter, page_token: token });
     found.unshift(...page.denials);
     token = page.next_page_token;
-  } while (token && found.length < MOST_SAVED);
+  } while (token && found.length < MAX_EXPORTED);
   const fields = /** @type {const} */ (['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served']);
   download('denials.csv', [[...fields], ...found.map((d) => fields.map((name) => d[name]))]);
   if (token) report(`The file has the newest ${number(found.length)}. For all: seatkeeper denials -o csv`);
@@ -93,19 +96,19 @@ export function denials(app) {
   const reason = choice('reason', { '': 'Any reason', ...REASONS });
   const only = choice('only', { '': 'All denials', true: 'True denials' });
   const days = period(7);
-  const filters = new Filters({ Search: search, Feature: feature, Reason: reason, Show: only, ...days.fields }, () => turnTo([]));
+  const filters = new Filters({ Search: search, Feature: feature, Reason: reason, Show: only, ...days.fields }, () => goToPage([]));
   const narrow = (/** @type {string} */ id) => (/** @type {string} */ key) => {
     filters.restore(new URLSearchParams({ ...filters.params(), [id]: key }));
-    turnTo([]);
+    goToPage([]);
   };
   const [features, reasons, users] = [ranking('By feature', narrow('feature')), ranking('By reason', narrow('reason'), reasonText), ranking('By user', narrow('search'))];
   const rankings = h('div', { class: 'rankings' }, features.el, reasons.el, users.el);
   const table = new Table('Denials', columns(app));
   const count = h('span', { class: 'muted' });
-  const newer = button('Newer', () => turnTo(pages.slice(0, -1)));
-  const older = button('Older', () => turnTo([...pages, following]));
+  const newer = button('Newer', () => goToPage(pages.slice(0, -1)));
+  const older = button('Older', () => goToPage([...pages, following]));
   const pager = h('div', { class: 'pager' }, newer, older);
-  /** @type {string[]} the tokens that led to the page shown */
+  /** @type {string[]} the page tokens up to the current page */
   let pages = [];
   let following = '';
   const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
@@ -114,7 +117,7 @@ export function denials(app) {
   const csv = button('Download CSV', () => save(filter()).catch((err) => report(`That failed: ${app.explain(err)}`)));
 
   /** @param {string[]} tokens */
-  function turnTo(tokens) {
+  function goToPage(tokens) {
     pages = tokens;
     app.address({ ...filters.params(), before: pages.at(-1) ?? '' });
     list.load();
@@ -131,7 +134,7 @@ export function denials(app) {
     newer.disabled = !pages.length;
     older.disabled = !next;
     pager.hidden = newer.disabled && older.disabled;
-    say(count, totals?.denials ? `${plural(totals.denials, 'denial')}, ${number(totals.true_denials)} true, ${plural(totals.users, 'user')}` : '');
+    setText(count, totals?.denials ? `${plural(totals.denials, 'denial')}, ${number(totals.true_denials)} true, ${plural(totals.users, 'user')}` : '');
     const gap = totals?.truncated ? ` ${GAP}` : '';
     if (found.length) return `A denial is true unless the user got the seat within an hour.${gap}`;
     return ([search, feature, reason, only].some((f) => f.value) ? 'No denial is like that.' : 'Nobody was refused in this period.') + gap;
@@ -143,6 +146,6 @@ export function denials(app) {
     every: 15_000,
     load: list.load,
     show(params) { filters.restore(params); pages = params.getAll('before'); },
-    update() { offer(feature, app.status.pools.map((p) => p.feature)); },
+    update() { setOptions(feature, app.status.pools.map((p) => p.feature)); },
   };
 }

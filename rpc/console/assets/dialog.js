@@ -1,5 +1,5 @@
-// The question before each change.
-import { h, say, button, report } from './dom.js';
+// Confirmation dialogs, which are shown before every change.
+import { h, setText, button, report } from './dom.js';
 /** @import { App } from './app.js' */
 /** @import { Child } from './dom.js' */
 
@@ -16,8 +16,9 @@ export function closeDialogs() {
 }
 
 /**
- * confirm begins at its first field, or else at the harmless button. run makes the change and
- * returns what it came to; if it fails, the dialog stays with all that was typed.
+ * confirm opens a confirmation dialog with the focus on its first field, or on the cancel button if it has no fields.
+ * run makes the change and returns a message about the result. If run fails, the dialog stays open and keeps the
+ * user's input.
  * @param {App} app
  * @param {{id: string, title: string, yes: string, no?: string, danger?: boolean, run(): Promise<string>}} question
  * @param {Child[]} kids
@@ -32,14 +33,14 @@ export function confirm(app, { id, title, yes, no = 'Cancel', danger, run }, ...
   form.addEventListener('submit', async (e) => {
     e.preventDefault();
     accept.disabled = true;
-    say(wrong, '');
+    setText(wrong, '');
     try {
       const outcome = await run();
       el.close();
       report(outcome);
       app.refresh();
     } catch (err) {
-      say(wrong, `That failed: ${app.explain(err)}`);
+      setText(wrong, `That failed: ${app.explain(err)}`);
       if (!el.open) report(wrong.textContent);
       accept.disabled = false;
       decline.focus();

@@ -1,5 +1,4 @@
-// Building the page. Everything that comes from outside becomes text by way of
-// textContent; nothing here, or anywhere, turns a string into markup.
+// DOM helpers. All external data is inserted with textContent. No code in the dashboard parses a string as HTML.
 
 /** @typedef {Node | string | false | null | undefined} Child */
 /** @typedef {Record<string, (event: Event) => unknown>} Listeners */
@@ -12,47 +11,51 @@ const SVG = 'http://www.w3.org/2000/svg';
 const fill = (el, attrs, kids) => {
   for (const [name, value] of Object.entries(attrs ?? {})) {
     if (value && typeof value === 'object') for (const [event, fn] of Object.entries(value)) el.addEventListener(event, fn);
-    else if (name === 'text') say(el, value);
-    else mark(el, name, value === true ? '' : value);
+    else if (name === 'text') setText(el, value);
+    else setAttr(el, name, value === true ? '' : value);
   }
   for (const kid of kids.flat()) if (kid) el.append(kid);
   return el;
 };
 
 /**
- * h makes an element: h('p', {class: 'x', on: {click: f}}, 'text', child).
+ * h creates an HTML element, for example h('p', {class: 'x', on: {click: f}}, 'text', child).
  * @type {<K extends keyof HTMLElementTagNameMap>(tag: K, attrs?: Attributes | null, ...kids: (Child | Child[])[]) => HTMLElementTagNameMap[K]}
  */
 export const h = (tag, attrs, ...kids) => fill(document.createElement(tag), attrs, kids);
 
-/** s makes an SVG element. @param {string} tag @param {Attributes} attrs @param {Child[]} kids */
+/** s creates an SVG element. @param {string} tag @param {Attributes} attrs @param {Child[]} kids */
 export const s = (tag, attrs, ...kids) => fill(document.createElementNS(SVG, tag), attrs, kids);
 
 /** byId finds an element of index.html. @param {string} id */
 export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
-// Signs that turn or hide others, so that one name could be read as another.
+// INVISIBLE matches zero-width and bidirectional control characters, which could make one name look like another.
 const INVISIBLE = /[\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]/g;
 
 /**
- * say sets a text only when it differs, so that screen readers and selections are left alone.
+ * setText sets an element's text. It skips unchanged text, so that it does not disturb screen readers or the
+ * selection.
  * @param {Element} el @param {unknown} value
  */
-export function say(el, value) {
+export function setText(el, value) {
   const text = String(value ?? '').replace(INVISIBLE, '\ufffd');
   if (el.textContent !== text) el.textContent = text;
 }
 
-/** mark sets or removes an attribute. @param {Element} el @param {string} name @param {unknown} value */
-export function mark(el, name, value) {
+/**
+ * setAttr sets an attribute, or removes it if the value is null, undefined or false.
+ * @param {Element} el @param {string} name @param {unknown} value
+ */
+export function setAttr(el, name, value) {
   if (value === null || value === undefined || value === false) el.removeAttribute(name);
   else if (el.getAttribute(name) !== String(value)) el.setAttribute(name, String(value));
 }
 
 /**
- * Rows keeps the children of a parent in step with a list. A row that stays keeps its
- * element, and with it focus, selection and scroll. If a row that has the focus goes, the
- * row in its place gets it, so that a keyboard user is not thrown to the top.
+ * Rows keeps an element's children in sync with a list. Rows are reused by key, which preserves focus, selection and
+ * scroll position. If the focused row is removed, the row that replaces it gets the focus, so that keyboard users do
+ * not jump to the top of the page.
  * @template T
  */
 export class Rows {
@@ -88,9 +91,9 @@ export class Rows {
   }
 }
 
-/** report shows what an action came to, until it is dismissed or the section is left. @param {string} text */
+/** report shows the result of an action until the user dismisses it or leaves the section. @param {string} text */
 export function report(text) {
-  say(byId('said'), text);
+  setText(byId('said'), text);
   byId('dismiss').hidden = !text;
 }
 
@@ -104,13 +107,13 @@ export const button = (text, click, kind) => h('button', { type: 'button', class
 /** @param {string} text @param {HTMLElement} control */
 export const labelled = (text, control) => h('label', null, h('span', { text }), control);
 
-/** facts lists those of the named values that are not empty. @param {Record<string, string | false>} values */
+/** facts renders labeled values as a definition list and omits the empty ones. @param {Record<string, string | false>} values */
 export const facts = (values) => h('dl', null,
   Object.entries(values).flatMap(([name, text]) => (text ? [h('dt', { text: name }), h('dd', { text })] : [])));
 
-/** legend gives each colour its word. @param {Record<string, string>} words by class */
+/** legend renders a color legend. @param {Record<string, string>} words the label for each CSS class */
 export const legend = (words) => h('p', { class: 'legend muted' },
   Object.entries(words).map(([kind, text]) => h('span', null, h('i', { class: kind }), text)));
 
-// READING stands where something is asked for and has not come yet.
-export const READING = 'Reading…';
+// LOADING is the placeholder shown while a request is in progress.
+export const LOADING = 'Reading…';

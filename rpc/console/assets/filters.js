@@ -1,15 +1,15 @@
-// The fields above a list. Their values stand in the address, under the id of each.
+// Filter fields above a list. Each field's value is stored in the URL under the field's id.
 import { h, labelled } from './dom.js';
 import { now } from './clock.js';
 import { DAY, day, instant } from './format.js';
 
-export const TYPING = 250; // after the last letter
+export const DEBOUNCE = 250; // milliseconds to wait after the last keystroke
 
 /** @param {string} text */
 const folded = (text) => text.normalize('NFKD').replace(/\p{M}/gu, '').toLowerCase();
 
 /**
- * matches reports whether each word of a search is in some field, whatever the case and accents.
+ * matches reports whether every word of the search occurs in one of the fields, ignoring case and accents.
  * @param {string} search @param {string[]} fields
  */
 export function matches(search, ...fields) {
@@ -20,15 +20,16 @@ export function matches(search, ...fields) {
 /** @param {string} id @param {string} placeholder */
 export const searchField = (id, placeholder) => h('input', { type: 'search', id, placeholder, autocomplete: 'off', spellcheck: 'false', maxlength: 120 });
 
-/** @param {string} id @param {Record<string, string>} options texts by value */
+/** @param {string} id @param {Record<string, string>} options the label for each value */
 export const choice = (id, options, preset = '') => h('select', { id },
   Object.entries(options).map(([value, text]) => h('option', { value, text, selected: value === preset })));
 
 /**
- * offer puts after the first option what there is to choose, and what is chosen though it is gone.
+ * setOptions replaces all options except the first with the given names. The selected value is kept even if it is no
+ * longer among them.
  * @param {HTMLSelectElement} select @param {string[]} names
  */
-export function offer(select, names, chosen = select.value) {
+export function setOptions(select, names, chosen = select.value) {
   const list = [...new Set([...names, chosen])].filter(Boolean).toSorted();
   const [first, ...rest] = select.options;
   if (list.join('\n') !== rest.map((o) => o.value).join('\n')) select.replaceChildren(first, ...list.map((x) => h('option', { value: x, text: x })));
@@ -50,14 +51,14 @@ export class Filters {
       if (this.el.isConnected) changed();
     };
     this.el.addEventListener('submit', (e) => { e.preventDefault(); apply(); });
-    this.el.addEventListener('focusout', () => { if (typing) apply(); }); // before a click leads to another section
+    this.el.addEventListener('focusout', () => { if (typing) apply(); }); // apply pending input before a click switches sections
     for (const f of this.presets.keys()) {
       if (f instanceof HTMLSelectElement) f.addEventListener('change', apply);
-      else f.addEventListener('input', () => { clearTimeout(typing); typing = setTimeout(apply, TYPING); });
+      else f.addEventListener('input', () => { clearTimeout(typing); typing = setTimeout(apply, DEBOUNCE); });
     }
   }
 
-  // params are the values that are not the preset ones.
+  // params returns the values that differ from the defaults.
   params() {
     return Object.fromEntries([...this.presets].filter(([f, preset]) => f.value.trim() !== preset).map(([f]) => [f.id, f.value.trim()]));
   }
@@ -68,7 +69,7 @@ export class Filters {
       const value = params.get(f.id) ?? preset;
       f.value = value;
       if (!(f instanceof HTMLSelectElement) || f.value === value) continue;
-      if (!preset) f.append(h('option', { value, text: value })); // a name that is not offered must not become "all"
+      if (!preset) f.append(h('option', { value, text: value })); // an unknown name in the URL must not fall back to "all"
       f.value = preset || value;
     }
   }
@@ -76,13 +77,16 @@ export class Filters {
 
 const PERIODS = { 1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 365 days', dates: 'Choose dates' };
 
-/** period is the fields of a span of time: the last days, or any days of the viewer's calendar. @param {number} preset days */
+/**
+ * period creates the fields that select a time range, which is either the last N days or a range of local dates.
+ * @param {number} preset days
+ */
 export function period(preset) {
   const days = choice('days', PERIODS, String(preset));
   const [first, last] = ['from', 'to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
   return {
     fields: { Period: days, 'First day': first, 'Last day': last },
-    // range also shows the fields of the dates while they count.
+    // range returns the selected time range. It also shows or hides the date fields.
     range() {
       const dated = days.value === 'dates';
       showField(first, dated);

@@ -1,5 +1,5 @@
-// The card "To look at": what is wrong and what to do about it.
-import { h, say, mark, button, card, labelled, report, Rows } from './dom.js';
+// The Alerts card lists the problems that verdict.js found, each with a suggested fix.
+import { h, setText, setAttr, button, card, labelled, report, Rows } from './dom.js';
 import { DAY, day, number, plural } from './format.js';
 import { now } from './clock.js';
 import { choice } from './filters.js';
@@ -7,12 +7,12 @@ import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
 /** @import { Finding } from './verdict.js' */
 
-const SHOWN = 5; // findings before the rest is folded
-const DATES = 2; // more licence dates than these become one line
+const SHOWN = 5; // further findings are collapsed
+const DATES = 2; // if there are more license expiry findings than this, they are collapsed into one row
 const LEVELS = { bad: 'Urgent', warn: 'Warning', note: 'Note' };
 
 /** @param {App} app @param {Finding} f */
-function putAside(app, f) {
+function silence(app, f) {
   const text = h('input', { id: 'note', required: true, maxlength: 500, autocomplete: 'off' });
   const days = choice('keep', { 1: 'A day', 7: 'A week', 30: '30 days', 365: 'A year' }, '7');
   async function run() {
@@ -24,7 +24,7 @@ function putAside(app, f) {
 }
 
 /** @param {App} app @param {Finding} f */
-async function bringBack(app, f) {
+async function unsilence(app, f) {
   report(await app.notes.set(f, '', 0).then(() => `Brought back: ${f.text}`, (err) => `That failed: ${app.explain(err)}`));
   app.refresh();
 }
@@ -35,19 +35,19 @@ function row(app, finding) {
   const level = h('span', { class: 'level' });
   const link = h('a');
   const remedy = h('span', { class: 'muted' });
-  const act = button('', () => (app.notes.of(shown) ? bringBack : putAside)(app, shown), 'quiet');
+  const act = button('', () => (app.notes.of(shown) ? unsilence : silence)(app, shown), 'quiet');
   const el = h('li', null, level, link, remedy, act);
   /** @param {Finding} f */
   function update(f) {
     shown = f;
     const note = app.notes.of(f);
-    mark(el, 'data-level', !note && f.level);
-    say(level, LEVELS[f.level]);
-    say(link, f.text);
-    mark(link, 'href', f.to);
-    say(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : f.remedy);
-    say(act, note ? 'Bring back' : 'Put aside…');
-    mark(act, 'aria-label', `${act.textContent} ${f.text}`);
+    setAttr(el, 'data-level', !note && f.level);
+    setText(level, LEVELS[f.level]);
+    setText(link, f.text);
+    setAttr(link, 'href', f.to);
+    setText(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : f.remedy);
+    setText(act, note ? 'Bring back' : 'Put aside…');
+    setAttr(act, 'aria-label', `${act.textContent} ${f.text}`);
     act.hidden = !app.may('POST /v1/notes') || (f.about === 'cluster' && f.level === 'bad');
   }
   return { el, update };
@@ -59,7 +59,7 @@ function list(app) {
   return { el, rows: new Rows(el, (/** @type {Finding} */ f) => `${f.tenant}/${f.key}`, (f) => row(app, f)) };
 }
 
-/** fold is a list behind one line. @param {App} app @param {string} id */
+/** fold creates a collapsible list with a one-line summary. @param {App} app @param {string} id */
 function fold(app, id) {
   const inner = list(app);
   const summary = h('summary');
@@ -67,8 +67,8 @@ function fold(app, id) {
   /** @param {Finding[]} found @param {string} text @param {string} [level] */
   function set(found, text, level) {
     inner.rows.set(found);
-    say(summary, text);
-    mark(summary, 'data-level', level);
+    setText(summary, text);
+    setAttr(summary, 'data-level', level);
     el.hidden = !found.length;
   }
   return { el, set };

@@ -1,4 +1,4 @@
-// How values look.
+// Formatting of numbers, times and names.
 import { now } from './clock.js';
 
 export const NO_LICENCE = 'No licence is installed. Apply one under Licences, or by seatkeeper license apply FILE';
@@ -8,7 +8,7 @@ export const DAY = 86400e3;
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
 const tenths = new Intl.NumberFormat('en', { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
-/** @param {number | string} n 64-bit numbers come as strings */
+/** @param {number | string} n the API sends 64-bit integers as strings */
 export const number = (n) => plain.format(typeof n === 'string' ? BigInt(n) : n);
 
 /** @param {number} n */
@@ -23,10 +23,10 @@ export const signed = (n) => (n ? `${n > 0 ? '+' : '\u2212'}${number(Math.abs(n)
 /** @param {number} n @param {string} one */
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 
-/** joined puts a dot between the parts that there are. @param {unknown[]} parts */
+/** joined joins the non-empty parts with a middle dot. @param {unknown[]} parts */
 export const joined = (...parts) => parts.filter(Boolean).join(' · ');
 
-/** words spells a code of the API. @param {string} code */
+/** words turns a snake_case code from the API into words. @param {string} code */
 export const words = (code) => code.replaceAll('_', ' ');
 
 /** @param {number} n */
@@ -41,7 +41,7 @@ export function span(ms) {
   return `${Math.floor(sec / 86400)} d ${Math.floor(sec / 3600) % 24} h`;
 }
 
-/** setting shows a duration that somebody chose: 2 h, 90 s, 1 h 30 min. @param {number} ms */
+/** setting formats a configured duration, such as 2 h, 90 s or 1 h 30 min. @param {number} ms */
 export function setting(ms) {
   if (ms > 60e3 && ms < 120e3) return `${ms / 1000} s`;
   let left = ms;
@@ -54,7 +54,7 @@ export function setting(ms) {
   return out.join(' ') || '0 s';
 }
 
-/** local spells an instant as ISO 8601 does, in the viewer's zone. @param {number} t */
+/** local formats a time as ISO 8601 in the browser's time zone. @param {number} t */
 const local = (t) => new Date(t - new Date(t).getTimezoneOffset() * 60e3).toISOString();
 
 /** @param {number} t */
@@ -63,42 +63,51 @@ export const day = (t) => local(t).slice(0, 10);
 export const hour = (t) => local(t).slice(11, 16);
 /** @param {number} t */
 export const minute = (t) => local(t).slice(11, 19);
-/** instant is a time as the API takes it. @param {number} t */
+/** instant formats a time for the API, as RFC 3339 in UTC. @param {number} t */
 export const instant = (t) => `${new Date(t).toISOString().slice(0, 19)}Z`;
 
-/** moment is a time as exact as a plot of that width shows it. @param {number} t @param {number} width */
+/**
+ * moment formats a time for a chart that spans width milliseconds. It includes seconds only for short spans.
+ * @param {number} t @param {number} width
+ */
 export function moment(t, width) {
   const text = (width < 600e3 ? minute : hour)(t);
   return day(t) === day(now()) ? text : `${day(t)} ${text}`;
 }
 
-// zone names the clock that times are shown on.
+// zone returns the browser's UTC offset, such as UTC+02:00.
 export function zone() {
   const east = -new Date().getTimezoneOffset();
   const [h, m] = [Math.floor(Math.abs(east) / 60), Math.abs(east) % 60];
   return `UTC${east ? `${east < 0 ? '\u2212' : '+'}${two(h)}:${two(m)}` : ''}`;
 }
 
-/** when shows an RFC 3339 time on the viewer's clock, without the day if it is today. */
+/** when formats an RFC 3339 time in local time. It omits the date if it is today. */
 export function when(text = '') {
   const t = Date.parse(text);
   if (Number.isNaN(t)) return text;
   return day(t) === day(now()) ? minute(t) : `${day(t)} ${hour(t)}`;
 }
 
-/** dayIn is the day of an instant on a licence's own clock ("+02:00"; else UTC). @param {number} t */
+/**
+ * dayIn returns the date of t in a license's time zone, which is an offset such as "+02:00" and defaults to UTC.
+ * @param {number} t
+ */
 export function dayIn(t, tz = '') {
   const [, sign, h, m] = /^([+-])(\d\d):(\d\d)$/.exec(tz) ?? [];
   const shift = sign ? (sign === '-' ? -1 : 1) * (Number(h) * 60 + Number(m)) * 60e3 : 0;
   return new Date(t + shift).toISOString().slice(0, 10);
 }
 
-/** lastDay is the last day of validity, given the first instant after it. @param {string} expiry */
+/**
+ * lastDay returns the last day on which a license is valid. expiry is the first instant after that day.
+ * @param {string} expiry
+ */
 export const lastDay = (expiry, tz = '') => (expiry ? dayIn(Date.parse(expiry) - 1000, tz) : 'never');
 
 /**
- * howSoon says when something ends, counted from the viewer's today. A licence's last day may be
- * the viewer's yesterday, so a near end has its hour on the viewer's clock.
+ * howSoon describes an expiry relative to the user's current date. Because of time zones, a license's last day can be
+ * the user's yesterday, so an expiry today or tomorrow includes the local time.
  * @param {string} expiry @param {string} tz @param {number} today
  */
 export function howSoon(expiry, tz, today) {
@@ -108,10 +117,10 @@ export function howSoon(expiry, tz, today) {
   return near ? `${near} at ${hour(last)}` : `in ${plural(Math.max(1, daysTo(lastDay(expiry, tz))), 'day')}`;
 }
 
-/** nodeName shows a node without the random end of its id. */
+/** nodeName returns a node ID without its random suffix. */
 export const nodeName = (id = '') => id.replace(/-[0-9a-f]{8}$/, '') || 'none';
 
-/** seats writes 1-4,7 for 1,2,3,4,7. @param {number[]} list */
+/** seats formats seat numbers as ranges, so that 1,2,3,4,7 becomes "1–4, 7". @param {number[]} list */
 export function seats(list) {
   const out = [];
   const sorted = list.toSorted((a, b) => a - b);

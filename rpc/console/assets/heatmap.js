@@ -1,4 +1,4 @@
-// The hours of the week on the viewer's clock: a table whose cells are shaded by their number.
+// A heatmap of usage by weekday and hour in local time. It is a table whose cells are shaded by value.
 import { h, card } from './dom.js';
 import { decimal, number, two } from './format.js';
 import { get } from './api.js';

@@ -1,5 +1,6 @@
-// The last hours of each version of a feature: the cluster's records, then what the page has seen
-// without a break, as steps, so a quiet day costs two points.
+// Recent usage of each feature version, for the overview's charts. A series starts with the cluster's usage records
+// and continues with the values that the page has received while connected. Only changes are stored, so a quiet day
+// takes two points.
 import { get } from './api.js';
 import { now } from './clock.js';
 import { DAY, hour, instant } from './format.js';
@@ -7,9 +8,9 @@ import { counted, grouped, sum, versionKey } from './pools.js';
 /** @import { App } from './app.js' */
 /** @import { Point, Series } from './chart.js' */
 
-const MOST = 3000; // points of one version
-const MOST_VERSIONS = 500;
-const STEP = 300e3; // of the records, and longer by as much for each hundred pools
+const MAX_POINTS = 3000; // per feature version
+const MAX_VERSIONS = 500;
+const STEP = 300e3; // the resolution of the usage records; it is multiplied by the number of pools in hundreds, rounded up
 
 export class History {
   /** @type {Map<string, Point[]>} */
@@ -18,31 +19,31 @@ export class History {
   /** @type {{from: number, points: Map<string, Api.ConcurrencyPoint[]>, source: string} | undefined} */
   records;
 
-  // resume begins anew after a break, for which only the records can speak.
+  // resume discards the live data after a disconnect, because only the usage records can fill the gap.
   resume() {
     this.seen.clear();
     this.since = now();
     this.records = undefined;
   }
 
-  /** add notes one frame. @param {Api.PoolStatus[]} all */
+  /** add records the usage in one frame. @param {Api.PoolStatus[]} all */
   add(all) {
     const t = now();
-    for (const [key, pools] of [...grouped(all, versionKey)].slice(0, MOST_VERSIONS)) {
+    for (const [key, pools] of [...grouped(all, versionKey)].slice(0, MAX_VERSIONS)) {
       const points = this.seen.get(key) ?? [];
       this.seen.set(key, points);
       const [used, total] = [sum(pools, (p) => p.in_use), sum(pools.filter(counted), (p) => p.total)];
       if (points.at(-1)?.used !== used || points.at(-1)?.total !== total) points.push({ t, used, total });
-      if (points.length > MOST) { // the oldest two become one, and keep their peak
+      if (points.length > MAX_POINTS) { // merge the two oldest points and keep their peak
         points[0].used = Math.max(points[0].used, points[1].used);
         points.splice(1, 1);
       }
     }
   }
 
-  /** recall reads the records of the time before the page watched. @param {App} app */
+  /** recall fetches the usage records for the time before the page connected. @param {App} app */
   async recall(app) {
-    if (now() - this.since > DAY / 24 && this.records) { // move the day on
+    if (now() - this.since > DAY / 24 && this.records) { // advance the 24-hour window once an hour
       this.resume();
       this.add(app.status.pools);
     }
@@ -54,7 +55,7 @@ export class History {
       const answer = await get('/v1/usage/concurrency', { tenant: app.tenant, from: instant(from), step_ms: String(step), by_version: true });
       const source = `${age < DAY ? 'since the cluster began' : 'the last 24 hours'}, ${answer.truncated ? 'as far as this node has records' : 'by the records of usage'}`;
       this.records = { from, source, points: grouped(answer.points, versionKey) };
-    } catch { /* what the page saw is shown, and the heading says so */ }
+    } catch { /* the charts show live data only, and their heading says so */ }
     app.redraw();
   }
 

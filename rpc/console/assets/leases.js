@@ -1,19 +1,19 @@
-// Allocations: who holds what. Search, order, totals and pages are the server's work.
-import { h, say, button, card } from './dom.js';
+// The Leases section shows who holds seats. The server does the searching, sorting, totals and paging.
+import { h, setText, button, card } from './dom.js';
 import { NO_LICENCE, joined, number, plural, seats, span, when } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
-import { several, tenantColumn } from './pools.js';
+import { multiTenant, tenantColumn } from './pools.js';
 import { Table, actionColumn } from './table.js';
-import { Filters, choice, offer, searchField, showField } from './filters.js';
+import { Filters, choice, setOptions, searchField, showField } from './filters.js';
 import { reader } from './reader.js';
-import { takeBack } from './takeback.js';
+import { revokeLease } from './takeback.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 
 const STATES = ['active', 'expiring', 'borrowed', 'lingering', 'quarantined'];
 const SIZES = [50, 100, 250, 1000];
-/** @type {Record<string, string>} the API's names of orders, where the address has others */
+/** @type {Record<string, string>} maps sort keys in the URL to the API's names, where they differ */
 const ORDERS = { seats: 'count', due: 'remaining' };
 
 /** @param {Api.LeaseEntry} l */
@@ -39,7 +39,7 @@ const columns = (app) => [
   actionColumn('Take back…', {
     shown: () => app.may('POST /v1/kill'),
     label: (l) => `Take back ${l.feature} from ${l.user || 'its holder'} on ${l.host || 'an unknown host'}, handle ${l.handle}`,
-    run: (l) => takeBack(app, l),
+    run: (l) => revokeLease(app, l),
   }),
 ];
 
@@ -50,11 +50,11 @@ export function leases(app) {
   const tenant = choice('tenant', { '': 'All tenants' });
   const state = choice('state', { '': 'Any state', ...Object.fromEntries(STATES.map((x) => [x, x])) });
   const size = choice('size', Object.fromEntries(SIZES.map((n) => [n, `${number(n)} a page`])));
-  const filters = new Filters({ Search: search, Feature: feature, Tenant: tenant, State: state, Page: size }, () => turnTo(1));
-  const table = new Table('Allocations', columns(app), { key: (l) => l.id, sorted: () => turnTo(1) });
+  const filters = new Filters({ Search: search, Feature: feature, Tenant: tenant, State: state, Page: size }, () => goToPage(1));
+  const table = new Table('Allocations', columns(app), { key: (l) => l.id, sorted: () => goToPage(1) });
   const count = h('span', { class: 'muted' });
-  const back = button('Previous', () => turnTo(page - 1, true));
-  const next = button('Next', () => turnTo(page + 1, true));
+  const back = button('Previous', () => goToPage(page - 1, true));
+  const next = button('Next', () => goToPage(page + 1, true));
   const pager = h('div', { class: 'pager', role: 'navigation', 'aria-label': 'Pages of allocations' }, back, next);
   const list = reader(app, { call: 'GET /v1/leases', what: 'who holds seats', ask, draw }, table.el, pager);
   let page = 1;
@@ -62,7 +62,7 @@ export function leases(app) {
   const offset = () => (page - 1) * Number(size.value);
 
   /** @param {number} to @param {boolean} [step] */
-  function turnTo(to, step) {
+  function goToPage(to, step) {
     page = Math.max(1, to);
     app.address({ ...filters.params(), ...table.params(), page: page > 1 ? String(page) : '' }, step);
     list.load();
@@ -78,13 +78,13 @@ export function leases(app) {
   /** @param {Api.LeasesResponse} answer */
   function draw({ leases: found, totals }) {
     const all = totals?.leases ?? found.length;
-    if (!found.length && page > 1) turnTo(Math.min(page - 1, Math.ceil(all / Number(size.value)))); // the last page has emptied
+    if (!found.length && page > 1) goToPage(Math.min(page - 1, Math.ceil(all / Number(size.value)))); // this page no longer has any rows
     table.set(found);
     back.disabled = page === 1;
     next.disabled = offset() + found.length >= all;
     pager.hidden = back.disabled && next.disabled;
     const range = pager.hidden ? '' : `${number(offset() + 1)}–${number(offset() + found.length)} of `;
-    say(count, totals?.leases ? `${range}${plural(all, 'allocation')}, ${plural(Number(totals.seats), 'seat')}, ${plural(totals.users, 'user')}` : '');
+    setText(count, totals?.leases ? `${range}${plural(all, 'allocation')}, ${plural(Number(totals.seats), 'seat')}, ${plural(totals.users, 'user')}` : '');
     if (found.length && !totals) return 'The leader runs an older release: until it is upgraded, only the first page is shown, unsorted.';
     if (found.length) return app.may('POST /v1/kill') ? '' : `To take a seat back, sign in with a token of the role operator; this one is ${app.frame.who.role}.`;
     if (!app.status.pools.length) return NO_LICENCE;
@@ -102,10 +102,10 @@ export function leases(app) {
     },
     update() {
       const { pools, leases: held } = app.status;
-      offer(feature, pools.map((p) => p.feature));
-      offer(tenant, pools.map((p) => p.tenant));
-      showField(tenant, several(app.status) || Boolean(tenant.value));
-      // A change of what is taken is shown at once, not at the next load.
+      setOptions(feature, pools.map((p) => p.feature));
+      setOptions(tenant, pools.map((p) => p.tenant));
+      showField(tenant, multiTenant(app.status) || Boolean(tenant.value));
+      // Reload immediately when the seat counts change, instead of waiting for the next interval.
       const before = taken;
       taken = [held, ...pools.map((p) => p.in_use)].join();
       if (before && before !== taken) list.load();

@@ -1,5 +1,5 @@
-// Applying a licence: drop the vendor's file, see what it changes, agree.
-import { h, say, mark, button, facts } from './dom.js';
+// License upload. The user drops the vendor's file, reviews the changes and confirms them.
+import { h, setText, setAttr, button, facts } from './dom.js';
 import { dayIn, lastDay, number, plural } from './format.js';
 import { Problem, post } from './api.js';
 import { grouped, sum, versionKey } from './pools.js';
@@ -7,16 +7,16 @@ import { Table } from './table.js';
 import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
 
-const MOST_BYTES = 700 << 10; // as base64 it has to fit into a request; the node has the exact limit
+const MAX_BYTES = 700 << 10; // the file must fit in a request as base64; the node enforces the exact limit
 
 /** @param {File} file */
 async function encode(file) {
-  if (!file.size || file.size > MOST_BYTES) throw new Problem(0, { message: `it is ${file.size ? 'too large for a licence' : 'empty'}; choose the signed file of the vendor` });
+  if (!file.size || file.size > MAX_BYTES) throw new Problem(0, { message: `it is ${file.size ? 'too large for a licence' : 'empty'}; choose the signed file of the vendor` });
   const bytes = await file.arrayBuffer().catch(() => { throw new Problem(0, { message: 'it cannot be read' }); });
   return btoa(Array.from(new Uint8Array(bytes), (b) => String.fromCharCode(b)).join(''));
 }
 
-/** terms is what the pools of one version give, in words. @param {Api.PoolStatus[]} pools */
+/** terms describes the seats and expiry dates of the pools of one feature version. @param {Api.PoolStatus[]} pools */
 function terms(pools = []) {
   const total = sum(pools, (p) => p.total);
   const ends = pools.flatMap((p) => p.ends.map((e) => (e.seats < total && !p.uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)));
@@ -69,22 +69,23 @@ export function dropZone(app) {
   /** @param {FileList | null | undefined} files */
   async function take(files) {
     const [file, second] = files ?? [];
-    say(wrong, second && 'Drop one file at a time.');
+    setText(wrong, second && 'Drop one file at a time.');
     if (!file || second || document.querySelector('dialog[open]')) return;
     try {
       await review(app, await encode(file));
     } catch (err) {
-      say(wrong, `${file.name} cannot be applied: ${app.explain(err)}`);
+      setText(wrong, `${file.name} cannot be applied: ${app.explain(err)}`);
     }
     input.value = ''; // so that the same file can be chosen again
   }
   input.addEventListener('change', () => take(input.files));
-  // The whole section takes the file: next to the zone, the browser would leave the page for it.
+  // Accept a drop anywhere in the section. Otherwise, if the user missed the drop zone, the browser would navigate to
+  // the file.
   for (const type of /** @type {const} */ (['dragover', 'dragleave', 'drop'])) {
     document.addEventListener(type, (e) => {
       if (!el.isConnected || !e.dataTransfer?.types.includes('Files')) return;
       e.preventDefault();
-      mark(el, 'data-over', type === 'dragover');
+      setAttr(el, 'data-over', type === 'dragover');
       if (type === 'drop') take(e.dataTransfer.files);
     });
   }

@@ -1,5 +1,5 @@
-// Licences: what is installed, and what ends soon.
-import { h, say, card } from './dom.js';
+// The Licenses section lists the installed licenses and highlights those that expire soon.
+import { h, setText, card } from './dom.js';
 import { NO_LICENCE, dayIn, howSoon, joined, lastDay, number, plural, setting, words } from './format.js';
 import { get } from './api.js';
 import { ending, endsOf, tenantColumn, today } from './pools.js';
@@ -14,7 +14,8 @@ import { dropZone } from './licence-apply.js';
 const SHOWN = 500;
 
 /**
- * levelOf colours a line only if the overview has a finding for its end: a renewed one is calm.
+ * levelOf returns the severity of a license entry's expiry. An entry is highlighted only if the overview has an alert
+ * for that expiry, so a renewed entry is not.
  * @param {Api.StatusResponse} status @param {string} tenant @param {Api.LicenseFeature} line
  */
 function levelOf(status, tenant, line) {
@@ -52,12 +53,12 @@ export function licences(app) {
   /** @param {Api.LicenseListResponse} answer */
   function draw({ licenses }) {
     const lines = licenses.flatMap((licence) => licence.features.map((l) => ({ ...l, licence, tenant: licence.tenant, level: levelOf(app.status, licence.tenant, l) })));
-    const meant = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.licence.id, l.licence.vendor, l.tenant, l.state));
-    table.set(meant.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || a.feature.localeCompare(b.feature)), SHOWN);
+    const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.licence.id, l.licence.vendor, l.tenant, l.state));
+    table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || a.feature.localeCompare(b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
-    say(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'line')} to renew`));
-    if (!meant.length) return lines.length ? 'No line is like that.' : NO_LICENCE;
-    return meant.length > SHOWN ? `${number(meant.length - SHOWN)} more end later: filter to see them` : '';
+    setText(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'line')} to renew`));
+    if (!matching.length) return lines.length ? 'No line is like that.' : NO_LICENCE;
+    return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more end later: filter to see them` : '';
   }
   return {
     parts: [card('Licences', app.may('GET /v1/licenses') && [count, filters.el], app.may('POST /v1/licenses') && dropZone(app), list.el)],

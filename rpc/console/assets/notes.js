@@ -1,11 +1,11 @@
-// Findings that were put aside. The cluster keeps the notes, so all viewers see the same.
+// Silenced alerts. Each silence is stored as a note in the cluster, so it applies to all users.
 import { get, post } from './api.js';
 /** @import { App } from './app.js' */
 /** @import { Finding } from './verdict.js' */
 
-const MOST_TENANTS = 20; // one call each
+const MAX_TENANTS = 20; // each tenant takes one request
 
-/** With the level in its key, a finding comes back when it gets worse. @param {Finding} f */
+/** keyOf includes the severity in the note's key, so that a silenced alert reappears if it gets worse. @param {Finding} f */
 const keyOf = (f) => `finding/${f.level}/${f.key}`;
 
 export class Notes {
@@ -24,8 +24,8 @@ export class Notes {
   async load() {
     if (!this.app.may('GET /v1/notes') || this.app.frame.stale) return;
     const tenants = new Set([this.app.oneTenant, ...this.app.findings.map((f) => this.tenantOf(f))]);
-    // A finding whose note cannot be read is shown, which is the safe side.
-    await Promise.allSettled([...tenants].slice(0, MOST_TENANTS).map(async (tenant) => this.byTenant.set(tenant, (await get('/v1/notes', { tenant })).notes)));
+    // If the notes cannot be read, the alerts are shown. That is safer than hiding them.
+    await Promise.allSettled([...tenants].slice(0, MAX_TENANTS).map(async (tenant) => this.byTenant.set(tenant, (await get('/v1/notes', { tenant })).notes)));
     this.app.redraw();
   }
 

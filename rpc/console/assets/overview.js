@@ -1,9 +1,9 @@
-// Overview: the three answers, then each pool, then the day.
-import { h, say, mark, card, legend, Rows } from './dom.js';
+// The Overview section has three summary tiles, the alerts, a table of pools and charts of the last 24 hours.
+import { h, setText, setAttr, card, legend, Rows } from './dom.js';
 import { DAY, NO_LICENCE, instant, joined, lastDay, nodeName, number, plural, unlessZero } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
-import { allocationsOf, counted, ending, endsOf, free, several, sum, versionKey } from './pools.js';
+import { allocationsOf, counted, ending, endsOf, free, multiTenant, sum, versionKey } from './pools.js';
 import { Table } from './table.js';
 import { Filters, matches, searchField } from './filters.js';
 import { findings } from './findings.js';
@@ -11,7 +11,7 @@ import { spark, plot } from './chart.js';
 /** @import { App, View } from './app.js' */
 /** @import { Column } from './table.js' */
 
-const SHOWN = 100; // pools in the table at once
+const SHOWN = 100; // the maximum number of pools in the table
 const PLOTS = 8;
 
 /** @param {string} label @param {HTMLElement} foot */
@@ -20,14 +20,14 @@ function tile(label, foot) {
   const more = h('p', { class: 'muted' });
   /** @param {string} answer @param {string | false} level @param {string} detail */
   function set(answer, level, detail) {
-    say(value, answer);
-    mark(value, 'data-level', level);
-    say(more, detail);
+    setText(value, answer);
+    setAttr(value, 'data-level', level);
+    setText(more, detail);
   }
   return { el: h('section', { class: 'tile', 'aria-label': label }, h('h2', { text: label }), value, more, foot), set };
 }
 
-// bar shows the used, late and reserved parts of some pools.
+// bar creates a stacked bar that shows the used, overdue and reserved seats of one or more pools.
 function bar() {
   const parts = ['used', 'late', 'kept'].map((kind) => h('i', { class: kind }));
   const el = h('span', { class: 'bar', role: 'img' }, parts);
@@ -37,7 +37,7 @@ function bar() {
     const late = Math.min(used, sum(pools, (p) => p.expiring));
     [used - late, late, kept].forEach((n, i) => { parts[i].style.width = `${(n / Math.max(total, used + kept, 1)) * 100}%`; });
     el.hidden = !pools.some(counted);
-    mark(el, 'aria-label', `${used} of ${total} in use, ${late} late, ${kept} reserved, ${sum(pools, free)} free`);
+    setAttr(el, 'aria-label', `${used} of ${total} in use, ${late} late, ${kept} reserved, ${sum(pools, free)} free`);
   }
   return { el, update };
 }
@@ -46,14 +46,14 @@ function nodeChip() {
   const el = h('li');
   /** @param {Api.NodeStatus} n */
   function update(n) {
-    say(el, `${nodeName(n.id)}${n.role === 'follower' ? '' : ` ${n.role}`}`);
-    mark(el, 'data-role', n.role);
+    setText(el, `${nodeName(n.id)}${n.role === 'follower' ? '' : ` ${n.role}`}`);
+    setAttr(el, 'data-role', n.role);
   }
   return { el, update };
 }
 
 /** @param {App} app */
-function answers(app) {
+function summaryTiles(app) {
   const chips = h('ul', { class: 'chips', 'aria-label': 'Nodes' });
   const nodes = new Rows(chips, (n) => n.id, nodeChip);
   const share = bar();
@@ -80,7 +80,7 @@ function answers(app) {
   function drawState() {
     const serious = app.findings.filter((f) => f.level !== 'note');
     const open = serious.filter((f) => !app.notes.of(f));
-    // Nobody may read "No" off a page that hears nothing.
+    // A disconnected page must not claim that there are no alerts.
     if (app.link.state === 'lost') state.set('Not known', 'bad', 'This node does not answer; below is what it said last.');
     else if (open.length) state.set(plural(open.length, 'thing'), open.some((f) => f.level === 'bad') ? 'bad' : 'warn', open[0].text);
     else if (serious.length) state.set('Nothing new', 'ok', `${plural(serious.length, 'finding is', 'findings are')} put aside.`);
@@ -91,7 +91,7 @@ function answers(app) {
     if (!app.may('GET /v1/denials')) return;
     const answer = await get('/v1/denials', { tenant: app.tenant, from: instant(now() - DAY), totals: true, page_size: 1 }).catch(() => null);
     const count = Number(answer?.totals?.true_denials ?? 0);
-    say(denied, `${plural(count, 'true denial')} in the last 24 hours`);
+    setText(denied, `${plural(count, 'true denial')} in the last 24 hours`);
     denied.hidden = !count;
   }
   return { el: h('div', { class: 'tiles' }, leader.el, seats.el, state.el), load, update() { drawLeader(); drawSeats(); drawState(); } };
@@ -111,7 +111,7 @@ function columns(app) {
   };
   return [
     { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => allocationsOf(app.status, p),
-      detail: (p) => joined(p.version, several(app.status) && p.tenant, p.vendor) },
+      detail: (p) => joined(p.version, multiTenant(app.status) && p.tenant, p.vendor) },
     { name: 'Share in use', kind: 'wide', by: 'use', value: fullness, make: bar },
     { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', not counted' : ` of ${number(p.total)}`) },
     { name: 'Free', kind: 'num strong', by: 'free', value: (p) => (p.uncounted ? Infinity : free(p)), text: (p) => (counted(p) ? number(free(p)) : ''),
@@ -128,48 +128,48 @@ function columns(app) {
 
 /** @param {App} app @returns {View} */
 export function overview(app) {
-  const top = answers(app);
+  const top = summaryTiles(app);
   const look = findings(app);
   const search = searchField('filter', 'Filter features');
   const filters = new Filters({ 'Filter features': search }, changed);
-  // Pools of one version may differ in terms that the status does not show.
+  // The row key includes the index, because two pools of one version can differ only in terms that the status omits.
   const table = new Table('Seats for each feature', columns(app), { key: (p) => `${versionKey(p)}/${app.status.pools.indexOf(p)}`, sorted: changed });
   const colours = legend({ used: 'in use', late: 'heartbeat late', kept: 'reserved', free: 'free' });
   const rest = h('p', { class: 'empty', role: 'status' });
   const plots = h('div', { class: 'plots' });
   const curves = new Rows(plots, versionKey, (/** @type {Api.PoolStatus} */ p) => {
-    const curve = plot(p.feature, joined(p.version, several(app.status) && p.tenant));
+    const curve = plot(p.feature, joined(p.version, multiTenant(app.status) && p.tenant));
     return { el: curve.el, update: (q) => curve.update(app.past.day(q)) };
   });
   const source = h('span', { class: 'muted' });
   const day = card('Over the day', source, plots, legend({ curve: 'seats in use', total: 'seats licensed' }));
 
-  let sought = ''; // as in the address: a frame may come while it is typed
+  let query = ''; // the applied filter; the field itself may be half typed when a frame arrives
 
   function changed() {
-    sought = search.value.trim();
+    query = search.value.trim();
     app.address({ ...filters.params(), ...table.params() });
     drawPools();
   }
 
   function drawPools() {
     const { pools } = app.status;
-    const meant = pools.filter((p) => matches(sought, p.feature, p.version, p.vendor, p.tenant));
-    table.set(meant, SHOWN);
-    colours.hidden = !meant.length;
-    if (meant.length) say(rest, meant.length > SHOWN ? `${number(meant.length - SHOWN)} more: filter to see them` : '');
-    else say(rest, pools.length ? `No feature has “${sought}” in its name.` : NO_LICENCE);
-    // The fullest, but in the order of their names: a plot must not move while one reads it.
-    const fullest = new Set(meant.filter((p) => p.total > 0).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
-    curves.set(meant.filter((p) => fullest.has(p)));
+    const matching = pools.filter((p) => matches(query, p.feature, p.version, p.vendor, p.tenant));
+    table.set(matching, SHOWN);
+    colours.hidden = !matching.length;
+    if (matching.length) setText(rest, matching.length > SHOWN ? `${number(matching.length - SHOWN)} more: filter to see them` : '');
+    else setText(rest, pools.length ? `No feature has “${query}” in its name.` : NO_LICENCE);
+    // Chart the most heavily used pools, but order them by name so that a chart does not move while someone reads it.
+    const fullest = new Set(matching.filter((p) => p.total > 0).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
+    curves.set(matching.filter((p) => fullest.has(p)));
     day.hidden = !fullest.size;
-    say(source, app.past.source());
+    setText(source, app.past.source());
   }
 
   return {
     parts: [top.el, look.el, card('Seats', filters.el, table.el, colours, rest), day],
     every: 30_000,
-    show(params) { filters.restore(params); table.restore(params); sought = search.value; },
+    show(params) { filters.restore(params); table.restore(params); query = search.value; },
     update() { top.update(); look.update(); drawPools(); },
     load() { top.load(); app.notes.load(); app.past.recall(app); },
   };

@@ -1,24 +1,24 @@
-// The card of seatkeeper plan: the recorded demand, replayed with other numbers of seats.
-import { h, say, card, labelled } from './dom.js';
+// The capacity planning card. Like "seatkeeper plan", it replays recorded demand against different seat counts.
+import { h, setText, card, labelled } from './dom.js';
 import { GAP, decimal, joined, number, plural, signed, when } from './format.js';
 import { post } from './api.js';
-import { counted, featureKey, several } from './pools.js';
+import { counted, featureKey, multiTenant } from './pools.js';
 import { Table } from './table.js';
-import { choice, offer } from './filters.js';
+import { choice, setOptions } from './filters.js';
 import { meter } from './chart.js';
 /** @import { App } from './app.js' */
 /** @import { Filter } from './usage.js' */
 
 const TITLE = 'How many seats are enough?';
-const MOST_COUNTS = 32;
+const MAX_COUNTS = 32;
 
-/** countsOf reads "6..14" or "5, 10, 20"; null if it is neither. @param {string} text */
+/** countsOf parses seat counts such as "6..14" or "5, 10, 20". It returns null if the text is invalid. @param {string} text */
 function countsOf(text) {
   const counts = [];
   for (const part of text.split(',').filter((x) => x.trim())) {
     const [, low, high = low] = /^\s*(\d{1,7})\s*(?:(?:\.\.|-|–)\s*(\d{1,7})\s*)?$/.exec(part) ?? [];
     const length = Number(high) - Number(low) + 1;
-    if (!(length > 0 && counts.length + length <= MOST_COUNTS)) return null;
+    if (!(length > 0 && counts.length + length <= MAX_COUNTS)) return null;
     counts.push(...Array.from({ length }, (_, i) => Number(low) + i));
   }
   return counts;
@@ -48,17 +48,17 @@ function result(feature, { outcomes, licensed, recommended, recorded, requests, 
 
 /** @param {App} app @param {() => Filter} filter */
 export function plan(app, filter) {
-  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.notFor('plans') })), update() {} };
+  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.deniedMessage('plans') })), update() {} };
   const feature = choice('plan-feature', { '': 'Choose one' });
   feature.required = true;
   const seats = h('input', { id: 'plan-seats', placeholder: 'such as 6..14', autocomplete: 'off' });
-  seats.addEventListener('input', () => seats.setCustomValidity(countsOf(seats.value) ? '' : `Write 6..14 or 5, 10, 20: up to ${MOST_COUNTS} numbers.`));
+  seats.addEventListener('input', () => seats.setCustomValidity(countsOf(seats.value) ? '' : `Write 6..14 or 5, 10, 20: up to ${MAX_COUNTS} numbers.`));
   const price = h('input', { id: 'plan-price', type: 'number', min: 0, step: 'any', placeholder: 'optional' });
   const start = h('button', { type: 'submit', class: 'main', text: 'Replay' });
   const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Seats to try', seats), labelled('Price of a seat', price), start);
   const progress = h('p', { class: 'empty', role: 'status', text: 'Replays all requests of the period chosen above with other numbers of seats.' });
   const shown = h('div', { 'aria-live': 'polite' });
-  const nameOf = (/** @type {Api.PoolStatus} */ p) => (several(app.status) ? featureKey(p) : p.feature);
+  const nameOf = (/** @type {Api.PoolStatus} */ p) => (multiTenant(app.status) ? featureKey(p) : p.feature);
 
   async function replay() {
     const name = feature.value;
@@ -66,19 +66,19 @@ export function plan(app, filter) {
     const { from, to } = filter();
     const request = { tenant: pool?.tenant, feature: pool?.feature ?? name, from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value) };
     let answer;
-    do { // the node holds each call for a second, and goes on with the same request
-      say(progress, `Replaying… ${answer ? `${answer.replayed} done` : ''}`);
+    do { // each call waits up to a second; repeating the same request continues the computation
+      setText(progress, `Replaying… ${answer ? `${answer.replayed} done` : ''}`);
       answer = await post('/v1/plan', request);
     } while (!answer.done);
-    say(progress, [!answer.requests && `Nobody asked for ${name} in this period.`, answer.truncated && GAP].filter(Boolean).join(' '));
+    setText(progress, [!answer.requests && `Nobody asked for ${name} in this period.`, answer.truncated && GAP].filter(Boolean).join(' '));
     if (answer.requests) shown.append(...result(name, answer));
   }
   form.addEventListener('submit', async (e) => {
     e.preventDefault();
     start.disabled = true;
     shown.replaceChildren();
-    await replay().catch((err) => say(progress, `No plan: ${app.explain(err)}`));
+    await replay().catch((err) => setText(progress, `No plan: ${app.explain(err)}`));
     start.disabled = false;
   });
-  return { el: card(TITLE, null, form, shown, progress), update: () => offer(feature, app.status.pools.filter(counted).map(nameOf)) };
+  return { el: card(TITLE, null, form, shown, progress), update: () => setOptions(feature, app.status.pools.filter(counted).map(nameOf)) };
 }

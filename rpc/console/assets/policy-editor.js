@@ -1,8 +1,9 @@
-// Editing a policy as the YAML of seatkeeper policy apply, with the cluster's check next to it.
-import { h, byId, say, button, card, labelled, report } from './dom.js';
+// The policy editor. It uses the same YAML as "seatkeeper policy apply" and shows the cluster's validation results
+// beside the text.
+import { h, byId, setText, button, card, labelled, report } from './dom.js';
 import { plural } from './format.js';
 import { get, post } from './api.js';
-import { TYPING } from './filters.js';
+import { DEBOUNCE } from './filters.js';
 import { confirm } from './dialog.js';
 import { statements } from './rules.js';
 /** @import { App } from './app.js' */
@@ -31,8 +32,8 @@ export class PolicyEditor {
   text = h('textarea', { id: 'policy-text', spellcheck: 'false', autocapitalize: 'off', wrap: 'off', rows: 18 });
   summary = h('p', { id: 'policy-check', role: 'status' });
   findings = h('ul', { class: 'checked' });
-  apply = button('Apply…', () => this.review().catch((err) => say(this.summary, `That failed: ${this.app.explain(err)}`)), 'main');
-  /** @type {Api.Policy | null | undefined} what the text says, once it is checked and has no error */
+  apply = button('Apply…', () => this.review().catch((err) => setText(this.summary, `That failed: ${this.app.explain(err)}`)), 'main');
+  /** @type {Api.Policy | null | undefined} the parsed policy, once it has passed validation */
   checked;
   opened = { text: '', version: '' };
 
@@ -46,7 +47,7 @@ export class PolicyEditor {
     this.text.addEventListener('input', () => {
       this.apply.disabled = true;
       clearTimeout(typing);
-      typing = setTimeout(() => this.check(), 2 * TYPING);
+      typing = setTimeout(() => this.check(), 2 * DEBOUNCE);
     });
     window.addEventListener('beforeunload', (e) => { if (!this.el.hidden && this.text.value !== this.opened.text) e.preventDefault(); });
   }
@@ -76,17 +77,17 @@ export class PolicyEditor {
     const text = this.text.value;
     this.apply.disabled = true;
     const answer = await post('/v1/policy/check', { tenant: this.app.oneTenant, text }).catch((err) => this.app.explain(err));
-    if (text !== this.text.value) return; // another check follows
+    if (text !== this.text.value) return; // the text has changed, so a newer check is coming
     if (typeof answer === 'string') {
-      say(this.summary, `Not checked: ${answer}`);
+      setText(this.summary, `Not checked: ${answer}`);
       this.findings.replaceChildren(h('li', null, button('Retry', () => this.check())));
       return;
     }
     const [errors, warnings, fine] = SEVERITIES.map((severity) => answer.findings.filter((f) => f.severity === severity));
     this.checked = errors.length ? null : answer.policy;
     this.apply.disabled = !this.checked;
-    if (errors.length) say(this.summary, `It would be refused: ${plural(errors.length, 'error')}.`);
-    else say(this.summary, `It can be applied${warnings.length ? `, with ${plural(warnings.length, 'warning')}` : ''}.`);
+    if (errors.length) setText(this.summary, `It would be refused: ${plural(errors.length, 'error')}.`);
+    else setText(this.summary, `It can be applied${warnings.length ? `, with ${plural(warnings.length, 'warning')}` : ''}.`);
     this.findings.replaceChildren(...[...errors, ...warnings, ...fine].slice(0, LISTED).map((f) => this.item(f)));
   }
 
@@ -96,7 +97,7 @@ export class PolicyEditor {
       h('div', null, h('p', { text: means }), h('p', { class: 'muted', text: now })), button(`line ${line}`, () => this.select(line), 'other'));
   }
 
-  /** @param {number} line from 1 */
+  /** @param {number} line starting at 1 */
   select(line) {
     const lines = this.text.value.split('\n');
     const end = lines.slice(0, line).join('\n').length;
@@ -105,20 +106,20 @@ export class PolicyEditor {
     this.text.scrollTop = (this.text.scrollHeight * line) / lines.length - this.text.clientHeight / 2;
   }
 
-  // review compares with the policy in place now, and replaces that version only.
+  // review shows the differences from the current policy. The update succeeds only if that version is still current.
   async review() {
     const { app, checked: policy } = this;
     if (!policy) return;
     const tenant = app.oneTenant;
     const { policy: current } = await get('/v1/policy', { tenant });
-    const overtaken = current?.version !== this.opened.version;
+    const conflict = current?.version !== this.opened.version;
     const run = async () => {
       const { version, unchanged } = await post('/v1/policy', { tenant, policy, expected_version: current?.version });
       this.close();
       return unchanged ? 'The policy says this already' : `Applied: version ${version} of the policy of tenant ${tenant}`;
     };
-    confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Go on editing', danger: overtaken, run },
-      overtaken && h('p', { class: 'error', text: 'Somebody else has changed the policy since you began. Yours replaces theirs, as listed here.' }),
+    confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Go on editing', danger: conflict, run },
+      conflict && h('p', { class: 'error', text: 'Somebody else has changed the policy since you began. Yours replaces theirs, as listed here.' }),
       difference(current, policy));
   }
 }

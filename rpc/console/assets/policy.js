@@ -1,8 +1,8 @@
-// Policy: the rules and groups of one tenant.
-import { h, say, button, card } from './dom.js';
+// The Policy section shows the rules and groups of one tenant.
+import { h, setText, button, card } from './dom.js';
 import { joined, unlessZero, words } from './format.js';
 import { get } from './api.js';
-import { several } from './pools.js';
+import { multiTenant } from './pools.js';
 import { Table } from './table.js';
 import { reader } from './reader.js';
 import { amount, features, ofVendor, whom } from './rules.js';
@@ -39,11 +39,11 @@ export function policy(app) {
     rules.set(p.rules, SHOWN);
     groups.set(p.groups, SHOWN);
     groupCard.hidden = !p.groups.length;
-    say(whose, joined(`tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
+    setText(whose, joined(`tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
     return [
       !p.rules.length && 'No rule: everybody may use all there is.',
       Math.max(p.rules.length, p.groups.length) > SHOWN && `These are the first ${SHOWN}. All of them: seatkeeper policy show.`,
-      several(app.status, [p]) && 'Each tenant has its own policy: choose another in the header.',
+      multiTenant(app.status, [p]) && 'Each tenant has its own policy: choose another in the header.',
     ].filter(Boolean).join(' ');
   }
   return {

@@ -1,8 +1,8 @@
-// What the figures of a pool mean.
+// Helpers that interpret the status of a pool.
 import { now } from './clock.js';
 import { DAY, howSoon, lastDay, number } from './format.js';
 
-const SOON = 30 * DAY; // before its end a licence is worth a line
+const SOON = 30 * DAY; // a license that expires within this time raises an alert
 const URGENT = 7 * DAY;
 
 /** @param {{tenant: string, feature: string}} p */
@@ -10,14 +10,15 @@ export const featureKey = (p) => `${p.tenant}/${p.feature}`;
 /** @param {{tenant: string, feature: string, version: string}} p */
 export const versionKey = (p) => `${featureKey(p)}/${p.version}`;
 
-/** counted pools can run out. @param {Api.PoolStatus} p */
+/** counted reports whether a pool has a limited number of seats. @param {Api.PoolStatus} p */
 export const counted = (p) => p.total > 0 && !p.uncounted;
 
 /** @param {Api.PoolStatus} p */
 export const free = (p) => p.free ?? Math.max(0, p.total - p.in_use - p.reserved - p.held_back);
 
 /**
- * endsOf also reads the pool of an older leader, which says neither what is free nor what is renewed.
+ * endsOf returns the expiries of a pool's seats. A leader on an older release reports neither free seats nor
+ * renewals, so in that case the result is derived from the pool's expiry date.
  * @param {Api.PoolStatus} p @returns {Api.PoolEnd[]}
  */
 export function endsOf(p) {
@@ -25,13 +26,16 @@ export function endsOf(p) {
   return [{ seats: p.total, at: p.expiry, tz: p.tz, grace_end: p.grace_end }];
 }
 
-/** mirrorOf names the mirror that has this project or instance id, if any. @param {string} name */
+/**
+ * mirrorOf returns the name of the mirror that owns a project or instance ID, or undefined if no mirror does.
+ * @param {string} name
+ */
 export const mirrorOf = (name) => /^mirror:(.+)/.exec(name)?.[1];
 
 /** @template T @param {T[]} list @param {(item: T) => number} value */
 export const sum = (list, value) => list.reduce((n, item) => n + value(item), 0);
 
-/** grouped keeps the order of the list. @template T @param {T[]} list @param {(item: T) => string} key */
+/** grouped groups items by key and preserves their order. @template T @param {T[]} list @param {(item: T) => string} key */
 export function grouped(list, key) {
   /** @type {Map<string, T[]>} */
   const groups = new Map(list.map((item) => [key(item), []]));
@@ -40,28 +44,28 @@ export function grouped(list, key) {
 }
 
 /**
- * several reports whether the page shows more than one tenant, so that each thing needs its tenant's name.
- * @param {Api.StatusResponse} status its pools are in the order of their tenants
- * @param {{tenant: string}[]} items what is shown with them
+ * multiTenant reports whether the page shows more than one tenant, in which case each item must name its tenant.
+ * @param {Api.StatusResponse} status its pools are sorted by tenant
+ * @param {{tenant: string}[]} items other items shown on the same page
  */
-export const several = ({ pools }, items = []) => new Set([...pools.slice(0, 1), ...pools.slice(-1), ...items].map((x) => x.tenant)).size > 1;
+export const multiTenant = ({ pools }, items = []) => new Set([...pools.slice(0, 1), ...pools.slice(-1), ...items].map((x) => x.tenant)).size > 1;
 
 /** @param {{status: Api.StatusResponse}} app */
 export const tenantColumn = (app) => ({
   name: 'Tenant',
   kind: 'tenant',
   text: (/** @type {{tenant: string}} */ item) => item.tenant,
-  shown: (/** @type {{tenant: string}[]} */ items) => several(app.status, items),
+  shown: (/** @type {{tenant: string}[]} */ items) => multiTenant(app.status, items),
 });
 
-/** allocationsOf is the address of the holders of a pool. @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
-export const allocationsOf = (status, p) => `#allocations?${new URLSearchParams({ feature: p.feature, ...(several(status) && { tenant: p.tenant }) })}`;
+/** allocationsOf returns the URL of the list of a pool's leases. @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
+export const allocationsOf = (status, p) => `#allocations?${new URLSearchParams({ feature: p.feature, ...(multiTenant(status) && { tenant: p.tenant }) })}`;
 
-/** today is the instant that the cluster judges licences by. @param {Api.StatusResponse} status */
+/** today returns the time that the cluster uses to check license dates. @param {Api.StatusResponse} status */
 export const today = (status) => Date.parse(status.calendar) || now();
 
 /**
- * ending words an end of seats that are not renewed; its level is empty while it is far.
+ * ending describes the expiry of seats that have not been renewed. The level is empty if the expiry is still far off.
  * @param {Api.StatusResponse} status @param {Api.PoolStatus} p @param {Api.PoolEnd} end
  * @returns {{level: 'bad' | 'warn' | '', text: string, date: string}}
  */

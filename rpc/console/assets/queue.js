@@ -1,14 +1,14 @@
-// Queue: who waits, and what is booked for jobs.
+// The Queue section shows the wait queue and the seats booked for jobs.
 import { h, card, facts } from './dom.js';
 import { number, span, unlessZero, when } from './format.js';
 import { call, get } from './api.js';
-import { several, tenantColumn } from './pools.js';
+import { multiTenant, tenantColumn } from './pools.js';
 import { Table, actionColumn } from './table.js';
 import { reader } from './reader.js';
 import { confirm } from './dialog.js';
 /** @import { App, View } from './app.js' */
 
-const MOST = 200; // rows of a list: more than a person reads
+const MAX_ROWS = 200; // per list; nobody reads more rows than this
 
 /** @param {{items: {feature: string, version: string, count?: number}[]}} asked */
 const items = (asked) => asked.items.map(({ feature, version, count = 1 }) => `${count > 1 ? `${count} × ` : ''}${feature} ${version}`.trim()).join(', ');
@@ -17,10 +17,10 @@ const items = (asked) => asked.items.map(({ feature, version, count = 1 }) => `$
 const taken = (b) => b.items.map((x) => `${x.used} of ${x.count}`).join(', ');
 
 /** @param {App} app */
-const firstPage = (app) => ({ tenant: app.tenant, limit: MOST, stale: app.frame.stale });
+const firstPage = (app) => ({ tenant: app.tenant, limit: MAX_ROWS, stale: app.frame.stale });
 
 /** @param {App} app */
-function places(app) {
+function waiters(app) {
   /** @type {Table<Api.QueuePlace>} */
   const table = new Table('Queue', [
     { name: 'Feature', text: (/** @type {Api.QueuePlace} */ p) => items(p) },
@@ -31,7 +31,7 @@ function places(app) {
     { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => when(p.since) },
-    { name: 'Gives up in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only its scheduler knows
+    { name: 'Gives up in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
     actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), offered: (p) => Boolean(p.books),
       label: (p) => `Cancel booking ${p.books}`, run: (p) => cancelWaiting(app, p) }),
   ], { key: (p) => p.ticket });
@@ -53,7 +53,7 @@ function cancel(app, b, seats, effect) {
     return `Cancelled: booking ${b.id}`;
   }
   confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel the booking', no: 'Keep it', danger: true, run },
-    facts({ Job: b.id, Tenant: several(app.status, [b]) && b.tenant, ...seats, User: b.user }),
+    facts({ Job: b.id, Tenant: multiTenant(app.status, [b]) && b.tenant, ...seats, User: b.user }),
     h('p', { class: 'muted', text: effect }));
 }
 
@@ -93,6 +93,6 @@ function bookings(app) {
 
 /** @param {App} app @returns {View} */
 export function queue(app) {
-  const [waiting, booked] = [places(app), bookings(app)];
+  const [waiting, booked] = [waiters(app), bookings(app)];
   return { parts: [card('Queue', null, waiting.el), card('Bookings', null, booked.el)], every: 3000, load() { waiting.load(); booked.load(); } };
 }

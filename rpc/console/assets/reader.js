@@ -1,41 +1,42 @@
-// Reading a part of the page from the API, and saying so when it is empty, old or not for this role.
-import { h, say, mark, READING } from './dom.js';
+// Loads one part of the page from the API, and shows a message if the result is empty, stale or not allowed for the
+// user's role.
+import { h, setText, setAttr, LOADING } from './dom.js';
 import { minute } from './format.js';
 import { now } from './clock.js';
 /** @import { App } from './app.js' */
 
 /**
- * reader asks one question at a time. draw shows an answer and returns the line that stands below it.
+ * reader runs one request at a time. draw renders the response and returns the message to show below it.
  * @template T
  * @param {App} app
  * @param {{call: Api.Call, what: string, ask(): Promise<T>, draw(answer: T): string}} source
- * @param {HTMLElement[]} parts what draw fills
+ * @param {HTMLElement[]} parts the elements that draw fills in
  */
 export function reader(app, { call, what, ask, draw }, ...parts) {
   const body = h('div', { hidden: true }, parts);
-  const note = h('p', { class: 'empty', role: 'status', text: READING });
+  const note = h('p', { class: 'empty', role: 'status', text: LOADING });
   let shown = { address: '', at: 0 };
   let busy = false;
   let again = false;
 
   /** @param {string} text */
   function remark(text, wrong = false) {
-    say(note, text);
+    setText(note, text);
     note.classList.toggle('error', wrong);
   }
 
   async function read() {
     const address = location.hash;
-    mark(body, 'aria-busy', address !== shown.address);
+    setAttr(body, 'aria-busy', address !== shown.address);
     let answer;
     try {
       answer = await ask();
     } catch (err) {
-      body.hidden = address !== shown.address; // old rows must not stand under a new search
+      body.hidden = address !== shown.address; // do not show the previous search's rows as results of a new search
       remark(`${body.hidden ? 'Not shown now' : `As it was at ${minute(shown.at)}`}: ${app.explain(err)}`, true);
       return;
     } finally {
-      mark(body, 'aria-busy', false);
+      setAttr(body, 'aria-busy', false);
     }
     if (address !== location.hash) {
       again = body.isConnected;
@@ -48,7 +49,7 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
 
   async function load() {
     if (!app.may(call)) {
-      remark(app.notFor(what));
+      remark(app.deniedMessage(what));
       return;
     }
     again = busy;

@@ -1,4 +1,4 @@
-// The rules and groups of a policy in words.
+// Text descriptions of a policy's rules and groups.
 import { joined, number, plural, setting, words } from './format.js';
 
 /** @param {Api.PolicyRule} r */
@@ -12,7 +12,7 @@ export const features = (r) => (r.feature || 'all features') + ofVendor(r);
 
 const SEAT_RULES = new Set(['max', 'reserve', 'max_overdraft', 'soft_limit', 'borrow_low_water']);
 
-/** amount is what a rule sets, in its own unit. @param {Api.PolicyRule} r */
+/** amount formats a rule's value with its unit. @param {Api.PolicyRule} r */
 export function amount(r) {
   const time = Number(r.time_ms) ? setting(Number(r.time_ms)) : '';
   if (r.kind === 'max_borrow_hours') return `${number(r.seats)} h`;
@@ -20,7 +20,11 @@ export function amount(r) {
   return r.seats || SEAT_RULES.has(r.kind) ? plural(r.seats, 'seat') : time;
 }
 
-/** statements has a line for each thing that a policy says, so that two can be compared. @param {Api.Policy | null} [policy] */
+/**
+ * statements returns one line for each setting, group, member and rule of a policy, so that two policies can be
+ * compared.
+ * @param {Api.Policy | null} [policy]
+ */
 export function statements(policy) {
   if (!policy) return new Set();
   return new Set([

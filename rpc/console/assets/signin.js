@@ -1,8 +1,8 @@
-// Signing in, by a token or by OpenID Connect, and signing out.
-import { h, say } from './dom.js';
+// Sign-in with an access token or with single sign-on (OpenID Connect), and sign-out.
+import { h, setText } from './dom.js';
 import { get, post, token } from './api.js';
 
-// PENDING is where a tab keeps its sign-in while the person is at the provider.
+// PENDING is the sessionStorage key that holds the sign-in state while the user is at the identity provider.
 const PENDING = 'seatkeeper-signin';
 const redirect = `${location.origin}/ui/`;
 
@@ -15,7 +15,8 @@ async function goToProvider() {
   location.assign(url);
 }
 
-// finishSignIn takes the provider's answer out of the address, if there is one, and gets the token.
+// finishSignIn exchanges the authorization code in the URL, if there is one, for an access token. It removes the code
+// from the URL.
 async function finishSignIn() {
   const answer = new URLSearchParams(location.search);
   if (!answer.has('state')) return;
@@ -28,21 +29,22 @@ async function finishSignIn() {
   token.set(secret);
 }
 
-// The page waits for this, so that it starts with the token and at its own address.
+// Wait for the sign-in to finish, so that the page starts with the access token and at its original URL.
 const failed = await finishSignIn().then(() => '', failure);
 
-// What one token showed must not stay under another one, or under none.
+// Reload when another tab signs in or out, so that data loaded with the previous access token does not stay on
+// screen.
 token.onChange(() => location.reload());
 
 export async function signOut() {
-  const revoked = post('/v1/signout', {}); // takes the token along
+  const revoked = post('/v1/signout', {}); // sent before the access token is cleared
   token.set('');
-  await revoked.catch(() => {}); // without a leader it lasts until it expires, but this browser has forgotten it
+  await revoked.catch(() => {}); // without a leader, the access token stays valid until it expires, but this browser has deleted it
   location.reload();
 }
 
 /**
- * What to do about a token that is refused.
+ * advice explains what to do about a rejected access token.
  * @param {string} message
  * @param {number} status
  */
@@ -51,13 +53,13 @@ const advice = (message, status) => (status === 403
   : `The token was refused: ${message}. Paste the whole token, as it was shown when it was made (skt_…), or ask an admin for another one: seatkeeper token create --role viewer.`);
 
 /**
- * The dialog that is shown when the server asks for a token.
+ * signIn creates the dialog that is shown when the server requires an access token.
  * @param {(token: string) => void} enter
  */
 export function signIn(enter) {
   const field = h('input', {
     type: 'password', id: 'token', autocomplete: 'current-password', required: true, spellcheck: 'false',
-    pattern: '\\s*[ -~]+\\s*', title: 'A token begins with skt_', // other letters cannot be sent in a header
+    pattern: '\\s*[ -~]+\\s*', title: 'A token begins with skt_', // an HTTP header can carry only ASCII
   });
   const wrong = h('p', { class: 'error', role: 'alert' });
   const submit = h('button', { type: 'submit', class: 'main', text: 'Sign in' });
@@ -68,28 +70,28 @@ export function signIn(enter) {
     h('p', { class: 'muted', text: 'This browser remembers the sign-in. On a shared computer, sign out when you are done.' }),
     h('div', { class: 'buttons' }, submit));
   const el = h('dialog', { id: 'door', 'aria-labelledby': 'door-title' }, form);
-  el.addEventListener('cancel', (e) => e.preventDefault()); // there is nothing behind it
+  el.addEventListener('cancel', (e) => e.preventDefault()); // the page is empty until the user signs in
   form.addEventListener('submit', (e) => {
     e.preventDefault();
     if (field.value.trim()) enter(field.value.trim());
   });
-  asPerson.addEventListener('click', () => goToProvider().catch((err) => say(wrong, failure(err))));
+  asPerson.addEventListener('click', () => goToProvider().catch((err) => setText(wrong, failure(err))));
   return {
     el,
     /**
-     * @param {string} message why the token was refused; empty if there was none
+     * @param {string} message why the access token was rejected; empty if none was sent
      * @param {number} status
      */
     async open(message, status) {
       const { provider } = await get('/v1/signin', {}).catch(() => ({ provider: '' }));
       if (provider) {
-        say(asPerson, `Sign in with ${provider}`);
+        setText(asPerson, `Sign in with ${provider}`);
         offer.replaceChildren(asPerson);
-        say(submit, 'Sign in with the token');
+        setText(submit, 'Sign in with the token');
         submit.classList.remove('main');
       }
       const refused = provider && status === 401 ? 'Your sign-in has ended, or the token is not valid. Sign in again.' : advice(message, status);
-      say(wrong, failed || (message && refused));
+      setText(wrong, failed || (message && refused));
       if (!el.open) el.showModal();
       (provider ? asPerson : field).focus();
     },

@@ -1,5 +1,5 @@
-// The stream of frames. EventSource cannot send a token, so it is read by fetch.
-import { Problem, headers, refusal, status } from './api.js';
+// The stream of status frames. It is read with fetch, because EventSource cannot send an Authorization header.
+import { Problem, headers, toProblem, status } from './api.js';
 import { setClock } from './clock.js';
 
 /**
@@ -13,25 +13,25 @@ import { setClock } from './clock.js';
  */
 /** @typedef {'opening' | 'live' | 'paused' | 'lost'} State */
 
-const SILENCE = 3500; // a node sends something each second
+const SILENCE = 3500; // the connection counts as lost after this long without data; a node sends something every second
 const TICK = 500;
-const OPENING = 12_000; // a node without a leader takes long for its first frame
-const PAUSE = 700; // before the stream is opened again; longer after each failure
+const OPENING = 12_000; // timeout for the first frame, which is slow if the node has no leader
+const PAUSE = 700; // the delay before reconnecting, which grows with each failure
 const LONGEST_PAUSE = 4000;
-const CONNECTIONS = 6; // that a browser opens to one host over HTTP/1.1
-const STREAMS = 3; // of them may be held; further windows ask for one frame at a time
+const CONNECTIONS = 6; // the number of HTTP/1.1 connections that a browser opens to one host
+const STREAMS = 3; // how many of those connections may carry streams; additional windows poll instead
 const POLL = 1000;
 const PROBE = 1000;
 
-// After a sleep the browser's idle connections are dead too, and each would cost one more try.
-// Asking on all of them at once, and giving up, closes them together.
+// After the computer wakes from sleep, the browser's idle connections are dead, and each would cost one failed retry.
+// Sending a request with a short timeout on all of them at once closes them together.
 const closeDeadConnections = () => Promise.allSettled(Array.from({ length: CONNECTIONS },
   () => fetch('/ui/icon.svg', { method: 'HEAD', cache: 'no-store', credentials: 'omit', signal: AbortSignal.timeout(PROBE) })));
 
-// Windows counts the visible pages of this node that were opened before this one.
+// Windows counts the visible dashboard windows for this node that were opened before this one.
 class Windows {
   channel = new BroadcastChannel('seatkeeper-windows');
-  /** @type {Map<number, number>} when each was last heard, by its start */
+  /** @type {Map<number, number>} when each window last announced itself, keyed by its start time */
   older = new Map();
 
   constructor() {
@@ -52,7 +52,7 @@ export class Stream {
   running = new AbortController();
   ended = false;
   paused = false;
-  heard = 0; // by the wall clock, which goes on while the machine sleeps; 0 unless live
+  heard = 0; // wall-clock time of the last data, so that a sleep counts as silence; 0 unless the stream is live
   failures = 0;
 
   /**
@@ -80,7 +80,7 @@ export class Stream {
     this.running.abort();
   }
 
-  /** open reads until it is called again. A hidden page holds no connection. @param {State} state */
+  /** open reads the stream until open is called again. A hidden page does not hold a connection. @param {State} state */
   async open(state, suspect = this.paused) {
     if (this.ended) return;
     this.running.abort();
@@ -97,7 +97,7 @@ export class Stream {
     }
   }
 
-  /** failed returns the pause before the next try. @param {unknown} err */
+  /** failed reports a connection error and returns the delay before the next attempt. @param {unknown} err */
   failed(err) {
     const why = err instanceof Problem ? err : undefined;
     this.heard = 0;
@@ -108,7 +108,10 @@ export class Stream {
     return Math.min(PAUSE * ++this.failures, LONGEST_PAUSE);
   }
 
-  /** read returns when this page gives its connection up for others, and throws when it is lost. @param {AbortSignal} stopped */
+  /**
+   * read returns when this page gives up its connection for other windows. It throws if the connection is lost.
+   * @param {AbortSignal} stopped
+   */
   async read(stopped) {
     const once = this.windows.crowded();
     const over = new AbortController();
@@ -116,7 +119,7 @@ export class Stream {
     try {
       const resp = await fetch(`/ui/events?${new URLSearchParams({ tenant: this.tenant, once: String(once) })}`,
         { headers: headers({ Accept: 'text/event-stream' }), cache: 'no-store', credentials: 'omit', signal: AbortSignal.any([stopped, over.signal]) });
-      if (status(resp) >= 400 || !resp.body) throw await refusal(resp);
+      if (status(resp) >= 400 || !resp.body) throw await toProblem(resp);
       clearTimeout(opening);
       this.heard = Date.now();
       setClock(resp.headers.get('Date'));
@@ -141,7 +144,7 @@ export class Stream {
     const [, data] = event.split('\ndata: ');
     try {
       if (data) this.on.frame(JSON.parse(data));
-    } catch (err) { reportError(err); } // a bug of the page, not a fault of the line
+    } catch (err) { reportError(err); } // this is a bug in the page, not a connection failure
     if (event.startsWith('event: full')) throw new Problem(503, { message: 'this node has too many dashboards open; close one, or open another node’s' });
     this.failures = 0;
     this.on.state('live');

@@ -1,5 +1,5 @@
-// Tables: described by their columns, sorted by a click, and copied as rows.
-import { h, say, mark, button, labelled, Rows } from './dom.js';
+// Tables that are defined by their columns, sort on a header click and copy to the clipboard as rows.
+import { h, setText, setAttr, button, labelled, Rows } from './dom.js';
 import { asText } from './csv.js';
 /** @import { Part } from './dom.js' */
 
@@ -7,17 +7,17 @@ import { asText } from './csv.js';
  * @template T
  * @typedef {object} Column
  * @property {string} name
- * @property {string} [kind] classes of its cells
+ * @property {string} [kind] CSS classes for the column's cells
  * @property {(item: T) => string} [text]
- * @property {(item: T) => string} [detail] follows the text, in grey
- * @property {(item: T) => string} [link] where the text leads
- * @property {(item: T) => string} [hint] shown under the pointer
- * @property {(item: T) => string | false} [level] the colour of the text
- * @property {() => Part<T>} [make] fills a cell that is more than text
+ * @property {(item: T) => string} [detail] secondary text, shown in gray after the main text
+ * @property {(item: T) => string} [link] the URL that the text links to
+ * @property {(item: T) => string} [hint] the tooltip
+ * @property {(item: T) => string | false} [level] the severity, which sets the text color
+ * @property {() => Part<T>} [make] creates custom content for a cell
  * @property {(items: T[]) => boolean} [shown]
- * @property {boolean} [optional] it is left out while no row has a text
- * @property {string} [by] its name as an order
- * @property {(item: T) => string | number} [value] what is compared, unless the server sorts
+ * @property {boolean} [optional] hides the column if it is empty in every row
+ * @property {string} [by] the column's sort key
+ * @property {(item: T) => string | number} [value] the value to sort by, unless the server sorts
  */
 
 const collator = new Intl.Collator('en', { numeric: true });
@@ -37,12 +37,12 @@ function cell(column, index) {
     el,
     update(item) {
       const [main, more] = [column.text?.(item), column.detail?.(item)];
-      say(text, main || '–');
-      say(detail, more && ` ${more}`);
-      mark(text, 'href', column.link?.(item) || null);
-      mark(el, 'data-level', column.level?.(item) || null);
-      mark(el, 'data-none', !main && !more);
-      mark(el, 'title', column.kind === 'name' ? el.textContent : column.hint?.(item)); // a long one is cut off
+      setText(text, main || '–');
+      setText(detail, more && ` ${more}`);
+      setAttr(text, 'href', column.link?.(item) || null);
+      setAttr(el, 'data-level', column.level?.(item) || null);
+      setAttr(el, 'data-none', !main && !more);
+      setAttr(el, 'title', column.kind === 'name' ? el.textContent : column.hint?.(item)); // long names are truncated, so the tooltip has the full name
     },
   };
 }
@@ -58,14 +58,14 @@ export class Table {
 
   /**
    * @param {string} label @param {Column<T>[]} columns
-   * @param {{key?: (item: T, index: number) => string, sorted?: () => void}} [options] sorted is called when another order is chosen
+   * @param {{key?: (item: T, index: number) => string, sorted?: () => void}} [options] sorted is called when the sort order changes
    */
   constructor(label, columns, { key = (_, i) => String(i), sorted } = {}) {
     this.columns = columns;
     this.key = key;
     this.sorted = sorted;
     this.table = h('table');
-    // A phone shows no column names to click on.
+    // The phone layout has no column headers to click, so it uses a menu for sorting.
     this.orders = h('select');
     this.orders.addEventListener('change', () => this.sort(this.orders.value.slice(1), this.orders.value[0] === '-'));
     this.el = h('div', { class: 'scroll', tabindex: '0', role: 'group', 'aria-label': label, hidden: true },
@@ -78,7 +78,7 @@ export class Table {
     this.sorted?.();
   }
 
-  /** restore takes the order that an address names. @param {URLSearchParams} params */
+  /** restore reads the sort order from the URL. @param {URLSearchParams} params */
   restore(params) {
     this.by = this.columns.find((c) => c.by === params.get('by'))?.by ?? '';
     this.turned = Boolean(this.by && params.get('turned'));
@@ -96,17 +96,21 @@ export class Table {
     });
   }
 
-  /** set shows the first of the items in the order chosen. @param {T[]} items */
+  /** set sorts the items and shows them, up to the given limit. @param {T[]} items */
   set(items, most = Infinity) {
     const columns = this.columns.filter((c) => (c.optional ? items.some((x) => c.text?.(x)) : c.shown?.(items) ?? true));
     if (items.length && (columns.length !== this.heads.size || columns.some((c) => !this.heads.has(c)))) this.build(columns);
     this.rows?.set(this.ordered(items).slice(0, most));
-    for (const [c, th] of this.heads) mark(th, 'aria-sort', c.by === this.by && (this.turned ? 'descending' : 'ascending'));
+    for (const [c, th] of this.heads) setAttr(th, 'aria-sort', c.by === this.by && (this.turned ? 'descending' : 'ascending'));
     this.orders.value = this.by && (this.turned ? '-' : '+') + this.by;
     this.el.hidden = !items.length;
   }
 
-  /** head: a second click turns the order around, a third ends it. @param {Column<T>} column */
+  /**
+   * head creates a column header. The first click sorts, the second reverses the order and the third restores the
+   * default.
+   * @param {Column<T>} column
+   */
   head({ name, kind, by }) {
     const click = () => (by && this.by !== by ? this.sort(by, false) : this.sort(this.turned ? '' : this.by, !this.turned));
     return h('th', { scope: 'col', class: kind }, by ? button(name, click, 'sort') : name || h('span', { class: 'unseen', text: 'Action' }));
@@ -128,23 +132,24 @@ export class Table {
 }
 
 /**
- * actionColumn has a button in each row where it is offered; label is its name for screen readers.
+ * actionColumn creates a column with a button in each row for which offered returns true. label returns the button's
+ * name for screen readers.
  * @template T @param {string} text @param {{shown(): boolean, offered?(item: T): boolean, label(item: T): string, run(item: T): unknown}} action
  * @returns {Column<T>}
  */
 export function actionColumn(text, { shown, offered = () => true, label, run }) {
   const make = () => {
     /** @type {T} */
-    let meant;
-    const el = button(text, () => run(meant), 'quiet kill');
-    return { el, update(/** @type {T} */ item) { meant = item; el.hidden = !offered(item); mark(el, 'aria-label', label(item)); } };
+    let current;
+    const el = button(text, () => run(current), 'quiet kill');
+    return { el, update(/** @type {T} */ item) { current = item; el.hidden = !offered(item); setAttr(el, 'aria-label', label(item)); } };
   };
   return { name: '', kind: 'act', shown, make };
 }
 
 /**
- * copyRows puts selected cells on the clipboard as a spreadsheet reads them. A browser would
- * break the row at each bar or plot.
+ * copyRows copies the selected cells as tab-separated rows for a spreadsheet. By default, the browser would start a
+ * new line at each bar or chart.
  * @param {ClipboardEvent} event
  */
 export function copyRows(event) {
@@ -152,7 +157,7 @@ export function copyRows(event) {
   const range = selection?.rangeCount === 1 ? selection.getRangeAt(0) : null;
   const around = range?.commonAncestorContainer;
   if (!range || !(around instanceof Element) || around.closest('td, th')) return;
-  // A sheet reads a date only without the remark below it.
+  // Copy a date and its remark as separate fields, so that a spreadsheet recognizes the date.
   const fields = (/** @type {Element} */ c) => (c.matches('td.ends:last-child') ? [...c.querySelectorAll('span > span')] : [c]);
   const lines = [...around.closest('.card')?.querySelectorAll('tr') ?? []]
     .map((tr) => [...tr.cells].filter((c) => range.intersectsNode(c) && !c.matches('.act, .wide, .day')))

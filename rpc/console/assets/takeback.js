@@ -1,33 +1,43 @@
-// Taking seats back: one allocation, or all of a user's, after a look at what it comes to.
+// Dialogs that revoke one lease or all leases of a user, after showing what the effect will be.
 import { h, button, facts, report } from './dom.js';
 import { number, plural, seats, span, when } from './format.js';
 import { post } from './api.js';
-import { grouped, mirrorOf, several, sum } from './pools.js';
+import { grouped, mirrorOf, multiTenant, sum } from './pools.js';
 import { Table } from './table.js';
 import { confirm } from './dialog.js';
 /** @import { App } from './app.js' */
 
-const BATCH = 1000; // lease ids in one call
+const BATCH = 1000; // lease IDs per request
 const LISTED = 200;
 
-/** The seats of a borrowed lease are charged until its end, taken back or not. @param {Api.LeaseEntry} l */
-const onLoan = (l) => ['borrowed', 'quarantined'].includes(l.state);
+/**
+ * The seats of a borrowed lease stay in use until the borrow period expires, even if the lease is revoked.
+ * @param {Api.LeaseEntry} l
+ */
+const isBorrowed = (l) => ['borrowed', 'quarantined'].includes(l.state);
 
 /** @param {Api.LeaseEntry} l */
 const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borrower may be offline`;
 
 const FOREIGN = 'in use at the foreign server';
 
-/** lingers describes a lease in the response to a kill that has linger_ms. @param {Api.LeaseEntry} l */
+/** lingers describes a revoked lease whose seats stay in use for another linger_ms. @param {Api.LeaseEntry} l */
 const lingers = (l) => `in use for another ${span(l.linger_ms ?? 0)}, as its license requires`;
 
-/** Reports whether the license of a lease may keep its seats in use after a kill. @param {App} app @param {Api.LeaseEntry} l */
+/**
+ * mayLinger reports whether a lease's license can keep its seats in use after the lease is revoked.
+ * @param {App} app @param {Api.LeaseEntry} l
+ */
 const mayLinger = (app, l) => app.status.pools.some((p) => p.tenant === l.tenant && p.vendor === l.vendor && p.feature === l.feature
   && p.version === l.version && (p.terms?.linger_ms || p.terms?.min_checkout_ms));
 
-/** outcome is that of a lease named by its handle: all go that share its seats. @param {App} app @param {Api.LeaseEntry} l */
+/**
+ * outcome describes the effect of revoking a lease by its handle, which also revokes every lease that shares its
+ * seats.
+ * @param {App} app @param {Api.LeaseEntry} l
+ */
 function outcome(app, l) {
-  if (onLoan(l)) return `It ${staysInUse(l)}.`;
+  if (isBorrowed(l)) return `It ${staysInUse(l)}.`;
   if (mirrorOf(l.instance_id)) return `It stays ${FOREIGN}, and mirror ${mirrorOf(l.instance_id)} will list it again. Take it back there.`;
   const soon = mayLinger(app, l) ? 'when the linger and minimum checkout times of the license have passed' : 'at once';
   const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} free ${soon}.`;
@@ -37,34 +47,38 @@ function outcome(app, l) {
 }
 
 /** @param {App} app @param {Api.LeaseEntry} l */
-export function takeBack(app, l) {
+export function revokeLease(app, l) {
   const who = l.user || 'the holder';
   async function run() {
     const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
     if (!killed) return 'It had ended already';
     if (mirrorOf(killed.instance_id)) return `${l.feature} of ${who} stays ${FOREIGN}`;
     if (killed.linger_ms) return `Taken back: ${l.feature} from ${who} stays ${lingers(killed)}`;
-    return onLoan(killed) ? `Revoked: ${l.feature} of ${who} ${staysInUse(killed)}` : `Taken back: ${l.feature} from ${who}`;
+    return isBorrowed(killed) ? `Revoked: ${l.feature} of ${who} ${staysInUse(killed)}` : `Taken back: ${l.feature} from ${who}`;
   }
   const title = `Take ${l.count === 1 ? 'this seat' : `these ${number(l.count)} seats`} back?`;
   const dialog = confirm(app, { id: 'kill', title, yes: `Take back from ${who}`, no: 'Keep it', danger: true, run },
-    facts({ Feature: `${l.feature} ${l.version}`, Tenant: several(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
+    facts({ Feature: `${l.feature} ${l.version}`, Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
     h('p', { class: 'muted', text: outcome(app, l) }),
     l.user && button(`All seats of ${l.user}…`, () => {
       dialog.close();
-      takeBackAll(app, l).catch((err) => report(`That failed: ${app.explain(err)}`));
+      revokeAll(app, l).catch((err) => report(`That failed: ${app.explain(err)}`));
     }, 'other'));
 }
 
-/** whyInUse says why a seat is not free once so many of its leases are taken back. @param {Api.LeaseEntry} l @param {number} taken */
+/**
+ * whyInUse explains why a seat stays in use after the given number of its leases are revoked. It returns false if the
+ * seat is freed.
+ * @param {Api.LeaseEntry} l @param {number} taken
+ */
 function whyInUse(l, taken) {
-  if (onLoan(l)) return `in use until ${when(l.until)}: borrowed`;
+  if (isBorrowed(l)) return `in use until ${when(l.until)}: borrowed`;
   if (l.linger_ms) return lingers(l);
   return mirrorOf(l.instance_id) ? FOREIGN : taken <= l.sharers && 'in use: others share it';
 }
 
-/** charges puts the leases together that share their seats. @param {Api.LeaseEntry[]} leases */
+/** charges groups the leases that share the same seats. @param {Api.LeaseEntry[]} leases */
 function charges(leases) {
   return [...grouped(leases, (l) => (l.sharers ? `shared ${l.charge}` : l.id)).values()].map((group) => {
     const [lease] = group;
@@ -79,8 +93,11 @@ function summary(leases) {
   return `${plural(leases.length, 'allocation')}, ${plural(sum(all, (c) => c.count) - kept, 'seat')} free at once${kept ? `, ${number(kept)} still in use` : ''}`;
 }
 
-/** takeBackAll takes what it has listed, and nothing that the user got meanwhile. @param {App} app @param {Api.LeaseEntry} lease */
-async function takeBackAll(app, { user, tenant }) {
+/**
+ * revokeAll revokes only the leases that the dialog lists, not any that the user checks out in the meantime.
+ * @param {App} app @param {Api.LeaseEntry} lease
+ */
+async function revokeAll(app, { user, tenant }) {
   const { killed: listed } = await post('/v1/kill', { user, tenant, dry_run: true });
   if (!listed.length) {
     report(`${user} holds no seat any more`);
@@ -103,7 +120,7 @@ async function takeBackAll(app, { user, tenant }) {
     }
     return `Taken back from ${user}: ${summary(taken)}`;
   }
-  const title = `Take back all seats of ${user}${several(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
+  const title = `Take back all seats of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
   confirm(app, { id: 'kill-all', title, yes: 'Take all back', no: 'Keep them', danger: true, run },
     table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }));
 }

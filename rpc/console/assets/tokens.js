@@ -1,4 +1,4 @@
-// Tokens: who may use the API.
+// The Access tokens section lists, creates and revokes the tokens that grant access to the API.
 import { h, button, card, facts, labelled } from './dom.js';
 import { DAY, when } from './format.js';
 import { get, post, token } from './api.js';
@@ -78,10 +78,10 @@ export function tokens(app) {
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
-    const meant = answer.tokens.filter((t) => (!app.tenant || !t.tenant || t.tenant === app.tenant) && matches(search.value, t.description, t.id, t.role, t.tenant, t.user));
-    table.set(meant.toReversed(), SHOWN);
-    if (!meant.length) return 'No token is like that.';
-    return meant.length > SHOWN ? `These are the newest ${SHOWN}: filter to see others.` : '';
+    const matching = answer.tokens.filter((t) => (!app.tenant || !t.tenant || t.tenant === app.tenant) && matches(search.value, t.description, t.id, t.role, t.tenant, t.user));
+    table.set(matching.toReversed(), SHOWN);
+    if (!matching.length) return 'No token is like that.';
+    return matching.length > SHOWN ? `These are the newest ${SHOWN}: filter to see others.` : '';
   }
   return {
     parts: [card('Tokens', app.may('GET /v1/tokens') && [filters.el, button('New token…', () => create(app), 'main')], list.el)],

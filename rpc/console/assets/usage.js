@@ -1,11 +1,11 @@
-// Usage: who used what over any period, when in the week, and how many seats would do.
-import { h, say, button, card } from './dom.js';
+// The Usage section shows totals for any period, charts of peak use, a weekly heatmap and capacity planning.
+import { h, setText, button, card } from './dom.js';
 import { DAY, GAP, day, decimal, joined, number, unlessZero } from './format.js';
 import { get } from './api.js';
 import { now } from './clock.js';
-import { featureKey, grouped, several, sum, tenantColumn } from './pools.js';
+import { featureKey, grouped, multiTenant, sum, tenantColumn } from './pools.js';
 import { Table } from './table.js';
-import { Filters, choice, offer, period, searchField } from './filters.js';
+import { Filters, choice, setOptions, period, searchField } from './filters.js';
 import { reader } from './reader.js';
 import { download } from './csv.js';
 import { meter, plot } from './chart.js';
@@ -16,11 +16,11 @@ import { plan } from './plan.js';
 
 const SHOWN = 100;
 const PLOTS = 8;
-const STEPS = 200; // of a plot, at most
+const STEPS = 200; // the maximum number of points in a chart
 /** @type {Record<string, string>} */
 const GROUPINGS = { feature: 'Feature', version: 'Version', user: 'User', group: 'Group', project: 'Project', host: 'Host', host_group: 'Host group' };
 
-/** A shared seat counts once. @param {Api.UsageSum} s */
+/** seatHours counts a shared seat only once. @param {Api.UsageSum} s */
 const seatHours = (s) => s.charged_seconds / 3600;
 
 /** @param {Filter} filter */
@@ -60,7 +60,7 @@ function sums(app, filter, grouping, sorted) {
     rows = answer.sums.toSorted((a, b) => seatHours(b) - seatHours(a));
     table.set(rows, SHOWN);
     csv.hidden = !rows.length;
-    say(total, joined(daysOf(filter()).join(' to '), by === 'feature' && `${decimal(sum(rows, seatHours))} seat hours`));
+    setText(total, joined(daysOf(filter()).join(' to '), by === 'feature' && `${decimal(sum(rows, seatHours))} seat hours`));
     return [
       !rows.length && 'Nothing like that was used in this period.',
       rows.length > SHOWN && `${number(rows.length - SHOWN)} more rows are in the CSV file.`,
@@ -89,7 +89,7 @@ function peaks(app, filter) {
   function draw(answer) {
     const features = [...grouped(answer.points, featureKey).values()].toSorted((a, b) => sum(b, (p) => p.mean) - sum(a, (p) => p.mean));
     plots.replaceChildren(...features.slice(0, PLOTS).map((points) => {
-      const curve = plot(points[0].feature, several(app.status) ? points[0].tenant : '', { live: false });
+      const curve = plot(points[0].feature, multiTenant(app.status) ? points[0].tenant : '', { live: false });
       curve.update({ ...range(), points: points.map((p) => ({ t: Date.parse(p.start), used: p.peak, total: 0 })) });
       return curve.el;
     }));
@@ -114,7 +114,7 @@ export function usage(app) {
 
   function remember() { app.address({ ...filters.params(), ...added.table.params() }); }
 
-  // One after another: each reads all records of the period.
+  // Load the reports one at a time, because each one scans all records of the period.
   async function load() {
     for (const part of [added, overTime, week]) await part.load();
   }
@@ -122,6 +122,6 @@ export function usage(app) {
     parts: [card('Usage', added.tools, filters.el, added.el), card('Most seats in use', null, overTime.el), week.el, planner.el],
     load,
     show(params) { filters.restore(params); added.table.restore(params); },
-    update() { offer(feature, app.status.pools.map((p) => p.feature)); planner.update(); },
+    update() { setOptions(feature, app.status.pools.map((p) => p.feature)); planner.update(); },
   };
 }

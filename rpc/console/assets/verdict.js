@@ -1,24 +1,25 @@
-// What is wrong: one finding for each matter, the cluster's own troubles first.
+// Derives the dashboard's alerts (called findings in the code) from a frame. Each problem produces one finding, and
+// cluster problems are listed first.
 import { nodeName, number, plural } from './format.js';
-import { allocationsOf, counted, ending, endsOf, featureKey, free, grouped, mirrorOf, several, sum } from './pools.js';
+import { allocationsOf, counted, ending, endsOf, featureKey, free, grouped, mirrorOf, multiTenant, sum } from './pools.js';
 /** @import { Frame } from './stream.js' */
 
 /**
  * @typedef {object} Finding
  * @property {'cluster' | 'seats' | 'licence'} about
  * @property {'bad' | 'warn' | 'note'} level
- * @property {string} key names the matter while the figures in the text change
+ * @property {string} key identifies the problem, even when the numbers in the text change
  * @property {string} [tenant]
  * @property {string} [feature]
  * @property {string} text
- * @property {string} to the address that shows more
+ * @property {string} to the URL of the section with the details
  * @property {string} [remedy]
  */
 
-// LAG is how many entries a node may be behind before it is worth a line.
+// LAG is the number of log entries that a node may fall behind before it raises an alert.
 const LAG = 5000;
 
-// What to do, in the words of the runbook's pages.
+// REMEDY holds the suggested fix for each kind of finding.
 const REMEDY = {
   leader: 'Start the nodes that are down: a majority is enough. If they are lost: runbook, “A majority is lost for good”.',
   away: 'Start it, and it catches up. If it is lost: runbook, “A node is lost”.',
@@ -34,23 +35,23 @@ const REMEDY = {
 const rank = (f) => (f.about === 'cluster' ? 0 : 3) + ['bad', 'warn', 'note'].indexOf(f.level);
 
 /** @param {Frame} frame @returns {Finding[]} */
-export function judge(frame) {
+export function evaluate(frame) {
   const { status } = frame;
-  const seats = [...grouped(status.pools, featureKey).values()].flatMap((pools) => judgeSeats(status, pools) ?? []);
-  return [...judgeNodes(frame), ...seats, ...judgeAlarms(status, seats), ...judgeLicences(status)].toSorted((a, b) => rank(a) - rank(b));
+  const seats = [...grouped(status.pools, featureKey).values()].flatMap((pools) => checkSeats(status, pools) ?? []);
+  return [...checkNodes(frame), ...seats, ...checkAlarms(status, seats), ...checkLicenses(status)].toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** @param {Finding['level']} level @param {string} key @param {string} text @param {string} [remedy] @returns {Finding} */
 const ofCluster = (level, key, text, remedy) => ({ about: 'cluster', to: '#cluster', level, key, text, remedy });
 
 /** @param {Frame} frame */
-function* judgeNodes({ status: { nodes, leader }, stale, peers }) {
+function* checkNodes({ status: { nodes, leader }, stale, peers }) {
   const away = nodes.filter((n) => n.role === 'unreachable').map((n) => nodeName(n.id));
   const silent = away.length === 1 ? `Node ${away[0]} does not answer` : `Nodes ${away.join(', ')} do not answer`;
   if (stale || !leader) {
     yield ofCluster('bad', 'leader', `No leader: no seat can be taken until a majority of nodes is back${away.length ? `. ${silent}` : ''}`, REMEDY.leader);
   } else if (away.length) {
-    // The role of a node that does not answer hides whether it is a spare.
+    // An unreachable node's role does not show whether it is a voter, so prefer the peer list.
     const voters = nodes.filter((n) => peers?.peers.find((p) => p.id === n.id)?.voter ?? n.role !== 'learner');
     const lost = voters.filter((n) => n.role === 'unreachable').length;
     const last = lost > 0 && (voters.length - lost - 1) * 2 <= voters.length;
@@ -67,28 +68,28 @@ function* judgeNodes({ status: { nodes, leader }, stale, peers }) {
 }
 
 /**
- * judgeAlarms leaves out those that another finding stands for.
+ * checkAlarms turns the cluster's alarms into findings. It skips alarms that another finding already covers.
  * @param {Api.StatusResponse} status @param {Finding[]} seats @returns {Generator<Finding>}
  */
-function* judgeAlarms(status, seats) {
+function* checkAlarms(status, seats) {
   const found = new Set(seats.filter((f) => f.level !== 'note').map((f) => `${f.tenant}/${f.feature}`));
-  const raised = status.raised.length ? status.raised : status.alarms.map((text) => ({ kind: text, subject: '', text })); // of an older leader
+  const raised = status.raised.length ? status.raised : status.alarms.map((text) => ({ kind: text, subject: '', text })); // a leader on an older release sends only the text
   for (const [key, alarms] of grouped(raised, (a) => `${a.kind}/${a.subject}`)) {
     const [{ kind, subject }] = alarms;
     if (kind === 'grace' || (['over_use', 'soft_limit'].includes(kind) && found.has(subject))) continue;
     const [tenant, feature] = subject.split('/');
     const text = alarms.map((a) => a.text).join('; ');
-    const unnamed = feature && several(status, [{ tenant }]) && !text.includes(`tenant ${tenant}`);
+    const unnamed = feature && multiTenant(status, [{ tenant }]) && !text.includes(`tenant ${tenant}`);
     const finding = ofCluster('warn', key, unnamed ? `Tenant ${tenant}, ${text}` : text);
     yield feature ? { ...finding, about: 'seats', tenant } : finding;
   }
 }
 
 /** @param {Api.StatusResponse} status @param {Api.PoolStatus} p */
-const nameOf = (status, p, version = p.version) => `${p.feature} ${version}`.trim() + (several(status) ? ` of tenant ${p.tenant}` : '');
+const nameOf = (status, p, version = p.version) => `${p.feature} ${version}`.trim() + (multiTenant(status) ? ` of tenant ${p.tenant}` : '');
 
 /** @param {Api.StatusResponse} status @returns {Generator<Finding>} */
-function* judgeLicences(status) {
+function* checkLicenses(status) {
   const common = /** @type {const} */ ({ about: 'licence', to: '#licences', remedy: REMEDY.licence });
   if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No licence is installed: no seat can be taken' };
   for (const p of status.pools) {
@@ -106,11 +107,12 @@ const beyond = (p) => (p.uncounted ? 0 : Math.max(0, p.in_use - p.total));
 const overdraftLeft = (p) => Math.max(0, p.overdraft_allowed - beyond(p));
 
 /**
- * judgeSeats looks at all pools of a feature together: a seat serves its version and all lower ones.
- * @param {Api.StatusResponse} status @param {Api.PoolStatus[]} pools the lowest version first
+ * checkSeats evaluates all pools of a feature together, because a seat is valid for its own version and all lower
+ * ones.
+ * @param {Api.StatusResponse} status @param {Api.PoolStatus[]} pools sorted by ascending version
  * @returns {Finding | undefined}
  */
-function judgeSeats(status, pools) {
+function checkSeats(status, pools) {
   const [first] = pools;
   /** @type {(level: Finding['level'], kind: string, text: string, remedy?: string, to?: string) => Finding} */
   const finding = (level, kind, text, remedy, to = allocationsOf(status, first)) => (
@@ -122,7 +124,7 @@ function judgeSeats(status, pools) {
   const queued = sum(pools, (p) => p.queued);
   const wait = queued ? `, ${plural(queued, 'request waits', 'requests wait')}` : '';
 
-  // Seats of a pool that has no licence left are covered by its successor, or raise an alarm.
+  // Skip pools whose license has expired. Their seats are either covered by a successor or reported by an alarm.
   const over = pools.find((p) => counted(p) && p.over_use > 0) ?? pools.find((p) => counted(p) && beyond(p) > 0);
   if (over) {
     const text = `${nameOf(status, over)}: ${plural(beyond(over), 'seat')} in use beyond the ${number(over.total)} licensed${wait}`;
@@ -131,7 +133,8 @@ function judgeSeats(status, pools) {
   if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
   if (full.some((p) => p.in_use > 0 || !p.reserved)) return finding('warn', 'full', `${name}: no seat is free${wait}`, overdraft || REMEDY.full);
-  // The policy does not show what a mirror reserves. One that closes all its pools has one alarm for them.
+  // A mirror's reservations do not appear in the policy, so link to the Cluster section. A mirror that blocks all its
+  // pools raises a single alarm there.
   const [mirror] = full.flatMap((p) => p.reserved_for).flatMap((r) => (r.who_type === 'project' && mirrorOf(r.who)) || []);
   if (mirror) return finding('note', 'mirrored', `${name}: mirror ${mirror} keeps the seats for its foreign server${wait}`, '', '#cluster');
   const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));

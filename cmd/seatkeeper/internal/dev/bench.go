@@ -20,17 +20,17 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// benchFlags are what all benchmarks have in common.
+// benchFlags holds the flags that all benchmarks share.
 type benchFlags struct {
 	feature            string
 	tenants            []string
 	nodes, port        int
 	dir                string
 	serverCPUs, myCPUs []int
-	settings           []string // more of the servers' environment
+	settings           []string // additional environment variables for the servers
 }
 
-// addOwn adds the flags of the cluster and of the CPUs.
+// addOwn registers the flags that configure the cluster and CPU pinning.
 func (f *benchFlags) addOwn(cmd *cobra.Command) {
 	p := cmd.PersistentFlags()
 	p.StringVar(&f.feature, "feature", "seat", "feature to check out; with --addr its pool needs a seat for each client")
@@ -43,7 +43,7 @@ func (f *benchFlags) addOwn(cmd *cobra.Command) {
 	p.IntSliceVar(&f.myCPUs, "client-cpus", nil, "CPUs of the clients (Linux), for example 1")
 }
 
-// loadFlags are those of a benchmark that makes load in steps.
+// loadFlags holds the flags of a benchmark that increases the load in steps.
 type loadFlags struct {
 	clients          []int
 	warmup, duration time.Duration
@@ -99,7 +99,7 @@ checkout meets them, so that shares of those limits can be stated.`,
 	cmd.Flags().DurationVar(&b.Probe, "probe", b.Probe, "how long each of those is measured")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Clients, b.Warmup, b.Duration, b.Rate = l.clients, l.warmup, l.duration, l.rate
-		return measure(a, cmd, *f, benchNeeds{seats: mostOf(l.clients), clients: mostOf(l.clients)}, b)
+		return measure(a, cmd, *f, benchNeeds{seats: maxOf(l.clients), clients: maxOf(l.clients)}, b)
 	}
 	return cmd
 }
@@ -119,7 +119,7 @@ func benchHeartbeatCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	cmd.Flags().IntVar(&b.Window, "window", b.Window, "messages of a stream that are on their way at once")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Clients, b.Warmup, b.Duration, b.Rate = l.clients, l.warmup, l.duration, l.rate
-		return measure(a, cmd, *f, benchNeeds{seats: b.Need(), clients: mostOf(l.clients)}, b)
+		return measure(a, cmd, *f, benchNeeds{seats: b.Need(), clients: maxOf(l.clients)}, b)
 	}
 	return cmd
 }
@@ -182,19 +182,18 @@ func benchMillionCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&b.Restart, "restart", b.Restart, "kill all servers at the end and start them again")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Warmup, b.Duration = l.warmup, l.duration
-		// Batches make few entries of many leases: with the default there might be no
-		// snapshot to measure.
+		// Batching puts many leases in each log entry, so with the default interval there might be no snapshot to
+		// measure.
 		f.settings = []string{fmt.Sprintf("SEATKEEPER_SNAPSHOTS_ENTRIES=%d", millionSnapshots)}
 		return measure(a, cmd, *f, benchNeeds{seats: b.Clients, clients: b.Clients, tenants: bench.MillionTenants, million: &b, own: true}, b)
 	}
 	return cmd
 }
 
-// millionSnapshots is after how many entries a node makes a snapshot in bench million, a
-// quarter of the default.
+// millionSnapshots is the number of log entries between snapshots in "bench million". It is a quarter of the default.
 const millionSnapshots = 8192
 
-// benchAggressorsCommand is the other side of surge, in a process of its own.
+// benchAggressorsCommand runs the aggressive tenant of "bench surge" in a separate process.
 func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	var g bench.Aggression
 	cmd := &cobra.Command{Use: "aggressors", Hidden: true, Args: cobra.NoArgs}
@@ -213,10 +212,10 @@ func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	return cmd
 }
 
-// aggressorsWork is what the aggressors' process says when they begin.
+// aggressorsWork is the line that the aggressors' process prints when its clients start.
 const aggressorsWork = "aggressors work"
 
-// watchedText keeps what a process says and waits for a word.
+// watchedText collects a process's output and calls seen when the output contains word.
 type watchedText struct {
 	strings.Builder
 	word string
@@ -231,7 +230,7 @@ func (w *watchedText) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// surge starts the aggressors as a process.
+// surge wraps bench.Surge so that the aggressive clients run in a child process.
 type surge struct{ bench.Surge }
 
 func (s surge) Run(ctx context.Context, t *bench.Target, r *load.Report) error {
@@ -259,7 +258,7 @@ func (s surge) Run(ctx context.Context, t *bench.Target, r *load.Report) error {
 	return s.Surge.Run(ctx, t, r)
 }
 
-// bench runs one benchmark and prints its report.
+// measure runs one benchmark and prints its report.
 func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b bench.Benchmark) (err error) {
 	ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
 	defer stop()
@@ -289,7 +288,7 @@ func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b b
 	return a.Print(r, func(out *cli.Table) { DrawBench(out, r) })
 }
 
-// benchSettings are the values of all flags of the benchmark, given or not.
+// benchSettings returns the values of the benchmark's flags, including defaults.
 func benchSettings(cmd *cobra.Command, t *bench.Target) map[string]string {
 	s := map[string]string{"nodes": strconv.Itoa(len(t.Addresses)), "tenants": strconv.Itoa(len(t.Tenants))}
 	for _, name := range []string{"clients", "duration", "warmup", "rate", "via", "fresh", "form", "sessions", "per-message", "window", "kills", "quiet", "quiet-rate",
@@ -301,7 +300,7 @@ func benchSettings(cmd *cobra.Command, t *bench.Target) map[string]string {
 	return s
 }
 
-func mostOf(list []int) int {
+func maxOf(list []int) int {
 	most := 1
 	for _, n := range list {
 		most = max(most, n)

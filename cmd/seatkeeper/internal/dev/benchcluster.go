@@ -18,16 +18,16 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// benchNeeds is what a benchmark wants of a cluster.
+// benchNeeds describes what a benchmark requires of the cluster.
 type benchNeeds struct {
-	seats   int            // in the pool of the feature, for each tenant
-	clients int            // at the same time, for whom there must be tenants enough
-	tenants int            // at least
-	own     bool           // it kills servers
-	million *bench.Million // features to fill
+	seats   int            // seats of the feature, per tenant
+	clients int            // concurrent clients, which determines how many tenants are needed
+	tenants int            // the minimum number of tenants
+	own     bool           // the benchmark kills servers, so it must start its own
+	million *bench.Million // if set, also license the features that "bench million" uses
 }
 
-// benchTarget is the cluster of --addr, or one that is started here and ended by end.
+// benchTarget returns the cluster given by --addr, or else starts a new one. The caller must call end to stop it.
 func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds) (t *bench.Target, end func() error, err error) {
 	end = func() error { return nil }
 	if a.Flags["client.addr"] != "" {
@@ -66,8 +66,7 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 	return t, nil
 }
 
-// startBench starts the servers of a benchmark. With an error it may return a cluster
-// that must still be stopped.
+// startBench starts the servers for a benchmark. Even if it fails, it may return a cluster that the caller must stop.
 func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -81,7 +80,7 @@ func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 	}
 	dir, temporary := f.dir, f.dir == ""
 	if temporary {
-		if dir, err = diskFolder(); err != nil {
+		if dir, err = tempDirOnDisk(); err != nil {
 			return nil, err
 		}
 	}
@@ -105,8 +104,8 @@ func startBench(ctx context.Context, f benchFlags) (*Cluster, error) {
 	return d, d.WaitReady(ctx)
 }
 
-// diskFolder makes a temporary folder where fsync means something.
-func diskFolder() (string, error) {
+// tempDirOnDisk creates a temporary directory on a real disk, so that fsync has its real cost.
+func tempDirOnDisk() (string, error) {
 	for _, under := range []string{"", "/var/tmp"} {
 		dir, err := os.MkdirTemp(under, "seatkeeper-bench-")
 		if err != nil {
@@ -120,7 +119,7 @@ func diskFolder() (string, error) {
 	return "", cli.Exitf(cli.ExitError1, "the temporary folders are in memory, where fsync costs nothing: name one on a disk with --data-dir")
 }
 
-// installTenants installs a licence for each tenant.
+// installTenants installs a license for each tenant.
 func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs benchNeeds) error {
 	c, err := d.dial(0)
 	if err != nil {
@@ -144,9 +143,9 @@ func (d *Cluster) installTenants(ctx context.Context, t *bench.Target, needs ben
 	return nil
 }
 
-// benchLicence has seats for everything that the benchmark takes.
+// benchLicence returns a license with enough seats for the benchmark.
 func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) lease.Licence {
-	// Cycles that were cut off leave seats behind until they expire.
+	// Interrupted cycles leave seats in use until their leases expire.
 	const spare = 1000
 	day := lease.Calendar(24 * time.Hour / time.Millisecond)
 	l := lease.Licence{ID: id, Vendor: vendor, Tenant: tenant, Issued: (lease.CalendarOf(time.Now()) - day) / day * day}
@@ -156,7 +155,7 @@ func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) 
 	}
 	grant(t.Feature, needs.seats+spare, lease.DefaultProfile)
 	if m := needs.million; m != nil {
-		// What is filled must stay for as long as the benchmark may take.
+		// These leases must not expire before the benchmark finishes.
 		for i := range m.PerSession {
 			grant(bench.BatchFeature(i), m.Leases/m.PerSession+spare, lease.Profile{Lifespan: 12 * time.Hour, Grace: time.Hour})
 		}
@@ -167,7 +166,7 @@ func benchLicence(id, vendor, tenant string, t *bench.Target, needs benchNeeds) 
 	return l
 }
 
-// benchNodes are the servers of a dev cluster by their API addresses.
+// benchNodes lets a benchmark kill and start the servers of a dev cluster by API address.
 type benchNodes struct{ d *Cluster }
 
 func (b benchNodes) find(address string) (*Node, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// benchEchoCommand answers as one node does another, for as long as its standard input is open.
+// benchEchoCommand echoes Raft messages as a peer node would, until its standard input is closed.
 func benchEchoCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "raft-echo", Hidden: true, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := context.WithCancel(cmd.Context())
@@ -27,11 +27,11 @@ func benchEchoCommand(a *cli.App) *cobra.Command {
 	}}
 }
 
-// echo is such a process and the connection to it.
+// echo is a running "bench raft-echo" process and the connection to it.
 type echo struct {
 	*transport.RaftEcho
 	process *exec.Cmd
-	open    io.Closer // its standard input
+	open    io.Closer // the process's standard input
 }
 
 func startEcho(ctx context.Context) (*echo, error) {

@@ -14,7 +14,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// DrawBench draws a report for people.
+// DrawBench renders a benchmark report as a table.
 func DrawBench(t *cli.Table, r *load.Report) {
 	t.Text("%s of %s %s on %d × %s, %s, data on %s", r.Bench, r.System, r.Version, r.Machine.Cores, r.Machine.CPU, r.Machine.Kernel, r.Machine.FileSystem)
 	t.Text("")
@@ -86,7 +86,7 @@ func errorsText(r load.Row) string {
 	return strings.Join(parts, ", ")
 }
 
-// stepBar shows on a terminal how far a step is.
+// stepBar shows the progress of a benchmark step on a terminal.
 type stepBar struct {
 	out io.Writer
 	mu  sync.Mutex
@@ -96,12 +96,12 @@ func NewStepBar(out io.Writer) *stepBar { return &stepBar{out: out} }
 
 const (
 	stepBarWidth = 24
-	// stepBarEvery is often enough to look alive and costs nothing.
+	// stepBarEvery is the redraw interval. It is long enough not to affect the measurement.
 	stepBarEvery = 200 * time.Millisecond
 	clearStep    = "\r\x1b[K"
 )
 
-// step is a bench.Progress.
+// step implements bench.Progress.
 func (b *stepBar) step(what string, takes time.Duration, done *atomic.Int64, total int64) (finished func()) {
 	began, stop, stopped := time.Now(), make(chan struct{}), make(chan struct{})
 	go func() {

@@ -28,9 +28,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// Cluster is a cluster of real server processes on loopback, for dev, for the
-// demo and for tests. Its directory holds a folder for each node, the vendor's keys
-// and the licence.
+// Cluster is a cluster of real server processes on loopback, used by "seatkeeper dev", the demo and tests. Its
+// directory holds a subdirectory for each node, the vendor's keys and the license.
 type Cluster struct {
 	Dir       string
 	temporary bool
@@ -38,7 +37,7 @@ type Cluster struct {
 	Vendor    devVendor
 }
 
-// devVendor is the made-up vendor that signs the sample licence.
+// devVendor is the fictional vendor that signs the sample license.
 type devVendor struct {
 	Name        string
 	VerifierKey string
@@ -56,27 +55,27 @@ type Node struct {
 	Config string
 
 	Binary string
-	cpus   []int    // that the process may use; empty: all
-	env    []string // settings beside those of the config file
+	cpus   []int    // the CPUs that the process may use; empty means all
+	env    []string // environment variables that add to the config file
 	Cmd    *exec.Cmd
-	Exited chan struct{} // closed when the process has ended
+	Exited chan struct{} // closed when the process exits
 }
 
 const (
-	// PortsPerNode is how far apart the API ports of dev nodes are: room for Raft and
-	// gossip beside each.
+	// PortsPerNode is the distance between the API ports of consecutive nodes. It leaves room for each node's Raft
+	// and gossip ports.
 	PortsPerNode = 10
-	// maxDevNodes: more than a cluster ever has.
+	// maxDevNodes is more than a production cluster needs.
 	maxDevNodes = 7
-	// devReadyTimeout bounds the start of all processes, an election and all joins.
+	// devReadyTimeout limits the time for all processes to start, elect a leader and join the cluster.
 	devReadyTimeout = 60 * time.Second
-	// DevStopTimeout is how long servers get to stop before they are killed.
+	// DevStopTimeout is how long servers have to shut down before they are killed.
 	DevStopTimeout = 10 * time.Second
 	DevVendorName  = "acme"
 )
 
-// NewCluster writes the configs of n nodes with API ports from port on. An empty
-// dir means a temporary one. What a dir of an earlier run holds is kept.
+// NewCluster writes the config files for n nodes whose API ports start at port. If dir is empty, it uses a temporary
+// directory. Data from an earlier run in dir is kept.
 func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
 	if n < 1 || n > maxDevNodes {
 		return nil, cli.Usagef("--nodes %d: use 1 to %d", n, maxDevNodes)
@@ -147,7 +146,8 @@ func NewGossipKey() (string, error) {
 	return base64.StdEncoding.EncodeToString(key[:]), nil
 }
 
-// keep returns the content of a small file of the cluster's directory, made once.
+// keep returns the content of a small file in the cluster's directory. If the file does not exist, keep creates it
+// with the result of make.
 func (d *Cluster) keep(name string, make func() (string, error)) (string, error) {
 	path := filepath.Join(d.Dir, name)
 	data, err := files.ReadLimited(path, files.MaxStateBytes)
@@ -164,7 +164,7 @@ func (d *Cluster) keep(name string, make func() (string, error)) (string, error)
 	return text, os.WriteFile(path, []byte(text+"\n"), 0o600)
 }
 
-// MakeVendor makes the sample vendor's keys, once for each directory.
+// MakeVendor creates the sample vendor's keys, unless the directory already has them.
 func (d *Cluster) MakeVendor() error {
 	d.Vendor = devVendor{Name: DevVendorName, SignerFile: filepath.Join(d.Dir, "vendor.signer.key"), LicenceFile: filepath.Join(d.Dir, "floating.lic")}
 	var verifier string
@@ -204,7 +204,7 @@ func (d *Cluster) WriteNodeConfig(node *Node, label, gossipKey string) error {
 	return os.WriteFile(node.Config, data, 0o600)
 }
 
-// Address is what clients are told: every node.
+// Address returns the API addresses of all nodes, separated by commas.
 func (d *Cluster) Address() string {
 	var list []string
 	for _, n := range d.Nodes {
@@ -213,8 +213,8 @@ func (d *Cluster) Address() string {
 	return strings.Join(list, ",")
 }
 
-// NewClient makes a client of this cluster. The environment is not asked: what it says of
-// certificates and tokens is for another one.
+// newClient creates a client for this cluster. It ignores the environment, because any certificates or access tokens
+// set there belong to another cluster.
 func (d *Cluster) newClient(timeout time.Duration) (*client.Client, error) {
 	return cli.NewClientOf(client.Config{Addresses: config.SplitList(d.Address()), CallTimeout: timeout})
 }
@@ -227,7 +227,7 @@ func (d *Cluster) dial(timeout time.Duration) (*cli.Conn, error) {
 	return cli.ConnOf(cl), nil
 }
 
-// checkPorts finds a port in use before any process starts, to say it in one line.
+// checkPorts checks that all ports are free before any process starts, so that a conflict produces one clear error.
 func (d *Cluster) checkPorts(remedy string) error {
 	for _, n := range d.Nodes {
 		for _, address := range []string{n.API, n.Raft, n.Gossip} {
@@ -255,9 +255,9 @@ func checkFree(address string, udpToo bool) error {
 	return u.Close()
 }
 
-// FreePorts finds a port from which n nodes find all they need free.
+// FreePorts returns a base port for which all the ports of n nodes are free.
 func FreePorts(n int) (int, error) {
-	const from, to = 20000, 32000 // below the range systems hand out by themselves
+	const from, to = 20000, 32000 // below the ephemeral port range
 	start := from + int(time.Now().UnixNano()/1000%1000)*PortsPerNode
 	for i := 0; i < to-from; i += PortsPerNode * n {
 		port := from + (start-from+i)%(to-from)
@@ -290,7 +290,8 @@ func (d *Cluster) Start() error {
 	return nil
 }
 
-// Stop ends all servers, kindly first, and removes a temporary directory.
+// Stop shuts down all servers, and kills those that do not exit in time. If the directory is temporary, Stop removes
+// it.
 func (d *Cluster) Stop() error {
 	for _, n := range d.Nodes {
 		n.Signal(cli.TerminateSignal)
@@ -320,7 +321,7 @@ func (d *Cluster) removeTemporary() error {
 	return os.RemoveAll(d.Dir)
 }
 
-// Node returns the node whose name or server id (NAME-INCARNATION) is given.
+// Node returns the node with the given name or server ID (NAME-INCARNATION), or nil if there is none.
 func (d *Cluster) Node(id string) *Node {
 	i := slices.IndexFunc(d.Nodes, func(n *Node) bool { return n.Name == id || strings.HasPrefix(id, n.Name+"-") })
 	if i < 0 {
@@ -329,8 +330,8 @@ func (d *Cluster) Node(id string) *Node {
 	return d.Nodes[i]
 }
 
-// died returns the first server that has ended, if any.
-func (d *Cluster) died() *Node {
+// firstExited returns the first server whose process has exited, or nil if all are running.
+func (d *Cluster) firstExited() *Node {
 	for _, n := range d.Nodes {
 		if n.Exited != nil && IsClosed(n.Exited) {
 			return n
@@ -348,7 +349,7 @@ func IsClosed(c <-chan struct{}) bool {
 	}
 }
 
-// Start starts the server process, its output in a log beside its data.
+// Start starts the server process and sends its output to a log file next to its data directory.
 func (n *Node) Start() error {
 	logFile, err := os.OpenFile(n.LogPath(), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -361,8 +362,8 @@ func (n *Node) Start() error {
 	cmd.SysProcAttr = cli.DieWithParent()
 	started, exited := make(chan error, 1), make(chan struct{})
 	go func() {
-		// The kernel ends the child with the thread that started it, not with the
-		// process: the thread must stay for as long as the child.
+		// The kernel sends the parent-death signal when the thread that started the child exits, not the process. The
+		// thread must therefore live as long as the child.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := startOn(n.cpus, cmd)
@@ -379,10 +380,10 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// startOn starts a server that may use only some CPUs. The calling goroutine is
-// locked to its thread, from which the process inherits them and the slack of its timers.
+// startOn starts a server that is restricted to the given CPUs. The caller must be locked to its OS thread, because
+// the process inherits the thread's CPU affinity and timer slack.
 func startOn(cpus []int, cmd *exec.Cmd) error {
-	defer lendTimerSlack()()
+	defer setTimerSlack()()
 	if len(cpus) == 0 {
 		return cmd.Start()
 	}
@@ -394,8 +395,8 @@ func startOn(cpus []int, cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-// WithoutSettings drops our own variables, so that a developer's shell does not
-// change the servers.
+// WithoutSettings removes the SEATKEEPER_* variables from env, so that a developer's shell settings do not affect the
+// servers.
 func WithoutSettings(env []string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") })
 }
@@ -415,13 +416,13 @@ func (n *Node) Signal(s os.Signal) {
 	}
 }
 
-// Kill ends the process as a power failure would, and waits until it is gone.
+// Kill kills the process without letting it shut down, and waits for it to exit.
 func (n *Node) Kill() {
 	n.Signal(os.Kill)
 	<-n.Exited
 }
 
-// LastLog is the last line that the server wrote, for an error message.
+// LastLog returns the last line of the server's log, for use in error messages.
 func (n *Node) LastLog() string {
 	data, err := os.ReadFile(n.LogPath())
 	if err != nil {

@@ -20,15 +20,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// The demo's own feature lives shortly, so that nobody waits for minutes to see a
-// crashed client's seat come back.
+// The demo's render feature has a short TTL, so that a crashed client's seat is reclaimed in seconds instead of
+// minutes.
 const (
 	demoLifespan = 3 * time.Second
 	demoGrace    = 2 * time.Second
-	// demoSlack: a tick until the leader looks, and an election if it falls just then.
+	// demoSlack allows for the leader's next expiry check and for an election at the same time.
 	demoSlack = 2 * time.Second
-	// demoStep bounds every other wait of the story.
-	demoStep = 20 * time.Second
+	// demoStepTimeout limits each wait in the demo.
+	demoStepTimeout = 20 * time.Second
 )
 
 var demoFeatures = append(slices.Clone(devFeatures),
@@ -39,7 +39,7 @@ func DemoCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "demo",
 		Short:  "Run the story: a cluster, two clients, a dead leader, a crashed client",
-		Hidden: true, // make demo is its door
+		Hidden: true, // users run it with "make demo"
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
@@ -57,7 +57,7 @@ func DemoCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// demo is one telling of the story. Each step checks what it says.
+// demo holds the state of one run of the demo. Each step verifies what it prints.
 type demo struct {
 	out     io.Writer
 	step    int
@@ -65,12 +65,12 @@ type demo struct {
 	cluster *Cluster
 	conn    *cli.Conn
 	clients []*demoClient
-	// crashed is the client process that is killed; its input keeps its command waiting.
+	// crashed is the client process that the demo kills. Its command keeps running as long as crashedInput is open.
 	crashed      *exec.Cmd
 	crashedInput io.WriteCloser
 }
 
-// demoClient is one user with a session of the SDK.
+// demoClient is one user with an SDK session.
 type demoClient struct {
 	user    string
 	client  *client.Client
@@ -86,18 +86,18 @@ func playDemo(ctx context.Context, a *cli.App, port int) (err error) {
 			s.say("nothing is left behind: three processes ended, %s removed (%s in all)", s.cluster.Dir, Since(s.began))
 		}
 	}()
-	for _, chapter := range []func(context.Context) error{
+	for _, step := range []func(context.Context) error{
 		func(ctx context.Context) error { return s.startCluster(ctx, port) },
 		s.takeSeats, s.killLeader, s.fillPool, s.rejoin, s.crashClient, s.returnAll,
 	} {
-		if err := chapter(ctx); err != nil {
+		if err := step(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// say narrates one step in one line.
+// say prints one numbered step.
 func (s *demo) say(format string, args ...any) {
 	s.step++
 	fmt.Fprintf(s.out, "%2d. %s\n", s.step, fmt.Sprintf(format, args...))
@@ -169,7 +169,7 @@ func (s *demo) takeSeats(ctx context.Context) error {
 	return nil
 }
 
-// holds says what a client has, for people.
+// holds describes a client's leases.
 func (c *demoClient) holds() string {
 	var parts []string
 	for _, l := range c.leases {
@@ -178,8 +178,8 @@ func (c *demoClient) holds() string {
 	return strings.Join(parts, " and ")
 }
 
-// checkInUse compares what the cluster charges with what the clients believe, and
-// looks for a seat that two of them hold.
+// checkInUse verifies that the cluster's count of seats in use matches what the clients hold, and that no seat is
+// held by two clients.
 func (s *demo) checkInUse(ctx context.Context) error {
 	believed, holder := map[string]int{}, map[string]string{}
 	for _, c := range s.clients {
@@ -219,7 +219,7 @@ func (s *demo) killLeader(ctx context.Context) error {
 	killed := time.Now()
 	old.Kill()
 	s.say("SIGKILL for the leader, %s (pid %d)", old.Name, old.PID())
-	err = cli.WaitFor(ctx, "a new leader", demoStep, func(ctx context.Context) error {
+	err = cli.WaitFor(ctx, "a new leader", demoStepTimeout, func(ctx context.Context) error {
 		if st, err = s.cluster.StatusNow(ctx, s.conn); err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (s *demo) killLeader(ctx context.Context) error {
 	return nil
 }
 
-// refs are the ids and tokens of all leases, as their sessions hold them now.
+// refs returns the IDs and fencing tokens of all leases that the sessions currently hold.
 func (s *demo) refs() []lease.Ref {
 	var refs []lease.Ref
 	for _, c := range s.clients {
@@ -258,7 +258,7 @@ func (s *demo) refs() []lease.Ref {
 	return refs
 }
 
-// fillPool shows that the new leader issues what is left, and not one seat more.
+// fillPool shows that the new leader grants exactly the remaining seats and no more.
 func (s *demo) fillPool(ctx context.Context) error {
 	const total, held = 10, 5
 	greedy, err := s.open(ctx, "eve", client.Item{Feature: "cad", Count: total - held + 1})
@@ -275,14 +275,14 @@ func (s *demo) fillPool(ctx context.Context) error {
 	return nil
 }
 
-// rejoin starts the dead server again and waits until all three hold the same state.
+// rejoin restarts the killed server and waits until all three nodes have the same state.
 func (s *demo) rejoin(ctx context.Context) error {
-	back := s.cluster.died()
+	back := s.cluster.firstExited()
 	if err := back.Start(); err != nil {
 		return err
 	}
 	var hash string
-	err := cli.WaitFor(ctx, "the same state on all nodes", demoStep, func(ctx context.Context) error {
+	err := cli.WaitFor(ctx, "the same state on all nodes", demoStepTimeout, func(ctx context.Context) error {
 		st, err := s.cluster.StatusNow(ctx, s.conn)
 		if err != nil {
 			return err
@@ -297,7 +297,8 @@ func (s *demo) rejoin(ctx context.Context) error {
 	return nil
 }
 
-// SameState returns the state hash that all nodes have at one index.
+// SameState returns the nodes' common state hash. It returns an error unless all nodes have the same applied index
+// and hash.
 func SameState(st *pb.StatusResponse, nodes int) (string, error) {
 	if len(st.Nodes) != nodes {
 		return "", fmt.Errorf("%d of %d nodes are known", len(st.Nodes), nodes)
@@ -314,13 +315,13 @@ func SameState(st *pb.StatusResponse, nodes int) (string, error) {
 	return first.StateHash, nil
 }
 
-// crashClient kills a client process and waits until its seat is free again.
+// crashClient kills a client process and waits until the cluster reclaims its seat.
 func (s *demo) crashClient(ctx context.Context) error {
 	binary, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	// cat waits for our end of the pipe, so that it ends when we close it.
+	// cat reads from the pipe, so it exits when the demo closes the pipe.
 	s.crashed = exec.Command(binary, "run", "render", "--user", "dan", "--host", "dan-ws", "--", "cat")
 	s.crashed.Env = append(WithoutSettings(os.Environ()), "SEATKEEPER_ADDR="+s.cluster.Address())
 	if s.crashedInput, err = s.crashed.StdinPipe(); err != nil {
@@ -329,7 +330,7 @@ func (s *demo) crashClient(ctx context.Context) error {
 	if err := s.crashed.Start(); err != nil {
 		return err
 	}
-	if err := s.waitRender(ctx, 1, demoStep); err != nil {
+	if err := s.waitRender(ctx, 1, demoStepTimeout); err != nil {
 		return err
 	}
 	s.say("dan's program takes the only render seat (heartbeat lifespan %s, then %s grace) and is killed with SIGKILL (pid %d)", demoLifespan, demoGrace, s.crashed.Process.Pid)
@@ -339,7 +340,7 @@ func (s *demo) crashClient(ctx context.Context) error {
 	_ = s.crashed.Wait()
 	killed := time.Now()
 	bound := demoLifespan + demoGrace + demoSlack
-	if err := s.waitRender(ctx, 0, demoStep); err != nil {
+	if err := s.waitRender(ctx, 0, demoStepTimeout); err != nil {
 		return err
 	}
 	if time.Since(killed) > bound {
@@ -350,7 +351,7 @@ func (s *demo) crashClient(ctx context.Context) error {
 	return nil
 }
 
-// waitRender waits until so many render seats are in use.
+// waitRender waits until exactly want render seats are in use.
 func (s *demo) waitRender(ctx context.Context, want int32, bound time.Duration) error {
 	return cli.WaitFor(ctx, fmt.Sprintf("%d render seats in use", want), bound, func(ctx context.Context) error {
 		st, err := s.cluster.StatusNow(ctx, s.conn)
@@ -380,9 +381,9 @@ func (s *demo) returnAll(ctx context.Context) error {
 	return nil
 }
 
-// cleanUp ends what the story started, whatever became of it.
+// cleanUp stops everything that the demo started, even if the demo failed.
 func (s *demo) cleanUp() error {
-	// The servers go away: what is still held goes with them.
+	// The servers are about to stop, so close the clients without waiting to release their leases.
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	for _, c := range s.clients {

@@ -20,22 +20,22 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// SampleFeature is one line of the sample licence.
+// SampleFeature is one entry of the sample license.
 type SampleFeature struct {
 	Name, Version string
 	Count         int
 	Profile       string
-	Borrow        string // hours such as 168h; empty: it may not be borrowed
+	Borrow        string // the maximum borrow period, such as 168h; empty disables borrowing
 }
 
-// devFeatures are what a dev cluster has to give.
+// devFeatures are the features that a dev cluster is licensed for.
 var devFeatures = []SampleFeature{
 	{Name: "cad", Version: "2026.0", Count: 10, Profile: "default", Borrow: "168h"},
 	{Name: "solver", Version: "2026.0", Count: 5, Profile: "default"},
 	{Name: "mesh", Version: "1.0", Count: 2, Profile: "default"},
 }
 
-// SampleLicence writes the document of a licence that any cluster may use.
+// SampleLicence returns an unsigned license document that is valid on any cluster.
 func SampleLicence(id, vendor string, features []SampleFeature, issued time.Time) []byte {
 	doc := fmt.Sprintf("seatkeeper-license/1\nlicense: %s\nvendor: %s\ntenant: %s\ncluster: any\nissued: %s\n",
 		id, vendor, lease.DefaultTenant, issued.UTC().Format(time.DateOnly))
@@ -72,14 +72,14 @@ that you can see what the others do.`,
 	return cmd
 }
 
-// dev runs a cluster until ctx ends.
+// dev runs a cluster until ctx is canceled.
 func dev(ctx context.Context, a *cli.App, nodes, port int, dir string) (err error) {
 	d, err := startDev(ctx, nodes, port, dir, devFeatures, "--port")
 	if d != nil {
 		defer func() {
 			stopped := d.Stop()
 			if errors.Is(err, context.Canceled) {
-				err = nil // interrupted: that is how dev ends
+				err = nil // an interrupt is the normal way to stop dev
 			}
 			err = errors.Join(err, stopped)
 		}()
@@ -102,8 +102,8 @@ func dev(ctx context.Context, a *cli.App, nodes, port int, dir string) (err erro
 	return nil
 }
 
-// startDev starts a cluster and returns once it has a leader, all its nodes and its
-// licence. With an error it may return a cluster that must still be stopped.
+// startDev starts a cluster and returns once it has a leader, all its nodes and its license. Even if it fails, it may
+// return a cluster that the caller must stop.
 func startDev(ctx context.Context, nodes, port int, dir string, features []SampleFeature, portRemedy string) (*Cluster, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -125,8 +125,9 @@ func startDev(ctx context.Context, nodes, port int, dir string, features []Sampl
 	return d, d.InstallLicence(ctx, features)
 }
 
-// WaitReady waits for a leader, for every node to be a voter, and for the rules that all of them
-// know: a new cluster begins with those of the first release, and leases get other handles then.
+// WaitReady waits until there is a leader, every node is a voter, and the cluster has moved to the newest log version
+// that the nodes support. A new cluster starts at the first release's log version, which assigns lease handles
+// differently.
 func (d *Cluster) WaitReady(ctx context.Context) error {
 	c, err := d.dial(0)
 	if err != nil {
@@ -134,7 +135,7 @@ func (d *Cluster) WaitReady(ctx context.Context) error {
 	}
 	defer c.Close()
 	return cli.WaitFor(ctx, "a leader with all nodes", devReadyTimeout, func(ctx context.Context) error {
-		if n := d.died(); n != nil {
+		if n := d.firstExited(); n != nil {
 			return fmt.Errorf("%s has ended: %s", n.Name, n.LastLog())
 		}
 		s, err := d.StatusNow(ctx, c)
@@ -154,15 +155,14 @@ func (d *Cluster) WaitReady(ctx context.Context) error {
 	})
 }
 
-// StatusNow asks once, with a short bound, for use in WaitFor.
+// StatusNow requests the status once with a short timeout, for use in cli.WaitFor.
 func (d *Cluster) StatusNow(ctx context.Context, c *cli.Conn) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	return c.Cluster.Status(ctx, &pb.StatusRequest{})
 }
 
-// InstallLicence signs the sample licence and applies it, unless the cluster of an
-// earlier run has it.
+// InstallLicence signs and applies the sample license, unless an earlier run has already installed it.
 func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) error {
 	c, err := d.dial(0)
 	if err != nil {
@@ -178,7 +178,7 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 	if err != nil {
 		return err
 	}
-	// Valid from yesterday: the clocks of a machine and of its containers may differ.
+	// Issue the license as of yesterday, because the clocks of a machine and its containers may differ.
 	signed, err := license.Sign(SampleLicence(id, d.Vendor.Name, features, time.Now().AddDate(0, 0, -1)), string(key))
 	if err != nil {
 		return err
@@ -189,11 +189,11 @@ func (d *Cluster) InstallLicence(ctx context.Context, features []SampleFeature) 
 	return applyOwnLicence(ctx, c.Cluster, signed)
 }
 
-// applyTries outlasts the changes of leader on a busy machine.
+// applyTries is enough attempts to outlast the leader changes on a busy machine.
 const applyTries = 5
 
-// applyOwnLicence installs a licence that nobody else changes, so a try whose outcome is unknown can
-// be repeated.
+// applyOwnLicence installs a license, and retries if the outcome is unknown. Retrying is safe because nobody else
+// changes this license.
 func applyOwnLicence(ctx context.Context, c pb.ClusterClient, signed []byte) error {
 	for try := 1; ; try++ {
 		_, err := c.LicenseApply(ctx, &pb.LicenseApplyRequest{File: signed, Replace: true})
@@ -203,7 +203,7 @@ func applyOwnLicence(ctx context.Context, c pb.ClusterClient, signed []byte) err
 	}
 }
 
-// Ready is what dev says when the cluster can be used.
+// Ready is the output of "seatkeeper dev" once the cluster is ready to use.
 type Ready struct {
 	Addresses   []string    `json:"addresses"`
 	PIDs        []int       `json:"pids"`
@@ -240,7 +240,7 @@ func printDevReady(a *cli.App, d *Cluster) error {
 			GossipAddress: n.Gossip, DataDir: n.Dir, Config: n.Config, Log: n.LogPath()})
 	}
 	if a.Cfg.Client.Format == "json" {
-		return json.NewEncoder(a.Stdout).Encode(ready) // one line: scripts wait for it
+		return json.NewEncoder(a.Stdout).Encode(ready) // print a single line, because scripts wait for it
 	}
 	return a.Print(ready, func(t *cli.Table) {
 		t.Row("NODE", "API", "PID", "LOG")

@@ -1,3 +1,2 @@
-// Package dev runs whole clusters on this machine: for trying things, for the demo and for
-// measuring.
+// Package dev runs complete clusters on the local machine for development, the demo and benchmarks.
 package dev

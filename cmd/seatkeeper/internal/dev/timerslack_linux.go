@@ -6,12 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack is TimerSlackNSec of deploy/systemd/seatkeeper.service, which says why.
+// timerSlack matches TimerSlackNSec in deploy/systemd/seatkeeper.service, which explains the value.
 const timerSlack = 4 * time.Millisecond
 
-// lendTimerSlack gives the calling thread the slack, for the server that it starts next. The
-// calling goroutine is locked to its thread.
-func lendTimerSlack() (undo func()) {
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // without it the server is only slower
-	return func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) } // 0: the thread's default
+// setTimerSlack sets the calling thread's timer slack, so that the next server it starts inherits the value. The
+// caller must be locked to its OS thread.
+func setTimerSlack() (undo func()) {
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // if this fails, the server is only slower
+	return func() { _ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) } // 0 restores the thread's default
 }

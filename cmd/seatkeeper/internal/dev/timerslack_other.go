@@ -2,4 +2,4 @@
 
 package dev
 
-func lendTimerSlack() (undo func()) { return func() {} }
+func setTimerSlack() (undo func()) { return func() {} }

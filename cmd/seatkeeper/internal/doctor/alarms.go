@@ -12,15 +12,16 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-const mendMTU = "give all interfaces, tunnels and switches between the nodes one MTU, or lower it on the nodes (ip link set DEV mtu 1400) and let ICMP pass; ping -M do -s 1472 HOST tries it"
+const mtuAdvice = "give all interfaces, tunnels and switches between the nodes one MTU, or lower it on the nodes (ip link set DEV mtu 1400) and let ICMP pass; ping -M do -s 1472 HOST tries it"
 
-// verdicts say how each kind of alarm is reported. Without a level it is a warning of the check alarm.
-var verdicts = map[string]Finding{
+// alarmFindings gives the level, check and advice for each kind of alarm. The default is a warning under the check
+// "alarm".
+var alarmFindings = map[string]Finding{
 	cluster.FaultCertificate: {Level: LevelFail, Check: "tls/reload", Do: "do not restart it yet: put a matching pair in place that the server's user can read (chown seatkeeper: FILES), then systemctl reload seatkeeper"},
 	cluster.FaultConfig:      {Level: LevelFail, Check: "config/reload", Do: "do not restart it yet: mend what seatkeeper config validate FILE shows, then systemctl reload seatkeeper"},
 	cluster.FaultBackup:      {Level: LevelFail, Check: "backup", Do: "create backups.dir on every node, with space, writable by the server's user (systemd: also ReadWritePaths=); meanwhile: seatkeeper snapshot save FILE"},
 	cluster.FaultDataDir:     {Level: LevelFail, Check: "disk/gone", Do: "first seatkeeper snapshot save FILE; if the directory was moved, move it back; else restart the node and replace its old id (runbook, Replace a node)"},
-	cluster.FaultMTU:         {Level: LevelFail, Check: "reach/mtu", Do: mendMTU},
+	cluster.FaultMTU:         {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
 	cluster.FaultNotify:      {Level: LevelFail, Check: "notify", Do: "mend the hook, or notify in the config and reload; seatkeeper config test-notify FILE tries it"},
 	cluster.AlarmTrustedKeys: {Level: LevelFail, Check: "config/trusted_keys", Do: "put the same trusted_keys into every node's config, then systemctl reload seatkeeper"},
 	cluster.AlarmName:        {Level: LevelFail, Check: "cluster/name", Do: "stop the newer one, take it out (seatkeeper operator raft remove-peer ID), and start it with a name of its own and an empty data directory"},
@@ -37,29 +38,30 @@ var verdicts = map[string]Finding{
 	lease.AlarmSoftLimit:   {Do: "the runbook, Who holds all the seats"},
 	mirrors.AlarmKind:      {Do: "read the log of the mirror, and run seatkeeper mirror check with its config file"},
 	lease.AlarmOverUse:     {Do: "wait until they are returned, or take them back (runbook, Who holds all the seats)"},
-	lease.AlarmGrace:       {Do: renewLicence},
+	lease.AlarmGrace:       {Do: renewAdvice},
 	lease.AlarmRevoked:     {Do: "wait, or see that the borrower has stopped"},
 }
 
-// judgeAlarms passes alarms on, each once: all nodes know of most.
-func (d *Doctor) judgeAlarms(nodes []*Visit) {
-	type matter struct{ kind, subject string }
-	reporter := map[matter]*Visit{}
+// checkAlarms reports the nodes' alarms as findings. Most alarms are known to every node, so each is reported only
+// once.
+func (d *Doctor) checkAlarms(nodes []*Visit) {
+	type alarmKey struct{ kind, subject string }
+	reporter := map[alarmKey]*Visit{}
 	names := d.namesByID()
 	for _, v := range nodes {
 		for _, a := range alarmsOf(v.Who) {
-			m := matter{a.Kind, a.Subject}
+			m := alarmKey{a.Kind, a.Subject}
 			if reporter[m] = cmp.Or(reporter[m], v); reporter[m] != v {
 				continue
 			}
-			x := verdicts[a.Kind]
+			x := alarmFindings[a.Kind]
 			x.Node, x.What = cmp.Or(names[a.Subject], v.Who.Name), strings.TrimSuffix(a.Text, "; see seatkeeper doctor")
 			switch about := d.node(a.Subject); {
 			case a.Kind == cluster.AlarmTrustedKeys:
 				x.Node, x.What = "", x.What+" ("+trustedKeys(nodes)+")"
 			case about == nil || x.Level == "" || a.Kind == cluster.AlarmName:
 			case a.Kind == cluster.FaultMTU || about.Faults[a.Kind] == "":
-				continue // the node's own probes and word are newer
+				continue // the node's own probes and status are more recent than the alarm
 			default:
 				x.What += " (" + about.Faults[a.Kind] + ")"
 			}
@@ -70,7 +72,7 @@ func (d *Doctor) judgeAlarms(nodes []*Visit) {
 	}
 }
 
-// alarmsOf also reads those of older builds, which have only their text.
+// alarmsOf returns a node's alarms. Older releases send only the text of each alarm.
 func alarmsOf(w *pb.ExamineResponse) (list []*pb.Alarm) {
 	if len(w.Raised) > 0 {
 		return w.Raised
@@ -81,7 +83,7 @@ func alarmsOf(w *pb.ExamineResponse) (list []*pb.Alarm) {
 	return list
 }
 
-// trustedKeys says which nodes trust which keys, each by vendor and hash.
+// trustedKeys describes which nodes trust which keys. Each key is shown as its vendor and hash.
 func trustedKeys(nodes []*Visit) string {
 	by := map[string][]string{}
 	for _, v := range nodes {
@@ -94,5 +96,5 @@ func trustedKeys(nodes []*Visit) string {
 		list := strings.Join(slices.Compact(keys), " ")
 		by[list] = append(by[list], v.Who.Name)
 	}
-	return spread(by)
+	return describeByValue(by)
 }

@@ -19,13 +19,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// Bounds of a bundle, so that it can be sent by mail and never fills a disk.
+// These size limits keep a bundle small enough to send and stop it from filling a disk.
 const (
 	MaxBundlePart = 16 << 20
 	MaxBundle     = 128 << 20
 )
 
-// bundle is what is collected for those who help: files by name, and what could not be had.
+// bundle holds the files collected for a support bundle, and the errors for those that could not be collected.
 type bundle struct {
 	mu     sync.Mutex
 	Files  map[string][]byte
@@ -35,13 +35,13 @@ type bundle struct {
 
 // BundleManifest is the first file of a bundle.
 type BundleManifest struct {
-	// Made is when, RFC 3339; By is the version that made it.
+	// Made is the creation time in RFC 3339 format, and By is the version of the program that created the bundle.
 	Made  string       `json:"made"`
 	By    string       `json:"by"`
 	From  string       `json:"from"`
 	Nodes []string     `json:"nodes"`
 	Files []bundleFile `json:"files"`
-	// Errors are what could not be collected, and why.
+	// Errors lists the files that could not be collected, with the reasons.
 	Errors []string `json:"errors"`
 }
 
@@ -53,7 +53,7 @@ type bundleFile struct {
 
 func NewBundle() *bundle { return &bundle{Files: map[string][]byte{}} }
 
-// Add keeps a file if there is room for it.
+// Add redacts secrets from a file and adds it to the bundle, unless that would exceed a size limit.
 func (b *bundle) Add(name string, data []byte) {
 	if !isProfile(name) {
 		data = scrub(data)
@@ -81,14 +81,15 @@ func (b *bundle) addJSON(name string, v any) {
 	b.Add(name, data)
 }
 
-// Missing notes what could not be had; a bundle of a broken cluster is what it is for.
+// Missing records that a file could not be collected. This is not fatal, because bundles are usually made of broken
+// clusters.
 func (b *bundle) Missing(name string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.Errors = append(b.Errors, name+": "+string(scrub([]byte(cli.OneLine(err.Error())))))
 }
 
-// Write writes the archive: manifest, checksums as sha256sum -c reads them, files.
+// Write writes the archive, which contains the manifest, checksums in the format of sha256sum -c, and the files.
 func (b *bundle) Write(w io.Writer, folder string, nodes []string, now time.Time) error {
 	m := BundleManifest{Made: now.UTC().Format(time.RFC3339), By: cli.BuildVersion(), From: config.OSHost(), Nodes: nodes, Errors: append([]string{}, b.Errors...)}
 	slices.Sort(m.Errors)
@@ -131,21 +132,21 @@ func (b *bundle) Write(w io.Writer, folder string, nodes []string, now time.Time
 
 func isProfile(name string) bool { return strings.HasSuffix(name, ".pb.gz") }
 
-// secretShapes are what a secret of ours, or one that people paste into places, looks like.
-// Nothing that goes into a bundle should have one; this is the second lock on that door.
-var secretShapes = []*regexp.Regexp{
+// secretPatterns match Seatkeeper's own secrets and other common kinds. Nothing collected for a bundle should contain
+// a secret, so redacting them is a second line of defense.
+var secretPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`skt_[0-9A-Za-z_-]{8,}`), // access tokens
 	regexp.MustCompile(`(?i)bearer\s+[0-9A-Za-z._~+/=-]{8,}`),
 	regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?-----END [A-Z ]*PRIVATE KEY-----`),
-	regexp.MustCompile(`PRIVATE\+KEY\+[^\s"]+`), // signed-note signer keys
+	regexp.MustCompile(`PRIVATE\+KEY\+[^\s"]+`), // private signing keys
 	regexp.MustCompile(`(?i)("?(?:secret|password|passwd|session_secret)"?\s*[:=]\s*"?)[^\s",}]{8,}`),
 }
 
-// scrub takes what looks like a secret out of a text.
+// scrub redacts anything that looks like a secret.
 func scrub(text []byte) []byte {
-	for i, shape := range secretShapes {
+	for i, shape := range secretPatterns {
 		with := "(removed)"
-		if i == len(secretShapes)-1 {
+		if i == len(secretPatterns)-1 {
 			with = "${1}(removed)"
 		}
 		text = shape.ReplaceAll(text, []byte(with))

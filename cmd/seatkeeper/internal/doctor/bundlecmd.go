@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	// maxProfileTime is what a node takes, and what a person waits for.
+	// maxProfileTime is the longest CPU profile that a node accepts.
 	maxProfileTime = 60 * time.Second
-	// collectBound is what any part may take beside its profile's time.
-	collectBound = 15 * time.Second
-	// bundleLogLines of each node's newest log.
+	// collectTimeout limits the collection of each file, not counting the duration of a profile.
+	collectTimeout = 15 * time.Second
+	// bundleLogLines is the number of recent log lines to collect from each node.
 	bundleLogLines = 10_000
 )
 
@@ -46,7 +46,7 @@ of each node its settings without secrets, metrics (twice), recent log, profiles
 in the manifest. No token, key, session secret or licence signing key is in it; names of
 users and hosts may be, in the log. Wants an operator's token where the cluster has tokens.`,
 		Args:        cobra.NoArgs,
-		Annotations: cli.NoSettings(), // the nodes may be what is wrong, and the config too
+		Annotations: cli.NoSettings(), // the command must work even if the config file is invalid
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if slices.Contains(cli.Formats, output) {
 				return cli.Usagef("--output names the file here: -o seatkeeper-debug.tar.gz")
@@ -107,7 +107,7 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	return nil
 }
 
-// collect asks the cluster and these nodes, all at once, and returns the nodes' ids.
+// collect gathers data from the cluster and the given nodes in parallel, and returns the nodes' IDs.
 func (d *Doctor) collect(ctx context.Context, b *bundle, nodes []*Visit, duration time.Duration) (ids []string) {
 	var wg sync.WaitGroup
 	wg.Go(func() { d.collectCluster(ctx, b) })
@@ -121,7 +121,8 @@ func (d *Doctor) collect(ctx context.Context, b *bundle, nodes []*Visit, duratio
 
 var errNotAsked = errors.New("it does not answer, or there is no such node (seatkeeper members lists them)")
 
-// chosen are the nodes that were named, or all, and the names that no node has which answered.
+// chosen returns the nodes named in only, or all nodes if only is empty. It also returns the names that match no
+// reachable node.
 func chosen(nodes []*Visit, only []string) (list []*Visit, unknown []string) {
 	if len(only) == 0 {
 		return nodes, nil
@@ -138,15 +139,15 @@ func chosen(nodes []*Visit, only []string) (list []*Visit, unknown []string) {
 	return list, unknown
 }
 
-// collectCluster is what any node knows of all.
+// collectCluster collects the cluster-wide status, members and licenses.
 func (d *Doctor) collectCluster(ctx context.Context, b *bundle) {
-	c, err := cli.DialCluster(d.client, collectBound)
+	c, err := cli.DialCluster(d.client, collectTimeout)
 	if err != nil {
 		b.Missing("status.json", err)
 		return
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, collectBound)
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
 	if st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant, Stale: true}); err != nil {
 		b.Missing("status.json", err)
@@ -165,7 +166,7 @@ func (d *Doctor) collectCluster(ctx context.Context, b *bundle) {
 	}
 }
 
-// collectNode asks one node for its parts, one after the other but for the CPU profile.
+// collectNode collects one node's files. They are fetched one at a time while the CPU profile runs in the background.
 func collectNode(ctx context.Context, b *bundle, v *Visit, duration time.Duration) {
 	folder := "nodes/" + v.Who.Id + "/"
 	b.addJSON(folder+"examined.json", v.Who)
@@ -202,7 +203,7 @@ func collectNode(ctx context.Context, b *bundle, v *Visit, duration time.Duratio
 }
 
 func collectPart(ctx context.Context, api pb.DiagnosisClient, part string, seconds time.Duration) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, collectBound+seconds)
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout+seconds)
 	defer cancel()
 	stream, err := api.Collect(ctx, &pb.CollectRequest{Part: part, Seconds: uint32(seconds.Round(time.Second) / time.Second)})
 	if err != nil {
@@ -224,7 +225,7 @@ func collectPart(ctx context.Context, api pb.DiagnosisClient, part string, secon
 }
 
 func recentLog(ctx context.Context, api pb.DiagnosisClient) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, collectBound)
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
 	stream, err := api.Monitor(ctx, &pb.MonitorRequest{Level: "trace", Recent: bundleLogLines})
 	if err != nil {
@@ -243,8 +244,8 @@ func recentLog(ctx context.Context, api pb.DiagnosisClient) ([]byte, error) {
 	}
 }
 
-// hostFacts are of the host that the bundle is made on. Neither environment nor command
-// lines of processes: people put secrets there.
+// hostFacts describes the host on which the bundle is created. It omits environment variables and command lines,
+// because they often contain secrets.
 func hostFacts() map[string]any {
 	facts := map[string]any{"host": config.OSHost(), "os": runtime.GOOS, "arch": runtime.GOARCH, "cpus": runtime.NumCPU(),
 		"go": runtime.Version(), "version": cli.BuildVersion(), "time": time.Now().Format(time.RFC3339Nano)}

@@ -14,16 +14,18 @@ import (
 )
 
 const (
-	lossSpan = 24 * time.Hour
-	// maxUsagePages bounds the records that are read, the newest first, to 20,000.
+	lossWindow = 24 * time.Hour
+	// maxUsagePages limits the check to the newest 20,000 usage records.
 	maxUsagePages = 20
-	// maxClientsNamed is as many as a person reads.
+	// maxClientsNamed keeps the list of clients short enough to read.
 	maxClientsNamed = 10
-	// habitualLosses: one is a program that crashed, or a lid that was closed.
-	habitualLosses = 2
+	// repeatedLosses is the number of lost sessions at which a client gets a warning. A single loss is usually just a
+	// crash or a closed laptop.
+	repeatedLosses = 2
 )
 
-// clientOf names the sender of a lease's heartbeats: for the holders of a foreign server, their mirror.
+// clientOf identifies the client that sends a lease's heartbeats. For a checkout on a third-party license server,
+// that is the mirror.
 func clientOf(r *pb.UsageRecord) string {
 	if strings.HasPrefix(r.Project, mirrors.Project("")) {
 		return r.Project
@@ -31,15 +33,15 @@ func clientOf(r *pb.UsageRecord) string {
 	return r.User + "@" + r.Host
 }
 
-// judgeClients names the clients that lose seats because their heartbeats do not arrive.
-func (d *Doctor) judgeClients(ctx context.Context, api pb.ClusterClient) {
+// checkClients reports the clients that lost seats because their heartbeats did not arrive.
+func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 	losses := map[string]int{}
-	counted := map[string]bool{} // the leases that a session loses together are one loss
-	req := &pb.UsageRequest{Tenant: d.client.Tenant, From: d.Now().Add(-lossSpan).Format(time.RFC3339)}
+	counted := map[string]bool{} // leases that one session loses at the same time count as one loss
+	req := &pb.UsageRequest{Tenant: d.client.Tenant, From: d.Now().Add(-lossWindow).Format(time.RFC3339)}
 	for range maxUsagePages {
 		page, err := api.Usage(ctx, req)
 		if err != nil {
-			if req.PageToken == "" { // else the newest records are judged
+			if req.PageToken == "" { // if a later page fails, check the records read so far
 				d.warn("clients", "", "not checked, because usage cannot be read: "+cli.APIError(err).Error(), "try seatkeeper usage --since 1d, also at another node (--addr)")
 			}
 			break
@@ -67,7 +69,7 @@ func (d *Doctor) judgeClients(ctx context.Context, api pb.ClusterClient) {
 		named = append(named, fmt.Sprintf("and %d more", more))
 	}
 	what := "seats lost by missed heartbeats within a day: " + strings.Join(named, ", ")
-	if losses[clients[0]] < habitualLosses && len(clients) <= maxClientsNamed {
+	if losses[clients[0]] < repeatedLosses && len(clients) <= maxClientsNamed {
 		d.ok("clients", "", "%s", what)
 		return
 	}

@@ -16,60 +16,63 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// From when on a number is worth a finding, each with its reason.
+// These thresholds determine when a measurement becomes a warning or a failure.
 const (
-	// clockWarn and clockFail are how far calendars may be apart: licence dates and
-	// certificates go by them, leases do not. The cluster believes five minutes.
+	// clockWarn and clockFail limit the difference between wall clocks. License dates and certificates depend on the
+	// wall clock, but leases do not. The cluster itself tolerates five minutes.
 	clockWarn = 2 * time.Second
 	clockFail = time.Minute
-	// RateWarn is what NTP may steer by; at 1/lease.MarginParts leases lose their safety.
+	// RateWarn is the most that NTP may slew a clock. At RateFail, the drift exceeds the safety margin of leases.
 	RateWarn = 0.0005
 	RateFail = 1.0 / lease.MarginParts
-	// syncWarn and syncFail: every commit waits for an fsync on a majority.
+	// syncWarn and syncFail limit fsync latency, because every commit waits for an fsync on a quorum of nodes.
 	syncWarn = 25 * time.Millisecond
 	syncFail = 250 * time.Millisecond
-	// spaceOld is where nodes that do not say so take their disk for nearly full.
-	spaceOld = 0.10
-	// LagWarn entries take a second or two to apply; LagFail is a whole snapshot.
+	// legacyLowSpace is the fraction of free space below which a disk counts as nearly full, for older nodes that do
+	// not report this themselves.
+	legacyLowSpace = 0.10
+	// LagWarn entries take a second or two to apply. LagFail is the number of entries between two snapshots.
 	LagWarn = 5000
 	LagFail = cluster.DefaultSnapshotThreshold
-	// silentWarn is many times what a follower waits before it elects.
+	// silentWarn is how long a follower may go without hearing from the leader. It is many times the election
+	// timeout.
 	silentWarn = 2 * time.Second
-	// spareFiles are open files beside connections: the log, the store, peers.
+	// spareFiles is the number of file descriptors needed for the log, the store and peers, in addition to client
+	// connections.
 	spareFiles = 500
 )
 
-// spaceWarn is twice what makes a disk nearly full, unless the node is told otherwise.
+// spaceWarn is twice the default free-space threshold at which a node treats its disk as nearly full.
 var spaceWarn = cluster.LowSpace{Percent: 2 * cluster.DefaultLowPercent, MiB: 2 * cluster.DefaultLowMiB}
 
-// judgeCluster looks at what the nodes say of themselves and of each other.
-func (d *Doctor) judgeCluster() {
+// checkCluster evaluates what the nodes report about themselves and each other.
+func (d *Doctor) checkCluster() {
 	nodes := d.nodes()
-	d.judgeBind(nodes)
-	d.judgeIdentity(nodes)
+	d.checkBind(nodes)
+	d.checkIdentity(nodes)
 	nodes = slices.DeleteFunc(nodes, func(v *Visit) bool { return v.Who.ClusterId != "" && v.Who.ClusterId != d.cluster() })
-	d.judgeQuorum(nodes)
-	d.judgeVersions(nodes)
-	d.judgeLogVersion(nodes)
-	d.judgeTokens(nodes)
-	d.judgeClocks(nodes)
-	d.judgeGossipKeys(nodes)
-	d.judgeReach(nodes)
-	d.judgeTimeouts(nodes)
-	d.judgeAlarms(nodes)
-	d.judgeHistory(nodes)
+	d.checkQuorum(nodes)
+	d.checkVersions(nodes)
+	d.checkLogVersion(nodes)
+	d.checkTokens(nodes)
+	d.checkClocks(nodes)
+	d.checkGossipKeys(nodes)
+	d.checkReach(nodes)
+	d.checkTimeouts(nodes)
+	d.checkAlarms(nodes)
+	d.checkHistory(nodes)
 	for _, v := range nodes {
-		d.judgeLag(v.Who)
-		if v.Who.Faults[cluster.FaultDataDir] == "" { // else the disk is not to blame
-			d.judgeDisk(v.Who.Name, v.Who.Disk)
+		d.checkLag(v.Who)
+		if v.Who.Faults[cluster.FaultDataDir] == "" { // a missing data directory is not the disk's fault
+			d.checkDisk(v.Who.Name, v.Who.Disk)
 		}
-		d.judgeNode(v.Who)
+		d.checkNode(v.Who)
 	}
 }
 
-// judgeBind is said first: a node that listens on loopback only is what most calls for
-// help come down to.
-func (d *Doctor) judgeBind(nodes []*Visit) {
+// checkBind reports nodes that listen only on loopback. This finding is listed first, because it is the most common
+// cause of connection problems.
+func (d *Doctor) checkBind(nodes []*Visit) {
 	var names, binds []string
 	others := false
 	note := func(name, bind string) {
@@ -105,8 +108,8 @@ func (d *Doctor) judgeBind(nodes []*Visit) {
 	d.add(x)
 }
 
-// judgeIdentity finds addresses at which another cluster answers.
-func (d *Doctor) judgeIdentity(nodes []*Visit) {
+// checkIdentity finds addresses that lead to another cluster or to the wrong node, and nodes that have the same ID.
+func (d *Doctor) checkIdentity(nodes []*Visit) {
 	ours := d.cluster()
 	for _, v := range d.visits {
 		if id := v.clusterID(); id != "" && id != ours {
@@ -121,7 +124,7 @@ func (d *Doctor) judgeIdentity(nodes []*Visit) {
 	}
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
-			// Who has no cluster yet is judgeQuorum's.
+			// checkQuorum reports nodes that have not joined a cluster yet.
 			foreign := p.ClusterId != v.Who.ClusterId && p.ClusterId != "" && v.Who.ClusterId != ""
 			if p.Port == "api" && p.Error == "" && (p.AnsweredId != p.Id || foreign) {
 				d.Fail("cluster", v.Who.Name, fmt.Sprintf("%s looks for %s at %s and finds %s of cluster %s", v.Who.Name, p.Id, p.Address, p.AnsweredId, p.ClusterId),
@@ -131,8 +134,8 @@ func (d *Doctor) judgeIdentity(nodes []*Visit) {
 	}
 }
 
-// cluster is the id that most nodes have, and of those with as many the first; "" if
-// nobody told.
+// cluster returns the cluster ID that most nodes report, preferring the first one in a tie. It returns "" if no node
+// reported one.
 func (d *Doctor) cluster() (ours string) {
 	count := map[string]int{}
 	for _, v := range d.visits {
@@ -158,8 +161,8 @@ func (v *Visit) clusterID() string {
 	return ""
 }
 
-// judgeQuorum says who leads, and why nobody does.
-func (d *Doctor) judgeQuorum(nodes []*Visit) {
+// checkQuorum reports which node is the leader, or why there is none.
+func (d *Doctor) checkQuorum(nodes []*Visit) {
 	var newest *pb.RaftState
 	for _, v := range nodes {
 		s := v.Who.RaftState
@@ -168,7 +171,7 @@ func (d *Doctor) judgeQuorum(nodes []*Visit) {
 			if from, at := unreached(nodes, v.Who.Id, "raft"); from != "" {
 				do = fmt.Sprintf("%s does not reach it at its Raft address %s, and a leader that does not cannot take it in: check raft.bind and raft.advertise on it, and the firewall", from, at)
 			}
-			d.Fail("quorum", v.Who.Name, fmt.Sprintf("%s belongs to no cluster yet; by gossip it sees %s", v.Who.Name, orNobody(v.Who.GossipMembers)), do)
+			d.Fail("quorum", v.Who.Name, fmt.Sprintf("%s belongs to no cluster yet; by gossip it sees %s", v.Who.Name, joinOrNone(v.Who.GossipMembers)), do)
 			continue
 		}
 		if newest == nil || s.CommitIndex > newest.CommitIndex {
@@ -211,9 +214,10 @@ func (d *Doctor) judgeQuorum(nodes []*Visit) {
 	}
 }
 
-// judgeVotes says what keeps members from their votes. Nodes that cannot join are alarms.
-func (d *Doctor) judgeVotes(ctx context.Context, api pb.MembershipClient) {
-	state, _ := api.AutopilotState(ctx, &pb.AutopilotStateRequest{}) // without a leader, that is the finding
+// checkVotes reports why members have not been promoted to voters. Nodes that cannot join at all are reported by
+// alarms.
+func (d *Doctor) checkVotes(ctx context.Context, api pb.MembershipClient) {
+	state, _ := api.AutopilotState(ctx, &pb.AutopilotStateRequest{}) // this fails without a leader, which checkQuorum reports
 	for _, w := range state.GetWaiting() {
 		for _, s := range state.Servers {
 			if s.Id == w.Id {
@@ -224,7 +228,7 @@ func (d *Doctor) judgeVotes(ctx context.Context, api pb.MembershipClient) {
 	}
 }
 
-// leaders are the leaders that nodes know, the most named first.
+// leaders returns the node that reports being the leader or, if none does, the leaders that the other nodes name.
 func (d *Doctor) leaders(nodes []*Visit) (list []string) {
 	for _, v := range nodes {
 		if l := v.Who.RaftState.GetLeader(); l != "" && !slices.Contains(list, l) {
@@ -237,14 +241,14 @@ func (d *Doctor) leaders(nodes []*Visit) (list []string) {
 	return list
 }
 
-func orNobody(list []string) string {
+func joinOrNone(list []string) string {
 	if len(list) == 0 {
 		return "nobody"
 	}
 	return strings.Join(list, ", ")
 }
 
-func (d *Doctor) judgeVersions(nodes []*Visit) {
+func (d *Doctor) checkVersions(nodes []*Visit) {
 	by := map[string][]string{}
 	for _, v := range nodes {
 		by[v.Who.Version] = append(by[v.Who.Version], v.Who.Name)
@@ -252,11 +256,11 @@ func (d *Doctor) judgeVersions(nodes []*Visit) {
 	if len(by) < 2 {
 		return
 	}
-	d.warn("version", "", "versions differ: "+spread(by), "finish the upgrade: one node at a time, followers first (runbook, Upgrade)")
+	d.warn("version", "", "versions differ: "+describeByValue(by), "finish the upgrade: one node at a time, followers first (runbook, Upgrade)")
 }
 
-// spread says which nodes have which value.
-func spread(by map[string][]string) string {
+// describeByValue lists the nodes that have each value, as in "v1 on node-1, node-2; v2 on node-3".
+func describeByValue(by map[string][]string) string {
 	var parts []string
 	for value, names := range by {
 		slices.Sort(names)
@@ -266,8 +270,9 @@ func spread(by map[string][]string) string {
 	return strings.Join(parts, "; ")
 }
 
-// judgeClocks compares calendars with the median of all, ours too, and rates with ours.
-func (d *Doctor) judgeClocks(nodes []*Visit) {
+// checkClocks compares each wall clock, including this host's, with the median of all of them. It also compares each
+// node's clock rate with this host's.
+func (d *Doctor) checkClocks(nodes []*Visit) {
 	offsets := []time.Duration{0}
 	for _, v := range nodes {
 		if v.First != nil {
@@ -278,7 +283,7 @@ func (d *Doctor) judgeClocks(nodes []*Visit) {
 	slices.Sort(offsets)
 	middle := offsets[(len(offsets)-1)/2]
 	if off := (-middle).Abs(); off > clockWarn {
-		d.warn("clock", config.OSHost(), fmt.Sprintf("the clock of this machine is %s %s those of the nodes", off.Round(time.Second), aheadOr(-middle)), "synchronise it: chronyc makestep, or systemctl restart systemd-timesyncd")
+		d.warn("clock", config.OSHost(), fmt.Sprintf("the clock of this machine is %s %s those of the nodes", off.Round(time.Second), aheadOrBehind(-middle)), "synchronise it: chronyc makestep, or systemctl restart systemd-timesyncd")
 	}
 	for _, v := range nodes {
 		if v.First != nil {
@@ -288,17 +293,17 @@ func (d *Doctor) judgeClocks(nodes []*Visit) {
 }
 
 func (d *Doctor) JudgeClock(v *Visit, middle time.Duration) {
-	ahead, give := v.First.offset()
+	ahead, uncertainty := v.First.offset()
 	off := ahead - middle
 	const sync = "synchronise it with the others: chronyc makestep, or systemctl restart systemd-timesyncd"
-	text := fmt.Sprintf("the clock of %s is %s %s the others'", v.Who.Name, off.Abs().Round(time.Second), aheadOr(off))
+	text := fmt.Sprintf("the clock of %s is %s %s the others'", v.Who.Name, off.Abs().Round(time.Second), aheadOrBehind(off))
 	switch {
-	case off.Abs()-give > clockFail:
+	case off.Abs()-uncertainty > clockFail:
 		d.Fail("clock", v.Who.Name, text+": licence dates and certificates go by it", sync)
-	case off.Abs()-give > clockWarn:
+	case off.Abs()-uncertainty > clockWarn:
 		d.warn("clock", v.Who.Name, text, sync)
 	default:
-		d.ok("clock", v.Who.Name, "the clock of %s is within %s of the others'", v.Who.Name, max(off.Abs(), give, time.Millisecond).Round(time.Millisecond))
+		d.ok("clock", v.Who.Name, "the clock of %s is within %s of the others'", v.Who.Name, max(off.Abs(), uncertainty, time.Millisecond).Round(time.Millisecond))
 	}
 	rate, unsure, ok := v.rate()
 	wrong := max(rate-1, 1-rate) - unsure
@@ -312,15 +317,15 @@ func (d *Doctor) JudgeClock(v *Visit, middle time.Duration) {
 	}
 }
 
-func aheadOr(off time.Duration) string {
+func aheadOrBehind(off time.Duration) string {
 	if off > 0 {
 		return "ahead of"
 	}
 	return "behind"
 }
 
-// judgeGossipKeys compares what is told of the keys, among the nodes and with the config.
-func (d *Doctor) judgeGossipKeys(nodes []*Visit) {
+// checkGossipKeys compares the IDs of the nodes' gossip keys with each other and with the key in the local config.
+func (d *Doctor) checkGossipKeys(nodes []*Visit) {
 	by := map[string][]string{}
 	for _, v := range nodes {
 		by[v.Who.GossipKeyId] = append(by[v.Who.GossipKeyId], v.Who.Name)
@@ -334,11 +339,11 @@ func (d *Doctor) judgeGossipKeys(nodes []*Visit) {
 	if len(by) < 2 {
 		return
 	}
-	d.Fail("gossip/key", "", "the gossip key is not the same everywhere: "+spread(by),
+	d.Fail("gossip/key", "", "the gossip key is not the same everywhere: "+describeByValue(by),
 		"put the same gossip.key into every node's config and restart; while keys are being replaced: finish it (runbook, Rotate certificates and keys)")
 }
 
-// raftTimeoutOf is what a node waits for its leader; older builds do not say it.
+// raftTimeoutOf returns a node's Raft timeout. Older releases do not report it, so the default is assumed.
 func raftTimeoutOf(w *pb.ExamineResponse) time.Duration {
 	if ms := w.RaftState.GetTimeoutMs(); ms > 0 {
 		return time.Duration(ms) * time.Millisecond
@@ -346,15 +351,15 @@ func raftTimeoutOf(w *pb.ExamineResponse) time.Duration {
 	return cluster.DefaultRaftTimeout
 }
 
-// judgeTimeouts finds nodes that give a leader less time than the others do.
-func (d *Doctor) judgeTimeouts(nodes []*Visit) {
+// checkTimeouts warns if the nodes have different Raft timeouts.
+func (d *Doctor) checkTimeouts(nodes []*Visit) {
 	by := map[string][]string{}
 	for _, v := range nodes {
 		t := raftTimeoutOf(v.Who).String()
 		by[t] = append(by[t], v.Who.Name)
 	}
 	if len(by) > 1 {
-		d.warn("raft/timeout", "", "raft.timeout is not the same everywhere: "+spread(by),
+		d.warn("raft/timeout", "", "raft.timeout is not the same everywhere: "+describeByValue(by),
 			"put the same raft.timeout into every node's config and restart one after the other: the shortest one makes needless elections")
 	}
 }
@@ -381,8 +386,8 @@ func (d *Doctor) namesByID() map[string]string {
 	return names
 }
 
-// judgeLag compares a follower with the leader.
-func (d *Doctor) judgeLag(w *pb.ExamineResponse) {
+// checkLag reports how far a follower is behind the leader.
+func (d *Doctor) checkLag(w *pb.ExamineResponse) {
 	leader, s := d.leading(), w.RaftState
 	if leader == nil || leader.Id == w.Id || s == nil || leader.RaftState == nil {
 		return

@@ -20,9 +20,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// lookAtConfig looks at what the config of this host's node says, and at the files that it
-// names.
-func (d *Doctor) lookAtConfig(ctx context.Context) {
+// checkConfig checks the config file of this host's node and the files that it refers to.
+func (d *Doctor) checkConfig(ctx context.Context) {
 	l := d.Server
 	var bad *config.Error
 	if errors.As(l.Check(), &bad) {
@@ -31,33 +30,33 @@ func (d *Doctor) lookAtConfig(ctx context.Context) {
 		d.ok("config", l.Name, "%s is valid: node %s of cluster %s", l.File, l.Name, l.ClusterName)
 	}
 	if l.Gossip.Key != "" || len(l.Gossip.Keys) > 0 {
-		d.lookAtMode("config/mode", l.File, "the gossip key is in it")
+		d.checkMode("config/mode", l.File, "the gossip key is in it")
 	}
 	if l.TLS.Key != "" {
-		d.lookAtMode("tls/mode", l.TLS.Key, "it is the private key of this node")
+		d.checkMode("tls/mode", l.TLS.Key, "it is the private key of this node")
 	}
-	d.lookAtCertificate()
+	d.checkCertificate()
 	for _, e := range []struct{ key, address string }{
 		{"api.advertise", l.API.Advertise}, {"raft.advertise", l.Raft.Advertise}, {"gossip.advertise", l.Gossip.Advertise}} {
 		if e.address != "" {
-			d.lookAtName(ctx, e.key, e.address, true)
+			d.checkName(ctx, e.key, e.address, true)
 		}
 	}
 	for _, j := range l.Join {
-		d.lookAtName(ctx, "join", j, false)
+		d.checkName(ctx, "join", j, false)
 	}
 }
 
-// badConfig tells each mistake with its place.
+// badConfig reports each error in the config file with its line and column.
 func (d *Doctor) badConfig(c *config.Error) {
 	for _, p := range c.Problems {
 		d.Fail("config", "", p.Line(c.File), fmt.Sprintf("put it right; seatkeeper config validate %s shows the place", c.File))
 	}
 }
 
-// lookAtMode finds a secret that other users of this host may read. A group may, if the
-// administrator made it so: packages keep the config root:seatkeeper 0640.
-func (d *Doctor) lookAtMode(check, file, why string) {
+// checkMode reports a secret file that other users of this host can read. Group read access is allowed, because the
+// packages install the config as root:seatkeeper with mode 0640.
+func (d *Doctor) checkMode(check, file, why string) {
 	info, err := os.Stat(file)
 	switch {
 	case err != nil:
@@ -72,9 +71,9 @@ func (d *Doctor) lookAtMode(check, file, why string) {
 	}
 }
 
-// lookAtCertificate looks at the node's certificate as the server does at its start, and
-// at what it does not see: names and dates to come.
-func (d *Doctor) lookAtCertificate() {
+// checkCertificate runs the same checks on the node's certificate as the server does at startup. It also checks the
+// host names and upcoming expiry dates, which the server does not.
+func (d *Doctor) checkCertificate() {
 	t := d.Server.TLS
 	if t.Cert == "" {
 		return
@@ -85,16 +84,16 @@ func (d *Doctor) lookAtCertificate() {
 		d.Fail("tls/files", d.Server.Name, fmt.Sprintf("tls.cert %s and tls.key %s: %s", t.Cert, t.Key, files.Message(err)), "the two must be of one pair, and readable here")
 		return
 	}
-	d.judgeDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, "seatkeeper tls cert renew NAME in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
+	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, "seatkeeper tls cert renew NAME in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
 	for _, ca := range certs.ReadCertificates(t.CA) {
-		d.judgeDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, "make a new CA and let all trust both for a while (runbook, Rotate certificates and keys)")
+		d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, "make a new CA and let all trust both for a while (runbook, Rotate certificates and keys)")
 	}
 	roots, err := certs.ReadRoots(t.CA)
 	if err != nil {
 		d.Fail("tls/files", d.Server.Name, err.Error(), "put the CA certificate of the cluster there")
 		return
 	}
-	o := x509.VerifyOptions{Roots: roots, Intermediates: certs.Rest(&pair), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: midway(pair.Leaf, d.Now())}
+	o := x509.VerifyOptions{Roots: roots, Intermediates: certs.Rest(&pair), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: timeWithinValidity(pair.Leaf, d.Now())}
 	if _, err := pair.Leaf.Verify(o); err != nil {
 		d.Fail("tls/chain", d.Server.Name, fmt.Sprintf("the certificate in %s is not signed by the CA in %s", t.Cert, t.CA), again+"; all nodes need the same CA")
 		return
@@ -108,14 +107,14 @@ func (d *Doctor) lookAtCertificate() {
 	}
 }
 
-// lookAtName resolves the host of an address of the config. own says that it should be one
+// checkName resolves the host name of an address in the config. If own is true, the name should resolve to an address
 // of this host.
-func (d *Doctor) lookAtName(ctx context.Context, key, address string, own bool) {
+func (d *Doctor) checkName(ctx context.Context, key, address string, own bool) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil || net.ParseIP(host) != nil && !own {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupBound)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found, err := net.DefaultResolver.LookupHost(ctx, host)
 	switch {
@@ -140,9 +139,9 @@ func isOwnAddress(ip string) bool {
 	})
 }
 
-// lookAtOwnDisk looks at the data directory when the node itself does not tell: a full disk
-// is why it may not run.
-func (d *Doctor) lookAtOwnDisk(ctx context.Context) {
+// checkOwnDisk checks the local data directory if the local node did not respond, because a full disk may be the
+// reason that it is down.
+func (d *Doctor) checkOwnDisk(ctx context.Context) {
 	if d.Server == nil || slices.ContainsFunc(d.nodes(), func(v *Visit) bool { return v.Who.Name == d.Server.Name }) {
 		return
 	}
@@ -160,7 +159,7 @@ func (d *Doctor) lookAtOwnDisk(ctx context.Context) {
 	if t.Err != nil {
 		p.Error = t.Err.Error()
 	}
-	d.judgeDisk(d.Server.Name, p)
+	d.checkDisk(d.Server.Name, p)
 }
 
 var tryDir = cluster.TryDir

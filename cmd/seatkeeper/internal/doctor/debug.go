@@ -70,7 +70,7 @@ from the newest snapshot on, and {"dropped": n} where the disk was too slow.`,
 	return cmd
 }
 
-// printApplied copies the lines of a file that a running server may be writing.
+// printApplied copies the selected lines of an audit log, which a running server may still be writing.
 func printApplied(file string, r storage.Replay, out io.Writer) error {
 	f, err := os.Open(file)
 	if err != nil {
@@ -81,7 +81,7 @@ func printApplied(file string, r storage.Replay, out io.Writer) error {
 	for n := 1; ; n++ {
 		line, err := in.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return nil // a last line without an end is still being written
+			return nil // a final line without a newline is still being written
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %s", file, files.Message(err))

@@ -1,3 +1,3 @@
-// Package doctor finds out what is wrong with a cluster, a network or a config, says what to do,
-// and collects what support asks for.
+// Package doctor diagnoses problems with a cluster, its network and its configuration, and suggests fixes. It also
+// creates support bundles.
 package doctor

@@ -17,22 +17,22 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Bounds of one examination. All addresses are visited at once, so it takes no longer
-// than the slowest of them: the names, one connection, one answer, and the clocks.
+// These limits apply to one run of doctor. All addresses are visited in parallel, so a round of visits takes only as
+// long as the slowest one.
 const (
-	lookupBound  = 2 * time.Second
-	connectBound = 2 * time.Second
-	healthBound  = 2 * time.Second
-	examineBound = 6 * time.Second // the node's own tries are in it
-	licenceBound = 4 * time.Second
-	// doctorBound ends everything: two rounds of visits, then the licences.
-	doctorBound = 40 * time.Second
-	// ClockApart is the time between two looks at a clock; clockReads each look, of which
-	// the quickest counts.
-	clockApart = 1500 * time.Millisecond
-	clockReads = 5
-	clockBound = time.Second
-	// maxVisits bounds the addresses: a cluster has five nodes, and some have two names.
+	lookupTimeout  = 2 * time.Second
+	connectTimeout = 2 * time.Second
+	healthTimeout  = 2 * time.Second
+	examineTimeout = 6 * time.Second // includes the node's probes of its peers
+	leaderTimeout  = 4 * time.Second
+	// doctorTimeout limits the whole run, which is two rounds of visits followed by the queries to the leader.
+	doctorTimeout = 40 * time.Second
+	// clockApart is the interval between the two samples of a node's clock. Each sample is the fastest of clockReads
+	// requests.
+	clockApart   = 1500 * time.Millisecond
+	clockReads   = 5
+	clockTimeout = time.Second
+	// maxVisits limits the number of addresses visited. A cluster usually has up to five nodes, some with two names.
 	maxVisits = 32
 )
 
@@ -43,20 +43,20 @@ const (
 	LevelFail = "fail"
 )
 
-// Finding is one thing that was looked at.
+// Finding is the result of one check.
 type Finding struct {
 	Level string `json:"level"`
-	// Check is what was looked at; these names do not change.
+	// Check identifies the check. Scripts rely on these names, so they must not change.
 	Check string `json:"check"`
-	// Node is whom it is about: a node's name, or an address.
+	// Node is the name or address of the node that the finding is about.
 	Node string `json:"node,omitempty"`
 	What string `json:"what"`
 	Do   string `json:"do,omitempty"`
 
-	first bool // said before everything else
+	first bool // list this finding before all others
 }
 
-// Findings are what was found so far.
+// Findings collects findings. Its methods are safe for concurrent use.
 type Findings struct {
 	mu   sync.Mutex
 	List []Finding
@@ -65,7 +65,7 @@ type Findings struct {
 func (f *Findings) add(x Finding) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	x.What, x.Do = cli.Printable(cli.OneLine(x.What)), cli.Printable(cli.OneLine(x.Do)) // what strangers answer is in it
+	x.What, x.Do = cli.Printable(cli.OneLine(x.What)), cli.Printable(cli.OneLine(x.Do)) // the text may quote untrusted responses
 	f.List = append(f.List, x)
 }
 
@@ -81,7 +81,7 @@ func (f *Findings) Fail(check, node, what, do string) {
 	f.add(Finding{Level: LevelFail, Check: check, Node: node, What: what, Do: do})
 }
 
-// sorted are the findings in the order of how much they matter.
+// sorted returns the findings with the most important first.
 func (f *Findings) sorted() []Finding {
 	rank := map[string]int{LevelFail: 0, LevelWarn: 1, LevelOK: 2}
 	f.mu.Lock()
@@ -96,8 +96,8 @@ func (f *Findings) sorted() []Finding {
 	return list
 }
 
-// checks are in the order in which somebody would look: the first that is wrong often is why
-// the next ones are.
+// checks gives the order in which findings of the same level are listed. A failure of an earlier check often explains
+// the failures of later ones.
 var checks = []string{"bind", "config", "address", "name", "api", "tls", "token", "cluster", "quorum", "reach", "gossip", "disk", "clock",
 	"lag", "backup", "notify", "licence", "pool", "clients", "version", "limits", "alarm", "history"}
 
@@ -106,28 +106,29 @@ func orderOf(check string) int {
 	return slices.Index(checks, first)
 }
 
-// Doctor examines a cluster from here, and the node of this host if its config is given.
+// Doctor examines a cluster from this host. If it is given a node's config file, it also examines that node's local
+// setup.
 type Doctor struct {
 	Findings
 	client config.Client
-	// server is the config of the node on this host; nil: none was given.
+	// Server is the config of the node on this host, or nil if none was given.
 	Server *config.Loaded
-	// files are licence files to look at before they are applied.
+	// files are license files to validate before they are applied.
 	files []string
 	Now   func() time.Time
-	// TryDir tries the disk of a directory.
+	// TryDir measures the free space and fsync latency of a directory's disk.
 	TryDir func(ctx context.Context, dir string) cluster.DiskTried
 
-	apart  time.Duration
-	visits []*Visit
-	dated  map[string]bool // certificates whose dates were judged, by fingerprint
+	apart        time.Duration
+	visits       []*Visit
+	checkedCerts map[string]bool // fingerprints of the certificates whose dates have been checked
 
-	clusterKey string // asked for with the first bound licence
+	clusterKey string // fetched when the first cluster-bound license is checked
 }
 
-// Report is what comes out.
+// Report is the result of one run of doctor.
 type Report struct {
-	// Examined is when, RFC 3339; From is where.
+	// Examined is the time of the run in RFC 3339 format, and From is the host on which it ran.
 	Examined string    `json:"examined"`
 	From     string    `json:"from"`
 	Failed   int       `json:"failed"`
@@ -137,34 +138,34 @@ type Report struct {
 	Findings []Finding `json:"findings"`
 }
 
-// Examine looks at everything. It returns what it has when ctx ends or its own time does.
+// Examine runs all checks. If ctx is canceled or the run times out, it returns the findings so far.
 func (d *Doctor) Examine(ctx context.Context) *Report {
-	ctx, cancel := context.WithTimeout(ctx, doctorBound)
+	ctx, cancel := context.WithTimeout(ctx, doctorTimeout)
 	defer cancel()
 	if d.Now == nil {
 		d.Now = time.Now
 	}
 	var local sync.WaitGroup
 	if d.Server != nil {
-		local.Go(func() { d.lookAtConfig(ctx) })
+		local.Go(func() { d.checkConfig(ctx) })
 	}
 	d.visitAll(ctx, d.addresses())
 	d.visitAll(ctx, d.membersFound())
 	local.Wait()
-	d.lookAtOwnDisk(ctx)
-	d.judgeVisits()
-	d.judgeCluster()
+	d.checkOwnDisk(ctx)
+	d.checkVisits()
+	d.checkCluster()
 	for _, f := range d.files {
-		d.judgeFile(ctx, f)
+		d.checkFile(ctx, f)
 	}
 	d.askLeader(ctx)
 	return d.report()
 }
 
-// askLeader looks at what only the leader knows.
+// askLeader runs the checks that need data from the leader.
 func (d *Doctor) askLeader(ctx context.Context) {
-	if !d.anyWho() {
-		return // that was said
+	if !d.anyExamined() {
+		return // the unreachable nodes have already been reported
 	}
 	c, err := d.dialCluster()
 	if err != nil {
@@ -172,16 +173,16 @@ func (d *Doctor) askLeader(ctx context.Context) {
 		return
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, licenceBound)
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	d.judgeLicences(ctx, c.Cluster)
-	d.judgeVotes(ctx, c.Client.Membership())
-	if ctx.Err() == nil { // else the leader is missing or slow, which is the finding
-		d.judgeClients(ctx, c.Cluster)
+	d.checkLicenses(ctx, c.Cluster)
+	d.checkVotes(ctx, c.Client.Membership())
+	if ctx.Err() == nil { // otherwise the leader is missing or slow, which has already been reported
+		d.checkClients(ctx, c.Cluster)
 	}
 }
 
-// dialCluster goes by the nodes that answered: on a node the settings may name none.
+// dialCluster connects through the nodes that responded, because on a node the client settings may not name any.
 func (d *Doctor) dialCluster() (*cli.Conn, error) {
 	var addresses []string
 	for _, v := range d.nodes() {
@@ -191,7 +192,7 @@ func (d *Doctor) dialCluster() (*cli.Conn, error) {
 	}
 	settings := d.client
 	settings.Addr = cmp.Or(strings.Join(addresses, ","), settings.Addr)
-	return cli.DialCluster(settings, licenceBound)
+	return cli.DialCluster(settings, leaderTimeout)
 }
 
 func (d *Doctor) report() *Report {
@@ -216,7 +217,8 @@ func (d *Doctor) report() *Report {
 	return r
 }
 
-// addresses are where to begin: those of the settings, and this host's own node.
+// addresses returns the first addresses to visit, which are those in the client settings and those of this host's
+// node.
 func (d *Doctor) addresses() []string {
 	list := config.SplitList(d.client.Addr)
 	if d.Server == nil {
@@ -228,7 +230,7 @@ func (d *Doctor) addresses() []string {
 		bound = net.JoinHostPort("127.0.0.1", port)
 	}
 	if d.Server.Origin["client.addr"] == "" {
-		list = nil // it is a guess, and here we know better
+		list = nil // the node's own address is better than the default client address
 	}
 	if d.Server.TLS.Cert != "" {
 		own, bound = "https://"+own, "https://"+bound
@@ -236,7 +238,7 @@ func (d *Doctor) addresses() []string {
 	return append(list, own, bound)
 }
 
-// membersFound are the API addresses of members that nobody named.
+// membersFound returns the API addresses of all members that the visited nodes reported.
 func (d *Doctor) membersFound() (list []string) {
 	for _, v := range d.visits {
 		for _, m := range v.Who.GetRaftState().GetMembers() {
@@ -248,7 +250,7 @@ func (d *Doctor) membersFound() (list []string) {
 	return list
 }
 
-// visitAll visits those that were not visited yet, all at once.
+// visitAll visits, in parallel, the addresses that have not been visited yet.
 func (d *Doctor) visitAll(ctx context.Context, addresses []string) {
 	var wg sync.WaitGroup
 	for _, a := range addresses {
@@ -263,12 +265,12 @@ func (d *Doctor) visitAll(ctx context.Context, addresses []string) {
 		}
 		v := &Visit{given: a, address: hostPort, secure: secure, client: d.client, Apart: d.apart}
 		d.visits = append(d.visits, v)
-		wg.Go(func() { v.pay(ctx) })
+		wg.Go(func() { v.run(ctx) })
 	}
 	wg.Wait()
 }
 
-// nodes are those that answered the examination, each once, by id.
+// nodes returns one visit for each node that was examined, sorted by node ID.
 func (d *Doctor) nodes() []*Visit {
 	var list []*Visit
 	for _, v := range d.visits {
@@ -280,7 +282,7 @@ func (d *Doctor) nodes() []*Visit {
 	return list
 }
 
-// node is what the node with an id says of itself; nil: it did not answer.
+// node returns the self-report of the node with the given ID, or nil if it did not respond.
 func (d *Doctor) node(id string) *pb.ExamineResponse {
 	for _, v := range d.visits {
 		if v.Who != nil && v.Who.Id == id {
@@ -290,7 +292,7 @@ func (d *Doctor) node(id string) *pb.ExamineResponse {
 	return nil
 }
 
-// leading is the node that leads by its own word; nil: none that answered.
+// leading returns the node that reports being the leader, or nil if no reachable node does.
 func (d *Doctor) leading() *pb.ExamineResponse {
 	for _, v := range d.nodes() {
 		if v.Who.RaftState.GetState() == "leader" {

@@ -23,7 +23,7 @@ the cluster would when they are applied.
 Each finding says what is, and what to do. Works with nodes down and without a leader, and
 ends within 40 seconds. Where the cluster has tokens it wants one of an operator. Exits 0
 when nothing failed, 1 when something did, 69 when no node answers.`,
-		Annotations: cli.NoSettings(), // a config with mistakes is one of the things to find
+		Annotations: cli.NoSettings(), // an invalid config file is reported as a finding
 		RunE: func(cmd *cobra.Command, files []string) error {
 			d, err := newDoctor(a, files)
 			if err != nil {
@@ -49,8 +49,8 @@ when nothing failed, 1 when something did, 69 when no node answers.`,
 	return cmd
 }
 
-// newDoctor prepares an examination by the settings. A config file that cannot be read is
-// found, and the rest is done without it.
+// newDoctor creates a Doctor from the settings. If the config file is invalid, that becomes a finding and the other
+// checks run without the file.
 func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")
@@ -72,7 +72,7 @@ func newDoctor(a *cli.App, files []string) (*Doctor, error) {
 		return nil, err
 	}
 	d.client = cfg.Client
-	if t := cfg.TLS; t.Cert != "" { // on the node itself its own files will do
+	if t := cfg.TLS; t.Cert != "" { // on a node, default to the node's own TLS files
 		if d.client.CACert == "" {
 			d.client.CACert = t.CA
 		}

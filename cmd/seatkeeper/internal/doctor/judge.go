@@ -20,11 +20,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// expirySoon is from when on an end is worth a warning: time enough to renew it in.
+// expirySoon is how long before an expiry doctor starts to warn. It leaves enough time to renew.
 const expirySoon = 30 * 24 * time.Hour
 
-// judgeVisits says what is wrong on the way from here to each address.
-func (d *Doctor) judgeVisits() {
+// checkVisits reports problems with connecting from this host to each address.
+func (d *Doctor) checkVisits() {
 	for _, v := range d.visits {
 		host, _, _ := net.SplitHostPort(v.address)
 		switch {
@@ -32,8 +32,8 @@ func (d *Doctor) judgeVisits() {
 			d.Fail("name", v.address, fmt.Sprintf("the name %s does not resolve here", host), "put it into DNS or /etc/hosts, or use another address")
 			continue
 		case v.dialErr != nil:
-			what, do := refusedHow(v)
-			if d.raftAnswers(v.address) {
+			what, do := explainDialError(v)
+			if d.raftReachable(v.address) {
 				what += "; its Raft port answers the other nodes, so the process runs"
 			}
 			d.Fail("api", v.address, what, do)
@@ -41,24 +41,25 @@ func (d *Doctor) judgeVisits() {
 		case v.settings != nil:
 			d.Fail("tls/client", v.address, v.settings.Error(), "check SEATKEEPER_CACERT, SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY")
 			continue
-		case d.portForNodes(v) != "":
-			d.Fail("api", v.address, fmt.Sprintf("%s is a %s port, which is for nodes only", v.address, d.portForNodes(v)), "use the port of api.bind, 7800 unless it was changed; clients need no other")
+		case d.internalPort(v) != "":
+			d.Fail("api", v.address, fmt.Sprintf("%s is a %s port, which is for nodes only", v.address, d.internalPort(v)), "use the port of api.bind, 7800 unless it was changed; clients need no other")
 			continue
 		case v.tlsErr != nil:
-			d.judgeHandshake(v)
+			d.checkHandshake(v)
 			continue
 		}
 		if len(v.resolved) > 0 {
 			d.ok("name", v.address, "%s is %s", host, strings.Join(v.resolved, ", "))
 		}
-		good := v.tls == nil || d.judgeChain(v, host)
-		d.judgeAnswer(v, good)
+		good := v.tls == nil || d.checkChain(v, host)
+		d.checkResponse(v, good)
 	}
 }
 
-// portForNodes names the port that was given in place of the API's; empty: it is none of them. Gossip
-// and older builds do not say what they are, so these go by their address.
-func (d *Doctor) portForNodes(v *Visit) string {
+// internalPort returns "Raft" or "gossip" if the address is one of those ports instead of the API port, and ""
+// otherwise. Gossip ports and the Raft ports of older releases do not identify themselves, so they are recognized by
+// their address.
+func (d *Doctor) internalPort(v *Visit) string {
 	_, port, _ := net.SplitHostPort(v.address)
 	switch {
 	case v.id() != "" || v.plainText || errors.Is(v.healthErr, errSpeaksTLS) || errors.Is(v.healthErr, errNotOurs):
@@ -71,7 +72,7 @@ func (d *Doctor) portForNodes(v *Visit) string {
 	return ""
 }
 
-func (d *Doctor) judgeHandshake(v *Visit) {
+func (d *Doctor) checkHandshake(v *Visit) {
 	if v.plainText || strings.Contains(v.tlsErr.Error(), "first record does not look like") {
 		d.Fail("tls", v.address, v.address+" speaks plain text, and was asked by https", "write its address without https://, or set tls.cert, tls.key and tls.ca on the node")
 		return
@@ -83,20 +84,20 @@ func (d *Doctor) judgeHandshake(v *Visit) {
 	d.Fail("tls", v.address, fmt.Sprintf("no TLS handshake with %s: %v", v.address, v.tlsErr), do)
 }
 
-// judgeChain looks at what the node shows. It returns false where a client would refuse it.
-func (d *Doctor) judgeChain(v *Visit, host string) (good bool) {
+// checkChain verifies the certificate that a node presents. It returns false if a client would reject it.
+func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	leaf := v.tls.PeerCertificates[0]
 	settings, err := cli.ClientTLS(v.client)
 	if err != nil {
 		return false
 	}
 	good = true
-	until := d.judgeDates("tls/dates", v.name(), "the certificate of "+v.address, leaf,
+	until := d.checkDates("tls/dates", v.name(), "the certificate of "+v.address, leaf,
 		"seatkeeper tls cert renew NAME in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
 	if until <= 0 {
 		good = false
 	}
-	if _, err := leaf.Verify(x509.VerifyOptions{Roots: settings.RootCAs, Intermediates: intermediates(v.tls), CurrentTime: midway(leaf, d.Now())}); err != nil {
+	if _, err := leaf.Verify(x509.VerifyOptions{Roots: settings.RootCAs, Intermediates: intermediates(v.tls), CurrentTime: timeWithinValidity(leaf, d.Now())}); err != nil {
 		d.Fail("tls/chain", v.name(), fmt.Sprintf("the certificate of %s is signed by %q, which is not trusted here", v.address, leaf.Issuer.CommonName),
 			"set SEATKEEPER_CACERT (--cacert) to the CA file of this cluster; if it is, the node has a certificate of another CA")
 		good = false
@@ -131,9 +132,9 @@ func intermediates(s *tls.ConnectionState) *x509.CertPool {
 	return pool
 }
 
-// midway is now, or a time at which the certificate is valid: its dates are judged apart
-// from who signed it.
-func midway(c *x509.Certificate, now time.Time) time.Time {
+// timeWithinValidity returns now if the certificate is currently valid, and otherwise the nearest time at which it
+// is. This lets the chain be verified separately from the dates.
+func timeWithinValidity(c *x509.Certificate, now time.Time) time.Time {
 	switch {
 	case now.After(c.NotAfter):
 		return c.NotAfter.Add(-time.Second)
@@ -143,22 +144,23 @@ func midway(c *x509.Certificate, now time.Time) time.Time {
 	return now
 }
 
-// judgeDates looks at the dates of a certificate and returns the time that is left.
-func (d *Doctor) judgeDates(check, node, what string, c *x509.Certificate, do string) time.Duration {
+// checkDates checks a certificate's validity period and returns the time until it expires.
+func (d *Doctor) checkDates(check, node, what string, c *x509.Certificate, do string) time.Duration {
 	sum := sha256.Sum256(c.Raw)
-	return d.judgeSpan(check, node, what, hex.EncodeToString(sum[:]), c.NotBefore, c.NotAfter, do)
+	return d.checkValidity(check, node, what, hex.EncodeToString(sum[:]), c.NotBefore, c.NotAfter, do)
 }
 
-// judgeSpan says of each certificate once what its dates are: many see the same one.
-func (d *Doctor) judgeSpan(check, node, what, fingerprint string, from, to time.Time, do string) time.Duration {
+// checkValidity checks a validity period and returns the time until it expires. Several checks see the same
+// certificate, so it reports each fingerprint only once.
+func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to time.Time, do string) time.Duration {
 	now := d.Now()
 	left := to.Sub(now)
 	d.mu.Lock()
-	if d.dated == nil {
-		d.dated = map[string]bool{}
+	if d.checkedCerts == nil {
+		d.checkedCerts = map[string]bool{}
 	}
-	said := d.dated[fingerprint]
-	d.dated[fingerprint] = true
+	said := d.checkedCerts[fingerprint]
+	d.checkedCerts[fingerprint] = true
 	d.mu.Unlock()
 	switch {
 	case said:
@@ -172,9 +174,9 @@ func (d *Doctor) judgeSpan(check, node, what, fingerprint string, from, to time.
 	return left
 }
 
-// judgeAnswer says what the node answered. chain is false where its certificate was
-// found wrong already.
-func (d *Doctor) judgeAnswer(v *Visit, chain bool) {
+// checkResponse reports how a node responded. chain is false if a problem with its certificate has already been
+// reported.
+func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	switch {
 	case v.Who != nil:
 		d.ok("api", v.Who.Name, "%s answers as %s (%s), version %s, within %s", v.address, v.Who.Name, v.Who.Id, v.Who.Version, v.took.Round(time.Millisecond))
@@ -186,30 +188,29 @@ func (d *Doctor) judgeAnswer(v *Visit, chain bool) {
 		d.Fail("api", v.address, "what answers at "+v.address+" is no Seatkeeper node", "check the port: 7800 is the API's; clients need no other")
 		return
 	case !chain:
-		return // that is why
+		return // the certificate problem explains the failure
 	}
 	a := cli.StatusOf(v.whoErr)
-	whom := v.address
+	target := v.address
 	if v.health != nil {
-		whom = fmt.Sprintf("%s (%s)", v.address, v.health.Node)
+		target = fmt.Sprintf("%s (%s)", v.address, v.health.Node)
 	}
 	switch {
 	case lease.Reason(a.Reason) == client.Unauthenticated:
-		d.Fail("token", v.address, fmt.Sprintf("%s does not take the token: %s", whom, a.Message), "set SEATKEEPER_TOKEN to a token of the role operator: seatkeeper token create --role operator")
+		d.Fail("token", v.address, fmt.Sprintf("%s does not take the token: %s", target, a.Message), "set SEATKEEPER_TOKEN to a token of the role operator: seatkeeper token create --role operator")
 	case lease.Reason(a.Reason) == lease.Forbidden:
-		d.Fail("token", v.address, fmt.Sprintf("the token is not enough to examine %s: %s", whom, a.Message), "use a token of the role operator that is bound to no tenant: seatkeeper token create --role operator")
+		d.Fail("token", v.address, fmt.Sprintf("the token is not enough to examine %s: %s", target, a.Message), "use a token of the role operator that is bound to no tenant: seatkeeper token create --role operator")
 	case strings.Contains(a.Message, "too old"):
-		d.warn("version", v.address, fmt.Sprintf("%s runs a version that cannot be examined", whom), "upgrade it: one node at a time, see the runbook")
+		d.warn("version", v.address, fmt.Sprintf("%s runs a version that cannot be examined", target), "upgrade it: one node at a time, see the runbook")
 	case strings.Contains(a.Message, "certificate required"), v.healthErr != nil && strings.Contains(v.healthErr.Error(), "certificate required"):
 		d.Fail("tls/client", v.address, v.address+" asks for a client certificate", "set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY (seatkeeper tls cert create NAME --client)")
 	default:
-		d.Fail("api", v.address, fmt.Sprintf("%s takes connections and does not answer: %s", whom, a.Message), "is the process stopped or its disk hung? systemctl restart seatkeeper, and look at its log")
+		d.Fail("api", v.address, fmt.Sprintf("%s takes connections and does not answer: %s", target, a.Message), "is the process stopped or its disk hung? systemctl restart seatkeeper, and look at its log")
 	}
 }
 
-// raftAnswers says whether another node reaches the Raft port of the node whose API has
-// this address.
-func (d *Doctor) raftAnswers(api string) bool {
+// raftReachable reports whether another node can reach the Raft port of the node with the given API address.
+func (d *Doctor) raftReachable(api string) bool {
 	for _, v := range d.nodes() {
 		for _, m := range v.Who.RaftState.GetMembers() {
 			if m.ApiAddress != api {

@@ -14,8 +14,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// judgeLicences looks at the licences and pools of the cluster.
-func (d *Doctor) judgeLicences(ctx context.Context, api pb.ClusterClient) {
+// checkLicenses checks the cluster's licenses and pools.
+func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 	list, err := api.LicenseList(ctx, &pb.LicenseListRequest{Tenant: d.client.Tenant})
 	if err != nil {
 		d.warn("licence", "", "the licences cannot be read: "+cli.APIError(err).Error(), "get the cluster a leader first")
@@ -31,26 +31,27 @@ func (d *Doctor) judgeLicences(ctx context.Context, api pb.ClusterClient) {
 	}
 	served := map[string]bool{}
 	for _, p := range st.Pools {
-		d.judgePool(p)
-		d.judgeEnds(p)
+		d.checkPool(p)
+		d.checkExpiry(p)
 		for _, name := range append([]string{p.Feature}, p.Packages...) {
 			served[name] = served[name] || p.Total > 0
 		}
 	}
 	for _, l := range list.Licenses {
-		d.judgeLicence(ctx, l, served)
+		d.checkLicense(ctx, l, served)
 	}
 }
 
-// clusterAsNamed is the key or the id of our cluster, whichever the cluster line of a licence asks for.
+// clusterAsNamed returns this cluster's key or its ID, whichever form the "cluster" line of a license uses.
 func (d *Doctor) clusterAsNamed(ctx context.Context, line string) string {
-	if line != "" && d.clusterKey == "" && d.anyWho() {
+	if line != "" && d.clusterKey == "" && d.anyExamined() {
 		d.clusterKey = d.askClusterKey(ctx)
 	}
 	return license.ClusterName(line, d.cluster(), d.clusterKey)
 }
 
-// askClusterKey needs no leader. If it fails, other findings say why.
+// askClusterKey fetches the cluster key, which does not require a leader. It returns "" on failure, because other
+// findings report the cause.
 func (d *Doctor) askClusterKey(ctx context.Context) string {
 	c, err := d.dialCluster()
 	if err != nil {
@@ -61,12 +62,13 @@ func (d *Doctor) askClusterKey(ctx context.Context) string {
 	return st.GetClusterKey()
 }
 
-func (d *Doctor) anyWho() bool { return len(d.nodes()) > 0 }
+func (d *Doctor) anyExamined() bool { return len(d.nodes()) > 0 }
 
-const renewLicence = "ask the vendor for a new one, then seatkeeper license apply --replace FILE"
+const renewAdvice = "ask the vendor for a new one, then seatkeeper license apply --replace FILE"
 
-// judgeLicence takes a line that has not begun for a renewal if its feature is served meanwhile.
-func (d *Doctor) judgeLicence(ctx context.Context, l *pb.License, served map[string]bool) {
+// checkLicense checks one installed license. An entry that has not started yet is treated as a renewal, and not
+// reported, if its feature currently has seats.
+func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[string]bool) {
 	if ours := d.clusterAsNamed(ctx, l.Cluster); l.Cluster != "" && l.Cluster != ours {
 		d.Fail("licence", l.Id, fmt.Sprintf("licence %s is bound to cluster %s, this is %s", l.Id, l.Cluster, ours), "ask the vendor for one that names this cluster")
 		return
@@ -80,10 +82,10 @@ func (d *Doctor) judgeLicence(ctx context.Context, l *pb.License, served map[str
 	d.ok("licence", l.Id, "licence %s of %s is installed: %d features", l.Id, l.Vendor, len(l.Features))
 }
 
-// judgeEnds reports the seats that end soon and are not renewed.
-func (d *Doctor) judgeEnds(p *pb.PoolStatus) {
+// checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
+func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 	ends, pool := p.Ends, p.Feature+" "+p.Version
-	if len(ends) == 0 && p.Free == nil { // an older leader says neither
+	if len(ends) == 0 && p.Free == nil { // a leader on an older release reports neither field
 		ends = []*pb.PoolEnd{{Seats: p.Total, At: p.Expiry, Tz: p.Tz, GraceEnd: p.GraceEnd}}
 	}
 	for _, e := range ends {
@@ -96,16 +98,16 @@ func (d *Doctor) judgeEnds(p *pb.PoolStatus) {
 		switch left, last := at.Sub(d.Now()), admin.ExpiryOf(e.At, e.Tz); {
 		case err != nil || left >= expirySoon:
 		case left > 0:
-			d.warn("licence", pool, fmt.Sprintf("%s end in %d days, after %s", seats, int(left.Hours()/24), last), renewLicence)
+			d.warn("licence", pool, fmt.Sprintf("%s end in %d days, after %s", seats, int(left.Hours()/24), last), renewAdvice)
 		case graceEnd.After(d.Now()):
-			d.warn("licence", pool, fmt.Sprintf("%s are past their last day and work by grace until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), renewLicence)
+			d.warn("licence", pool, fmt.Sprintf("%s are past their last day and work by grace until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), renewAdvice)
 		default:
-			d.Fail("licence", pool, fmt.Sprintf("the licence for %s has expired (%s)", pool, last), renewLicence)
+			d.Fail("licence", pool, fmt.Sprintf("the licence for %s has expired (%s)", pool, last), renewAdvice)
 		}
 	}
 }
 
-func (d *Doctor) judgePool(p *pb.PoolStatus) {
+func (d *Doctor) checkPool(p *pb.PoolStatus) {
 	what := fmt.Sprintf("%s %s", p.Feature, p.Version)
 	const who = "seatkeeper leases --feature %s shows who has them, seatkeeper denials who was refused"
 	switch {
@@ -121,8 +123,8 @@ func (d *Doctor) judgePool(p *pb.PoolStatus) {
 	}
 }
 
-// judgeFile looks at a licence file as the cluster would when it is applied.
-func (d *Doctor) judgeFile(ctx context.Context, name string) {
+// checkFile validates a license file as the cluster would when the file is applied.
+func (d *Doctor) checkFile(ctx context.Context, name string) {
 	data, err := files.ReadLimited(name, admin.MaxLicenceInput)
 	if err != nil {
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %s", name, files.Message(err)), "name a signed licence file that this user may read")
@@ -147,6 +149,6 @@ func (d *Doctor) judgeFile(ctx context.Context, name string) {
 	case errors.As(err, &problem) && problem.Code == license.WrongCluster:
 		d.Fail("licence/file", name, fmt.Sprintf("%s is bound to cluster %s, this is %s", name, l.Cluster, ours), "ask the vendor for one that names this cluster (seatkeeper license request)")
 	default:
-		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), renewLicence)
+		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), renewAdvice)
 	}
 }

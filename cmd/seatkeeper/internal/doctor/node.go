@@ -9,12 +9,12 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-func (d *Doctor) judgeDisk(node string, p *pb.DiskProbe) {
+func (d *Doctor) checkDisk(node string, p *pb.DiskProbe) {
 	if p == nil {
 		return
 	}
 	free := float64(p.FreeBytes) / float64(max(p.TotalBytes, 1))
-	low := p.GetNearlyFull() || p.NearlyFull == nil && free < spaceOld
+	low := p.GetNearlyFull() || p.NearlyFull == nil && free < legacyLowSpace
 	space := fmt.Sprintf("%s: %s has %s free of %s (%d %%)", node, p.Dir, sizeText(p.FreeBytes), sizeText(p.TotalBytes), int(free*100))
 	const do = "free space or enlarge the disk; the runbook, The disk is nearly full"
 	switch {
@@ -28,7 +28,7 @@ func (d *Doctor) judgeDisk(node string, p *pb.DiskProbe) {
 	}
 	full := strings.Contains(p.Error, "no space left on device")
 	if full && low {
-		return // that was said
+		return // the lack of space was reported above
 	}
 	if full {
 		d.Fail("disk/space", node, fmt.Sprintf("%s: %s takes no more files, and has space: %s", node, p.Dir, p.Error), "look at its inodes (df -i) and quotas")
@@ -64,8 +64,8 @@ func sizeText(n uint64) string {
 	return fmt.Sprintf("%d KiB", n>>10)
 }
 
-// judgeNode looks at the rest of what a node says of itself.
-func (d *Doctor) judgeNode(w *pb.ExamineResponse) {
+// checkNode checks a node's open file limit, its certificates and its view of the other nodes' gossip health.
+func (d *Doctor) checkNode(w *pb.ExamineResponse) {
 	if l := w.Limits; l.GetOpenFiles() > 0 {
 		if need := uint64(l.Connections) + spareFiles; l.OpenFiles < need {
 			d.warn("limits", w.Name, fmt.Sprintf("%s may open %d files; its %d connections need %d", w.Name, l.OpenFiles, l.Connections, need),
@@ -81,10 +81,10 @@ func (d *Doctor) judgeNode(w *pb.ExamineResponse) {
 			continue
 		}
 		if c.Use == "ca" {
-			d.judgeSpan("tls/dates", w.Name, fmt.Sprintf("the CA certificate %s on %s", c.Subject, w.Name), c.Fingerprint, from, to, "make a new CA and let all trust both for a while (runbook, Rotate certificates and keys)")
+			d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the CA certificate %s on %s", c.Subject, w.Name), c.Fingerprint, from, to, "make a new CA and let all trust both for a while (runbook, Rotate certificates and keys)")
 			continue
 		}
-		d.judgeSpan("tls/dates", w.Name, fmt.Sprintf("the certificate %s that %s uses", c.Subject, w.Name), c.Fingerprint, from, to,
+		d.checkValidity("tls/dates", w.Name, fmt.Sprintf("the certificate %s that %s uses", c.Subject, w.Name), c.Fingerprint, from, to,
 			"seatkeeper tls cert renew "+w.Name+" in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
 	}
 	for _, m := range w.RaftState.GetMembers() {
@@ -94,9 +94,9 @@ func (d *Doctor) judgeNode(w *pb.ExamineResponse) {
 	}
 }
 
-// judgeHistory sends for usage to a node that has all of it. After a recovery or a move none has,
-// and there is nothing to do.
-func (d *Doctor) judgeHistory(nodes []*Visit) {
+// checkHistory reports nodes with incomplete usage history and points to a node that has all of it. After a recovery
+// or a move, every node has gaps, and there is nothing to fix.
+func (d *Doctor) checkHistory(nodes []*Visit) {
 	whole := slices.IndexFunc(nodes, func(v *Visit) bool { return v.Who.HistoryTrouble == "" })
 	for _, v := range nodes {
 		name, trouble := v.Who.Name, v.Who.HistoryTrouble

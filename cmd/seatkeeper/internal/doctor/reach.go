@@ -11,22 +11,22 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// judgeReach says which ports of which nodes others do not reach, and whether the other way
-// is open. A node that nobody reaches on any port is said once.
-func (d *Doctor) judgeReach(nodes []*Visit) {
+// checkReach reports the ports that nodes cannot reach on each other, and whether the reverse direction works. A node
+// that is unreachable on every port is reported only once.
+func (d *Doctor) checkReach(nodes []*Visit) {
 	names := d.namesByID()
-	explained := d.judgeCauses(nodes, names)
+	explained := d.checkCauses(nodes, names)
 	total, failed := map[string]int{}, map[string]int{}
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
-			total[whom(p)]++
+			total[target(p)]++
 			if p.Error != "" && !explained[p] {
-				failed[whom(p)]++
+				failed[target(p)]++
 			}
 		}
 	}
 	for _, v := range nodes {
-		d.judgeReachOf(v.Who, names, func(p *pb.PeerProbe) bool { return explained[p] || failed[whom(p)] == total[whom(p)] })
+		d.checkReachOf(v.Who, names, func(p *pb.PeerProbe) bool { return explained[p] || failed[target(p)] == total[target(p)] })
 	}
 	for _, to := range sortedKeys(failed) {
 		switch {
@@ -39,8 +39,8 @@ func (d *Doctor) judgeReach(nodes []*Visit) {
 	}
 }
 
-// whom a probe was meant for: a server id, or a join address.
-func whom(p *pb.PeerProbe) string {
+// target returns the node ID or join address that a probe was sent to.
+func target(p *pb.PeerProbe) string {
 	if p.Id == "" {
 		return p.Address
 	}
@@ -49,10 +49,11 @@ func whom(p *pb.PeerProbe) string {
 
 var PortNames = map[string]string{"api": "API", "raft": "Raft", "gossip_tcp": "gossip (TCP)", "gossip_udp": "gossip (UDP)"}
 
-// judgeReachOf is the part of one node; the failures for which said is true have their finding elsewhere.
-func (d *Doctor) judgeReachOf(w *pb.ExamineResponse, names map[string]string, said func(*pb.PeerProbe) bool) {
+// checkReachOf reports the results of one node's probes. It skips the failed probes for which said returns true,
+// because another finding covers them.
+func (d *Doctor) checkReachOf(w *pb.ExamineResponse, names map[string]string, said func(*pb.PeerProbe) bool) {
 	good := map[string][]string{}
-	away := map[string]time.Duration{} // the quickest answer: none comes sooner than a round trip
+	away := map[string]time.Duration{} // the fastest probe, which is the best estimate of the round-trip time
 	for _, p := range w.Probes {
 		to := names[p.Id]
 		if to == "" {
@@ -90,8 +91,8 @@ func (d *Doctor) judgeReachOf(w *pb.ExamineResponse, names map[string]string, sa
 	}
 }
 
-// unreached names a node that does not reach that port of another one, and the address it tried;
-// "" if all do.
+// unreached returns the name of a node that cannot reach the given port of node id, and the address that it tried. It
+// returns empty strings if every node can reach the port.
 func unreached(nodes []*Visit, id, port string) (from, address string) {
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
@@ -107,15 +108,15 @@ func (d *Doctor) reaches(from, to, port string) bool {
 	return slices.ContainsFunc(d.node(from).GetProbes(), func(p *pb.PeerProbe) bool { return p.Id == to && p.Port == port && p.Error == "" })
 }
 
-// judgeCauses reports what makes probes fail and is no firewall, each cause once, and returns the
-// probes that this explains.
-func (d *Doctor) judgeCauses(nodes []*Visit, names map[string]string) (explained map[*pb.PeerProbe]bool) {
+// checkCauses reports causes of failed probes other than firewalls, namely MTU problems and changed addresses. It
+// reports each cause once and returns the probes that these causes explain.
+func (d *Doctor) checkCauses(nodes []*Visit, names map[string]string) (explained map[*pb.PeerProbe]bool) {
 	explained = map[*pb.PeerProbe]bool{}
 	moved := map[string]bool{}
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
 			if p.DropsLargePackets {
-				d.Fail("reach/mtu", v.Who.Name, fmt.Sprintf("small packets from %s reach %s at %s and large ones do not: the path has a smaller MTU than its ends", v.Who.Name, names[p.Id], p.Address), mendMTU)
+				d.Fail("reach/mtu", v.Who.Name, fmt.Sprintf("small packets from %s reach %s at %s and large ones do not: the path has a smaller MTU than its ends", v.Who.Name, names[p.Id], p.Address), mtuAdvice)
 			}
 			if p.Error == "" {
 				continue
@@ -134,7 +135,7 @@ func (d *Doctor) judgeCauses(nodes []*Visit, names map[string]string) (explained
 	}
 	for id := range moved {
 		for _, p := range d.node(id).GetProbes() {
-			explained[p] = explained[p] || p.Port == "gossip_udp" // the answers go to where it was
+			explained[p] = explained[p] || p.Port == "gossip_udp" // UDP replies are sent to the node's old address
 		}
 	}
 	return explained
@@ -144,7 +145,8 @@ func dropsLarge(from *pb.ExamineResponse, to string) bool {
 	return slices.ContainsFunc(from.GetProbes(), func(p *pb.PeerProbe) bool { return p.Id == to && p.DropsLargePackets })
 }
 
-// movedTo returns where the node of a failed probe is, if that is not where it was tried.
+// movedTo returns the current address of a failed probe's target if it differs from the address that was probed, and
+// "" otherwise.
 func (d *Doctor) movedTo(from *pb.ExamineResponse, p *pb.PeerProbe) string {
 	to := d.node(p.Id)
 	now := to.GetGossip().GetAdvertise()
@@ -157,7 +159,8 @@ func (d *Doctor) movedTo(from *pb.ExamineResponse, p *pb.PeerProbe) string {
 	if now != "" && now != p.Address {
 		return now
 	}
-	// It may not know itself: gossip has the address that its name had when it was last resolved.
+	// The node may not know that it has moved, because gossip keeps the IP address that its host name last resolved
+	// to.
 	hostOf := func(p *pb.PeerProbe) string {
 		host, _, _ := net.SplitHostPort(p.Address)
 		return host

@@ -9,15 +9,15 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// judgeLogVersion finds who holds the version of the log down: new commands are refused
-// until every member understands them.
-func (d *Doctor) judgeLogVersion(nodes []*Visit) {
+// checkLogVersion reports the nodes that keep the cluster on an older log version. The cluster rejects new kinds of
+// command until every member supports them.
+func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	at, highest := uint32(0), uint32(0)
 	for _, v := range nodes {
 		at, highest = max(at, v.Who.LogVersion), max(highest, v.Who.LogVersionUnderstood)
 	}
 	if highest == 0 {
-		return // no node tells
+		return // no node reports a log version
 	}
 	held := false
 	for _, v := range nodes {
@@ -37,7 +37,7 @@ func (d *Doctor) judgeLogVersion(nodes []*Visit) {
 	}
 }
 
-// silentMembers are members of which no node that answers is.
+// silentMembers returns the IDs of the members that did not respond.
 func (d *Doctor) silentMembers(nodes []*Visit) (ids []string) {
 	for _, v := range nodes {
 		for _, m := range v.Who.RaftState.GetMembers() {
@@ -51,8 +51,9 @@ func (d *Doctor) silentMembers(nodes []*Visit) (ids []string) {
 	return ids
 }
 
-// judgeTokens says which access tokens end soon, each once: all nodes know of the same.
-func (d *Doctor) judgeTokens(nodes []*Visit) {
+// checkTokens reports access tokens that have expired or expire soon. All nodes list the same tokens, so each is
+// reported only once.
+func (d *Doctor) checkTokens(nodes []*Visit) {
 	var ends []*pb.TokenEnd
 	required := false
 	for _, v := range nodes {

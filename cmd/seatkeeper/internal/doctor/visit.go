@@ -20,21 +20,21 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Visit is what was learnt at one API address, step by step. A step that fails ends it.
+// Visit holds the results of examining one API address. The steps run in order and stop at the first failure.
 type Visit struct {
-	given   string // as the user or a node wrote it
+	given   string // the address as the user or a node gave it
 	address string // host:port
 	secure  bool
 	client  config.Client
-	Apart   time.Duration // between the two looks at the clocks
+	Apart   time.Duration // the interval between the two clock samples
 
 	resolved  []string
 	lookupErr error
 	dialErr   error
 	tls       *tls.ConnectionState
-	tlsErr    error // no handshake
-	settings  error // our own files
-	plainText bool  // it answers without the TLS that was asked for
+	tlsErr    error // the TLS handshake failed
+	settings  error // this client's TLS files could not be loaded
+	plainText bool  // TLS was requested, but the node serves plain HTTP
 	raftPort  bool
 	health    *HealthSeen
 	healthErr error
@@ -45,7 +45,7 @@ type Visit struct {
 	Second    *ClockRead
 }
 
-// HealthSeen is /v1/sys/health, which needs no token.
+// HealthSeen is the response of /v1/sys/health, which needs no access token.
 type HealthSeen struct {
 	Node          string `json:"node"`
 	ClusterID     string `json:"cluster_id"`
@@ -54,8 +54,8 @@ type HealthSeen struct {
 	LeaderAddress string `json:"leader_address"`
 }
 
-// ClockRead is one look at a node's clocks: what it said, and when by ours, give or take
-// half the round trip.
+// ClockRead is one sample of a node's clocks. At is the local time of the sample, and it is accurate to within Half,
+// which is half the round-trip time.
 type ClockRead struct {
 	wall time.Time
 	Mono time.Duration
@@ -63,7 +63,8 @@ type ClockRead struct {
 	Half time.Duration
 }
 
-// id is that of the node that spoke to us, whatever it said; empty: none did.
+// id returns the ID of the node at this address, even if it rejected the examination. It returns "" if no node
+// responded.
 func (v *Visit) id() string {
 	if v.Who == nil && v.health != nil {
 		return v.health.Node
@@ -71,7 +72,7 @@ func (v *Visit) id() string {
 	return v.Who.GetId()
 }
 
-// name is what the node is called, or its address.
+// name returns the node's name, or its address if the name is unknown.
 func (v *Visit) name() string {
 	if v.Who != nil {
 		return v.Who.Name
@@ -79,10 +80,10 @@ func (v *Visit) name() string {
 	return v.address
 }
 
-func (v *Visit) pay(ctx context.Context) {
+func (v *Visit) run(ctx context.Context) {
 	host, _, _ := net.SplitHostPort(v.address)
 	if net.ParseIP(host) == nil {
-		lookup, cancel := context.WithTimeout(ctx, lookupBound)
+		lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
 		v.resolved, v.lookupErr = net.DefaultResolver.LookupHost(lookup, host)
 		cancel()
 		if v.lookupErr != nil {
@@ -98,16 +99,16 @@ func (v *Visit) pay(ctx context.Context) {
 		v.examine(ctx)
 		both.Wait()
 	} else if _, err := v.askHealth(ctx, false); err == nil {
-		v.plainText = true // a node without TLS only hangs up on a handshake
+		v.plainText = true // a node without TLS just closes the connection during a handshake
 		return
 	}
 	v.raftPort = v.id() == "" && transport.IsRaftPort(ctx, v.address)
 }
 
-// connect tries TCP, and then TLS without believing the certificate: what is wrong with it
-// is judged later, and said better.
+// connect opens a TCP connection and then performs a TLS handshake without verifying the certificate. checkChain
+// verifies it later and gives more specific messages.
 func (v *Visit) connect(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, connectBound)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", v.address)
 	if v.dialErr = err; err != nil {
@@ -131,7 +132,7 @@ func (v *Visit) connect(ctx context.Context) {
 }
 
 func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error) {
-	ctx, cancel := context.WithTimeout(ctx, healthBound)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	direct := &http.Transport{Proxy: nil, DisableKeepAlives: true}
 	scheme := "http"
@@ -141,7 +142,7 @@ func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error)
 		if err != nil {
 			return nil, err
 		}
-		settings.InsecureSkipVerify = true // nothing of ours is sent
+		settings.InsecureSkipVerify = true // this request carries no access token
 		direct.TLSClientConfig = settings
 	}
 	req, err := http.NewRequestWithContext(ctx, "GET", scheme+"://"+v.address+"/v1/sys/health?standbyok", nil)
@@ -172,7 +173,7 @@ var (
 	errNotOurs   = errors.New("what answers there is no Seatkeeper node")
 )
 
-// examine asks the node to examine itself, and looks at its clocks twice.
+// examine asks the node to examine itself and probe its peers, and samples the node's clocks twice.
 func (v *Visit) examine(ctx context.Context) {
 	link, err := cli.LinkNode(v.client, v.given)
 	if err != nil {
@@ -185,7 +186,7 @@ func (v *Visit) examine(ctx context.Context) {
 	apart := time.NewTimer(v.Apart)
 	defer apart.Stop()
 	start := time.Now()
-	bounded, cancel := context.WithTimeout(link.With(ctx), examineBound)
+	bounded, cancel := context.WithTimeout(link.With(ctx), examineTimeout)
 	v.Who, v.whoErr = api.Examine(bounded, &pb.ExamineRequest{Probe: true})
 	cancel()
 	v.took = time.Since(start)
@@ -200,28 +201,28 @@ func (v *Visit) examine(ctx context.Context) {
 	}
 }
 
-// confirmProbes has the node try again if a probe failed, and keeps the better result of each: a
-// machine that stalls for a second is no firewall.
+// confirmProbes repeats the probes if any of them failed, and keeps the better result of each. This prevents a brief
+// stall from being reported as a firewall problem.
 func confirmProbes(ctx context.Context, api pb.DiagnosisClient, probes []*pb.PeerProbe) {
 	failed := func(p *pb.PeerProbe) bool { return p.Error != "" || p.DropsLargePackets }
 	if !slices.ContainsFunc(probes, failed) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, examineBound)
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	again, _ := api.Examine(ctx, &pb.ExamineRequest{Probe: true}) // without an answer the first one stands
+	again, _ := api.Examine(ctx, &pb.ExamineRequest{Probe: true}) // if this fails, the first results are kept
 	for i, p := range probes {
 		for _, o := range again.GetProbes() {
-			if whom(o) == whom(p) && o.Port == p.Port && !failed(o) && (failed(p) || o.TookUs < p.TookUs) {
+			if target(o) == target(p) && o.Port == p.Port && !failed(o) && (failed(p) || o.TookUs < p.TookUs) {
 				probes[i] = o
 			}
 		}
 	}
 }
 
-// readClock reads the clocks a few times; the quickest answer is the most exact.
+// readClock reads the node's clocks several times and returns the fastest response, which is the most accurate.
 func readClock(ctx context.Context, api pb.DiagnosisClient) (best *ClockRead) {
-	ctx, cancel := context.WithTimeout(ctx, clockBound)
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	for range clockReads {
 		before := time.Now()
@@ -237,12 +238,14 @@ func readClock(ctx context.Context, api pb.DiagnosisClient) (best *ClockRead) {
 	return best
 }
 
-// offset is how far the node's calendar is ahead of ours, and how sure that is.
-func (c *ClockRead) offset() (ahead, give time.Duration) { return c.wall.Sub(c.At.Round(0)), c.Half }
+// offset returns how far the node's wall clock is ahead of the local one, and the uncertainty of that value.
+func (c *ClockRead) offset() (ahead, uncertainty time.Duration) {
+	return c.wall.Sub(c.At.Round(0)), c.Half
+}
 
-// rate is how fast the node's lease clock runs against ours (1 is the same), and how sure
-// that is.
-func (v *Visit) rate() (rate, give float64, ok bool) {
+// rate returns the speed of the node's monotonic clock relative to the local one (1 means equal), and the uncertainty
+// of that value.
+func (v *Visit) rate() (rate, uncertainty float64, ok bool) {
 	if v.First == nil || v.Second == nil {
 		return 0, 0, false
 	}
@@ -254,8 +257,8 @@ func (v *Visit) rate() (rate, give float64, ok bool) {
 	return theirs.Seconds() / ours.Seconds(), (v.First.Half + v.Second.Half).Seconds() / ours.Seconds(), true
 }
 
-// refusedHow says how an address does not answer, and what to do about it.
-func refusedHow(v *Visit) (what, do string) {
+// explainDialError describes why the connection to an address failed and suggests a fix.
+func explainDialError(v *Visit) (what, do string) {
 	host, port, _ := net.SplitHostPort(v.address)
 	var timeout net.Error
 	switch err := v.dialErr; {
@@ -263,7 +266,7 @@ func refusedHow(v *Visit) (what, do string) {
 		return fmt.Sprintf("nothing listens at %s (connection refused)", v.address),
 			fmt.Sprintf("on that host: systemctl status seatkeeper, then seatkeeper doctor --config FILE; if it runs there, api.bind is probably 127.0.0.1 or another port than %s", port)
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("no answer from %s within %s", v.address, connectBound),
+		return fmt.Sprintf("no answer from %s within %s", v.address, connectTimeout),
 			fmt.Sprintf("is the host %s up, and does a firewall drop TCP %s on the way?", host, port)
 	}
 	return fmt.Sprintf("%s cannot be reached: %v", v.address, v.dialErr), "check the address and the route to it"

@@ -1,3 +1,3 @@
-// Package flexnet answers as FlexNet's tools do: lmutil, lmstat and the others, for scripts and
-// people who know them.
+// Package flexnet implements commands that are compatible with FlexNet's lmutil, lmstat and related tools, so that
+// existing scripts keep working.
 package flexnet

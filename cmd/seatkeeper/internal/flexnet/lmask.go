@@ -13,13 +13,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Asking one cluster, in bounded time also when it has no leader.
+// This file queries one cluster. Every query has a time limit, even if the cluster has no leader.
 
-// licencesWait is how long the leader is waited for where every node knows the answer.
-const licencesWait = 800 * time.Millisecond
+// leaderWait is how long to wait for the leader when any node could answer the query instead.
+const leaderWait = 800 * time.Millisecond
 
-// leaderOrAny returns the leader's answer or, if there is none after wait, the first of any node. The
-// nodes are asked side by side while the wait ends, so one that hangs costs no time.
+// leaderOrAny returns the leader's response. If the leader has not responded within wait, it returns the first
+// successful response from any node. The nodes are queried in parallel shortly before wait elapses, so a node that
+// hangs adds no delay.
 func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(context.Context) (T, error), nodes []func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -48,7 +49,7 @@ func leaderOrAny[T any](ctx context.Context, wait time.Duration, leader func(con
 	return answer, err
 }
 
-// eachNode makes one call for each address of the system.
+// eachNode returns one function per configured address. Each function runs ask against that node only.
 func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn) (T, error)) (calls []func(context.Context) (T, error)) {
 	for _, address := range config.SplitList(settings.Addr) {
 		one := settings
@@ -65,7 +66,7 @@ func eachNode[T any](settings config.Client, ask func(context.Context, *cli.Conn
 	return calls
 }
 
-// status names no leader if it is one node's own.
+// status returns the cluster status. If the response is one node's local state, it names no leader.
 func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
 	defer cancel()
@@ -86,11 +87,11 @@ func (u *lmutil) status(ctx context.Context, wait time.Duration) (*pb.StatusResp
 	}))
 }
 
-// licences lists the lines of all installed licences.
+// licences lists the entries of all installed licenses.
 func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(u.timeout, admin.StatusTimeout))
 	defer cancel()
-	answer, err := leaderOrAny(ctx, licencesWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
+	answer, err := leaderOrAny(ctx, leaderWait, func(ctx context.Context) (*pb.LicenseListResponse, error) {
 		return u.conn.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant()})
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.LicenseListResponse, error) {
 		answer, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant(), Stale: true})
@@ -115,14 +116,14 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	return list, nil
 }
 
-// gather asks for what the flags need.
+// gather fetches the data that the flags require.
 func (u *lmutil) gather(ctx context.Context, f *lmstatFlags, r *lmReport) (err error) {
 	s := &lmState{}
 	switch r.state = s; {
 	case f.wantsStatus():
 		s.status, err = u.status(ctx, min(cmp.Or(u.timeout, admin.StatusTimeout), admin.StatusTimeout))
-	case u.several: // to recognise a cluster that is named twice
-		s.status, err = u.status(ctx, licencesWait)
+	case u.several: // the cluster ID reveals a cluster that is on the search path twice
+		s.status, err = u.status(ctx, leaderWait)
 	}
 	if err != nil {
 		return err

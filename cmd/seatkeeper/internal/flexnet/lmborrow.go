@@ -18,8 +18,7 @@ const lmborrowUsage = `usage: lmborrow -status
 to borrow: seatkeeper borrow FEATURE --for 72h
 `
 
-// lmborrow shows and returns the seats that are borrowed on this machine. -status needs
-// no network.
+// lmborrow lists or returns the seats borrowed on this machine. The -status option works offline.
 func (u *lmutil) lmborrow(ctx context.Context, args []string) error {
 	list, rest := LmList(args)
 	switch {
@@ -31,7 +30,7 @@ func (u *lmutil) lmborrow(ctx context.Context, args []string) error {
 		writeBorrowed(u.stdout, seats)
 		return nil
 	case len(rest) > 1 && rest[0] == "-return":
-		return u.onPath(list, untilDone, func(u *lmutil) error { return u.returnBorrowed(ctx, rest[len(rest)-1]) })
+		return u.onPath(list, untilFirstSuccess, func(u *lmutil) error { return u.returnBorrowed(ctx, rest[len(rest)-1]) })
 	}
 	fmt.Fprint(u.stdout, lmborrowUsage)
 	return &cli.ExitError{Code: cli.ExitError1}
@@ -69,8 +68,8 @@ func (u *lmutil) returnBorrowed(ctx context.Context, feature string) error {
 	return nil
 }
 
-// writeBorrowed writes lmborrow -status: one line for each borrowed seat, with the local
-// time until which it was given.
+// writeBorrowed prints the output of lmborrow -status, which has one line per borrowed seat with its expiry in local
+// time.
 func writeBorrowed(w io.Writer, seats []*client.BorrowedSeat) {
 	fmt.Fprintln(w, "lmborrow - Seatkeeper lmstat-format view")
 	if len(seats) == 0 {

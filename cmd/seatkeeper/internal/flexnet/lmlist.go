@@ -21,14 +21,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// pathEntry is one licence system on a search path.
+// pathEntry is one license server system (a single server or a cluster) on a search path.
 type pathEntry struct {
-	text      string   // as it was written
-	addresses string   // as --addr takes them
-	missing   *lmError // why it names no server
+	text      string   // the entry as the user wrote it
+	addresses string   // the servers, in the format of --addr
+	missing   *lmError // set if the entry names no server
 }
 
-// searchPath returns the systems of -c LIST, else that of the settings, else those of FlexNet's variables.
+// searchPath returns the license server systems to query. It uses -c LIST if given, then the configured address, and
+// then FlexNet's environment variables.
 func (u *lmutil) searchPath(list string) []pathEntry {
 	if list == "" && u.Cfg.Origin["client.addr"] == "" {
 		list = u.pathVariables()
@@ -51,7 +52,7 @@ func (u *lmutil) searchPath(list string) []pathEntry {
 	return path
 }
 
-// pathVariables joins every VENDOR_LICENSE_FILE and then LM_LICENSE_FILE.
+// pathVariables joins the values of all VENDOR_LICENSE_FILE variables, followed by LM_LICENSE_FILE.
 func (u *lmutil) pathVariables() string {
 	const general = "LM_LICENSE_FILE"
 	var names, values []string
@@ -69,14 +70,15 @@ func (u *lmutil) pathVariables() string {
 	return strings.Join(values, ";")
 }
 
-// systemsOf reads one entry of a path. In a folder each *.lic that names servers is a system.
+// systemsOf resolves one entry of a search path. If the entry is a directory, each *.lic file in it that names
+// servers is a separate system.
 func systemsOf(text string) (found []pathEntry) {
-	inFolder, err := os.ReadDir(text)
+	entries, err := os.ReadDir(text)
 	if err != nil {
 		return []pathEntry{serversOf(text)}
 	}
 	none := pathEntry{text: text, missing: lmNoFile}
-	for _, file := range inFolder {
+	for _, file := range entries {
 		if !strings.EqualFold(filepath.Ext(file.Name()), ".lic") {
 			continue
 		}
@@ -92,7 +94,7 @@ func systemsOf(text string) (found []pathEntry) {
 	return found
 }
 
-// serversOf reads addresses and licence files that commas join into one system.
+// serversOf resolves a comma-separated list of addresses and license files, which together form one system.
 func serversOf(text string) pathEntry {
 	parts := config.SplitList(text)
 	if _, err := os.Stat(text); err == nil {
@@ -117,7 +119,7 @@ func isAddress(s string) bool {
 	return strings.Contains(s, "@") && !strings.ContainsAny(s, `/\`) || hostAndPort.MatchString(s)
 }
 
-// LmEntries cuts a search path into its licence systems, at colons and semicolons.
+// LmEntries splits a search path into its entries at colons and semicolons.
 func LmEntries(list string) (entries []string) {
 	for part := range strings.SplitSeq(list, ";") {
 		for i, piece := range strings.Split(part, ":") {
@@ -131,7 +133,8 @@ func LmEntries(list string) (entries []string) {
 	return slices.DeleteFunc(entries, func(s string) bool { return s == "" })
 }
 
-// colonInside reports whether a colon is that of host:port, [::1], https://host or C:\folder.
+// colonInside reports whether a colon is part of an entry, as in host:port, [::1], https://host or C:\dir, instead of
+// a separator.
 func colonInside(before, after string) bool {
 	before = strings.TrimSpace(before[strings.LastIndexByte(before, ',')+1:])
 	after, _, _ = strings.Cut(after, ",")
@@ -140,10 +143,10 @@ func colonInside(before, after string) bool {
 	return notPort == nil || drive || before == "http" || before == "https" || strings.Count(before, "[") > strings.Count(before, "]")
 }
 
-// hostAndPort is an address as --addr takes it.
+// hostAndPort matches an address in the format of --addr.
 var hostAndPort = regexp.MustCompile(`^(https?://.+|[^/\\]+:\d+)$`)
 
-// ServerLines gives the addresses that SERVER host hostid [port] of a licence file names.
+// ServerLines returns the addresses in the "SERVER host hostid [port]" lines of a license file.
 func ServerLines(file []byte) (list []string) {
 	for _, s := range license.ListFlexNetServers(file) {
 		list = append(list, net.JoinHostPort(s.Host, cmp.Or(s.Port, strconv.Itoa(config.APIPort))))
@@ -151,8 +154,8 @@ func ServerLines(file []byte) (list []string) {
 	return list
 }
 
-// lmSecured writes https before the servers of FlexNet's lists, which cannot say it, where the
-// settings mean TLS.
+// lmSecured prefixes each server with https:// if the client settings imply TLS. FlexNet's port@host syntax has no
+// way to request TLS.
 func lmSecured(servers string, settings config.Client) string {
 	if settings.CACert == "" && settings.ClientCert == "" && !strings.Contains(strings.ToLower(settings.Addr), "https://") {
 		return servers
@@ -166,7 +169,7 @@ func lmSecured(servers string, settings config.Client) string {
 	return strings.Join(list, ",")
 }
 
-// lmError is a failure in FlexNet's words. Programs that end with it exit 256 - |code|.
+// lmError is an error with FlexNet's text and code. A tool that fails with it exits with status 256 - |code|.
 type lmError struct {
 	code int
 	text string
@@ -176,7 +179,7 @@ func (e *lmError) Error() string { return e.text }
 
 func (e *lmError) exit() error { return &cli.ExitError{Code: 256 + e.code} }
 
-// The failures of tools, as FlexNet words them.
+// These errors use FlexNet's exact wording.
 var (
 	lmNoFile      = &lmError{-1, "Cannot find license file. (-1,359)"}
 	lmSyntax      = &lmError{-2, "Invalid license file syntax. (-2,413)"}
@@ -191,11 +194,11 @@ var (
 	lmHostDown    = &lmError{-96, `License server machine is down or not responding. (-96,7:2 "No such file or directory")`}
 )
 
-// probeTimeout bounds the look at why nobody answers.
+// probeTimeout limits the connection attempt that finds out why a cluster is unreachable.
 const probeTimeout = 500 * time.Millisecond
 
-// whyUnreachable finds the words for a cluster of which no node answers: those of its
-// first address.
+// whyUnreachable returns the FlexNet error for an unreachable cluster. It chooses the error by trying to connect to
+// the first address.
 func whyUnreachable(ctx context.Context, addresses []string) *lmError {
 	if len(addresses) == 0 {
 		return lmRefusedConn
@@ -211,7 +214,7 @@ func whyUnreachable(ctx context.Context, addresses []string) *lmError {
 	var dns *net.DNSError
 	switch {
 	case err == nil:
-		c.Close() // somebody listens, who does not speak for a cluster
+		c.Close() // the port is open, but the server did not respond as a cluster
 		return lmVendorGone
 	case errors.As(err, &dns):
 		return lmHostDown

@@ -17,11 +17,11 @@ const lmremoveUsage = `usage: lmremove [-c license_file_list] feature user host 
        lmremove [-c license_file_list] -h feature server_host port handle
 `
 
-// lmHolder is who lmremove means.
+// lmHolder identifies the checkout that lmremove should revoke.
 type lmHolder struct {
 	Feature, User, Host, display string
-	handle                       uint64 // of -h
-	server, port                 string // of -h
+	handle                       uint64 // set with -h
+	server, port                 string // set with -h
 }
 
 func ParseLmremove(args []string) (h lmHolder, list string, err error) {
@@ -52,7 +52,7 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 		}
 	case !byHandle && len(words) == 4:
 		h.Feature, h.User, h.Host, h.display = words[0], words[1], words[2], words[3]
-	case !byHandle && len(words) == 3: // an empty display, lost in a shell
+	case !byHandle && len(words) == 3: // the shell dropped an empty display argument
 		h.Feature, h.User, h.Host = words[0], words[1], words[2]
 	default:
 		return h, "", fmt.Errorf("4 words are needed, %d were given", len(words))
@@ -60,8 +60,8 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	return h, list, nil
 }
 
-// names says whether the lease is the holder's, by the names as lmstat shows them: under its own
-// feature, or under the one that pays for it.
+// names reports whether a lease belongs to the holder, comparing names as lmstat shows them. The feature may be the
+// lease's own feature or the one that it draws its seats from.
 func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 	feature, handle := lmFeatureName(h.Feature), l.Handle
 	switch {
@@ -76,7 +76,7 @@ func (h *lmHolder) names(l *pb.LeaseEntry) bool {
 	return (lmUserName(l.User) == h.User || flexnet.Word(l.User) == flexnet.Word(h.User)) && lmHost(l.Host) == lmHost(h.Host) && lmDisplay(l.Display) == lmDisplay(h.display)
 }
 
-// holding lists the leases that lmremove names.
+// holding returns the leases that match lmremove's arguments.
 func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, error) {
 	req := &pb.LeasesRequest{Tenant: u.tenant()}
 	if h.handle < drawnHandles {
@@ -88,10 +88,10 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	}
 	found := slices.DeleteFunc(slices.Clone(all.Leases), func(l *pb.LeaseEntry) bool { return !h.names(l) })
 	switch {
-	case len(found) == 0 && req.Handle != 0: // the cluster says so if it is a place in the queue
+	case len(found) == 0 && req.Handle != 0: // a dry run returns a specific error if the handle is a queue entry
 		_, err := u.conn.Cluster.Kill(ctx, &pb.KillRequest{Tenant: u.tenant(), Handles: []uint32{req.Handle}, DryRun: true})
 		return nil, cli.APIError(err)
-	case len(found) > 0 && h.handle >= drawnHandles: // its seats are free when all that they pay for has ended
+	case len(found) > 0 && h.handle >= drawnHandles: // drawn seats are freed only when every lease that uses them is revoked
 		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
 	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return l.User != found[0].User }):
 		return nil, fmt.Errorf("several users are shown as %s: give the real name, or use -h", h.User)
@@ -99,18 +99,19 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	return found, nil
 }
 
-// checkServer refuses a handle of another licence system, which would be somebody else's here.
+// checkServer rejects a handle that belongs to another license server system. In this cluster, the same number would
+// identify someone else's lease.
 func (u *lmutil) checkServer(ctx context.Context, h lmHolder) error {
 	status, err := u.status(ctx, admin.StatusTimeout)
-	if err == nil && !slices.ContainsFunc(lmNodes(facesOf(status.Nodes)), func(n lmNode) bool { return n.isCalled(h.server) && strconv.Itoa(n.Port) == h.port }) {
+	if err == nil && !slices.ContainsFunc(lmNodes(nodeInfos(status.Nodes)), func(n lmNode) bool { return n.isCalled(h.server) && strconv.Itoa(n.Port) == h.port }) {
 		return lmNeverOut
 	}
 	return err
 }
 
-// lmremove takes back every lease of the feature that the holder has, lingering ones too.
-// What the policy protects for a while after its checkout stays, and the seat of a borrowed
-// one is in use until its term is over.
+// lmremove revokes all of the holder's leases for the feature, including lingering ones. It cannot revoke a lease
+// that the policy protects for a minimum time after checkout. The seat of a borrowed lease stays in use until the
+// borrow period expires.
 func (u *lmutil) lmremove(ctx context.Context, args []string) error {
 	h, list, err := ParseLmremove(args)
 	if err != nil {
@@ -121,7 +122,7 @@ func (u *lmutil) lmremove(ctx context.Context, args []string) error {
 		return &cli.ExitError{Code: cli.ExitError1}
 	}
 	fmt.Fprintln(u.stdout, strings.Replace(lmBanner, "lmutil", "lmremove", 1))
-	return u.onPath(list, untilDone, func(u *lmutil) error { return u.remove(ctx, h) })
+	return u.onPath(list, untilFirstSuccess, func(u *lmutil) error { return u.remove(ctx, h) })
 }
 
 func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
@@ -141,7 +142,7 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 	for _, l := range found {
 		req.LeaseIds = append(req.LeaseIds, l.Id)
 	}
-	if h.handle != 0 && h.handle < drawnHandles { // with all that share the seat, for which lmstat shows one line
+	if h.handle != 0 && h.handle < drawnHandles { // revoke every lease that shares the seat, because lmstat shows them as one line
 		req.Handles = []uint32{uint32(h.handle)}
 	}
 	answer, err := u.conn.Cluster.Kill(ctx, req)
@@ -164,7 +165,8 @@ func (u *lmutil) remove(ctx context.Context, h lmHolder) error {
 	return nil
 }
 
-// lmremoveError words the policy's time before a kill as FlexNet does.
+// lmremoveError translates the too_soon error, which means that the policy still protects the lease, to FlexNet's
+// equivalent.
 func lmremoveError(err error) error {
 	if cli.ReasonOf(err) == "too_soon" {
 		return lmTooSoon

@@ -14,35 +14,34 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// What lmstat shows, gathered from the public API: status, leases, licences, queue and
-// policy. Sums come from the rows shown, never from another answer, because two answers
-// are of two instants.
+// This file builds the data that lmstat shows from the public API's responses. Totals are always computed from the
+// rows shown. A total from another response could disagree with the rows, because it was read at a different time.
 
-// nodeFace is what a server's lines are made of.
-type nodeFace struct{ name, address, role, version string }
+// nodeInfo holds the fields needed to print a server's status lines.
+type nodeInfo struct{ name, address, role, version string }
 
-func facesOf(nodes []*pb.NodeStatus) []nodeFace {
-	var out []nodeFace
+func nodeInfos(nodes []*pb.NodeStatus) []nodeInfo {
+	var out []nodeInfo
 	for _, n := range nodes {
 		name := n.Id
 		if m := serverID.FindStringSubmatch(n.Id); m != nil {
 			name = m[1]
 		}
-		out = append(out, nodeFace{name, n.Address, n.Role, n.Version})
+		out = append(out, nodeInfo{name, n.Address, n.Role, n.Version})
 	}
 	return out
 }
 
-// serverID is NAME-INCARNATION.
+// serverID matches a node ID, which has the form NAME-INCARNATION.
 var serverID = regexp.MustCompile(`^(.+)-[0-9a-f]{8}$`)
 
-// lmNodes names each server by a DNS name whose first label is its own: the host of its
-// API address if that is one, else the node's name.
-func lmNodes(faces []nodeFace) []lmNode {
+// lmNodes gives each server a DNS name with a unique first label. It uses the hosts of the API addresses if they all
+// qualify, and the node names otherwise.
+func lmNodes(infos []nodeInfo) []lmNode {
 	var out []lmNode
 	byAddress, labels := true, map[string]bool{}
-	for _, f := range faces {
-		if f.address == "" { // never seen by the node that answers: no reason to rename the others
+	for _, f := range infos {
+		if f.address == "" { // the responding node has never seen this one, which is no reason to rename the others
 			continue
 		}
 		host, _, _ := net.SplitHostPort(f.address)
@@ -53,7 +52,7 @@ func lmNodes(faces []nodeFace) []lmNode {
 	if !byAddress {
 		clear(labels)
 	}
-	for _, f := range faces {
+	for _, f := range infos {
 		host, port, _ := net.SplitHostPort(f.address)
 		n := lmNode{Host: host, Up: f.role != "unreachable", Master: f.role == "leader", Version: lmServerVersion(f.version)}
 		if n.Port, _ = strconv.Atoi(port); n.Port == 0 {
@@ -67,7 +66,7 @@ func lmNodes(faces []nodeFace) []lmNode {
 	return out
 }
 
-// hostName has a letter in its first label, so that it is no address.
+// hostName matches a DNS name. The first label must contain a letter, which excludes IP addresses.
 var hostName = regexp.MustCompile(`^[A-Za-z0-9-]*[A-Za-z][A-Za-z0-9-]*(\.[A-Za-z0-9-]+)*$`)
 
 func uniqueLabel(label string, taken map[string]bool) string {
@@ -78,8 +77,8 @@ func uniqueLabel(label string, taken map[string]bool) string {
 	return label
 }
 
-// lmServerVersion keeps the digits of a version. A build without one is v1.0, and so is one that is
-// named by its commit, which may begin with digits: exporters want a dot among them.
+// lmServerVersion returns the numeric part of a version. Exporters require a dotted number, so a build with no
+// version, or one named after its commit hash, is reported as v1.0.
 func lmServerVersion(version string) string {
 	if m := versionDigits.FindString(strings.TrimPrefix(version, "v")); m != "" {
 		return "v" + m
@@ -89,7 +88,7 @@ func lmServerVersion(version string) string {
 
 var versionDigits = regexp.MustCompile(`^\d+(\.\d+)+`)
 
-// lmState is what the API answered.
+// lmState holds the API's responses.
 type lmState struct {
 	now    time.Time
 	status *pb.StatusResponse
@@ -97,14 +96,15 @@ type lmState struct {
 	places []*pb.QueuePlace
 }
 
-// poolID is what a version block stands for: pools that differ in less are shown as one.
+// poolID identifies one version block in the output. Pools with the same vendor, feature and version are shown as
+// one.
 type poolID struct{ vendor, feature, version string }
 
-// systemOf makes of the answers what lmstat shows.
+// systemOf converts the API's responses to the data that lmstat shows.
 func systemOf(s *lmState) *lmSystem {
-	out := &lmSystem{Nodes: lmNodes(facesOf(s.status.Nodes))}
+	out := &lmSystem{Nodes: lmNodes(nodeInfos(s.status.Nodes))}
 	down := s.status.Leader == ""
-	const drawsVersion = 4 // a leader of an older build does not say who draws
+	const drawsVersion = 4 // before this log version, the leader does not report which leases draw seats from another feature
 	namesDraws := s.status.LogVersion >= drawsVersion || slices.ContainsFunc(s.leases, func(l *pb.LeaseEntry) bool { return l.Draw != nil })
 	drawn := map[uint32]bool{}
 	pools := map[poolID]*lmPool{}
@@ -147,8 +147,8 @@ func systemOf(s *lmState) *lmSystem {
 	return out
 }
 
-// poolFor is the pool that a request waits for: the lowest version that fits and has so many
-// seats, else the lowest that fits, or the highest there is.
+// poolFor returns the pool under which to list a queued request. It prefers the lowest matching version that has
+// enough seats, then the lowest matching version, and finally the highest version.
 func (s *lmSystem) poolFor(it *pb.Item) (best *lmPool) {
 	fits := false
 	for _, d := range s.Vendors {
@@ -170,8 +170,8 @@ func (s *lmSystem) poolFor(it *pb.Item) (best *lmPool) {
 	return best
 }
 
-// reservationsOf are what of a pool is kept: by the policy for those it names, and by
-// bookings, which stand together as GROUP bookings.
+// reservationsOf lists a pool's reserved seats. Each policy reservation is listed separately, and all bookings are
+// combined as "GROUP bookings".
 func reservationsOf(p *pb.PoolStatus) (list []lmReservation) {
 	booked := int(p.Reserved)
 	for _, r := range p.ReservedFor {
@@ -186,7 +186,7 @@ func reservationsOf(p *pb.PoolStatus) (list []lmReservation) {
 	return list
 }
 
-// lmReservedType is one of FlexNet's types.
+// lmReservedType maps a reservation's subject type to one of FlexNet's types.
 func lmReservedType(who string) string {
 	switch t := strings.ToUpper(who); t {
 	case "USER", "HOST", "DISPLAY", "HOST_GROUP", "INTERNET", "PROJECT":
@@ -205,8 +205,8 @@ func lmReservedName(who, name string) string {
 	return lmGroup(name)
 }
 
-// chargesOf leaves one lease for each charge: the oldest of a share group that is in use, with what the
-// largest of them takes.
+// chargesOf merges the leases that share seats into one entry. The entry is the group's oldest lease, preferring one
+// that is not lingering, with the largest seat count in the group.
 func chargesOf(leases []*pb.LeaseEntry) []*pb.LeaseEntry {
 	type charge struct {
 		poolID
@@ -215,7 +215,7 @@ func chargesOf(leases []*pb.LeaseEntry) []*pb.LeaseEntry {
 	sorted := slices.Clone(leases)
 	bySince := func(a, b *pb.LeaseEntry) int { return strings.Compare(a.Since, b.Since) }
 	slices.SortStableFunc(sorted, func(a, b *pb.LeaseEntry) int {
-		if idle := a.State == "lingering"; idle != (b.State == "lingering") { // nobody works with what lingers
+		if idle := a.State == "lingering"; idle != (b.State == "lingering") { // nobody is using a lingering lease, so sort it last
 			return map[bool]int{false: -1, true: 1}[idle]
 		}
 		return bySince(a, b)
@@ -250,14 +250,14 @@ func userOf(l *pb.LeaseEntry, now time.Time) lmUser {
 		u.Linger = time.Duration(l.RemainingMs) * time.Millisecond
 		u.LingerOf = max(now.Sub(since), 0) + u.Linger
 		if until, err := time.Parse(time.RFC3339, l.GetUntil()); err == nil {
-			u.LingerOf = max(until.Sub(since), u.Linger) // the same each time it is asked
+			u.LingerOf = max(until.Sub(since), u.Linger) // unlike the estimate above, this value is the same on every run
 		}
 	}
 	return u
 }
 
-// drawnHandles is added to the handle of a lease on its second line, under the feature that pays for it:
-// no two lines show the same. The ledger's own handles have fewer digits.
+// drawnHandles is added to a lease's handle when the lease is listed a second time, under the feature that it draws
+// seats from. This keeps handles unique, because real handles are smaller.
 const drawnHandles = 100_000_000
 
 func drawerOf(l *pb.LeaseEntry, now time.Time) lmUser {
@@ -267,7 +267,7 @@ func drawerOf(l *pb.LeaseEntry, now time.Time) lmUser {
 	return u
 }
 
-// countLicensed notes for each feature how many seats its licences name, in force or not.
+// countLicensed sets each feature's total licensed seats, including licenses that have expired or are not yet valid.
 func (s *lmSystem) countLicensed(licences []lmLicence) {
 	count := map[[2]string]int{}
 	for _, l := range licences {
@@ -280,7 +280,7 @@ func (s *lmSystem) countLicensed(licences []lmLicence) {
 	}
 }
 
-// vendor and feature find or make what a row belongs to.
+// vendor returns the vendor with the given name, and adds it if it is missing.
 func (s *lmSystem) vendor(name string, down bool) *lmVendor {
 	name = lmVendorName(name)
 	for _, d := range s.Vendors {

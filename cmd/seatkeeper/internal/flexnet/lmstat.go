@@ -17,7 +17,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// lmstatFlags are lmstat's, in any order and combined.
+// lmstatFlags holds lmstat's flags, which may be combined in any order.
 type lmstatFlags struct {
 	all, licences, servers, vendors, active, version, seconds, help bool
 	daemons, noUsers                                                bool
@@ -27,7 +27,7 @@ type lmstatFlags struct {
 	timeout                                                         time.Duration
 }
 
-// lmstatUsage is printed by -help and after a flag that lmstat does not have.
+// lmstatUsage is printed for -help and after an invalid flag.
 const lmstatUsage = `usage: lmstat [-a] [-c license_file_list] [-f [feature]] [-i [feature]] [-s [server]]
               [-S [vendor]] [-t timeout_value] [-asec] [-A] [-lm] [-vd] [--no-user-info] [-v] [-help]
 
@@ -40,7 +40,7 @@ const lmstatUsage = `usage: lmstat [-a] [-c license_file_list] [-f [feature]] [-
   --no-user-info  totals without users      -proj, -old   accepted, without effect
 `
 
-// lmOption takes a flag's value if the next argument is one.
+// lmOption returns a flag's optional value, which is the next argument unless that is another flag.
 func lmOption(args []string, i *int) string {
 	if *i+1 < len(args) && !strings.HasPrefix(args[*i+1], "-") {
 		*i++
@@ -49,7 +49,7 @@ func lmOption(args []string, i *int) string {
 	return ""
 }
 
-// detachValues makes two arguments of -c@host and -sHOST.
+// detachValues splits a flag with an attached value, such as -c@host or -sHOST, into two arguments.
 func detachValues(args []string) (out []string) {
 	for _, arg := range args {
 		if len(arg) > 2 && arg[0] == '-' && strings.IndexByte("cfisSt", arg[1]) >= 0 {
@@ -107,7 +107,7 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 	return f, nil
 }
 
-// View is what the flags ask for: the servers alone, the vendors too, or the features.
+// View returns what the flags select, which is servers only, servers and vendors, or features as well.
 func (f *lmstatFlags) View() lmView {
 	v := lmView{Feature: f.feature, Vendor: lmVendorOrNone(f.vendor), Active: f.active && !f.all, Seconds: f.seconds, NoUsers: f.noUsers}
 	features := f.all || f.active || f.features || f.vendors
@@ -122,7 +122,7 @@ func (f *lmstatFlags) View() lmView {
 	return v
 }
 
-// wantsStatus is false for -i alone.
+// wantsStatus reports whether the output needs the cluster status, which it does unless -i is used alone.
 func (f *lmstatFlags) wantsStatus() bool {
 	return !f.licences || f.servers || f.daemons || !f.View().NoFeatures
 }
@@ -150,7 +150,7 @@ func (u *lmutil) lmstat(ctx context.Context, args []string) error {
 	return u.writeReports(ctx, u.askAll(ctx, &f), &f)
 }
 
-// lmReport is what one entry of the search path answered.
+// lmReport holds the responses from one entry of the search path.
 type lmReport struct {
 	pathEntry
 	state    *lmState
@@ -158,8 +158,8 @@ type lmReport struct {
 	err      error
 }
 
-// askAll asks all systems at once, so that their time limits do not add up. A cluster that stands on the
-// path twice is reported once, since programs add the reports up.
+// askAll queries all systems in parallel, so that their timeouts do not add up. A cluster that appears on the search
+// path twice is reported once, because programs that parse the output would count its seats twice.
 func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport) {
 	path := u.searchPath(f.list)
 	u.several, u.timeout = len(path) > 1, f.timeout
@@ -188,7 +188,7 @@ func (u *lmutil) askAll(ctx context.Context, f *lmstatFlags) (reports []lmReport
 	return reports
 }
 
-// covers reports whether another entry leads to the same cluster, also to a node of it that is down.
+// covers reports whether other refers to the same cluster as r, even if other names a node that is down.
 func (r lmReport) covers(other lmReport) bool {
 	switch {
 	case r.err != nil:
@@ -200,7 +200,7 @@ func (r lmReport) covers(other lmReport) bool {
 	return err == nil && slices.ContainsFunc(r.state.status.Nodes, func(n *pb.NodeStatus) bool { return n.Address == address })
 }
 
-// writeReports fails only if no system has what was asked for.
+// writeReports prints the reports. It returns an error only if none of the systems has the requested data.
 func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstatFlags) error {
 	lmHeading(u.stdout, u.now())
 	var failure error
@@ -245,13 +245,13 @@ func (u *lmutil) writeReports(ctx context.Context, reports []lmReport, f *lmstat
 	return nil
 }
 
-// noSuch says of a vendor or feature that was asked for by name that there is none.
+// noSuch prints an error for a requested vendor or feature that does not exist.
 func (u *lmutil) noSuch(name string, why *lmError) error {
 	fmt.Fprintf(u.stdout, "lmstat: %s: %v\n", name, why)
 	return why.exit()
 }
 
-// narrow leaves one server, if one is named that there is.
+// narrow keeps only the named server. It does nothing if there is no such server.
 func (s *lmSystem) narrow(server string) {
 	if server == "" {
 		return
@@ -279,7 +279,7 @@ func (s *lmSystem) hasVendor(name string) bool {
 	return slices.ContainsFunc(s.Vendors, func(d *lmVendor) bool { return d.Name == name })
 }
 
-// statusError says in lmstat's words that a system could not be asked.
+// statusError prints lmstat's error for a system that could not be queried, and returns the exit status.
 func (u *lmutil) statusError(ctx context.Context, r lmReport) error {
 	text, exit := cli.OneLine(r.err.Error()), error(&cli.ExitError{Code: cli.ExitError1})
 	var settings *cli.ExitError
@@ -305,7 +305,7 @@ func onlyFeature(list []lmLicence, name string) []lmLicence {
 	return out
 }
 
-// lmToolVersion is vA.B.C.
+// lmToolVersion returns the program's version in the form vA.B.C.
 func lmToolVersion() string {
 	v := strings.Split(strings.TrimPrefix(lmServerVersion(cli.BuildVersion()), "v"), ".")
 	for len(v) < 3 {
@@ -314,7 +314,7 @@ func lmToolVersion() string {
 	return "v" + strings.Join(v[:3], ".")
 }
 
-// lmBuild is a number: of the build if its version ends in one, else 0.
+// lmBuild returns the build number, which is the fourth component of the version, or 0 if there is none.
 func lmBuild() string {
 	if v := strings.Split(strings.TrimPrefix(lmServerVersion(cli.BuildVersion()), "v"), "."); len(v) > 3 {
 		return v[3]

@@ -14,21 +14,21 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/flexnet"
 )
 
-// The text of FlexNet's lmstat, as scripts, exporters and schedulers read it: every
-// blank counts. What is shown comes in as plain data; nothing here asks a cluster.
+// This file prints FlexNet's lmstat format. Scripts, exporters and schedulers parse it, so every space matters. The
+// code here only formats data and never queries a cluster.
 
-// lmBanner is our first line, in the place where others have theirs.
+// lmBanner is the first line of the output, where FlexNet prints its copyright notice.
 const lmBanner = "lmutil - Seatkeeper lmstat-format view"
 
 var lmBetweenSystems = strings.Repeat("-", 76)
 
-// lmSystem is a licence server system as lmstat shows it.
+// lmSystem is a license server system as lmstat shows it.
 type lmSystem struct {
 	Nodes   []lmNode
 	Vendors []*lmVendor
 }
 
-// lmNode is one server. Host is a DNS name, never an address.
+// lmNode is one server. Host is a DNS name, never an IP address.
 type lmNode struct {
 	Host    string
 	Port    int
@@ -42,7 +42,7 @@ func (n lmNode) isCalled(name string) bool {
 	return name == n.Host || name == label
 }
 
-// lmVendor is one vendor and its features. Down: seats cannot be had just now.
+// lmVendor is one vendor and its features. Down is true if checkouts are currently impossible.
 type lmVendor struct {
 	Name     string
 	Version  string
@@ -54,11 +54,11 @@ type lmVendor struct {
 type lmFeature struct {
 	Name      string
 	Uncounted bool
-	Licensed  int // also by lines that have expired or not begun
+	Licensed  int // includes license entries that have expired or are not yet valid
 	Pools     []*lmPool
 }
 
-// lmPool is what one version of a feature counts.
+// lmPool holds the seats and users of one version of a feature.
 type lmPool struct {
 	Version      string
 	Expiry       string // d-mmm-yyyy
@@ -68,35 +68,35 @@ type lmPool struct {
 	Waiting      []lmWaiting
 }
 
-// lmReservation is what is kept for somebody and not in use.
+// lmReservation is a number of reserved seats that are not in use.
 type lmReservation struct {
 	Count      int
 	Type, Name string // USER HOST DISPLAY GROUP HOST_GROUP INTERNET PROJECT
 }
 
-// lmUser is one charge: a lease, or the oldest lease of a share group with what the group
-// is charged.
+// lmUser is one user line in the output. It represents either one lease or a group of leases that share seats, which
+// is shown as its oldest lease.
 type lmUser struct {
 	User, Host, Display string
 	Handle              uint64
-	Version             string // asked for; empty: any
-	PaysFor             string // units:ansa, if the seats are drawn by another feature
+	Version             string // the requested version; empty means any
+	PaysFor             string // set if another feature draws these seats, for example "units:ansa"
 	Since               time.Time
 	Count               int
-	// Linger is what is left of a time that no heartbeat moves and LingerOf how long that
-	// is in all; both 0: it is an ordinary lease.
+	// Linger is the time left on a borrowed or lingering lease, which heartbeats do not extend. LingerOf is the total
+	// length of that period. Both are 0 for an ordinary lease.
 	Linger, LingerOf time.Duration
 }
 
 // lmWaiting is one request in the queue.
 type lmWaiting struct {
 	User, Host, Display string
-	Version             string // asked for
+	Version             string // the requested version
 	Handle              uint64
 	Count               int
 }
 
-// inUse is what the header says: the sum of the lines below it, always.
+// inUse returns the total for the feature's header line. It is always the sum of the lines below the header.
 func (p *lmPool) inUse() (n int) {
 	for _, r := range p.Reservations {
 		n += r.Count
@@ -109,7 +109,7 @@ func (p *lmPool) inUse() (n int) {
 
 func (p *lmPool) lines() int { return len(p.Reservations) + len(p.Users) + len(p.Waiting) }
 
-// licences counts in the grammar of the format.
+// licences formats a count as "1 license" or "N licenses".
 func licences(n int) string { return plural(n, "license") }
 
 func plural(n int, noun string) string {
@@ -119,19 +119,19 @@ func plural(n int, noun string) string {
 	return strconv.Itoa(n) + " " + noun + "s"
 }
 
-// lmView is what of a system is asked for.
+// lmView selects which parts of a system to print.
 type lmView struct {
-	// ServersOnly leaves the vendors out, NoFeatures their features, NoUsers all but the totals.
+	// ServersOnly omits the vendors, NoFeatures omits their features, and NoUsers shows only each feature's totals.
 	ServersOnly, NoFeatures, NoUsers bool
-	// Feature and Vendor narrow it; empty means all.
+	// Feature and Vendor filter the output. An empty value matches everything.
 	Feature, Vendor string
-	// Active leaves out features that nobody uses or waits for.
+	// Active omits features that have no users, waiters or reservations.
 	Active bool
 	// Seconds shows start times with seconds.
 	Seconds bool
 }
 
-// lmPrinter writes the view.
+// lmPrinter prints the parts of a system that view selects.
 type lmPrinter struct {
 	w    io.Writer
 	view lmView
@@ -139,7 +139,7 @@ type lmPrinter struct {
 
 func (p *lmPrinter) line(format string, args ...any) { fmt.Fprintf(p.w, format+"\n", args...) }
 
-// lmHeading is how every answer begins.
+// lmHeading prints the two lines that start all lmstat output.
 func lmHeading(w io.Writer, now time.Time) {
 	fmt.Fprintf(w, "%s\nFlexible License Manager status on %s\n", lmBanner, now.Format("Mon 1/2/2006 15:04"))
 }
@@ -203,7 +203,8 @@ func (p *lmPrinter) vendors(list []*lmVendor, at lmNode) {
 	}
 }
 
-// master is the server that answers for the vendors.
+// master returns the server on which the vendor daemons are reported to run. It is the leader, or else the first
+// server that is up.
 func (s *lmSystem) master() lmNode {
 	for _, n := range s.Nodes {
 		if n.Master {
@@ -237,7 +238,7 @@ func (p *lmPrinter) feature(d *lmVendor, f *lmFeature, at lmNode) {
 	switch {
 	case f.Uncounted:
 		p.line("Users of %s:  (Uncounted, node-locked)", f.Name)
-	case issued == 0 && used == 0: // checks would take 0 of 0 for a full pool
+	case issued == 0 && used == 0: // monitoring checks would mistake "0 of 0" for a full pool
 		p.line("Users of %s:  (Error: %s, unsupported by licensed server)", f.Name, licences(f.Licensed))
 		return
 	default:
@@ -278,7 +279,7 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 	}
 	start := u.Since.Format(layout)
 	if u.Since.Hour() < 10 {
-		start = strings.Replace(start, " 0", " ", 1) // %-H
+		start = strings.Replace(start, " 0", " ", 1) // FlexNet prints the hour without a leading zero
 	}
 	more := ""
 	if u.Count != 1 {
@@ -291,14 +292,14 @@ func (p *lmPrinter) user(q *lmPool, u *lmUser, at lmNode) {
 		at.Host, at.Port, u.Handle, start, more)
 }
 
-// lmLicence is one line of an installed licence.
+// lmLicence is one entry of an installed license.
 type lmLicence struct {
 	Feature, Version, Vendor string
-	Count                    int // 0: uncounted
+	Count                    int // 0 means uncounted
 	Expiry                   string
 }
 
-// writeLicences writes lmstat -i: what is licensed, not what is in use.
+// writeLicences prints the output of lmstat -i, which lists the licensed seats without their usage.
 func writeLicences(w io.Writer, list []lmLicence) {
 	fmt.Fprint(w, `
 NOTE: lmstat -i does not give information from the server,
@@ -309,15 +310,15 @@ Feature                         Version     #licenses    Expires      Vendor
 _______                         _________   _________    __________   ______
 `)
 	for _, l := range list {
-		// A long name keeps its blank, or the columns run together.
+		// The explicit spaces keep the columns apart even when a value overflows its width.
 		fmt.Fprintf(w, "%-31s %-11s %-12d %-12s %s\n", l.Feature, l.Version, l.Count, l.Expiry, l.Vendor)
 	}
 }
 
-// lmNever is an expiry that never comes.
+// lmNever is FlexNet's date for a license that never expires.
 const lmNever = "1-jan-0"
 
-// lmExpiry writes an expiry of the API, the first instant after the last day, as that day.
+// lmExpiry formats a license's last valid day. The API reports the expiry as the first instant after that day.
 func lmExpiry(rfc3339, tz string) string {
 	t, err := admin.LastDay(rfc3339, tz)
 	if err != nil {
@@ -326,13 +327,13 @@ func lmExpiry(rfc3339, tz string) string {
 	return strings.ToLower(t.Format("2-Jan-2006"))
 }
 
-// Names in lines that other programs take apart at blanks. What cannot stand there is
-// replaced; lmremove and lmborrow know a holder by the replaced name too.
+// Other programs split lmstat's lines at spaces, so the functions below replace any character in a name that would
+// break parsing. lmremove and lmborrow accept the converted names too.
 
 func lmUserName(s string) string    { return lmWord(s) }
 func lmFeatureName(s string) string { return lmWord(s) }
 
-// lmWord is one word of ASCII, which is all that the patterns of exporters match.
+// lmWord converts s to a single ASCII word, because the regular expressions in exporters match nothing else.
 func lmWord(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r > unicode.MaxASCII {
@@ -342,7 +343,8 @@ func lmWord(s string) string {
 	}, flexnet.Word(s))
 }
 
-// lmDisplay is a display in one word; none shows as a dash, so that columns stay.
+// lmDisplay converts a display name to one word. An empty display becomes a dash, so that the number of columns stays
+// the same.
 func lmDisplay(s string) string {
 	if s == "" {
 		return "-"
@@ -350,14 +352,14 @@ func lmDisplay(s string) string {
 	return lmWord(s)
 }
 
-// lmHost is a host name in letters, digits, dashes and dots.
+// lmHost converts a host name to letters, digits, dashes and dots.
 func lmHost(s string) string { return flexnet.Host(s) }
 
-// lmVendorName and lmGroup are \w+.
+// lmVendorName and lmGroup convert a name so that it matches \w+.
 func lmVendorName(s string) string { return flexnet.Name(s) }
 func lmGroup(s string) string      { return flexnet.Name(s) }
 
-// lmVersionOf is [\w.]+.
+// lmVersionOf converts a version so that it matches [\w.]+.
 func lmVersionOf(s string) string {
 	if s == "" {
 		return "0"

@@ -162,10 +162,10 @@ func TestHeaderSaysWhatTheLinesComeTo(t *testing.T) {
 	}
 }
 
-func randomNodes(rng *rand.Rand) (nodes []nodeFace) {
+func randomNodes(rng *rand.Rand) (nodes []nodeInfo) {
 	for i := range 1 + rng.IntN(5) {
 		addresses := []string{"127.0.0.1:7800", "node-a.example.com:7800", "node_x.example.com:7800", "[::1]:7810", "a.b:1", ""}
-		nodes = append(nodes, nodeFace{name: fmt.Sprintf("node-%d", i+1), address: addresses[rng.IntN(len(addresses))],
+		nodes = append(nodes, nodeInfo{name: fmt.Sprintf("node-%d", i+1), address: addresses[rng.IntN(len(addresses))],
 			role: []string{"leader", "follower", "unreachable"}[rng.IntN(3)], version: []string{"devel", "v1.2.3", "v0.1.0-rc1+x", ""}[rng.IntN(4)]})
 	}
 	return nodes

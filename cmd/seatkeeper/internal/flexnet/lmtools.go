@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// LmList takes -c LIST out of a tool's arguments.
+// LmList extracts -c LIST from a tool's arguments and returns the remaining arguments.
 func LmList(args []string) (list string, rest []string) {
 	for i := 0; i < len(args); i++ {
 		if args[i] == "-c" && i+1 < len(args) {
@@ -41,8 +41,8 @@ func (u *lmutil) lmver(context.Context, []string) error {
 	return nil
 }
 
-// lmhostid prints what FlexNet would take for this machine's host id. Licences here are
-// bound to a cluster at most, never to a machine.
+// lmhostid prints the host ID that FlexNet would use for this machine. Seatkeeper licenses can be bound to a cluster,
+// but never to a machine.
 func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 	id, bare := strings.Join(etherIDs(), " "), false
 	for _, arg := range args {
@@ -58,7 +58,7 @@ func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 			display, _ := u.LookupEnv("DISPLAY")
 			id = "DISPLAY=" + cmp.Or(display, "/dev/tty")
 		case "-internet", "v4":
-			id = "INTERNET=" + outwardAddress()
+			id = "INTERNET=" + firstUnicastIPv4()
 		default:
 			return cli.Exitf(cli.ExitError1, "lmhostid: %.40q is no host id that is known here: use -ether, -hostname, -user, -display or -internet, and -n for the id alone", arg)
 		}
@@ -85,7 +85,7 @@ func etherIDs() (ids []string) {
 	return ids
 }
 
-func outwardAddress() string {
+func firstUnicastIPv4() string {
 	all, _ := net.InterfaceAddrs()
 	for _, a := range all {
 		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() && n.IP.To4() != nil {
@@ -95,18 +95,19 @@ func outwardAddress() string {
 	return "127.0.0.1"
 }
 
-// lmdown refuses: a cluster is stopped node by node, by whoever started it.
+// lmdown always fails, because nodes must be stopped one at a time by the service manager that started them.
 func (u *lmutil) lmdown(context.Context, []string) error {
 	fmt.Fprintln(u.stdout, "lmdown: refused: a Seatkeeper cluster is not stopped from afar. Stop one node at a time with what started it (systemctl stop seatkeeper, or SIGTERM to seatkeeper server); before that, seatkeeper operator raft transfer-leader hands leadership on.")
 	return &cli.ExitError{Code: cli.ExitNotAllowed}
 }
 
-// lmreread changes nothing: licences are part of the cluster's state, and -c only says which server is meant.
+// lmreread changes nothing, because licenses are stored in the replicated state. The -c option only selects the
+// servers.
 func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	list, _ := LmList(args)
 	fmt.Fprintln(u.stdout, "lmreread - Seatkeeper lmstat-format view")
 	defer fmt.Fprintln(u.stdout, "A changed file is installed by: seatkeeper license apply FILE --replace (a FlexNet file after seatkeeper license import)")
-	return u.onPath(list, everySystem, func(u *lmutil) error {
+	return u.onPath(list, allSystems, func(u *lmutil) error {
 		installed, err := u.licences(ctx)
 		if err != nil {
 			return u.fail(ctx, "lmreread", err)
@@ -116,16 +117,16 @@ func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	})
 }
 
-// lmcksum lists the lines of the file that -c names, FlexNet's or our own, else those of the
-// installed licences. No checksum is shown: the signatures of installed licences were
-// checked when they were installed, and those of FlexNet's files cannot be.
+// lmcksum lists the entries of the FlexNet or Seatkeeper license file named by -c, or else those of the installed
+// licenses. It prints no checksums, because installed licenses were verified when they were applied and FlexNet's
+// signatures cannot be verified.
 func (u *lmutil) lmcksum(ctx context.Context, args []string) error {
 	list, _ := LmList(args)
 	fmt.Fprintln(u.stdout, "lmcksum - Seatkeeper lmstat-format view")
 	if list != "" && !strings.Contains(list, "@") {
 		return u.lmcksumFile(ctx, list)
 	}
-	return u.onPath(list, everySystem, func(u *lmutil) error {
+	return u.onPath(list, allSystems, func(u *lmutil) error {
 		lines, err := u.licences(ctx)
 		if err != nil {
 			return u.fail(ctx, "lmcksum", err)
@@ -147,7 +148,7 @@ func writeCksums(w io.Writer, lines []lmLicence) {
 	}
 }
 
-// lmcksumFile lists the lines of one licence file; it exits -2 if some have not all fields.
+// lmcksumFile lists the entries of one license file. It fails with FlexNet error -2 if an entry has missing fields.
 func (u *lmutil) lmcksumFile(ctx context.Context, name string) error {
 	data, err := files.ReadLimited(name, license.MaxImportBytes)
 	if err != nil {
@@ -194,7 +195,7 @@ func lmCount(n int) string {
 	return fmt.Sprint(n)
 }
 
-// lmdiag says for each feature whether this user on this host would get a seat now.
+// lmdiag reports, for each feature, whether the current user could check out a seat on this host now.
 func (u *lmutil) lmdiag(ctx context.Context, args []string) error {
 	list, rest := LmList(args)
 	var only string
@@ -203,7 +204,7 @@ func (u *lmutil) lmdiag(ctx context.Context, args []string) error {
 			only, _, _, _ = lease.SplitSelector(word)
 		}
 	}
-	return u.onPath(list, everySystem, func(u *lmutil) error { return u.diagnose(ctx, only) })
+	return u.onPath(list, allSystems, func(u *lmutil) error { return u.diagnose(ctx, only) })
 }
 
 func (u *lmutil) diagnose(ctx context.Context, only string) error {

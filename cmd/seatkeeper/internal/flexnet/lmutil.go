@@ -25,7 +25,7 @@ type lmTool struct {
 	run        func(*lmutil, context.Context, []string) error
 }
 
-// lmTools are those there are here, in the order of the help.
+// lmTools lists the supported tools in the order in which the help shows them.
 var lmTools = []lmTool{
 	{"lmborrow", "borrowed seats: -status, -return", (*lmutil).lmborrow},
 	{"lmcksum", "list the lines of the licences", (*lmutil).lmcksum},
@@ -38,8 +38,8 @@ var lmTools = []lmTool{
 	{"lmver", "version of this program", (*lmutil).lmver},
 }
 
-// lmInstead says what stands in the place of tools that there is no need for.
-var lmInstead = map[string]string{
+// lmAlternatives maps each FlexNet tool that Seatkeeper does not need to advice on what to use instead.
+var lmAlternatives = map[string]string{
 	"lmnewlog":    "usage records rotate by themselves; see seatkeeper usage",
 	"lmswitch":    "the debug log's file is named in the config (debug_log_file); rotate it with logrotate",
 	"lmswitchr":   "usage records rotate by themselves; see seatkeeper usage",
@@ -52,7 +52,8 @@ var lmInstead = map[string]string{
 	"lmswitchlog": "see debug_log_file in the config",
 }
 
-// LmArgs makes the command line of a program called by link: lmutil, lmstat, lmremove…
+// LmArgs returns the arguments for the root command. If the program was invoked through a link named lmutil, lmstat,
+// lmremove or similar, it inserts the matching subcommand.
 func LmArgs(args []string) []string {
 	name := strings.TrimSuffix(strings.ToLower(filepath.Base(args[0])), ".exe")
 	switch {
@@ -65,16 +66,17 @@ func LmArgs(args []string) []string {
 }
 
 func isLmTool(name string) bool {
-	return lmInstead[name] != "" || slices.ContainsFunc(lmTools, func(t lmTool) bool { return t.name == name })
+	return lmAlternatives[name] != "" || slices.ContainsFunc(lmTools, func(t lmTool) bool { return t.name == name })
 }
 
-// lmutil is one run of one of the tools.
+// lmutil holds the state of one invocation of a tool.
 type lmutil struct {
 	*cli.App
 	stdout  io.Writer
 	now     func() time.Time
-	timeout time.Duration // of -t
-	// several says that the search path has more than one licence system; settings and conn are for one.
+	timeout time.Duration // set by -t
+	// several is true if the search path has more than one license server system. settings and conn refer to just one
+	// of them.
 	several  bool
 	settings config.Client
 	conn     *cli.Conn
@@ -114,7 +116,8 @@ func lmToolList() string {
 	return strings.TrimRight(b.String(), "\n")
 }
 
-// takeSettings takes our own --flags out of the arguments: FlexNet's have one dash.
+// takeSettings applies Seatkeeper's global flags and removes them from the arguments. They start with two dashes,
+// whereas FlexNet's start with one.
 func takeSettings(a *cli.App, cmd *cobra.Command, args []string) ([]string, error) {
 	var rest []string
 	for i := 0; i < len(args); i++ {
@@ -157,7 +160,7 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 			return t.run(u, ctx, args[1:])
 		}
 	}
-	if instead := lmInstead[args[0]]; instead != "" {
+	if instead := lmAlternatives[args[0]]; instead != "" {
 		fmt.Fprintf(a.Stdout, "%s: not needed here: %s\n", args[0], instead)
 		return &cli.ExitError{Code: cli.ExitError1}
 	}
@@ -166,7 +169,7 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 
 func (u *lmutil) tenant() string { return u.Cfg.Client.Tenant }
 
-// connect returns the run for one licence system, whose conn the caller closes.
+// connect returns a copy of u that is connected to one license server system. The caller must close its conn.
 func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 	one := *u
 	one.settings = u.Cfg.Client
@@ -178,13 +181,14 @@ func (u *lmutil) connect(e pathEntry) (*lmutil, error) {
 	return &one, err
 }
 
-// How far a tool goes along the search path.
+// These constants are the values of onPath's stopWhenDone argument.
 const (
-	everySystem = false
-	untilDone   = true
+	allSystems        = false
+	untilFirstSuccess = true
 )
 
-// onPath runs a tool on the licence systems of the search path. It fails only if all of them do.
+// onPath runs a tool against the systems on the search path. It returns an error only if the tool fails on all of
+// them.
 func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error) (failure error) {
 	path, done := u.searchPath(list), false
 	u.several = len(path) > 1
@@ -207,8 +211,8 @@ func (u *lmutil) onPath(list string, stopWhenDone bool, tool func(*lmutil) error
 	return failure
 }
 
-// why words an error of the API as FlexNet would; nil if it has no word for it. FlexNet knows
-// no access tokens: what is wrong with them goes to stderr.
+// why translates an API error to a FlexNet error, or returns nil if there is no equivalent. FlexNet has no access
+// tokens, so the details of an authentication error are printed to stderr.
 func (u *lmutil) why(ctx context.Context, err error) *lmError {
 	var worded *lmError
 	switch {
@@ -223,7 +227,7 @@ func (u *lmutil) why(ctx context.Context, err error) *lmError {
 	return nil
 }
 
-// fail prints an error as the tool of this name does and gives its exit code.
+// fail prints an error in the named tool's format and returns the matching exit status.
 func (u *lmutil) fail(ctx context.Context, tool string, err error) error {
 	why := u.why(ctx, err)
 	if why == nil {

@@ -141,7 +141,7 @@ func TestWithoutALeaderANodeThatHangsCostsNoTime(t *testing.T) {
 		}
 		answers := func(context.Context) (string, error) { return "licences", nil }
 		began := time.Now()
-		got, err := leaderOrAny(t.Context(), licencesWait, hangs, []func(context.Context) (string, error){hangs, answers})
+		got, err := leaderOrAny(t.Context(), leaderWait, hangs, []func(context.Context) (string, error){hangs, answers})
 		if took := time.Since(began); got != "licences" || err != nil || took > time.Second {
 			t.Errorf("%q, %v after %v", got, err, took)
 		}
@@ -233,15 +233,15 @@ func TestAShareGroupIsOneLine(t *testing.T) {
 func TestServersAreNamedByLabelsOfTheirOwn(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		nodes []nodeFace
+		nodes []nodeInfo
 		want  []string
 	}{
-		{"by DNS name", []nodeFace{{"a", "n1.example.com:7800", "leader", ""}, {"b", "n2.example.com:7800", "follower", ""}}, []string{"n1.example.com", "n2.example.com"}},
-		{"addresses are no names", []nodeFace{{"node-1", "127.0.0.1:7800", "leader", ""}, {"node-2", "127.0.0.1:7810", "follower", ""}}, []string{"node-1", "node-2"}},
-		{"one label twice", []nodeFace{{"node-1", "n1.a:7800", "leader", ""}, {"node-2", "n1.b:7800", "follower", ""}}, []string{"node-1", "node-2"}},
-		{"underscores", []nodeFace{{"node_1", "n_1.a:7800", "leader", ""}, {"node-2", "n2:7800", "follower", ""}}, []string{"node-1", "node-2"}},
-		{"one never seen", []nodeFace{{"a", "n1.lab:1", "leader", ""}, {"b", "", "unreachable", ""}}, []string{"n1.lab", "b"}},
-		{"one name twice", []nodeFace{{"n", "", "leader", ""}, {"n", "", "unreachable", ""}}, []string{"n", "n-2"}},
+		{"by DNS name", []nodeInfo{{"a", "n1.example.com:7800", "leader", ""}, {"b", "n2.example.com:7800", "follower", ""}}, []string{"n1.example.com", "n2.example.com"}},
+		{"addresses are no names", []nodeInfo{{"node-1", "127.0.0.1:7800", "leader", ""}, {"node-2", "127.0.0.1:7810", "follower", ""}}, []string{"node-1", "node-2"}},
+		{"one label twice", []nodeInfo{{"node-1", "n1.a:7800", "leader", ""}, {"node-2", "n1.b:7800", "follower", ""}}, []string{"node-1", "node-2"}},
+		{"underscores", []nodeInfo{{"node_1", "n_1.a:7800", "leader", ""}, {"node-2", "n2:7800", "follower", ""}}, []string{"node-1", "node-2"}},
+		{"one never seen", []nodeInfo{{"a", "n1.lab:1", "leader", ""}, {"b", "", "unreachable", ""}}, []string{"n1.lab", "b"}},
+		{"one name twice", []nodeInfo{{"n", "", "leader", ""}, {"n", "", "unreachable", ""}}, []string{"n", "n-2"}},
 	} {
 		var got []string
 		for _, n := range lmNodes(c.nodes) {

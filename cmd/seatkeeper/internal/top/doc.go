@@ -1,2 +1,3 @@
-// Package top shows allocations on a whole screen, and the log of a node as it is written.
+// Package top implements "seatkeeper top", a full-screen view of pools and leases, and "seatkeeper monitor", which
+// streams a node's log.
 package top

@@ -18,7 +18,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Model is the state of the screen. Its clock is the ticks it is sent.
+// Model is the state of the screen. It refreshes its data when it receives a tick message.
 type Model struct {
 	ctx    context.Context
 	source Source
@@ -26,27 +26,27 @@ type Model struct {
 
 	width, height int
 	frame         Frame
-	seen          time.Time // when frame came; zero: none yet
-	trouble       string    // why the last look failed
-	leaderless    time.Time // of the first look without a leader; zero: there is one
-	note          string    // what the last kill came to
+	seen          time.Time // when frame arrived; zero until the first one does
+	lastErr       string    // why the last refresh failed
+	leaderless    time.Time // when a refresh first found no leader; zero if there is one
+	note          string    // the result of the last revocation
 
-	search    textinput.Model
-	searching bool
-	sort      int // column of topColumns
-	turned    bool
-	chosen    uint64 // lease id; the cursor stays on it when rows move
-	cursor    int
-	top       int            // first row on the screen
-	asking    *pb.LeaseEntry // K waits for y
-	helping   bool
-	looking   bool
+	search     textinput.Model
+	searching  bool
+	sort       int // an index into topColumns
+	reversed   bool
+	chosen     uint64 // the ID of the selected lease, which the cursor follows when rows move
+	cursor     int
+	top        int            // the first visible row
+	confirming *pb.LeaseEntry // the lease to revoke if the user confirms
+	showHelp   bool
+	refreshing bool
 }
 
-// What the program is told beside keys.
+// These are the messages that the model receives in addition to key presses.
 type (
-	topTick   struct{}
-	topLooked struct {
+	topTick      struct{}
+	topRefreshed struct {
 		frame  Frame
 		search string
 		err    error
@@ -67,18 +67,18 @@ func NewModel(ctx context.Context, source Source, every time.Duration) *Model {
 }
 
 // Init implements tea.Model.
-func (m *Model) Init() tea.Cmd { return m.look() }
+func (m *Model) Init() tea.Cmd { return m.refresh() }
 
-// look asks the cluster in the background; one look is on its way at a time.
-func (m *Model) look() tea.Cmd {
-	if m.looking {
+// refresh queries the cluster in the background. Only one query runs at a time.
+func (m *Model) refresh() tea.Cmd {
+	if m.refreshing {
 		return nil
 	}
-	m.looking = true
+	m.refreshing = true
 	search := m.search.Value()
 	return func() tea.Msg {
 		frame, err := m.source.Look(m.ctx, search)
-		return topLooked{frame, search, err}
+		return topRefreshed{frame, search, err}
 	}
 }
 
@@ -88,9 +88,9 @@ func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case tea.WindowSizeMsg:
 		m.width, m.height = msg.Width, msg.Height
 	case topTick:
-		return m, m.look()
-	case topLooked:
-		return m, m.looked(msg)
+		return m, m.refresh()
+	case topRefreshed:
+		return m, m.refreshed(msg)
 	case topKilled:
 		switch {
 		case msg.err != nil:
@@ -112,19 +112,19 @@ func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 				m.note += fmt.Sprintf("; its license keeps it in use for another %s", cli.Millis(linger))
 			}
 		}
-		return m, m.look()
+		return m, m.refresh()
 	case tea.KeyPressMsg:
 		return m.key(msg)
 	}
 	return m, nil
 }
 
-func (m *Model) looked(msg topLooked) tea.Cmd {
-	m.looking = false
+func (m *Model) refreshed(msg topRefreshed) tea.Cmd {
+	m.refreshing = false
 	if msg.err != nil {
-		m.trouble = cli.OneLine(msg.err.Error())
+		m.lastErr = cli.OneLine(msg.err.Error())
 	} else {
-		m.trouble, m.frame, m.seen = "", msg.frame, time.Now()
+		m.lastErr, m.frame, m.seen = "", msg.frame, time.Now()
 		switch {
 		case !msg.frame.Stale:
 			m.leaderless = time.Time{}
@@ -134,7 +134,7 @@ func (m *Model) looked(msg topLooked) tea.Cmd {
 		m.order()
 	}
 	if msg.search != m.search.Value() {
-		return m.look()
+		return m.refresh()
 	}
 	return tea.Tick(m.every, func(time.Time) tea.Msg { return topTick{} })
 }
@@ -145,12 +145,12 @@ func (m *Model) key(key tea.KeyPressMsg) (tea.Model, tea.Cmd) {
 		return m, tea.Quit
 	}
 	switch {
-	case m.asking != nil:
+	case m.confirming != nil:
 		return m, m.answer(name)
 	case m.searching:
 		return m, m.typed(key)
-	case m.helping:
-		m.helping = false
+	case m.showHelp:
+		m.showHelp = false
 		return m, nil
 	}
 	m.note = ""
@@ -170,21 +170,21 @@ func (m *Model) key(key tea.KeyPressMsg) (tea.Model, tea.Cmd) {
 	case "end", "G":
 		m.Move(len(m.frame.Leases))
 	case "?", "h", "f1":
-		m.helping = true
+		m.showHelp = true
 	case "s":
 		m.sortByNext()
 	case "S":
-		m.turned = !m.turned
+		m.reversed = !m.reversed
 		m.order()
 	case "/":
 		m.searching = true
 		return m, m.search.Focus()
 	case "esc":
 		m.search.SetValue("")
-		return m, m.look()
+		return m, m.refresh()
 	case "K":
 		if m.cursor < len(m.frame.Leases) {
-			m.asking = m.frame.Leases[m.cursor]
+			m.confirming = m.frame.Leases[m.cursor]
 		}
 	}
 	return m, nil
@@ -198,7 +198,7 @@ func (m *Model) sortByNext() {
 	m.order()
 }
 
-// typed is a key while the search is written; the list follows each letter.
+// typed handles a key press in the search field. The list is updated after each key.
 func (m *Model) typed(key tea.KeyPressMsg) tea.Cmd {
 	switch key.String() {
 	case "enter", "down", "up":
@@ -209,17 +209,17 @@ func (m *Model) typed(key tea.KeyPressMsg) tea.Cmd {
 		m.searching = false
 		m.search.Blur()
 		m.search.SetValue("")
-		return m.look()
+		return m.refresh()
 	}
 	var cmd tea.Cmd
 	m.search, cmd = m.search.Update(key)
-	return tea.Batch(cmd, m.look())
+	return tea.Batch(cmd, m.refresh())
 }
 
-// answer is a key while top asks whether to take a lease back: only y does.
+// answer handles a key press at the confirmation prompt. Only y revokes the lease.
 func (m *Model) answer(name string) tea.Cmd {
-	l := m.asking
-	m.asking = nil
+	l := m.confirming
+	m.confirming = nil
 	if name != "y" && name != "Y" {
 		m.note = "kept"
 		return nil
@@ -233,7 +233,7 @@ func (m *Model) answer(name string) tea.Cmd {
 	}
 }
 
-// Move moves the cursor by rows.
+// Move moves the cursor by the given number of rows.
 func (m *Model) Move(by int) {
 	m.cursor = max(0, min(m.cursor+by, len(m.frame.Leases)-1))
 	m.chosen = 0
@@ -242,12 +242,12 @@ func (m *Model) Move(by int) {
 	}
 }
 
-// order sorts the leases and keeps the cursor on its lease, or near where it was.
+// order sorts the leases. The cursor stays on the selected lease or, if that lease is gone, near its old position.
 func (m *Model) order() {
 	column := topColumns[m.sort]
 	slices.SortStableFunc(m.frame.Leases, func(x, y *pb.LeaseEntry) int {
 		c := column.less(x, y)
-		if m.turned {
+		if m.reversed {
 			c = -c
 		}
 		return cmp.Or(c, cmp.Compare(x.Handle, y.Handle))
@@ -258,7 +258,7 @@ func (m *Model) order() {
 	m.Move(0)
 }
 
-// sharing says who else loses the seats of a lease when they are taken back.
+// sharing describes who else loses a lease's seats if it is revoked.
 func (m *Model) sharing(l *pb.LeaseEntry) string {
 	if l.Sharers == 0 {
 		return ""

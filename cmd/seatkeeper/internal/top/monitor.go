@@ -70,7 +70,7 @@ func monitor(ctx context.Context, a *cli.App, address string, r *pb.MonitorReque
 		case err != nil:
 			return cli.LinkError(err)
 		case m.Dropped > 0:
-			continue // the error after it says so
+			continue // the error that follows reports the dropped lines
 		}
 		if err := PrintLogLine(a, m); err != nil {
 			return err
@@ -80,7 +80,7 @@ func monitor(ctx context.Context, a *cli.App, address string, r *pb.MonitorReque
 
 func PrintLogLine(a *cli.App, m *pb.MonitorResponse) error {
 	if a.Cfg.Client.Format == "table" {
-		// A line may go on over several, as stacks do.
+		// A log entry can span several lines, for example if it has a stack trace.
 		lines := strings.Split(strings.ReplaceAll(m.Line, "\t", "    "), "\n")
 		for i := range lines {
 			lines[i] = cli.Printable(lines[i])

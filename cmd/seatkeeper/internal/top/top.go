@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// topMost is how many leases top reads at a look, to sort them as a whole: more than a
-	// person scrolls through. The search is the server's, so the rest is found by it.
-	topMost = 20_000
-	// topFastest is the shortest time between two looks.
-	topFastest = 200 * time.Millisecond
+	// topMaxLeases is the maximum number of leases that top fetches and sorts per refresh. The search runs on the
+	// server, so it also finds the leases beyond this limit.
+	topMaxLeases = 20_000
+	// topMinInterval is the minimum time between two refreshes.
+	topMinInterval = 200 * time.Millisecond
 )
 
-// topKeys are what can be pressed.
+// topKeys is the help text for the key bindings.
 const topKeys = `  up, down, PgUp, PgDn   move
   g, G                   to the first, to the last
   /                      search, as one types; Esc shows all again
@@ -47,8 +47,8 @@ NO_COLOR is respected. Needs a terminal: for scripts there are status and leases
 			if !cli.IsTerminal(a.Stdout) || !isTerminalInput(a.Stdin) {
 				return cli.Exitf(cli.ExitError1, "top needs a terminal; use seatkeeper status --watch or seatkeeper leases -o json")
 			}
-			if every < topFastest {
-				return cli.Usagef("--interval %s: use %s or more", every, topFastest)
+			if every < topMinInterval {
+				return cli.Usagef("--interval %s: use %s or more", every, topMinInterval)
 			}
 			return top(cmd.Context(), a, every)
 		},
@@ -57,7 +57,7 @@ NO_COLOR is respected. Needs a terminal: for scripts there are status and leases
 	return cmd
 }
 
-// isTerminalInput says whether keys can be read from r.
+// isTerminalInput reports whether r is a terminal.
 func isTerminalInput(r any) bool {
 	f, ok := r.(*os.File)
 	return ok && cli.IsTerminal(f)
@@ -77,26 +77,26 @@ func top(ctx context.Context, a *cli.App, every time.Duration) error {
 	return nil
 }
 
-// Source is what top needs of a cluster.
+// Source provides the cluster operations that top needs.
 type Source interface {
-	// look returns what there is now; it fails when nobody answers.
+	// Look returns the current status and the leases that match search. It fails if no node responds.
 	Look(ctx context.Context, search string) (Frame, error)
-	// kill takes back a lease and those that share its seats, and returns them as they are then; none
-	// if it had ended by itself.
+	// Kill revokes a lease and all leases that share its seats, and returns their new state. It returns no leases if
+	// the lease has already expired or been released.
 	Kill(ctx context.Context, l *pb.LeaseEntry) ([]*pb.LeaseEntry, error)
 }
 
-// Frame is one look at the cluster.
+// Frame is the result of one refresh.
 type Frame struct {
 	Status *pb.StatusResponse
 	Leases []*pb.LeaseEntry
-	// stale: no leader answered; it is one node's own state.
+	// Stale is true if no leader responded, in which case the frame is one node's local state.
 	Stale bool
-	// more: there are leases beyond topMost.
+	// more is true if there are more than topMaxLeases leases.
 	more bool
 }
 
-// Cluster reads from a real cluster.
+// Cluster is a Source that reads from a real cluster.
 type Cluster struct {
 	Conn   *cli.Conn
 	tenant string
@@ -126,7 +126,7 @@ func (s *Cluster) Look(ctx context.Context, search string) (Frame, error) {
 		}
 		f.Leases = append(f.Leases, page.Leases...)
 		req.PageToken = page.NextPageToken
-		if f.more = req.PageToken != ""; !f.more || len(f.Leases) >= topMost {
+		if f.more = req.PageToken != ""; !f.more || len(f.Leases) >= topMaxLeases {
 			return f, nil
 		}
 	}

@@ -17,8 +17,8 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// Styles use the sixteen colours of the terminal, so that they fit its theme, and never
-// say something that the words do not.
+// The styles use the terminal's 16 standard colors, so that they match its theme. Color never carries information
+// that the text does not.
 var (
 	topBold   = lipgloss.NewStyle().Bold(true)
 	topFaint  = lipgloss.NewStyle().Faint(true)
@@ -30,18 +30,18 @@ var (
 )
 
 const (
-	// topNarrow is the least width of a column that shares what is left.
-	topNarrow = 10
-	// topPoolWords is what the numbers of a pool need beside its name and its bar.
-	topPoolWords = 38
-	// topShortestBar: a shorter one says nothing.
+	// topMinFlexWidth is the minimum width of a flexible column.
+	topMinFlexWidth = 10
+	// topPoolTextWidth is the width of the numbers that follow a pool's name and bar.
+	topPoolTextWidth = 38
+	// topShortestBar is the width below which a bar is too short to be useful and is omitted.
 	topShortestBar = 6
 )
 
-// topColumn is a column of the allocations.
+// topColumn is a column of the lease table.
 type topColumn struct {
 	title string
-	width int // 0: shares what is left
+	width int // 0 means that the column shares the remaining width
 	right bool
 	text  func(*pb.LeaseEntry) string
 	less  func(x, y *pb.LeaseEntry) int
@@ -55,7 +55,7 @@ func numberColumn(title string, width int, text func(*pb.LeaseEntry) string, val
 	return topColumn{title, width, true, text, func(x, y *pb.LeaseEntry) int { return cmp.Compare(value(x), value(y)) }}
 }
 
-// topDropped are the columns that a narrow terminal does without, the least needed first.
+// topDropped lists the columns to hide on a narrow terminal, least important first.
 var topDropped = []string{"HANDLE", "SINCE", "DUE", "HOST", "STATE"}
 
 var topColumns = []topColumn{
@@ -68,13 +68,13 @@ var topColumns = []topColumn{
 	numberColumn("SEATS", 6, func(l *pb.LeaseEntry) string { return fmt.Sprint(l.Count) }, func(l *pb.LeaseEntry) int64 { return int64(l.Count) }),
 	textColumn("STATE", 11, func(l *pb.LeaseEntry) string { return l.State }),
 	numberColumn("DUE", 8, func(l *pb.LeaseEntry) string { return cli.Millis(l.RemainingMs).String() }, func(l *pb.LeaseEntry) int64 { return int64(l.RemainingMs) }),
-	{"SINCE", 10, false, func(l *pb.LeaseEntry) string { return sinceWhen(l.Since, time.Now()) },
+	{"SINCE", 10, false, func(l *pb.LeaseEntry) string { return formatSince(l.Since, time.Now()) },
 		func(x, y *pb.LeaseEntry) int { return strings.Compare(x.Since, y.Since) }},
 	numberColumn("HANDLE", 7, func(l *pb.LeaseEntry) string { return fmt.Sprint(l.Handle) }, func(l *pb.LeaseEntry) int64 { return int64(l.Handle) }),
 }
 
-// sinceWhen is the time of day for what began today, else the day, on this host's clock.
-func sinceWhen(since string, now time.Time) string {
+// formatSince formats a checkout time in local time, as a time of day if it is today and as a date otherwise.
+func formatSince(since string, now time.Time) string {
 	t, err := time.Parse(time.RFC3339, since)
 	if err != nil {
 		return since
@@ -88,13 +88,13 @@ func sinceWhen(since string, now time.Time) string {
 // View implements tea.Model.
 func (m *Model) View() tea.View {
 	var lines []string
-	if m.helping {
+	if m.showHelp {
 		lines = topHelp()
 	} else {
 		lines = m.screen()
 	}
-	foot := m.foot()
-	lines = append(lines[:max(0, min(len(lines), m.height-len(foot)))], foot...)
+	footer := m.footer()
+	lines = append(lines[:max(0, min(len(lines), m.height-len(footer)))], footer...)
 	for i, l := range lines {
 		lines[i] = ansi.Truncate(l, m.width, "…")
 	}
@@ -104,11 +104,11 @@ func (m *Model) View() tea.View {
 	return v
 }
 
-// screen is all but the foot.
+// screen returns all lines except the footer.
 func (m *Model) screen() []string {
 	lines := append(m.head(), m.pools()...)
 	lines = append(lines, "", m.titles())
-	rows := max(1, m.height-len(lines)-len(m.foot()))
+	rows := max(1, m.height-len(lines)-len(m.footer()))
 	m.scroll(rows)
 	for i := m.top; i < m.top+rows; i++ {
 		lines = append(lines, m.row(i))
@@ -125,9 +125,9 @@ func topHelp() []string {
 		"Bars: full blocks are in use, shaded ones reserved.")
 }
 
-// rows is how many leases fit on the screen.
+// rows returns the number of leases that fit on the screen.
 func (m *Model) rows() int {
-	return max(1, m.height-len(m.head())-m.poolLines()-2-len(m.foot()))
+	return max(1, m.height-len(m.head())-m.poolLines()-2-len(m.footer()))
 }
 
 // scroll keeps the cursor on the screen.
@@ -136,12 +136,12 @@ func (m *Model) scroll(rows int) {
 	m.top = max(m.top, m.cursor-rows+1)
 }
 
-// head says who leads and whether anything is wrong.
+// head returns the header lines, which show the leader, connection problems and alarms.
 func (m *Model) head() []string {
 	st := m.frame.Status
 	if st == nil {
-		if m.trouble != "" {
-			return m.wrapped(topBad, "no answer: "+m.trouble)
+		if m.lastErr != "" {
+			return m.wrapped(topBad, "no answer: "+m.lastErr)
 		}
 		return []string{topFaint.Render("asking the cluster…")}
 	}
@@ -161,8 +161,8 @@ func (m *Model) head() []string {
 	}
 	lines := []string{fmt.Sprintf("%s  leader %s  %s  %s  epoch %d  entry %d", topBold.Render("seatkeeper"), leader, nodes, countOf(int(st.Leases), "lease"), st.Epoch, st.RaftIndex)}
 	switch {
-	case m.trouble != "":
-		lines = append(lines, m.wrapped(topBad, fmt.Sprintf("as it was at %s, %s ago; no answer now: %s", m.seen.Format(time.TimeOnly), age(m.seen), m.trouble))...)
+	case m.lastErr != "":
+		lines = append(lines, m.wrapped(topBad, fmt.Sprintf("as it was at %s, %s ago; no answer now: %s", m.seen.Format(time.TimeOnly), age(m.seen), m.lastErr))...)
 	case m.frame.Stale:
 		lines = append(lines, m.wrapped(topBad, "no leader for "+age(m.leaderless)+": one node's own state, perhaps old; seats cannot be taken")...)
 	}
@@ -172,10 +172,10 @@ func (m *Model) head() []string {
 	return lines
 }
 
-// age is how long ago t was, as exact as people care for.
+// age formats the time since t, rounded to seconds.
 func age(t time.Time) string { return time.Since(t).Round(time.Second).String() }
 
-// countOf writes a number with its word.
+// countOf formats a count with its noun, as in "1 seat" or "2 seats".
 func countOf(n int, word string) string {
 	if n != 1 {
 		word += "s"
@@ -183,7 +183,7 @@ func countOf(n int, word string) string {
 	return fmt.Sprintf("%d %s", n, word)
 }
 
-// wrapped breaks a text that matters into lines that fit, instead of cutting it off.
+// wrapped wraps an important message to the screen width, so that it is not truncated.
 func (m *Model) wrapped(style lipgloss.Style, text string) []string {
 	lines := strings.Split(ansi.Wrap(text, max(1, m.width), ""), "\n")
 	for i := range lines {
@@ -192,7 +192,7 @@ func (m *Model) wrapped(style lipgloss.Style, text string) []string {
 	return lines
 }
 
-// poolLines is how many lines the pools take: at most a third of the screen.
+// poolLines returns the number of lines for the pools, which is at most a third of the screen.
 func (m *Model) poolLines() int {
 	if m.frame.Status == nil {
 		return 0
@@ -200,7 +200,7 @@ func (m *Model) poolLines() int {
 	return min(len(m.frame.Status.Pools), max(3, m.height/3))
 }
 
-// pools are all, or the fullest where there is no room for all, in the cluster's order.
+// pools returns one line per pool, in the cluster's order. If not all pools fit, it shows the fullest ones.
 func (m *Model) pools() []string {
 	n := m.poolLines()
 	if n == 0 {
@@ -225,7 +225,7 @@ func (m *Model) pools() []string {
 	return lines
 }
 
-// fullness is the share of a pool that nobody else can have.
+// fullness returns the fraction of a pool that is in use or reserved.
 func fullness(p *pb.PoolStatus) float64 {
 	if p.Total == 0 || p.Uncounted {
 		return -1
@@ -237,7 +237,7 @@ func (m *Model) pool(p *pb.PoolStatus) string {
 	free := max(0, p.Total-p.InUse-p.Reserved-p.HeldBack)
 	name := max(10, min(28, m.width/4))
 	line := cell(p.Feature+" "+p.Version, name, false)
-	if bar := min(40, m.width-name-topPoolWords); bar >= topShortestBar {
+	if bar := min(40, m.width-name-topPoolTextWidth); bar >= topShortestBar {
 		line += " " + topBar(p, bar)
 	}
 	line += fmt.Sprintf(" %5d of %-5d", p.InUse, p.Total)
@@ -263,10 +263,10 @@ func (m *Model) pool(p *pb.PoolStatus) string {
 	return line
 }
 
-// topBar draws what is in use (full blocks), reserved (shaded) and free.
+// topBar draws a bar of the seats that are in use (solid), reserved (shaded) and free.
 func topBar(p *pb.PoolStatus, width int) string {
 	total := int(max(p.Total, p.InUse+p.Reserved, 1))
-	share := func(n int32) int { // at least one block for what is not nothing
+	share := func(n int32) int { // any count above zero gets at least one block
 		if n <= 0 {
 			return 0
 		}
@@ -281,11 +281,11 @@ func topBar(p *pb.PoolStatus, width int) string {
 	return "[" + style.Render(strings.Repeat("█", used)) + topFaint.Render(strings.Repeat("▒", kept)) + strings.Repeat(" ", width-used-kept) + "]"
 }
 
-// columns are the indices of topColumns that fit.
+// columns returns the indices of the topColumns that fit on the screen.
 func (m *Model) columns() []int {
 	need := len(topColumns) - 1
 	for _, c := range topColumns {
-		need += cmp.Or(c.width, topNarrow)
+		need += cmp.Or(c.width, topMinFlexWidth)
 	}
 	dropped := map[string]bool{}
 	for _, title := range topDropped {
@@ -293,7 +293,7 @@ func (m *Model) columns() []int {
 			break
 		}
 		i := slices.IndexFunc(topColumns, func(c topColumn) bool { return c.title == title })
-		need -= cmp.Or(topColumns[i].width, topNarrow) + 1
+		need -= cmp.Or(topColumns[i].width, topMinFlexWidth) + 1
 		dropped[title] = true
 	}
 	kept := make([]int, 0, len(topColumns))
@@ -305,7 +305,7 @@ func (m *Model) columns() []int {
 	return kept
 }
 
-// line puts the cells of the columns that fit side by side.
+// line renders one row from the columns that fit on the screen.
 func (m *Model) line(text func(i int, c topColumn) string) string {
 	shown := m.columns()
 	left, open := m.width-len(shown)+1, 0
@@ -330,7 +330,7 @@ func (m *Model) line(text func(i int, c topColumn) string) string {
 func (m *Model) titles() string {
 	return topBold.Render(m.line(func(i int, c topColumn) string {
 		if i == m.sort {
-			return c.title + map[bool]string{false: "↑", true: "↓"}[m.turned]
+			return c.title + map[bool]string{false: "↑", true: "↓"}[m.reversed]
 		}
 		return c.title
 	}))
@@ -354,17 +354,17 @@ func (m *Model) row(i int) string {
 	return line
 }
 
-// foot is a question, what is typed, what happened, or the keys.
-func (m *Model) foot() []string {
+// footer returns the bottom lines, which show a confirmation prompt, the search field, a result or the key bindings.
+func (m *Model) footer() []string {
 	switch {
-	case m.asking != nil:
-		l := m.asking
+	case m.confirming != nil:
+		l := m.confirming
 		question := fmt.Sprintf("Take %s (%s) back from %s?", cli.Printable(l.Feature), countOf(int(l.Count), "seat"), holderOf(l)) + m.sharing(l)
 		if admin.StaysLent(l) {
 			question += " It " + admin.InUseUntil(l) + "."
 		}
 		return append(m.wrapped(topBad, question), topBad.Render("y takes it, any other key keeps it"))
-	case m.helping:
+	case m.showHelp:
 		return []string{topFaint.Render("any key goes back")}
 	case m.searching:
 		return []string{m.search.View()}
@@ -381,7 +381,7 @@ func (m *Model) foot() []string {
 	return []string{topFaint.Render(found + "? help  K take back  / search  s sort  S turn  q quit")}
 }
 
-// cell makes a text exactly so wide, as a terminal counts.
+// cell pads or truncates text to exactly width terminal columns.
 func cell(text string, width int, right bool) string {
 	text = ansi.Truncate(cli.Printable(text), width, "…")
 	pad := strings.Repeat(" ", max(0, width-ansi.StringWidth(text)))
