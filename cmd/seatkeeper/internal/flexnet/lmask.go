@@ -96,7 +96,7 @@ func (u *lmutil) licences(ctx context.Context) ([]lmLicence, error) {
 	}, eachNode(u.settings, func(ctx context.Context, c *cli.Conn) (*pb.LicenseListResponse, error) {
 		answer, err := c.Cluster.LicenseList(ctx, &pb.LicenseListRequest{Tenant: u.tenant(), Stale: true})
 		if err == nil && len(answer.Licenses) == 0 {
-			return nil, lmVendorGone // a node that started without a leader has not applied its log
+			return nil, lmVendorGone // the node may have started without a leader and not applied its log yet
 		}
 		return answer, err
 	}))
