@@ -77,7 +77,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	secure(w.Header())
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		http.Error(w, "only GET is allowed here", http.StatusMethodNotAllowed)
+		http.Error(w, "only GET and HEAD are allowed", http.StatusMethodNotAllowed)
 		return
 	}
 	name := r.URL.Path[min(len(Path), len(r.URL.Path)):]
@@ -90,7 +90,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	f, ok := c.files[name]
 	if !ok {
-		http.Error(w, "there is no such page; the dashboard is at "+Path, http.StatusNotFound)
+		http.Error(w, "page not found; the dashboard is at "+Path, http.StatusNotFound)
 		return
 	}
 	h := w.Header()

@@ -79,7 +79,7 @@ func feedKeyOf(r *http.Request) feedKey {
 // serve streams frames to one viewer. A slow viewer skips frames and receives only the newest one.
 func (h *hub) serve(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" {
-		http.Error(w, "a page of another site cannot watch here", http.StatusForbidden)
+		http.Error(w, "cross-site requests for the event stream are not allowed", http.StatusForbidden)
 		return
 	}
 	first, refused := h.poll(r.Context(), r)

@@ -17,7 +17,7 @@ const Header = "X-Seatkeeper-Console"
 var origins = http.NewCrossOriginProtection()
 
 // ErrForeign is returned by CheckOrigin when a page on another site requests a change.
-var ErrForeign = errors.New("a page of another site cannot change anything here")
+var ErrForeign = errors.New("cross-site requests are not allowed to make changes")
 
 // CheckOrigin returns ErrForeign if r is a write request that a browser sent from any page other than the node's own
 // dashboard. Requests from other clients, such as curl, the SDKs and other nodes, are allowed.
@@ -37,7 +37,7 @@ func CheckOrigin(r *http.Request) error {
 }
 
 // ErrRebound is returned by CheckHost for a request that may be a DNS rebinding attack.
-var ErrRebound = errors.New("this node is asked by a name that may be anybody's: ask it as localhost, or make tokens (seatkeeper acl bootstrap)")
+var ErrRebound = errors.New("host name rejected to prevent DNS rebinding; connect to this node as localhost, or enable authentication (seatkeeper acl bootstrap)")
 
 // CheckHost returns ErrRebound if r arrived on the loopback interface with a fully qualified domain name as its host.
 // A malicious site can point its own name at 127.0.0.1 (DNS rebinding) and so share an origin with the node. Until

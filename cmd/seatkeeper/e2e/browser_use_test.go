@@ -41,7 +41,7 @@ func (p *page) open(section string) {
 	p.t.Helper()
 	p.script(`location.hash = %q`, section)
 	p.waitFor(section, `document.querySelector('nav a[aria-current]')?.hash === location.hash &&
-		!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Reading…')`)
+		!document.querySelector('[aria-busy]') && !document.body.innerText.includes('Loading…')`)
 }
 
 // press clicks the first visible button or link whose name begins so; that of a dialog, if one is open.

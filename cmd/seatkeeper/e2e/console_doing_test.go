@@ -63,7 +63,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 		p.open("waiting")
 		p.press("Cancel booking ci/nightly#7")
 		p.agree("cancel")
-		p.see(".empty", "Nothing is booked")
+		p.see(".empty", "No bookings")
 	})
 	p.run("a booking that waits is cancelled", func(t *testing.T) {
 		env := map[string]string{"SEATKEEPER_ADDR": s.Address(), "SEATKEEPER_TOKEN": strings.TrimSpace(admin)}
@@ -78,7 +78,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 		p.press("Cancel booking job-8")
 		p.see("#cancel", "loses its place")
 		p.agree("cancel")
-		p.see(".empty", "Nobody waits")
+		p.see(".empty", "The queue is empty")
 		if said := <-ended; !strings.Contains(said, "cancelled") {
 			t.Errorf("the job is told: %s", said)
 		}
@@ -90,7 +90,7 @@ func TestDashboardChangesTheCluster(t *testing.T) {
 		p.open("policy")
 		p.fill("tenants", "lab")
 		p.see(".head", "tenant lab")
-		p.see(".empty", "No rule")
+		p.see(".empty", "No rules are defined")
 	})
 	p.run("tokens", func(*testing.T) { testConsoleTokens(p) })
 }
@@ -124,19 +124,19 @@ func testConsoleLicence(t *testing.T, p *page, s *story) {
 	p.see(".drop .error", "new.lic cannot be applied")
 	for _, answer := range []func(){func() { p.accessible("dialog-licence"); p.press("Cancel") }, func() { p.agree("apply") }} {
 		p.dropFile(file)
-		p.see("#apply [data-label=Now]", "10 seats") // also after a look that was cancelled
-		p.see("#apply [data-label=Afterwards]", "20 seats, 10 until "+last.Format(time.DateOnly))
+		p.see("#apply [data-label=Before]", "10 seats") // also after a look that was cancelled
+		p.see("#apply [data-label=After]", "20 seats, 10 until "+last.Format(time.DateOnly))
 		answer()
 	}
-	p.see(".head", "1 line to renew")
+	p.see(".head", "1 entry to renew")
 	p.dropFile(file)
-	p.see("#apply button", "Replace the installed one")
+	p.see("#apply button", "Replace license")
 	p.press("Cancel")
 	p.open("overview")
-	p.see(".findings", "cad 1.0: 10 of 20 seats end in")
+	p.see(".findings", "cad 1.0: 10 of 20 seats expire in")
 
 	p.dropFile(s.cadLicence(t, "renewal", "default", "expiry: never\nstart: "+last.AddDate(0, 0, 1).Format(time.DateOnly)))
-	p.see("#apply", "Begins later")
+	p.see("#apply", "Starts later")
 	p.agree("apply")
 	p.open("overview")
 	p.count(".findings li", "cad", 0)
@@ -146,17 +146,17 @@ func testConsolePolicy(p *page) {
 	const text = "groups:\n  - {name: design, members: [ann, jürgen]}\nmax:\n  - {feature: cad, group: design, seats: 5}\n"
 	p.open("policy")
 	p.press("Edit")
-	p.see("#policy-check", "It can be applied")
+	p.see("#policy-check", "The policy is valid")
 	p.fill("policy-text", strings.Replace(text, "seats", "seets", 1))
 	p.see(".checked", `did you mean "seats"?`)
 	p.see(".checked button", "line 4")
 	p.count("button:disabled", "Apply", 1)
 	p.fill("policy-text", text)
-	p.see("#policy-check", "It can be applied")
+	p.see("#policy-check", "The policy is valid")
 	p.accessible("policy-editor")
 	p.await(`import('/ui/api.js').then((api) => api.post('/v1/policy', { policy: { rules: [{ kind: 'exclude', who_type: 'user', who: 'eve' }] } })).then(String)`)
 	p.press("Apply")
-	p.see("#apply", "Somebody else has changed the policy")
+	p.see("#apply", "Someone else changed the policy")
 	p.see("#apply [data-level=bad]", "user eve")
 	p.see("#apply [data-level=ok]", "ann in group design")
 	p.accessible("dialog-policy")
@@ -166,22 +166,22 @@ func testConsolePolicy(p *page) {
 
 func testConsoleAside(p *page) {
 	p.open("overview")
-	p.press("Put aside… mesh: no seat is free")
+	p.press("Silence… mesh: no seats available")
 	p.fill("note", "<b>ordered</b>")
 	p.agree("aside")
 	p.do(chromedp.Reload())
-	p.press("1 put aside")
+	p.press("1 silenced")
 	p.see("#put-aside", "<b>ordered</b>")
 	p.accessible("put-aside")
-	p.press("Bring back")
-	p.see(".card > .findings", "mesh: no seat is free")
+	p.press("Unsilence")
+	p.see(".card > .findings", "mesh: no seats available")
 }
 
 func testConsoleDenials(t *testing.T, p *page) {
 	p.open("overview")
 	p.press("3 true denials")
 	p.see(".head", "3 denials, 3 true, 3 users")
-	p.press("no seat was free")
+	p.press("no seats available")
 	p.see(".head", "2 denials, 2 true")
 	p.fill("search", "BOB")
 	p.count("tbody tr", "", 1)
@@ -192,18 +192,18 @@ func testConsoleDenials(t *testing.T, p *page) {
 
 func testConsoleAllSeats(p *page) {
 	p.open("allocations")
-	p.see(".head", "6 allocations, 4 seats, 3 users")
+	p.see(".head", "6 leases, 4 seats, 3 users")
 	p.fill("search", "jurgen\tcad")
-	p.see(".head", "3 allocations, 1 seat")
+	p.see(".head", "3 leases, 1 seat")
 	p.count("td", "shared by 3", 3)
-	p.press("Take back cad from jürgen")
-	p.press("All seats of jürgen")
-	p.see("#kill-all", "4 allocations, 2 seats free at once")
+	p.press("Revoke cad from jürgen")
+	p.press("Revoke all leases of jürgen")
+	p.see("#kill-all", "4 leases, 2 seats freed immediately")
 	p.accessible("dialog-all-seats")
 	p.agree("kill-all")
-	p.see("#said", "Taken back from jürgen")
+	p.see("#said", "Revoked from jürgen")
 	p.fill("search", "")
-	p.see(".head", "2 allocations, 2 seats")
+	p.see(".head", "2 leases, 2 seats")
 	p.screenshot("taken-back")
 }
 
@@ -218,12 +218,12 @@ func testConsoleUsage(t *testing.T, p *page) {
 	}
 	p.fill("plan-feature", "mesh")
 	p.fill("plan-seats", "1..4")
-	p.press("Replay")
-	p.see(".verdict", "refusals below 1 %; 1 licensed")
+	p.press("Simulate")
+	p.see(".verdict", "denials below 1 %; 1 licensed")
 	p.screenshot("usage-by-user")
 	p.open("usage?days=dates&from=2020-01-01&to=2020-03-31")
 	p.see(".head", "2020-01-01 to 2020-03-31")
-	p.see(".empty", "Nothing like that was used")
+	p.see(".empty", "No results for this period")
 }
 
 func testConsoleTokens(p *page) {
@@ -233,7 +233,7 @@ func testConsoleTokens(p *page) {
 		p.fill("role", role)
 		p.accessible("dialog-token")
 		p.agree("create")
-		defer p.press("I have copied it")
+		defer p.press("Done")
 		return eval[string](p, `document.getElementById('secret').value`)
 	}
 	p.open("tokens")
@@ -249,6 +249,6 @@ func testConsoleTokens(p *page) {
 	p.see("#source", "signed in as client")
 	for _, section := range []string{"allocations", "waiting", "denials", "usage", "licences", "policy", "tokens"} {
 		p.open(section)
-		p.see(".empty:not(.error)", "A token of the role client may not see")
+		p.see(".empty:not(.error)", "The client role cannot view")
 	}
 }

@@ -91,12 +91,12 @@ func TestDashboardOfAnOffice(t *testing.T) {
 	p.run("usage and plan", func(*testing.T) {
 		p.open("usage")
 		p.count(".heat tbody td", "", 7*24)
-		p.see(".empty", "Highest on Wed from 13:00, with 42")
+		p.see(".empty", "Highest on Wed at 13:00 (42)")
 		p.fill("plan-feature", "maths")
-		p.press("Replay")
-		p.see(".verdict", "maths: 9 seats keep refusals below 1 %; 10 licensed")
+		p.press("Simulate")
+		p.see(".verdict", "maths: 9 seats keep denials below 1 %; 10 licensed")
 		p.see("td", "−4,000")
-		p.see(".empty", "lacks some records")
+		p.see(".empty", "no data for part of the period")
 		p.everyLook("office-usage")
 	})
 	p.run("a higher version serves, a lower one does not", func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestDashboardOfAnOffice(t *testing.T) {
 		p.do(chromedp.Navigate(openPage(t, map[string]proto.Message{"/v1/status": &pb.StatusResponse{Leader: "n1", Pools: []*pb.PoolStatus{
 			{Feature: "cad", Version: "1.0", Total: 1, InUse: 1}, {Feature: "cad", Version: "2.0", Total: 8},
 			{Feature: "mesh", Version: "1.0", Total: 8}, {Feature: "mesh", Version: "2.0", Total: 1, InUse: 1}}}})))
-		p.see(".findings", "mesh 2.0: no seat is free")
+		p.see(".findings", "mesh 2.0: no seats available")
 		p.count(".findings li", "", 1)
 	})
 }
@@ -128,21 +128,21 @@ func (p *page) everyLook(name string) {
 
 func testOfficeFindings(p *page) {
 	p.run("a lost node stands above licence dates", func(*testing.T) {
-		p.see(".tile", "Node node-3 does not answer: one more lost node")
-		p.press("3 licences end soon or have ended, 2 urgent")
+		p.see(".tile", "Node node-3 is unreachable: one more node failure")
+		p.press("3 licenses expiring or expired, 2 critical")
 	})
-	p.run("a part of the seats ends", func(*testing.T) { p.see(".findings", "maths 24.2: 5 of 10 seats end in 3 days") })
+	p.run("a part of the seats ends", func(*testing.T) { p.see(".findings", "maths 24.2: 5 of 10 seats expire in 3 days") })
 	p.run("one matter is one finding", func(*testing.T) {
-		p.see(".findings [data-level=warn]", "mesh 1.0: licence in grace until 2027-01-03")
-		p.see(".tile .value", "5 things")
+		p.see(".findings [data-level=warn]", "mesh 1.0: license in grace period until 2027-01-03")
+		p.see(".tile .value", "3 critical, 2 warnings")
 	})
-	p.run("an overdraft still grants", func(*testing.T) { p.see(".findings", "The overdraft still grants 1 seat.") })
+	p.run("an overdraft still grants", func(*testing.T) { p.see(".findings", "The overdraft allows 1 more seat.") })
 	p.everyLook("office-overview")
 	p.run("today is the viewer's", func(*testing.T) {
 		p.inZone("Pacific/Auckland")
 		defer p.inZone("UTC")
 		p.script(`dispatchEvent(new Event('online'))`)
-		p.see(".findings", "licence ends today at 12:59")
+		p.see(".findings", "license expires today at 12:59")
 	})
 }
 
@@ -158,8 +158,8 @@ func testOfficeOverview(p *page) {
 		p.waitFor("a line that rises", `document.querySelector('tr:last-child .spark .line').getBBox().height > 50`)
 	})
 	p.run("colours have their word", func(*testing.T) {
-		p.see(".legend", "heartbeat late")
-		p.see("td[data-label=Late]", "9")
+		p.see(".legend", "heartbeat overdue")
+		p.see("td[data-label=Overdue]", "9")
 	})
 	p.run("names are whole", func(*testing.T) {
 		p.waitFor("no cut", `[...document.querySelectorAll('td.first, .scroll')].every((e) => e.scrollWidth <= e.clientWidth)`)
@@ -189,7 +189,7 @@ func testOfficeOverview(p *page) {
 func testOfficeAllocations(p *page) {
 	p.open("allocations")
 	p.run("loans and overdrafts are named", func(*testing.T) {
-		p.see("td[data-label=Due]", "loan ends 2020-12-28")
+		p.see("td[data-label=Deadline]", "expires 2020-12-28")
 		p.see("td[data-label=Seats]", "1 overdraft")
 	})
 	p.run("focus stays below the header", func(t *testing.T) {
@@ -205,6 +205,6 @@ func testOfficeAllocations(p *page) {
 		}
 		p.emulate(emulation.SetEmulatedMediaParams{Media: "print"})
 		defer p.look(1366, 768, false)
-		p.waitFor("a date and no buttons", `/^Seatkeeper\s+\d{4}-\d\d-\d\d \d\d:\d\d/.test(document.body.innerText) && !document.body.innerText.includes('Take back')`)
+		p.waitFor("a date and no buttons", `/^Seatkeeper\s+\d{4}-\d\d-\d\d \d\d:\d\d/.test(document.body.innerText) && !document.body.innerText.includes('Revoke')`)
 	})
 }

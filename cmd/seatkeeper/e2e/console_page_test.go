@@ -63,11 +63,11 @@ func TestDashboardSaysWhatAKillComesTo(t *testing.T) {
 	p.do(chromedp.Navigate(ui + "#allocations"))
 	p.see("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr:last-child button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill", "3 sessions share this seat, and all lose it. The seat is free at once")
-	p.do(chromedp.Click("//button[text()='Keep it']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
-	p.see("#kill", "It stays in use until 2126-12-28")
+	p.see("#kill", "3 sessions share this seat, and all of them will lose it. The seat is freed immediately")
+	p.do(chromedp.Click("//button[text()='Cancel']"), chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
+	p.see("#kill", "The seat stays in use until 2126-12-28")
 	p.confirmKill()
-	p.waitFor("no word of a seat taken back", `document.getElementById('said').textContent.startsWith('Revoked: cad of kim stays in use until 2126-12-28')`)
+	p.waitFor("no word of a seat taken back", `document.getElementById('said').textContent.startsWith('Revoked cad from kim. The seat stays in use until 2126-12-28')`)
 	p.waitFor("the same for eyes", `document.getElementById('said').offsetWidth > 100`)
 }
 
@@ -93,11 +93,11 @@ func TestDashboardOfTwoTenants(t *testing.T) {
 
 	p.do(chromedp.Navigate(ui))
 	for text, to := range map[string]string{
-		"cad of tenant acme: no seat is free":                                   "#allocations?feature=cad&tenant=acme",
-		"cad of tenant default: no seat is free":                                "#allocations?feature=cad&tenant=default",
-		"cad 1.0 of tenant acme: licence ends in 11 days (last day 2026-12-31)": "#licences",
-		"mesh of tenant default: all seats are reserved":                        "#waiting",
-		"solver of tenant default: all seats are reserved":                      "#policy",
+		"cad of tenant acme: no seats available":                                        "#allocations?feature=cad&tenant=acme",
+		"cad of tenant default: no seats available":                                     "#allocations?feature=cad&tenant=default",
+		"cad 1.0 of tenant acme: license expires in 11 days (valid through 2026-12-31)": "#licences",
+		"mesh of tenant default: all seats are reserved":                                "#waiting",
+		"solver of tenant default: all seats are reserved":                              "#policy",
 	} {
 		p.see(`.findings a[href="`+to+`"]`, text)
 	}
@@ -132,7 +132,7 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 			{Feature: "renewed", Version: "1.0", Total: 1, Expiry: "2027-01-01T00:00:00Z", Free: proto.Int32(1)}}},
 		"/v1/policy": &pb.PolicyGetResponse{Policy: &pb.Policy{}},
 	}, func() {
-		p.see(".findings", "cad 1.0: licence ends in")
+		p.see(".findings", "cad 1.0: license expires in")
 		p.count(".findings li", "", 2)
 		p.open("policy")
 		p.press("Edit…")
@@ -142,7 +142,7 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 		"/v1/status": &pb.StatusResponse{Leader: "n1", Nodes: []*pb.NodeStatus{
 			{Id: "n1", Role: "leader"}, {Id: "n2", Role: "follower"}, {Id: "n3", Role: "follower"}, {Id: "n4", Role: "unreachable"}}},
 		"/v1/status/peers": &pb.StatusPeersResponse{Peers: []*pb.Peer{{Id: "n1", Voter: true}, {Id: "n2", Voter: true}, {Id: "n3", Voter: true}, {Id: "n4"}}},
-	}, func() { p.see(".findings [data-level=warn]", "Node n4 does not answer") })
+	}, func() { p.see(".findings [data-level=warn]", "Node n4 is unreachable") })
 
 	const over = "feature cad/pro: 1 seat in use beyond what is licensed now"
 	with("no alarm hides behind another tenant's or a shorter name", map[string]proto.Message{
@@ -162,11 +162,11 @@ func TestDashboardOfSparesMirrorsAndOlderLeaders(t *testing.T) {
 		"/v1/leases": &pb.LeasesResponse{Leases: []*pb.LeaseEntry{outsider}},
 		"/v1/queue":  &pb.QueueListResponse{Places: []*pb.QueuePlace{{Books: "job-1", RemainingMs: 29_000}}},
 	}, func() {
-		p.see(".findings [data-level=note]", "cad: mirror old keeps the seats")
+		p.see(".findings [data-level=note]", "cad: mirror old has reserved the seats")
 		p.open("waiting")
-		p.see(`td[data-label="Gives up in"]`, "–")
+		p.see(`td[data-label="Times out in"]`, "–")
 		p.open("allocations")
-		p.press("Take back mesh")
-		p.see("#kill", "It stays in use at the foreign server")
+		p.press("Revoke mesh")
+		p.see("#kill", "The seat stays in use on the third-party license server")
 	})
 }

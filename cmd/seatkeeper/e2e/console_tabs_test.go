@@ -85,7 +85,7 @@ func TestDashboardKeepsItsConnection(t *testing.T) {
 
 	p.run("twelve tabs hold one stream", func(t *testing.T) {
 		for range 11 {
-			p.another(ui, false).see(".empty", "Nobody waits")
+			p.another(ui, false).see(".empty", "The queue is empty")
 		}
 		p.see("#link", "Paused")
 		awaitStreams(t, 1)
@@ -98,7 +98,7 @@ func TestDashboardKeepsItsConnection(t *testing.T) {
 		}
 		for _, w := range windows {
 			w.see("#link", "Live")
-			w.see(".empty", "Nobody waits")
+			w.see(".empty", "The queue is empty")
 		}
 	})
 	p.run("a full node links to the others", func(t *testing.T) {

@@ -108,7 +108,7 @@ func TestDashboardInARealBrowser(t *testing.T) {
 		p.see(".tile .value", s.leader(t).Name)
 		p.see(".tile .value", "17")
 		p.see("#link", "Live")
-		p.see(".tile .value", "No")
+		p.see(".tile .value", "No alerts")
 		for _, section := range sections {
 			p.open(section)
 			p.count(".empty.error", "", 0)
@@ -124,7 +124,7 @@ func TestDashboardInARealBrowser(t *testing.T) {
 		}
 		s.checkout(t, "cad", "ann", "ws1")
 		p.see("tbody tr", "2 of 2")
-		p.see(".findings", "mesh: no seat is free")
+		p.see(".findings", "mesh: no seats available")
 		if !eval[bool](p, `window.sameDocument === true`) {
 			t.Error("the page was loaded again")
 		}
@@ -189,7 +189,7 @@ func testConsoleSearch(t *testing.T, p *page) {
 	p.waitFor("one row", `document.querySelectorAll('tbody tr').length === 1`)
 	p.see("tbody tr", "ann")
 	p.do(typeInto("search", "nobody-is-called-so"))
-	p.see(".empty", "No allocation is like that")
+	p.see(".empty", "No results")
 	p.do(chromedp.Evaluate[chromedp.Void](`(() => { const s = document.getElementById('search'); s.value = ''; const f = document.getElementById('feature'); f.value = 'mesh'; f.dispatchEvent(new Event('change')) })()`))
 	p.waitFor("two rows of mesh", `document.querySelectorAll('tbody tr').length === 2`)
 	if hash := eval[string](p, `location.hash`); hash != "#allocations?feature=mesh" {
@@ -216,7 +216,7 @@ func typeInto(id, text string) chromedp.Action[chromedp.Void] {
 func testConsoleKill(t *testing.T, p *page, s *story) {
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.see("#kill", "mesh")
-	p.see("#kill button.danger", "Take back from user")
+	p.see("#kill button.danger", "Revoke from user")
 	p.screenshot("kill")
 	p.do(chromedp.KeyEvent(kb.Escape))
 	p.waitFor("the dialog's end", `!document.getElementById('kill')?.open`)
@@ -263,7 +263,7 @@ func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 	p.do(chromedp.Navigate("about:blank"), chromedp.Navigate(ui))
 	p.see("#link", "Live")
 	p.do(chromedp.KeyEvent(kb.Tab))
-	if got := eval[string](p, `document.activeElement.textContent`); got != "Skip to the content" {
+	if got := eval[string](p, `document.activeElement.textContent`); got != "Skip to main content" {
 		t.Errorf("the first stop is %q, want the skip link", got)
 	}
 	p.do(pressSlash)
@@ -279,18 +279,18 @@ func testConsoleKeyboard(t *testing.T, p *page, s *story, ui string) {
 			t.Errorf("no focus is to be seen on %s", eval[string](p, `document.activeElement.outerHTML.slice(0, 80)`))
 		}
 	}
-	if name := eval[string](p, `document.activeElement.getAttribute('aria-label')`); !strings.Contains(name, "Take back solver from kim on ws9") {
+	if name := eval[string](p, `document.activeElement.getAttribute('aria-label')`); !strings.Contains(name, "Revoke solver from kim on ws9") {
 		t.Fatalf("Tab leads to %q, want the button that takes kim's seat back", name)
 	}
 	p.do(chromedp.KeyEvent(kb.Enter), chromedp.WaitVisible(chromedp.ID("kill")))
-	if got := eval[string](p, `document.activeElement.textContent`); got != "Keep it" {
+	if got := eval[string](p, `document.activeElement.textContent`); got != "Cancel" {
 		t.Errorf("the dialog begins at %q, want the harmless button", got)
 	}
 	p.do(chromedp.KeyEvent(kb.Tab), chromedp.KeyEvent(kb.Enter))
 	p.killed()
 	s.waitInUse(t, "solver", 0)
-	p.see("#said", "Taken back")
-	p.see(".empty", "No allocation is like that")
+	p.see("#said", "Revoked")
+	p.see(".empty", "No results")
 	if eval[bool](p, `document.activeElement === document.body`) {
 		t.Error("after the kill the focus is nowhere")
 	}
@@ -334,7 +334,7 @@ func testConsoleDenialsAndPolicy(t *testing.T, p *page, s *story, ui string) {
 	p.see("tbody tr", "user ann")
 	p.see("tbody tr", "<i>bob</i>")
 	p.do(chromedp.Navigate(ui))
-	p.see(".card .head", "since the cluster began, by the records of usage")
+	p.see(".card .head", "since the cluster was created, from usage records")
 }
 
 // denied asks for more than there is.
@@ -357,7 +357,7 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 	next := s.leader(t)
 	p.see(".tile .value", next.Name)
 	p.see(".chips", old.Name+" unreachable")
-	p.see(".findings", "does not answer")
+	p.see(".findings", "is unreachable")
 	p.see("#link", "Live")
 	p.screenshot("leader-lost")
 	s.checkout(t, "solver", "after", "ws1")
@@ -379,7 +379,7 @@ func testConsoleLeaderDies(t *testing.T, p *page, s *story) {
 		}
 	}
 	p.see("#link", "Reconnecting")
-	p.see("#banner", "does not answer")
+	p.see("#banner", "is unreachable")
 	p.see("#banner a", left)
 }
 
@@ -406,7 +406,7 @@ func TestDashboardPagesTenThousandLeases(t *testing.T) {
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.confirmKill()
 	s.waitInUse(t, "cad", many-1)
-	p.see(".empty", "No allocation is like that")
+	p.see(".empty", "No results")
 	p.do(chromedp.Navigate(eval[string](p, `location.origin + '/ui/#overview'`)))
 	p.see("tbody tr", "9,999 of 10,500")
 	p.screenshot("many-overview")

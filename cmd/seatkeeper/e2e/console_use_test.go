@@ -81,7 +81,7 @@ func testConsoleAddresses(t *testing.T, p *page, ui string) {
 	if got := first(); got != most || !eval[bool](p, `Boolean(document.querySelector('th[aria-sort=descending]'))`) {
 		t.Errorf("after a reload the first feature is %s, want %s and the same order", got, most)
 	}
-	p.do(chromedp.Click("//nav//a[text()='Allocations']"))
+	p.do(chromedp.Click("//nav//a[text()='Leases']"))
 	p.see("tbody tr", "cad")
 	p.do(chromedp.Click("//button[text()='User']"))
 	p.waitFor("the order by user", `(() => { const users = [...document.querySelectorAll('tbody td:nth-child(2)')].map((e) => e.textContent); return users.length > 2 && users.every((u, i) => !i || users[i - 1] <= u); })()`)
@@ -144,7 +144,7 @@ func TestDashboardByRole(t *testing.T) {
 	p.screenshot("door")
 	p.namesAll("the door", 3)
 	signIn("skt_wrong")
-	p.see("#door", "The token was refused")
+	p.see("#door", "The access token was rejected")
 	p.screenshot("door-wrong")
 	if eval[bool](p, `document.body.innerText.includes('cad')`) {
 		t.Error("something is shown to nobody")
@@ -153,7 +153,7 @@ func TestDashboardByRole(t *testing.T) {
 	signIn(viewer)
 	p.see("tbody tr", "ann")
 	p.see("#source", "signed in as viewer")
-	p.see(".card .empty", "sign in with a token of the role operator; this one is viewer")
+	p.see(".card .empty", "requires the operator role. You are signed in as viewer")
 	p.waitFor("no button for what is not allowed", `![...document.querySelectorAll('button.kill')].some((e) => e.checkVisibility())`)
 	if n := eval[int](p, `document.querySelectorAll('tbody tr').length`); n != 1 {
 		t.Errorf("%d rows: the search of the address did not outlive the sign-in", n)
@@ -165,18 +165,18 @@ func TestDashboardByRole(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	p.waitFor("the door", `document.getElementById('door').open`)
-	p.see("#door", "The token was refused")
+	p.see("#door", "The access token was rejected")
 	p.waitFor("nothing left of what the token showed", `!document.getElementById('main').checkVisibility() && !document.body.innerText.includes('ws1') && !document.getElementById('source').innerText`)
 
 	signIn(client)
-	p.see(".empty", "A token of the role client may not see who holds seats")
+	p.see(".empty", "The client role cannot view leases")
 	signOut()
 	signIn(operator)
 	p.see("tbody tr", "ann")
 	p.do(chromedp.Click(chromedp.CSS(`tbody tr button.kill`)), chromedp.WaitVisible(chromedp.ID("kill")))
 	p.confirmKill()
-	p.see(".empty", "No allocation is like that")
-	p.see("#said", "Taken back: cad from ann")
+	p.see(".empty", "No results")
+	p.see("#said", "Revoked cad from ann")
 	signOut()
 	if eval[bool](p, `document.body.innerText.includes('bob')`) {
 		t.Error("who signed out still sees who holds seats")
@@ -204,7 +204,7 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 		}
 	}
 	p.see("#link", "No leader")
-	p.waitFor("since when", `/No leader has answered since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
+	p.waitFor("since when", `/has had no leader since \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText) && /^for \d+ s$/.test(document.getElementById('age').innerText)`)
 	p.waitFor("no colours for what is old", `getComputedStyle(document.getElementById('main')).filter === 'grayscale(1)'`)
 	p.see("tbody tr", "ann") // the node's own state
 	p.screenshot("no-leader")
@@ -221,13 +221,13 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 	p.see("#link", "Live")
 	p.waitFor("colours again", `getComputedStyle(document.getElementById('main')).filter === 'none' && document.getElementById('banner').hidden`)
 
-	p.see(".tile", "all 3 nodes answer")
+	p.see(".tile", "all 3 nodes online")
 	p.expectSilence(serving.API)
 	serving.Kill()
 	p.see("#link", "Reconnecting")
-	p.waitFor("as it was when", `/does not answer\. What is shown is as it was at \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText)`)
-	p.see(".tile .value", "Not known")
-	p.waitFor("a title that says so", `document.title.startsWith('No answer: ')`)
+	p.waitFor("as it was when", `/is unreachable\. Last updated at \d\d:\d\d:\d\d/.test(document.getElementById('news').innerText)`)
+	p.see(".tile .value", "Unknown")
+	p.waitFor("a title that says so", `document.title.startsWith('Disconnected: ')`)
 	for _, n := range others {
 		p.see("#banner a", n.Name)
 	}
@@ -236,7 +236,7 @@ func TestDashboardSaysSinceWhenItIsOld(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.see("#link", "Live")
-	p.waitFor("no banner", `document.getElementById('banner').hidden && !document.title.startsWith('No answer')`)
+	p.waitFor("no banner", `document.getElementById('banner').hidden && !document.title.startsWith('Disconnected')`)
 	p.expectSilence("")
 }
 

@@ -42,8 +42,8 @@ func TestDashboardDoorSaysWhatToDo(t *testing.T) {
 		p.do(typeInto("token", text), chromedp.Click(chromedp.CSS("#door button.main")))
 	}
 	for _, c := range []struct{ text, want, do string }{
-		{"letmein", "this is no access token", "Paste the whole token"},
-		{short, "has expired", "ask an admin for another one"},
+		{"letmein", "this is no access token", "Paste the complete token"},
+		{short, "has expired", "ask an administrator to create a new one"},
 	} {
 		enter(c.text)
 		p.see("#door .error", c.want)

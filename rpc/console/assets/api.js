@@ -17,7 +17,7 @@ export const token = {
 export class Problem extends Error {
   /** @param {number} code @param {{message?: string, reason?: string} | null} body */
   constructor(code, body) {
-    super(body?.message || `the server answers ${code}`);
+    super(body?.message || `the server returned HTTP ${code}`);
     this.status = code;
     this.reason = body?.reason ?? '';
   }
@@ -65,7 +65,7 @@ export async function call(method, path, params, body) {
     });
     if (status(resp) < 400) return await resp.json();
   } catch { // browsers word network errors differently, and none of them is helpful
-    throw new Problem(0, { message: `${location.host} does not answer${method !== 'GET' ? ': it may have been done all the same, look again' : ''}` });
+    throw new Problem(0, { message: `${location.host} is unreachable${method !== 'GET' ? '; the change may have been applied, so check before you retry' : ''}` });
   }
   throw await toProblem(resp);
 }

@@ -37,14 +37,14 @@ import { signIn, signOut } from './signin.js';
 /** @type {Record<string, {title: string, make(app: App): View}>} */
 const SECTIONS = {
   overview: { title: 'Overview', make: overview },
-  allocations: { title: 'Allocations', make: leases },
+  allocations: { title: 'Leases', make: leases },
   waiting: { title: 'Queue', make: queue },
   denials: { title: 'Denials', make: denials },
   usage: { title: 'Usage', make: usage },
-  licences: { title: 'Licences', make: licences },
+  licences: { title: 'Licenses', make: licences },
   policy: { title: 'Policy', make: policy },
   cluster: { title: 'Cluster', make: cluster },
-  tokens: { title: 'Tokens', make: tokens },
+  tokens: { title: 'Access tokens', make: tokens },
 };
 
 export class App {
@@ -107,8 +107,8 @@ export class App {
   /** deniedMessage explains that the user's role may not view something. @param {string} what */
   deniedMessage(what) {
     const { role } = this.frame.who;
-    const better = this.may('GET /v1/leases') || this.#section === 'tokens' ? 'admin for all tenants' : 'viewer or operator';
-    return `A token of the role ${role} may not see ${what}; sign in with one of the role ${better}.`;
+    const better = this.may('GET /v1/leases') || this.#section === 'tokens' ? 'admin role for all tenants' : 'viewer or operator role';
+    return `The ${role} role cannot view ${what}. Sign in with an access token that has the ${better}.`;
   }
 
   /**
@@ -128,7 +128,7 @@ export class App {
     this.#view?.update?.();
     const wrong = this.findings.filter((f) => f.level !== 'note' && !this.notes.of(f)).length;
     const count = wrong ? `(${wrong}) ` : '';
-    const prefix = { live: count, opening: count, paused: '', lost: 'No answer: ' }[this.link.state];
+    const prefix = { live: count, opening: count, paused: '', lost: 'Disconnected: ' }[this.link.state];
     setText(byId('title'), `${prefix}${SECTIONS[this.#section].title} · Seatkeeper`);
   }
 

@@ -99,7 +99,7 @@ export function plot(title, note, { live = true } = {}) {
     const share = at ?? 1;
     const t = from + share * (until - from);
     const p = points.findLast((q) => q.t <= t);
-    const text = `${moment(t, until - from)}: ${p ? `${inUse(p)} seats` : 'not known'}`;
+    const text = `${moment(t, until - from)}: ${p ? `${inUse(p)} seats` : 'no data'}`;
     setAttr(field, 'aria-valuenow', Math.round(share * 100));
     setAttr(field, 'aria-valuetext', text);
     cursor.hidden = tip.hidden = at === null;
@@ -131,7 +131,7 @@ export function plot(title, note, { live = true } = {}) {
       setAttr(area, 'd', p.area || null);
       setAttr(line, 'd', p.used || null);
       setAttr(total, 'd', p.total || null);
-      setAttr(field, 'aria-label', `${title} ${note}: ${live ? `${inUse(last)} seats in use now, ` : ''}${number(peak)} at most since ${moment(from, until - from)}`);
+      setAttr(field, 'aria-label', `${title} ${note}: ${live ? `${inUse(last)} seats in use now, ` : ''}peak of ${number(peak)} since ${moment(from, until - from)}`);
       [most, most % 2 ? '' : most / 2, 0].forEach((n, i) => setText(scale[i], n === '' ? '' : number(n)));
       setText(now, `${live ? `${inUse(last)}, ` : ''}peak ${number(peak)}`);
       const times = marks(from, until);

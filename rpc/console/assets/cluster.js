@@ -15,10 +15,10 @@ function columns(app) {
     { name: 'Node', text: (n) => peer(n)?.name || nodeName(n.id), hint: (n) => n.id, detail: (n) => (app.frame.self?.node === n.id ? 'serves this page' : '') },
     { name: 'Role', text: (n) => n.role, level: (n) => (away(n) ? 'bad' : n.role === 'leader' && 'ok') },
     { name: 'Gossip', text: (n) => peer(n)?.health ?? '', level: (n) => peer(n)?.health === 'failed' && 'bad' },
-    { name: 'Votes', shown: (nodes) => nodes.every(peer), text: (n) => (peer(n)?.voter ? 'yes' : 'no') },
-    { name: 'Applied', kind: 'num', text: (n) => (away(n) ? '' : number(n.applied_index)) },
-    { name: 'Behind', kind: 'num', text: (n) => (away(n) ? '' : number(newest() - Number(n.applied_index))) },
-    { name: 'State', kind: 'mono', text: (n) => n.state_hash.slice(0, 12) },
+    { name: 'Voter', shown: (nodes) => nodes.every(peer), text: (n) => (peer(n)?.voter ? 'yes' : 'no') },
+    { name: 'Applied index', kind: 'num', text: (n) => (away(n) ? '' : number(n.applied_index)) },
+    { name: 'Lag', kind: 'num', text: (n) => (away(n) ? '' : number(newest() - Number(n.applied_index))) },
+    { name: 'State hash', kind: 'mono', text: (n) => n.state_hash.slice(0, 12) },
     { name: 'Version', kind: 'name', text: (n) => n.version },
     { name: 'API', kind: 'mono', text: (n) => n.address, link: (n) => pageOf(n.address) },
     { name: 'Raft', kind: 'mono', text: (n) => peer(n)?.address ?? '' },
@@ -30,7 +30,7 @@ export function cluster(app) {
   const members = new Table('Members', columns(app), { key: (n) => n.id });
   const list = h('ul', { class: 'alarms' });
   const alarms = new Rows(list, (/** @type {string} */ text) => text, (text) => ({ el: h('li', { text }), update() {} }));
-  const none = h('p', { class: 'empty', text: 'No alarm.' });
+  const none = h('p', { class: 'empty', text: 'No active alarms.' });
   const figures = h('dl', { class: 'facts' });
   const facts = new Rows(figures, (/** @type {[string, string]} */ [name]) => name, ([name]) => {
     const dd = h('dd');
@@ -48,10 +48,10 @@ export function cluster(app) {
         Leader: (!app.frame.stale && st.leader) || 'none',
         Epoch: number(st.epoch),
         Term: number(st.term),
-        'Last entry': number(st.raft_index),
+        'Raft index': number(st.raft_index),
         Sessions: number(st.sessions),
         Leases: number(st.leases),
-        'Calendar of licences': st.calendar.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC') || '–',
+        'License clock': st.calendar.replace(/T(\d\d:\d\d).*Z$/, ' $1 UTC') || '–',
       }));
     },
   };

@@ -16,21 +16,21 @@ const MAX_EXPORTED = 50_000;
 
 /** @type {Record<string, string>} labels for the common reason codes */
 const REASONS = {
-  no_seats: 'no seat was free',
-  no_feature: 'no licence has it',
-  version: 'only older versions are licensed',
-  license_expired: 'the licence has expired',
-  not_started: 'the licence has not begun',
-  excluded: 'excluded by the policy',
-  not_included: 'not included by the policy',
-  max_reached: 'a limit of the policy is reached',
-  reserved_for_others: 'what is free is reserved',
-  too_many_requested: 'more than there are',
-  borrow_off: 'it may not be borrowed',
-  borrow_none_left: 'no more may be borrowed',
-  borrow_too_long: 'borrowed for too long',
-  sessions_exceeded: 'as many sessions as the licence allows',
-  overloaded: 'too many requests at once',
+  no_seats: 'no seats available',
+  no_feature: 'feature not licensed',
+  version: 'version not licensed',
+  license_expired: 'license expired',
+  not_started: 'license not yet valid',
+  excluded: 'excluded by policy',
+  not_included: 'not on the policy’s include list',
+  max_reached: 'policy limit reached',
+  reserved_for_others: 'free seats are reserved',
+  too_many_requested: 'more seats requested than licensed',
+  borrow_off: 'borrowing not allowed',
+  borrow_none_left: 'borrow limit reached',
+  borrow_too_long: 'borrow period too long',
+  sessions_exceeded: 'session limit reached',
+  overloaded: 'server overloaded',
 };
 
 /** @param {string} code */
@@ -45,15 +45,15 @@ const columns = (app) => [
   { name: 'Host', kind: 'name', text: (d) => d.host },
   { name: 'Seats', kind: 'num', text: (d) => number(d.count) },
   { name: 'Reason', kind: 'text', text: (d) => reasonText(d.reason), detail: (d) => `(${d.reason})` },
-  { name: 'Asking again', text: (d) => (d.final ? 'does not help' : 'may help') },
-  { name: 'Got it at', text: (d) => when(d.served) },
+  { name: 'Retryable', text: (d) => (d.final ? 'no' : 'yes') },
+  { name: 'Granted at', text: (d) => when(d.served) },
 ];
 
 /**
  * ranking lists the highest denial counts. Clicking an entry filters the table by it.
  * @param {string} title @param {(key: string) => void} choose
  */
-function ranking(title, choose, name = (/** @type {string} */ key) => key || 'not named') {
+function ranking(title, choose, name = (/** @type {string} */ key) => key || 'unspecified') {
   const list = h('ul');
   let most = 1;
   const rows = new Rows(list, (/** @type {Api.DenialCount} */ c) => c.key, ({ key }) => {
@@ -86,14 +86,14 @@ async function save(filter) {
   } while (token && found.length < MAX_EXPORTED);
   const fields = /** @type {const} */ (['time', 'tenant', 'feature', 'version', 'count', 'user', 'host', 'project', 'reason', 'served']);
   download('denials.csv', [[...fields], ...found.map((d) => fields.map((name) => d[name]))]);
-  if (token) report(`The file has the newest ${number(found.length)}. For all: seatkeeper denials -o csv`);
+  if (token) report(`The file contains only the newest ${number(found.length)} denials. To export all of them, run: seatkeeper denials -o csv`);
 }
 
 /** @param {App} app @returns {View} */
 export function denials(app) {
   const search = searchField('search', 'User, host or feature');
   const feature = choice('feature', { '': 'All features' });
-  const reason = choice('reason', { '': 'Any reason', ...REASONS });
+  const reason = choice('reason', { '': 'All reasons', ...REASONS });
   const only = choice('only', { '': 'All denials', true: 'True denials' });
   const days = period(7);
   const filters = new Filters({ Search: search, Feature: feature, Reason: reason, Show: only, ...days.fields }, () => goToPage([]));
@@ -113,8 +113,8 @@ export function denials(app) {
   let following = '';
   const filter = () => ({ tenant: app.tenant, search: search.value.trim(), feature: feature.value, reason: reason.value, only_true: Boolean(only.value), ...days.range() });
   const ask = () => get('/v1/denials', { ...filter(), totals: true, page_size: PAGE, page_token: pages.at(-1) });
-  const list = reader(app, { call: 'GET /v1/denials', what: 'who was refused', ask, draw }, rankings, table.el, pager);
-  const csv = button('Download CSV', () => save(filter()).catch((err) => report(`That failed: ${app.explain(err)}`)));
+  const list = reader(app, { call: 'GET /v1/denials', what: 'denials', ask, draw }, rankings, table.el, pager);
+  const csv = button('Download CSV', () => save(filter()).catch((err) => report(`Export failed: ${app.explain(err)}`)));
 
   /** @param {string[]} tokens */
   function goToPage(tokens) {
@@ -136,8 +136,8 @@ export function denials(app) {
     pager.hidden = newer.disabled && older.disabled;
     setText(count, totals?.denials ? `${plural(totals.denials, 'denial')}, ${number(totals.true_denials)} true, ${plural(totals.users, 'user')}` : '');
     const gap = totals?.truncated ? ` ${GAP}` : '';
-    if (found.length) return `A denial is true unless the user got the seat within an hour.${gap}`;
-    return ([search, feature, reason, only].some((f) => f.value) ? 'No denial is like that.' : 'Nobody was refused in this period.') + gap;
+    if (found.length) return `A true denial is one where the user did not get the seat within the next hour.${gap}`;
+    return ([search, feature, reason, only].some((f) => f.value) ? 'No results.' : 'No denials in this period.') + gap;
   }
 
   const allowed = app.may('GET /v1/denials');

@@ -40,7 +40,7 @@ export function confirm(app, { id, title, yes, no = 'Cancel', danger, run }, ...
       report(outcome);
       app.refresh();
     } catch (err) {
-      setText(wrong, `That failed: ${app.explain(err)}`);
+      setText(wrong, `Request failed: ${app.explain(err)}`);
       if (!el.open) report(wrong.textContent);
       accept.disabled = false;
       decline.focus();

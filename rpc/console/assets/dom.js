@@ -116,4 +116,4 @@ export const legend = (words) => h('p', { class: 'legend muted' },
   Object.entries(words).map(([kind, text]) => h('span', null, h('i', { class: kind }), text)));
 
 // LOADING is the placeholder shown while a request is in progress.
-export const LOADING = 'Reading…';
+export const LOADING = 'Loading…';

@@ -75,7 +75,7 @@ export class Filters {
   }
 }
 
-const PERIODS = { 1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 365 days', dates: 'Choose dates' };
+const PERIODS = { 1: 'Last 24 hours', 7: 'Last 7 days', 30: 'Last 30 days', 90: 'Last 90 days', 180: 'Last 180 days', 365: 'Last 365 days', dates: 'Custom range' };
 
 /**
  * period creates the fields that select a time range, which is either the last N days or a range of local dates.
@@ -85,7 +85,7 @@ export function period(preset) {
   const days = choice('days', PERIODS, String(preset));
   const [first, last] = ['from', 'to'].map((id) => h('input', { type: 'date', id, max: '9999-12-31' }));
   return {
-    fields: { Period: days, 'First day': first, 'Last day': last },
+    fields: { Period: days, From: first, To: last },
     // range returns the selected time range. It also shows or hides the date fields.
     range() {
       const dated = days.value === 'dates';

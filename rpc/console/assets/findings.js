@@ -9,23 +9,23 @@ import { confirm } from './dialog.js';
 
 const SHOWN = 5; // further findings are collapsed
 const DATES = 2; // if there are more license expiry findings than this, they are collapsed into one row
-const LEVELS = { bad: 'Urgent', warn: 'Warning', note: 'Note' };
+const LEVELS = { bad: 'Critical', warn: 'Warning', note: 'Info' };
 
 /** @param {App} app @param {Finding} f */
 function silence(app, f) {
   const text = h('input', { id: 'note', required: true, maxlength: 500, autocomplete: 'off' });
-  const days = choice('keep', { 1: 'A day', 7: 'A week', 30: '30 days', 365: 'A year' }, '7');
+  const days = choice('keep', { 1: '1 day', 7: '1 week', 30: '30 days', 365: '1 year' }, '7');
   async function run() {
     await app.notes.set(f, text.value, Number(days.value) * DAY);
-    return `Put aside: ${f.text}`;
+    return `Silenced: ${f.text}`;
   }
-  confirm(app, { id: 'aside', title: 'Put this aside?', yes: 'Put aside', run }, h('p', { text: f.text }), labelled('Note', text), labelled('For', days),
-    h('p', { class: 'muted', text: 'It is put aside for all viewers, and comes back sooner if its level changes. Alerts go on.' }));
+  confirm(app, { id: 'aside', title: 'Silence this alert?', yes: 'Silence', run }, h('p', { text: f.text }), labelled('Comment', text), labelled('Duration', days),
+    h('p', { class: 'muted', text: 'The alert is silenced for all dashboard users. It reappears early if its severity changes. Webhooks and Prometheus alerts are not affected.' }));
 }
 
 /** @param {App} app @param {Finding} f */
 async function unsilence(app, f) {
-  report(await app.notes.set(f, '', 0).then(() => `Brought back: ${f.text}`, (err) => `That failed: ${app.explain(err)}`));
+  report(await app.notes.set(f, '', 0).then(() => `Unsilenced: ${f.text}`, (err) => `Request failed: ${app.explain(err)}`));
   app.refresh();
 }
 
@@ -46,7 +46,7 @@ function row(app, finding) {
     setText(link, f.text);
     setAttr(link, 'href', f.to);
     setText(remedy, note ? `“${note.text}” until ${day(now() + Number(note.remaining_ms))}, by ${note.author}` : f.remedy);
-    setText(act, note ? 'Bring back' : 'Put aside…');
+    setText(act, note ? 'Unsilence' : 'Silence…');
     setAttr(act, 'aria-label', `${act.textContent} ${f.text}`);
     act.hidden = !app.may('POST /v1/notes') || (f.about === 'cluster' && f.level === 'bad');
   }
@@ -78,7 +78,7 @@ function fold(app, id) {
 export function findings(app) {
   const first = list(app);
   const [dates, more, aside] = ['dates', 'more', 'put-aside'].map((id) => fold(app, id));
-  const el = card('To look at', null, first.el, dates.el, more.el, aside.el);
+  const el = card('Alerts', null, first.el, dates.el, more.el, aside.el);
   function update() {
     const noted = app.findings.filter((f) => app.notes.of(f));
     const open = app.findings.filter((f) => !app.notes.of(f));
@@ -87,9 +87,9 @@ export function findings(app) {
     const rest = open.filter((f) => !folded || f.about !== 'licence');
     const urgent = dated.filter((f) => f.level === 'bad').length;
     first.rows.set(rest.slice(0, SHOWN));
-    dates.set(folded ? dated : [], `${plural(dated.length, 'licence')} end soon or have ended${urgent ? `, ${number(urgent)} urgent` : ''}`, dated[0]?.level);
+    dates.set(folded ? dated : [], `${plural(dated.length, 'license')} expiring or expired${urgent ? `, ${number(urgent)} critical` : ''}`, dated[0]?.level);
     more.set(rest.slice(SHOWN), `${number(rest.length - SHOWN)} more`);
-    aside.set(noted, `${number(noted.length)} put aside`);
+    aside.set(noted, `${number(noted.length)} silenced`);
     el.hidden = !app.findings.length;
   }
   return { el, update };

@@ -1,8 +1,8 @@
 // Formatting of numbers, times and names.
 import { now } from './clock.js';
 
-export const NO_LICENCE = 'No licence is installed. Apply one under Licences, or by seatkeeper license apply FILE';
-export const GAP = 'This node lacks some records of the period.';
+export const NO_LICENCE = 'No license is installed. Upload one on the Licenses page, or run: seatkeeper license apply FILE';
+export const GAP = 'Incomplete: this node has no data for part of the period.';
 export const DAY = 86400e3;
 
 const plain = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });

@@ -8,16 +8,16 @@ import { reader } from './reader.js';
 /** @import { Filter } from './usage.js' */
 
 const WEEKDAYS = ['Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat', 'Sun'];
-const MEASURES = { mean: 'Mean seats in use', peak: 'Most seats in use', denials: 'True denials' };
+const MEASURES = { mean: 'Average concurrent use', peak: 'Peak concurrent use', denials: 'True denials' };
 
 /** @param {App} app @param {() => Filter} filter */
 export function heatmap(app, filter) {
   const zone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
   const measure = choice('measure', MEASURES);
-  measure.setAttribute('aria-label', 'What the hours show');
+  measure.setAttribute('aria-label', 'Heatmap metric');
   const body = h('tbody');
   const hours = Array.from({ length: 24 }, (_, hour) => h('th', { scope: 'col', text: two(hour) }));
-  const grid = h('div', { class: 'heat', tabindex: '0', role: 'group', 'aria-label': 'Weekdays and hours' },
+  const grid = h('div', { class: 'heat', tabindex: '0', role: 'group', 'aria-label': 'Usage by weekday and hour' },
     h('table', null, h('thead', null, h('tr', null, h('td'), hours)), body));
   /** @type {Api.HeatmapCell[]} */
   let cells = [];
@@ -28,16 +28,16 @@ export function heatmap(app, filter) {
     /** @param {Api.HeatmapCell} c */
     function cell(c) {
       const value = c[field];
-      const td = h('td', { text: value ? number(value >= 10 ? Math.round(value) : value) : '', title: `mean ${decimal(c.mean)}, peak ${c.peak}, true denials ${c.denials}` });
+      const td = h('td', { text: value ? number(value >= 10 ? Math.round(value) : value) : '', title: `average ${decimal(c.mean)}, peak ${c.peak}, true denials ${c.denials}` });
       td.style.setProperty('--share', String(value / most || 0));
       return td;
     }
     body.replaceChildren(...WEEKDAYS.map((text, i) => h('tr', null, h('th', { scope: 'row', text }), cells.filter((c) => c.weekday === i + 1).map(cell))));
     const top = cells.find((c) => most && c[field] === most);
-    return `${top ? `Highest on ${WEEKDAYS[top.weekday - 1]} from ${two(top.hour)}:00, with ${number(most)}.` : 'None in this period.'} Hours are those of ${zone}.`;
+    return `${top ? `Highest on ${WEEKDAYS[top.weekday - 1]} at ${two(top.hour)}:00 (${number(most)}).` : 'None in this period.'} Time zone: ${zone}.`;
   }
   const ask = () => get('/v1/usage/heatmap', { ...filter(), zone });
   const week = reader(app, { call: 'GET /v1/usage/heatmap', what: 'usage', ask, draw(answer) { cells = answer.cells; return shade(); } }, grid);
   measure.addEventListener('change', () => week.remark(shade()));
-  return { el: card('Hours of the week', measure, week.el), load: week.load };
+  return { el: card('Weekly pattern', measure, week.el), load: week.load };
 }

@@ -53,13 +53,13 @@ export class History {
     const step = STEP * Math.ceil((app.status.pools.length + 1) / 100);
     try {
       const answer = await get('/v1/usage/concurrency', { tenant: app.tenant, from: instant(from), step_ms: String(step), by_version: true });
-      const source = `${age < DAY ? 'since the cluster began' : 'the last 24 hours'}, ${answer.truncated ? 'as far as this node has records' : 'by the records of usage'}`;
+      const source = `${age < DAY ? 'since the cluster was created' : 'last 24 hours'}, ${answer.truncated ? 'incomplete on this node' : 'from usage records'}`;
       this.records = { from, source, points: grouped(answer.points, versionKey) };
     } catch { /* the charts show live data only, and their heading says so */ }
     app.redraw();
   }
 
-  source() { return this.records?.source ?? `seen by this page since ${hour(this.since)}`; }
+  source() { return this.records?.source ?? `live data since ${hour(this.since)}`; }
 
   /** @param {Api.PoolStatus} pool @returns {Series} */
   day(pool) {

@@ -18,9 +18,9 @@ const ORDERS = { seats: 'count', due: 'remaining' };
 
 /** @param {Api.LeaseEntry} l */
 function due(l) {
-  if (l.until) return `loan ends ${when(l.until)}`;
-  if (l.state === 'expiring') return `late, ends in ${span(l.grace_ms)}`;
-  return `${l.state === 'lingering' ? 'ends' : 'heartbeat'} in ${span(l.remaining_ms)}`;
+  if (l.until) return `expires ${when(l.until)}`;
+  if (l.state === 'expiring') return `expires in ${span(l.grace_ms)}`;
+  return `${l.state === 'lingering' ? 'released' : 'heartbeat'} in ${span(l.remaining_ms)}`;
 }
 
 /** @param {App} app @returns {Column<Api.LeaseEntry>[]} */
@@ -33,12 +33,12 @@ const columns = (app) => [
   { name: 'Seats', by: 'seats', text: (l) => number(l.count), hint: (l) => `seats ${seats(l.seats)}`,
     detail: (l) => joined(l.sharers && `shared by ${number(l.sharers + 1)}`, l.overdraft && 'overdraft') },
   { name: 'State', by: 'state', text: (l) => l.state, level: (l) => (l.state === 'quarantined' ? 'bad' : l.state === 'expiring' && 'warn') },
-  { name: 'Due', by: 'due', text: due },
+  { name: 'Deadline', by: 'due', text: due },
   { name: 'Since', kind: 'num', by: 'since', text: (l) => when(l.since), hint: (l) => `held for ${span(now() - Date.parse(l.since))}` },
   { name: 'Handle', kind: 'num', by: 'handle', text: (l) => String(l.handle) },
-  actionColumn('Take back…', {
+  actionColumn('Revoke…', {
     shown: () => app.may('POST /v1/kill'),
-    label: (l) => `Take back ${l.feature} from ${l.user || 'its holder'} on ${l.host || 'an unknown host'}, handle ${l.handle}`,
+    label: (l) => `Revoke ${l.feature} from ${l.user || 'its holder'} on ${l.host || 'an unknown host'}, handle ${l.handle}`,
     run: (l) => revokeLease(app, l),
   }),
 ];
@@ -48,15 +48,15 @@ export function leases(app) {
   const search = searchField('search', 'User, host, display, feature or handle');
   const feature = choice('feature', { '': 'All features' });
   const tenant = choice('tenant', { '': 'All tenants' });
-  const state = choice('state', { '': 'Any state', ...Object.fromEntries(STATES.map((x) => [x, x])) });
-  const size = choice('size', Object.fromEntries(SIZES.map((n) => [n, `${number(n)} a page`])));
-  const filters = new Filters({ Search: search, Feature: feature, Tenant: tenant, State: state, Page: size }, () => goToPage(1));
-  const table = new Table('Allocations', columns(app), { key: (l) => l.id, sorted: () => goToPage(1) });
+  const state = choice('state', { '': 'All states', ...Object.fromEntries(STATES.map((x) => [x, x])) });
+  const size = choice('size', Object.fromEntries(SIZES.map((n) => [n, `${number(n)} per page`])));
+  const filters = new Filters({ Search: search, Feature: feature, Tenant: tenant, State: state, Rows: size }, () => goToPage(1));
+  const table = new Table('Leases', columns(app), { key: (l) => l.id, sorted: () => goToPage(1) });
   const count = h('span', { class: 'muted' });
   const back = button('Previous', () => goToPage(page - 1, true));
   const next = button('Next', () => goToPage(page + 1, true));
-  const pager = h('div', { class: 'pager', role: 'navigation', 'aria-label': 'Pages of allocations' }, back, next);
-  const list = reader(app, { call: 'GET /v1/leases', what: 'who holds seats', ask, draw }, table.el, pager);
+  const pager = h('div', { class: 'pager', role: 'navigation', 'aria-label': 'Lease pages' }, back, next);
+  const list = reader(app, { call: 'GET /v1/leases', what: 'leases', ask, draw }, table.el, pager);
   let page = 1;
   let taken = '';
   const offset = () => (page - 1) * Number(size.value);
@@ -84,15 +84,15 @@ export function leases(app) {
     next.disabled = offset() + found.length >= all;
     pager.hidden = back.disabled && next.disabled;
     const range = pager.hidden ? '' : `${number(offset() + 1)}–${number(offset() + found.length)} of `;
-    setText(count, totals?.leases ? `${range}${plural(all, 'allocation')}, ${plural(Number(totals.seats), 'seat')}, ${plural(totals.users, 'user')}` : '');
-    if (found.length && !totals) return 'The leader runs an older release: until it is upgraded, only the first page is shown, unsorted.';
-    if (found.length) return app.may('POST /v1/kill') ? '' : `To take a seat back, sign in with a token of the role operator; this one is ${app.frame.who.role}.`;
+    setText(count, totals?.leases ? `${range}${plural(all, 'lease')}, ${plural(Number(totals.seats), 'seat')}, ${plural(totals.users, 'user')}` : '');
+    if (found.length && !totals) return 'The leader runs an older release. Until it is upgraded, only the first page is shown, and it is not sorted.';
+    if (found.length) return app.may('POST /v1/kill') ? '' : `Revoking a lease requires the operator role. You are signed in as ${app.frame.who.role}.`;
     if (!app.status.pools.length) return NO_LICENCE;
-    return [search, feature, tenant, state].some((f) => f.value) ? 'No allocation is like that.' : 'Nobody holds a seat.';
+    return [search, feature, tenant, state].some((f) => f.value) ? 'No results.' : 'No seats are checked out.';
   }
 
   return {
-    parts: [card('Allocations', count, app.may('GET /v1/leases') && filters.el, list.el)],
+    parts: [card('Leases', count, app.may('GET /v1/leases') && filters.el, list.el)],
     every: 3000,
     load: list.load,
     show(params) {

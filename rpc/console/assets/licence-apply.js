@@ -11,8 +11,8 @@ const MAX_BYTES = 700 << 10; // the file must fit in a request as base64; the no
 
 /** @param {File} file */
 async function encode(file) {
-  if (!file.size || file.size > MAX_BYTES) throw new Problem(0, { message: `it is ${file.size ? 'too large for a licence' : 'empty'}; choose the signed file of the vendor` });
-  const bytes = await file.arrayBuffer().catch(() => { throw new Problem(0, { message: 'it cannot be read' }); });
+  if (!file.size || file.size > MAX_BYTES) throw new Problem(0, { message: `the file is ${file.size ? 'too large to be a license' : 'empty'}; choose the signed license file from your vendor` });
+  const bytes = await file.arrayBuffer().catch(() => { throw new Problem(0, { message: 'the file cannot be read' }); });
   return btoa(Array.from(new Uint8Array(bytes), (b) => String.fromCharCode(b)).join(''));
 }
 
@@ -20,7 +20,7 @@ async function encode(file) {
 function terms(pools = []) {
   const total = sum(pools, (p) => p.total);
   const ends = pools.flatMap((p) => p.ends.map((e) => (e.seats < total && !p.uncounted ? `${number(e.seats)} until ` : 'until ') + lastDay(e.at, e.tz)));
-  const seats = pools.some((p) => p.uncounted) ? 'not counted' : plural(total, 'seat');
+  const seats = pools.some((p) => p.uncounted) ? 'uncounted' : plural(total, 'seat');
   return { total, text: total ? [seats, ...ends].join(', ') : 'no seats' };
 }
 
@@ -38,32 +38,32 @@ async function review(app, file) {
   const { id, vendor, tenant, customer, issued, features } = /** @type {Api.License} */ (check.license);
   const changes = changesOf(check);
   /** @type {Table<typeof changes[0]>} */
-  const table = new Table('What changes', [
+  const table = new Table('Changes', [
     { name: 'Feature', text: (c) => c.pool.feature, detail: (c) => c.pool.version },
-    { name: 'Now', kind: 'text', text: (c) => c.was.text },
-    { name: 'Afterwards', kind: 'text strong', text: (c) => c.will.text, level: (c) => c.will.total < c.was.total && 'bad' },
+    { name: 'Before', kind: 'text', text: (c) => c.was.text },
+    { name: 'After', kind: 'text strong', text: (c) => c.will.text, level: (c) => c.will.total < c.was.total && 'bad' },
     { name: 'In use', kind: 'num', text: (c) => number(c.used) },
   ]);
   table.set(changes);
   const later = features.filter((l) => l.state === 'not_started')
-    .map((l) => `${l.feature} ${l.version} (${l.count ? plural(l.count, 'seat') : 'not counted'}) on ${dayIn(Date.parse(l.start), l.lineage?.tz)}`);
+    .map((l) => `${l.feature} ${l.version} (${l.count ? plural(l.count, 'seat') : 'uncounted'}) on ${dayIn(Date.parse(l.start), l.lineage?.tz)}`);
   const replace = Boolean(check.replaces);
   async function run() {
     await post('/v1/licenses', { file, replace });
-    return `Applied: licence ${id} of ${vendor} for tenant ${tenant}`;
+    return `Applied license ${id} from ${vendor} for tenant ${tenant}`;
   }
-  confirm(app, { id: 'apply', title: `Apply licence ${id}?`, yes: replace ? 'Replace the installed one' : 'Apply', danger: changes.some((c) => c.will.total < c.was.total), run },
-    facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Begins later': later.join('; '),
+  confirm(app, { id: 'apply', title: `Apply license ${id}?`, yes: replace ? 'Replace license' : 'Apply', danger: changes.some((c) => c.will.total < c.was.total), run },
+    facts({ Vendor: vendor, Customer: customer, Tenant: tenant, Issued: issued.slice(0, 10), 'Starts later': later.join('; '),
       Replaces: replace && `the file issued ${check.replaces?.issued.slice(0, 10)}` }),
-    table.el, !changes.length && h('p', { text: 'Today’s seats and their last days stay as they are.' }),
-    changes.some((c) => c.used > c.will.total) && h('p', { text: 'Seats in use beyond the new count stay until they are returned.' }));
+    table.el, !changes.length && h('p', { text: 'The current seat counts and expiry dates do not change.' }),
+    changes.some((c) => c.used > c.will.total) && h('p', { text: 'Leases above the new seat count remain valid until they are released.' }));
 }
 
 /** @param {App} app */
 export function dropZone(app) {
   const input = h('input', { type: 'file', id: 'licence-file', hidden: true });
   const wrong = h('p', { class: 'error', role: 'alert' });
-  const el = h('div', { class: 'drop' }, h('span', { class: 'muted', text: 'Drop a licence file here to see what it would change.' }),
+  const el = h('div', { class: 'drop' }, h('span', { class: 'muted', text: 'Drop a license file here to preview its changes.' }),
     button('Choose a file…', () => input.click()), input, wrong);
 
   /** @param {FileList | null | undefined} files */

@@ -30,24 +30,24 @@ function levelOf(status, tenant, line) {
 const columns = (app) => [
   { name: 'Feature', text: (l) => l.feature, detail: (l) => l.version },
   tenantColumn(app),
-  { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'not counted') },
-  { name: 'Last day', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
+  { name: 'Seats', kind: 'num', text: (l) => (l.count ? number(l.count) : 'uncounted') },
+  { name: 'Expires', kind: 'ends', text: (l) => lastDay(l.expiry, l.lineage?.tz), level: (l) => l.level },
   { name: 'State', level: (l) => l.level,
-    text: (l) => (l.level && l.state === 'valid' ? `ends ${howSoon(l.expiry, l.lineage?.tz ?? '', today(app.status))}` : words(l.state)) },
+    text: (l) => (l.level && l.state === 'valid' ? `expires ${howSoon(l.expiry, l.lineage?.tz ?? '', today(app.status))}` : words(l.state)) },
   { name: 'Starts', optional: true, text: (l) => l.start && dayIn(Date.parse(l.start), l.lineage?.tz) },
-  { name: 'Lifespan + grace', text: (l) => `${setting(l.lifespan_ms)} + ${setting(l.grace_ms)}` },
+  { name: 'TTL + grace', text: (l) => `${setting(l.lifespan_ms)} + ${setting(l.grace_ms)}` },
   { name: 'Serial', kind: 'name', text: (l) => l.serial },
-  { name: 'Licence', kind: 'name', text: (l) => l.licence.id },
+  { name: 'License', kind: 'name', text: (l) => l.licence.id },
   { name: 'Vendor', text: (l) => l.licence.vendor },
 ];
 
 /** @param {App} app @returns {View} */
 export function licences(app) {
-  const table = new Table('Licence lines', columns(app));
+  const table = new Table('License entries', columns(app));
   const count = h('span', { class: 'muted' });
-  const search = searchField('filter', 'Filter lines');
-  const filters = new Filters({ 'Filter licence lines': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/licenses', what: 'licences', ask: () => get('/v1/licenses', { tenant: app.tenant }), draw }, table.el);
+  const search = searchField('filter', 'Filter entries');
+  const filters = new Filters({ 'Filter license entries': search }, () => { app.address(filters.params()); list.load(); });
+  const list = reader(app, { call: 'GET /v1/licenses', what: 'licenses', ask: () => get('/v1/licenses', { tenant: app.tenant }), draw }, table.el);
   let ends = '';
 
   /** @param {Api.LicenseListResponse} answer */
@@ -56,12 +56,12 @@ export function licences(app) {
     const matching = lines.filter((l) => matches(search.value, l.feature, l.version, l.serial, l.licence.id, l.licence.vendor, l.tenant, l.state));
     table.set(matching.toSorted((a, b) => (a.expiry || 'never').localeCompare(b.expiry || 'never') || a.feature.localeCompare(b.feature)), SHOWN);
     const due = lines.filter((l) => l.level).length;
-    setText(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'line')} to renew`));
-    if (!matching.length) return lines.length ? 'No line is like that.' : NO_LICENCE;
-    return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more end later: filter to see them` : '';
+    setText(count, joined(licenses.length && `${number(licenses.length)} installed`, due && `${plural(due, 'entry', 'entries')} to renew`));
+    if (!matching.length) return lines.length ? 'No results.' : NO_LICENCE;
+    return matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '';
   }
   return {
-    parts: [card('Licences', app.may('GET /v1/licenses') && [count, filters.el], app.may('POST /v1/licenses') && dropZone(app), list.el)],
+    parts: [card('Licenses', app.may('GET /v1/licenses') && [count, filters.el], app.may('POST /v1/licenses') && dropZone(app), list.el)],
     every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),

@@ -42,8 +42,8 @@ export class Link {
     byId('banner').hidden = !wrong;
     if (state === 'lost') this.drawLost(frame, why);
     if (leaderless) {
-      setText(byId('news'), `No leader has answered since ${minute(this.leaderless)}. What is shown is this node’s own state and may be old; `
-        + 'no seat can be taken until a majority of nodes is back.');
+      setText(byId('news'), `The cluster has had no leader since ${minute(this.leaderless)}. This page shows this node’s local state, which may be stale. `
+        + 'Checkouts will fail until quorum is restored.');
     }
     this.drawAge();
   }
@@ -51,9 +51,9 @@ export class Link {
   /** @param {Frame | undefined} frame @param {string} [why] */
   drawLost(frame, why) {
     const others = (frame?.status.nodes ?? []).filter((n) => n.address && n.address !== location.host && n.role !== 'unreachable');
-    const news = h('span', null, why ? `${location.host}: ${why}.` : `${location.host} does not answer.`,
-      frame && ` What is shown is as it was at ${minute(this.heard)}.`, ' The page keeps trying.',
-      others.length > 0 && ` Other nodes${token.get() ? ' (sign in there anew)' : ''}: `,
+    const news = h('span', null, why ? `${location.host}: ${why}.` : `${location.host} is unreachable.`,
+      frame && ` Last updated at ${minute(this.heard)}.`, ' Retrying automatically.',
+      others.length > 0 && ` Other nodes${token.get() ? ' (you will need to sign in again)' : ''}: `,
       others.flatMap((n, i) => [i > 0 && ', ', h('a', { href: pageOf(n.address) || null, text: nodeName(n.id) })]));
     if (byId('news').textContent !== news.textContent) byId('news').replaceChildren(news); // screen readers announce every change to an alert
   }

@@ -37,7 +37,7 @@ function bar() {
     const late = Math.min(used, sum(pools, (p) => p.expiring));
     [used - late, late, kept].forEach((n, i) => { parts[i].style.width = `${(n / Math.max(total, used + kept, 1)) * 100}%`; });
     el.hidden = !pools.some(counted);
-    setAttr(el, 'aria-label', `${used} of ${total} in use, ${late} late, ${kept} reserved, ${sum(pools, free)} free`);
+    setAttr(el, 'aria-label', `${used} of ${total} in use, ${late} overdue, ${kept} reserved, ${sum(pools, free)} free`);
   }
   return { el, update };
 }
@@ -58,33 +58,36 @@ function summaryTiles(app) {
   const nodes = new Rows(chips, (n) => n.id, nodeChip);
   const share = bar();
   const denied = h('a', { href: '#denials?days=1&only=true', hidden: true });
-  const [leader, seats, state] = [tile('Leader', chips), tile('Seats free', share.el), tile('Anything wrong?', denied)];
+  const [leader, seats, state] = [tile('Leader', chips), tile('Available seats', share.el), tile('Alerts', denied)];
 
   function drawLeader({ status, stale } = app.frame) {
     const led = !stale && status.leader;
     const [all, up] = [status.nodes.length, status.nodes.filter((n) => n.role !== 'unreachable').length];
-    const answering = all === 1 ? 'the one node answers' : `${up < all ? `${up} of` : 'all'} ${all} nodes answer`;
-    leader.set(nodeName(led || ''), !led && 'bad', joined(answering, `epoch ${number(status.epoch)}`, `entry ${number(status.raft_index)}`));
+    const answering = all === 1 ? '1 node online' : `${up < all ? `${up} of` : 'all'} ${all} nodes online`;
+    leader.set(nodeName(led || ''), !led && 'bad', joined(answering, `epoch ${number(status.epoch)}`, `index ${number(status.raft_index)}`));
     nodes.set(status.nodes);
   }
 
   function drawSeats() {
     const pools = app.status.pools.filter(counted);
     const open = sum(pools, free);
-    const detail = joined(`of ${number(sum(pools, (p) => p.total))}`, `${number(sum(pools, (p) => p.in_use))} in use`, plural(app.status.leases, 'allocation'));
+    const detail = joined(`of ${number(sum(pools, (p) => p.total))}`, `${number(sum(pools, (p) => p.in_use))} in use`, plural(app.status.leases, 'lease'));
     if (pools.length) seats.set(number(open), !open && 'warn', detail);
-    else seats.set('–', false, app.status.pools.length ? 'No valid licence counts seats.' : NO_LICENCE);
+    else seats.set('–', false, app.status.pools.length ? 'No valid license has counted seats.' : NO_LICENCE);
     share.update(...pools);
   }
 
   function drawState() {
     const serious = app.findings.filter((f) => f.level !== 'note');
     const open = serious.filter((f) => !app.notes.of(f));
+    const critical = open.filter((f) => f.level === 'bad').length;
+    const warnings = open.length - critical;
+    const counts = [critical && `${number(critical)} critical`, warnings && plural(warnings, 'warning')].filter(Boolean).join(', ');
     // A disconnected page must not claim that there are no alerts.
-    if (app.link.state === 'lost') state.set('Not known', 'bad', 'This node does not answer; below is what it said last.');
-    else if (open.length) state.set(plural(open.length, 'thing'), open.some((f) => f.level === 'bad') ? 'bad' : 'warn', open[0].text);
-    else if (serious.length) state.set('Nothing new', 'ok', `${plural(serious.length, 'finding is', 'findings are')} put aside.`);
-    else state.set('No', 'ok', 'All nodes agree, seats are free, licences run.');
+    if (app.link.state === 'lost') state.set('Unknown', 'bad', 'This node is unreachable. The data below is from its last update.');
+    else if (open.length) state.set(counts, critical ? 'bad' : 'warn', open[0].text);
+    else if (serious.length) state.set('None active', 'ok', `${plural(serious.length, 'alert is', 'alerts are')} silenced.`);
+    else state.set('No alerts', 'ok', 'Nodes are healthy, seats are available and licenses are valid.');
   }
 
   async function load() {
@@ -104,7 +107,7 @@ const fullness = (p) => (counted(p) ? p.in_use / p.total : 0);
 function columns(app) {
   /** @param {Api.PoolStatus} p */
   const end = (p) => (endsOf(p).length ? ending(app.status, p, endsOf(p)[0])
-    : { level: '', date: p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'none valid now', text: p.expiry && 'renewed' });
+    : { level: '', date: p.total || p.expiry ? lastDay(p.expiry, p.tz) : 'no valid license', text: p.expiry && 'renewed' });
   const today = () => {
     const line = spark();
     return { el: line.el, update: (/** @type {Api.PoolStatus} */ p) => line.update(app.past.day(p)) };
@@ -112,17 +115,17 @@ function columns(app) {
   return [
     { name: 'Feature', by: 'feature', value: (p) => `${p.feature} ${p.version}`, text: (p) => p.feature, link: (p) => allocationsOf(app.status, p),
       detail: (p) => joined(p.version, multiTenant(app.status) && p.tenant, p.vendor) },
-    { name: 'Share in use', kind: 'wide', by: 'use', value: fullness, make: bar },
-    { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', not counted' : ` of ${number(p.total)}`) },
+    { name: 'Utilization', kind: 'wide', by: 'use', value: fullness, make: bar },
+    { name: 'In use', kind: 'num', by: 'seats', value: (p) => p.in_use, text: (p) => number(p.in_use) + (p.uncounted ? ', uncounted' : ` of ${number(p.total)}`) },
     { name: 'Free', kind: 'num strong', by: 'free', value: (p) => (p.uncounted ? Infinity : free(p)), text: (p) => (counted(p) ? number(free(p)) : ''),
       level: (p) => counted(p) && !free(p) && 'warn' },
-    { name: 'Late', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
+    { name: 'Overdue', kind: 'num', by: 'late', value: (p) => p.expiring, text: (p) => unlessZero(p.expiring) },
     { name: 'Queued', kind: 'num', by: 'queued', value: (p) => p.queued, text: (p) => unlessZero(p.queued) },
     { name: 'Reserved', kind: 'num', by: 'kept', value: (p) => p.reserved, text: (p) => unlessZero(p.reserved),
       hint: (p) => p.reserved_for.map((r) => `${r.seats} for ${r.who_type} ${r.who}`).join(', ') },
     { name: 'Today', kind: 'day', make: today },
-    { name: 'Last day', kind: 'ends', by: 'ends', value: (p) => end(p).date, text: (p) => end(p).date, level: (p) => end(p).level,
-      detail: (p) => end(p).text.replace(/^licence /, '') },
+    { name: 'Expires', kind: 'ends', by: 'ends', value: (p) => end(p).date, text: (p) => end(p).date, level: (p) => end(p).level,
+      detail: (p) => end(p).text.replace(/^license /, '') },
   ];
 }
 
@@ -133,8 +136,8 @@ export function overview(app) {
   const search = searchField('filter', 'Filter features');
   const filters = new Filters({ 'Filter features': search }, changed);
   // The row key includes the index, because two pools of one version can differ only in terms that the status omits.
-  const table = new Table('Seats for each feature', columns(app), { key: (p) => `${versionKey(p)}/${app.status.pools.indexOf(p)}`, sorted: changed });
-  const colours = legend({ used: 'in use', late: 'heartbeat late', kept: 'reserved', free: 'free' });
+  const table = new Table('Seats by feature', columns(app), { key: (p) => `${versionKey(p)}/${app.status.pools.indexOf(p)}`, sorted: changed });
+  const colours = legend({ used: 'in use', late: 'heartbeat overdue', kept: 'reserved', free: 'free' });
   const rest = h('p', { class: 'empty', role: 'status' });
   const plots = h('div', { class: 'plots' });
   const curves = new Rows(plots, versionKey, (/** @type {Api.PoolStatus} */ p) => {
@@ -142,7 +145,7 @@ export function overview(app) {
     return { el: curve.el, update: (q) => curve.update(app.past.day(q)) };
   });
   const source = h('span', { class: 'muted' });
-  const day = card('Over the day', source, plots, legend({ curve: 'seats in use', total: 'seats licensed' }));
+  const day = card('Recent usage', source, plots, legend({ curve: 'seats in use', total: 'seats licensed' }));
 
   let query = ''; // the applied filter; the field itself may be half typed when a frame arrives
 
@@ -157,8 +160,8 @@ export function overview(app) {
     const matching = pools.filter((p) => matches(query, p.feature, p.version, p.vendor, p.tenant));
     table.set(matching, SHOWN);
     colours.hidden = !matching.length;
-    if (matching.length) setText(rest, matching.length > SHOWN ? `${number(matching.length - SHOWN)} more: filter to see them` : '');
-    else setText(rest, pools.length ? `No feature has “${query}” in its name.` : NO_LICENCE);
+    if (matching.length) setText(rest, matching.length > SHOWN ? `${number(matching.length - SHOWN)} more not shown. Use the filter to find them.` : '');
+    else setText(rest, pools.length ? `No results for “${query}”.` : NO_LICENCE);
     // Chart the most heavily used pools, but order them by name so that a chart does not move while someone reads it.
     const fullest = new Set(matching.filter((p) => p.total > 0).toSorted((a, b) => fullness(b) - fullness(a) || b.in_use - a.in_use).slice(0, PLOTS));
     curves.set(matching.filter((p) => fullest.has(p)));

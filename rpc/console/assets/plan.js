@@ -9,7 +9,7 @@ import { meter } from './chart.js';
 /** @import { App } from './app.js' */
 /** @import { Filter } from './usage.js' */
 
-const TITLE = 'How many seats are enough?';
+const TITLE = 'Capacity planning';
 const MAX_COUNTS = 32;
 
 /** countsOf parses seat counts such as "6..14" or "5, 10, 20". It returns null if the text is invalid. @param {string} text */
@@ -29,34 +29,34 @@ function result(feature, { outcomes, licensed, recommended, recorded, requests, 
   const worst = Math.max(...outcomes.map((o) => o.refused));
   const priced = () => outcomes.some((o) => o.cost);
   /** @type {Table<Api.PlanOutcome>} */
-  const table = new Table('What each number of seats comes to', [
+  const table = new Table('Results by seat count', [
     { name: 'Seats', text: (o) => number(o.seats), level: (o) => o.seats === recommended && 'ok',
-      detail: (o) => joined(o.seats === licensed && 'licensed', o.seats === recommended && 'enough') },
-    { name: 'Share refused', kind: 'wide', make: () => meter((o) => o.refused / worst) },
-    { name: 'Refused', kind: 'num', text: (o) => number(o.refused), detail: (o) => `(${decimal(o.refused_percent)} %)` },
-    { name: 'People refused', kind: 'num', text: (o) => number(o.people_refused) },
+      detail: (o) => joined(o.seats === licensed && 'licensed', o.seats === recommended && 'recommended') },
+    { name: 'Relative denials', kind: 'wide', make: () => meter((o) => o.refused / worst) },
+    { name: 'Denied', kind: 'num', text: (o) => number(o.refused), detail: (o) => `(${decimal(o.refused_percent)} %)` },
+    { name: 'Users denied', kind: 'num', text: (o) => number(o.people_refused) },
     { name: 'Hours waited', kind: 'num', text: (o) => decimal(o.hours_waited) },
-    { name: 'Seat hours unused', kind: 'num', text: (o) => number(Math.round(o.seat_hours_unused)) },
+    { name: 'Unused seat hours', kind: 'num', text: (o) => number(Math.round(o.seat_hours_unused)) },
     { name: 'Cost', kind: 'num', shown: priced, text: (o) => number(o.cost) },
-    { name: 'Change', kind: 'num', shown: priced, text: (o) => signed(o.cost_change) },
+    { name: 'Cost change', kind: 'num', shown: priced, text: (o) => signed(o.cost_change) },
   ]);
   table.set(outcomes);
-  const verdict = recommended ? `${plural(recommended, 'seat keeps', 'seats keep')} refusals below 1 %` : 'no number of seats keeps refusals below 1 %';
-  const basis = `${plural(requests, 'request')} of ${plural(people, 'person', 'people')} from ${when(from)} to ${when(to)}; ${number(recorded?.refused ?? 0)} really found no seat.`;
+  const verdict = recommended ? `${plural(recommended, 'seat keeps', 'seats keep')} denials below 1 %` : 'no seat count keeps denials below 1 %';
+  const basis = `Based on ${plural(requests, 'request')} by ${plural(people, 'user')} from ${when(from)} to ${when(to)}. Actual denials: ${number(recorded?.refused ?? 0)}.`;
   return [h('p', { class: 'verdict', text: `${feature}: ${verdict}; ${number(licensed)} licensed.` }), table.el, h('p', { class: 'empty', text: [basis, ...notes].join(' ') })];
 }
 
 /** @param {App} app @param {() => Filter} filter */
 export function plan(app, filter) {
-  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.deniedMessage('plans') })), update() {} };
-  const feature = choice('plan-feature', { '': 'Choose one' });
+  if (!app.may('POST /v1/plan')) return { el: card(TITLE, null, h('p', { class: 'empty', text: app.deniedMessage('capacity plans') })), update() {} };
+  const feature = choice('plan-feature', { '': 'Select a feature' });
   feature.required = true;
-  const seats = h('input', { id: 'plan-seats', placeholder: 'such as 6..14', autocomplete: 'off' });
-  seats.addEventListener('input', () => seats.setCustomValidity(countsOf(seats.value) ? '' : `Write 6..14 or 5, 10, 20: up to ${MAX_COUNTS} numbers.`));
+  const seats = h('input', { id: 'plan-seats', placeholder: 'e.g. 6..14', autocomplete: 'off' });
+  seats.addEventListener('input', () => seats.setCustomValidity(countsOf(seats.value) ? '' : `Enter a range (6..14) or a list (5, 10, 20) of at most ${MAX_COUNTS} seat counts.`));
   const price = h('input', { id: 'plan-price', type: 'number', min: 0, step: 'any', placeholder: 'optional' });
-  const start = h('button', { type: 'submit', class: 'main', text: 'Replay' });
-  const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Seats to try', seats), labelled('Price of a seat', price), start);
-  const progress = h('p', { class: 'empty', role: 'status', text: 'Replays all requests of the period chosen above with other numbers of seats.' });
+  const start = h('button', { type: 'submit', class: 'main', text: 'Simulate' });
+  const form = h('form', { class: 'filters' }, labelled('Feature', feature), labelled('Seat counts', seats), labelled('Price per seat', price), start);
+  const progress = h('p', { class: 'empty', role: 'status', text: 'Replays the checkout requests of the selected period against different seat counts.' });
   const shown = h('div', { 'aria-live': 'polite' });
   const nameOf = (/** @type {Api.PoolStatus} */ p) => (multiTenant(app.status) ? featureKey(p) : p.feature);
 
@@ -67,17 +67,17 @@ export function plan(app, filter) {
     const request = { tenant: pool?.tenant, feature: pool?.feature ?? name, from, to, seats: countsOf(seats.value) ?? [], price: Number(price.value) };
     let answer;
     do { // each call waits up to a second; repeating the same request continues the computation
-      setText(progress, `Replaying… ${answer ? `${answer.replayed} done` : ''}`);
+      setText(progress, `Simulating… ${answer ? `${answer.replayed} done` : ''}`);
       answer = await post('/v1/plan', request);
     } while (!answer.done);
-    setText(progress, [!answer.requests && `Nobody asked for ${name} in this period.`, answer.truncated && GAP].filter(Boolean).join(' '));
+    setText(progress, [!answer.requests && `No requests for ${name} in this period.`, answer.truncated && GAP].filter(Boolean).join(' '));
     if (answer.requests) shown.append(...result(name, answer));
   }
   form.addEventListener('submit', async (e) => {
     e.preventDefault();
     start.disabled = true;
     shown.replaceChildren();
-    await replay().catch((err) => setText(progress, `No plan: ${app.explain(err)}`));
+    await replay().catch((err) => setText(progress, `Simulation failed: ${app.explain(err)}`));
     start.disabled = false;
   });
   return { el: card(TITLE, null, form, shown, progress), update: () => setOptions(feature, app.status.pools.filter(counted).map(nameOf)) };

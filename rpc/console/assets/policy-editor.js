@@ -25,14 +25,14 @@ function difference(before, after) {
   /** @param {string} word @param {string} level @param {string[]} lines */
   const listed = (word, level, lines) => lines.map((text) => h('li', { 'data-level': level }, h('span', { class: 'level', text: word }), h('span', { text })));
   const items = [...listed('removed', 'bad', [...was].filter((x) => !will.has(x))), ...listed('added', 'ok', [...will].filter((x) => !was.has(x)))];
-  return items.length ? h('ul', { class: 'checked', tabindex: '0' }, items) : h('p', { text: 'No rule or group is added or removed.' });
+  return items.length ? h('ul', { class: 'checked', tabindex: '0' }, items) : h('p', { text: 'No rules or groups are added or removed.' });
 }
 
 export class PolicyEditor {
   text = h('textarea', { id: 'policy-text', spellcheck: 'false', autocapitalize: 'off', wrap: 'off', rows: 18 });
   summary = h('p', { id: 'policy-check', role: 'status' });
   findings = h('ul', { class: 'checked' });
-  apply = button('Apply…', () => this.review().catch((err) => setText(this.summary, `That failed: ${this.app.explain(err)}`)), 'main');
+  apply = button('Apply…', () => this.review().catch((err) => setText(this.summary, `Request failed: ${this.app.explain(err)}`)), 'main');
   /** @type {Api.Policy | null | undefined} the parsed policy, once it has passed validation */
   checked;
   opened = { text: '', version: '' };
@@ -40,8 +40,8 @@ export class PolicyEditor {
   /** @param {App} app */
   constructor(app) {
     this.app = app;
-    this.el = card(`Edit the policy of tenant ${app.oneTenant}`, [button('Discard', () => this.close()), this.apply],
-      h('div', { class: 'editor' }, labelled('YAML; comments are not kept', this.text), h('div', null, this.summary, this.findings)));
+    this.el = card(`Edit policy for tenant ${app.oneTenant}`, [button('Discard', () => this.close()), this.apply],
+      h('div', { class: 'editor' }, labelled('YAML (comments are not saved)', this.text), h('div', null, this.summary, this.findings)));
     this.el.hidden = true;
     let typing = 0;
     this.text.addEventListener('input', () => {
@@ -54,10 +54,10 @@ export class PolicyEditor {
 
   async open() {
     if (this.el.hidden) {
-      const answer = await get('/v1/policy', { tenant: this.app.oneTenant, with_text: true }).catch((err) => report(`That failed: ${this.app.explain(err)}`));
+      const answer = await get('/v1/policy', { tenant: this.app.oneTenant, with_text: true }).catch((err) => report(`Request failed: ${this.app.explain(err)}`));
       if (!answer?.policy) return;
       if (answer.text === undefined) {
-        report('The leader runs an older release: until it is upgraded, use seatkeeper policy apply');
+        report('The leader runs an older release. Until it is upgraded, change the policy with: seatkeeper policy apply');
         return;
       }
       this.text.value = answer.text + (statements(answer.policy).size ? '' : EXAMPLE);
@@ -79,15 +79,15 @@ export class PolicyEditor {
     const answer = await post('/v1/policy/check', { tenant: this.app.oneTenant, text }).catch((err) => this.app.explain(err));
     if (text !== this.text.value) return; // the text has changed, so a newer check is coming
     if (typeof answer === 'string') {
-      setText(this.summary, `Not checked: ${answer}`);
+      setText(this.summary, `Could not validate the policy: ${answer}`);
       this.findings.replaceChildren(h('li', null, button('Retry', () => this.check())));
       return;
     }
     const [errors, warnings, fine] = SEVERITIES.map((severity) => answer.findings.filter((f) => f.severity === severity));
     this.checked = errors.length ? null : answer.policy;
     this.apply.disabled = !this.checked;
-    if (errors.length) setText(this.summary, `It would be refused: ${plural(errors.length, 'error')}.`);
-    else setText(this.summary, `It can be applied${warnings.length ? `, with ${plural(warnings.length, 'warning')}` : ''}.`);
+    if (errors.length) setText(this.summary, `The policy is invalid: ${plural(errors.length, 'error')}.`);
+    else setText(this.summary, `The policy is valid${warnings.length ? `, with ${plural(warnings.length, 'warning')}` : ''}.`);
     this.findings.replaceChildren(...[...errors, ...warnings, ...fine].slice(0, LISTED).map((f) => this.item(f)));
   }
 
@@ -116,10 +116,10 @@ export class PolicyEditor {
     const run = async () => {
       const { version, unchanged } = await post('/v1/policy', { tenant, policy, expected_version: current?.version });
       this.close();
-      return unchanged ? 'The policy says this already' : `Applied: version ${version} of the policy of tenant ${tenant}`;
+      return unchanged ? 'The policy is unchanged' : `Applied policy version ${version} to tenant ${tenant}`;
     };
-    confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Go on editing', danger: conflict, run },
-      conflict && h('p', { class: 'error', text: 'Somebody else has changed the policy since you began. Yours replaces theirs, as listed here.' }),
+    confirm(app, { id: 'apply', title: `Apply this policy to tenant ${tenant}?`, yes: 'Apply', no: 'Keep editing', danger: conflict, run },
+      conflict && h('p', { class: 'error', text: 'Someone else changed the policy while you were editing. Applying yours overwrites their changes, as shown below.' }),
       difference(current, policy));
   }
 }

@@ -17,13 +17,13 @@ export function policy(app) {
   const rules = new Table('Rules', [
     { name: 'Rule', text: (r) => words(r.kind) },
     { name: 'Feature', kind: 'text', text: features },
-    { name: 'For', kind: 'text', text: whom },
+    { name: 'Applies to', kind: 'text', text: whom },
     { name: 'Value', kind: 'text', text: amount },
   ]);
   /** @type {Table<Api.PolicyGroup>} */
   const groups = new Table('Groups', [
     { name: 'Group', text: (g) => g.name + ofVendor(g) },
-    { name: 'Of', text: (g) => (g.hosts ? 'hosts' : 'users') },
+    { name: 'Type', text: (g) => (g.hosts ? 'hosts' : 'users') },
     { name: 'Priority', optional: true, text: (g) => unlessZero(g.priority) },
     { name: 'Members', kind: 'text', text: (g) => g.members.join(', ') },
   ]);
@@ -41,9 +41,9 @@ export function policy(app) {
     groupCard.hidden = !p.groups.length;
     setText(whose, joined(`tenant ${app.oneTenant}`, Number(p.version) && `version ${p.version}`));
     return [
-      !p.rules.length && 'No rule: everybody may use all there is.',
-      Math.max(p.rules.length, p.groups.length) > SHOWN && `These are the first ${SHOWN}. All of them: seatkeeper policy show.`,
-      multiTenant(app.status, [p]) && 'Each tenant has its own policy: choose another in the header.',
+      !p.rules.length && 'No rules are defined, so all users can check out all features.',
+      Math.max(p.rules.length, p.groups.length) > SHOWN && `Showing the first ${SHOWN}. To see all, run: seatkeeper policy show.`,
+      multiTenant(app.status, [p]) && 'Each tenant has its own policy. Select another tenant in the header.',
     ].filter(Boolean).join(' ');
   }
   return {

@@ -75,10 +75,10 @@ export function ending(status, p, end) {
   const left = Date.parse(end.at) - at;
   const grace = Date.parse(end.grace_end) - at;
   const part = counted(p) && end.seats < p.total;
-  const what = part ? `${number(end.seats)} of ${number(p.total)} seats` : 'licence';
-  if (left <= 0 && grace > 0) return { date, level: grace < URGENT ? 'bad' : 'warn', text: `${what} in grace until ${lastDay(end.grace_end, end.tz)}` };
-  if (left <= 0) return { date, level: 'bad', text: 'licence expired' };
-  const text = `${what} ${part && end.seats > 1 ? 'end' : 'ends'} ${howSoon(end.at, end.tz, at)}`;
+  const what = part ? `${number(end.seats)} of ${number(p.total)} seats` : 'license';
+  if (left <= 0 && grace > 0) return { date, level: grace < URGENT ? 'bad' : 'warn', text: `${what} in grace period until ${lastDay(end.grace_end, end.tz)}` };
+  if (left <= 0) return { date, level: 'bad', text: 'license expired' };
+  const text = `${what} ${part && end.seats > 1 ? 'expire' : 'expires'} ${howSoon(end.at, end.tz, at)}`;
   if (left >= SOON) return { date, level: '', text: part ? what : '' };
   return { date, level: left < URGENT ? 'bad' : 'warn', text };
 }

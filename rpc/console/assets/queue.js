@@ -31,14 +31,14 @@ function waiters(app) {
     { name: 'Job', kind: 'name', optional: true, text: (p) => p.books || p.booking },
     { name: 'Priority', optional: true, text: (p) => unlessZero(p.priority) },
     { name: 'Since', text: (p) => when(p.since) },
-    { name: 'Gives up in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
+    { name: 'Times out in', text: (p) => (p.books ? '' : span(p.remaining_ms)) }, // only the scheduler knows a booking's timeout
     actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), offered: (p) => Boolean(p.books),
       label: (p) => `Cancel booking ${p.books}`, run: (p) => cancelWaiting(app, p) }),
   ], { key: (p) => p.ticket });
   /** @param {Api.QueueListResponse} answer */
   function draw(answer) {
     table.set(answer.places);
-    return answer.places.length ? answer.next_page_token && 'More wait: seatkeeper queue lists them.' : 'Nobody waits.';
+    return answer.places.length ? answer.next_page_token && 'More requests are queued. To see all, run: seatkeeper queue' : 'The queue is empty.';
   }
   return reader(app, { call: 'GET /v1/queue', what: 'the queue', ask: () => get('/v1/queue', firstPage(app)), draw }, table.el);
 }
@@ -50,21 +50,21 @@ function waiters(app) {
 function cancel(app, b, seats, effect) {
   async function run() {
     await call('DELETE', `/v1/bookings/${encodeURIComponent(b.id)}`, { tenant: b.tenant });
-    return `Cancelled: booking ${b.id}`;
+    return `Canceled booking ${b.id}`;
   }
-  confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel the booking', no: 'Keep it', danger: true, run },
+  confirm(app, { id: 'cancel', title: 'Cancel this booking?', yes: 'Cancel booking', no: 'Keep booking', danger: true, run },
     facts({ Job: b.id, Tenant: multiTenant(app.status, [b]) && b.tenant, ...seats, User: b.user }),
     h('p', { class: 'muted', text: effect }));
 }
 
 /** @param {App} app @param {Api.Booking} b */
 function cancelBooked(app, b) {
-  cancel(app, b, { Booked: items(b), Taken: taken(b) }, 'Seats that the job has not taken are free at once. It keeps those that it holds.');
+  cancel(app, b, { Booked: items(b), 'Checked out': taken(b) }, 'Booked seats that the job has not checked out are released immediately. The job keeps the seats it has already checked out.');
 }
 
 /** @param {App} app @param {Api.QueuePlace} p */
 function cancelWaiting(app, p) {
-  cancel(app, { ...p, id: p.books }, { 'Waits for': items(p) }, 'The job loses its place in the queue. Its scheduler may ask again.');
+  cancel(app, { ...p, id: p.books }, { 'Waiting for': items(p) }, 'The job loses its place in the queue. Its scheduler may request the booking again.');
 }
 
 /** @param {App} app */
@@ -74,19 +74,19 @@ function bookings(app) {
     { name: 'Feature', text: items },
     tenantColumn(app),
     { name: 'Job', kind: 'name', text: (b) => b.id },
-    { name: 'Taken', text: taken },
+    { name: 'Checked out', text: taken },
     { name: 'User', kind: 'name', optional: true, text: (b) => b.user },
     { name: 'Host', kind: 'name', optional: true, text: (b) => b.host },
     { name: 'Project', kind: 'name', optional: true, text: (b) => b.project },
-    { name: 'By', kind: 'name', optional: true, text: (b) => b.by },
+    { name: 'Booked by', kind: 'name', optional: true, text: (b) => b.by },
     { name: 'Since', text: (b) => when(b.since) },
-    { name: 'Ends in', text: (b) => span(Number(b.remaining_ms)) },
+    { name: 'Expires in', text: (b) => span(Number(b.remaining_ms)) },
     actionColumn('Cancel…', { shown: () => app.may('DELETE /v1/bookings'), label: (b) => `Cancel booking ${b.id}`, run: (b) => cancelBooked(app, b) }),
   ], { key: (b) => `${b.tenant}/${b.id}` });
   /** @param {Api.BookingListResponse} answer */
   function draw(answer) {
     table.set(answer.bookings);
-    return answer.bookings.length ? answer.next_page_token && 'More is booked: seatkeeper booking list' : 'Nothing is booked.';
+    return answer.bookings.length ? answer.next_page_token && 'There are more bookings. To see all, run: seatkeeper booking list' : 'No bookings.';
   }
   return reader(app, { call: 'GET /v1/bookings', what: 'bookings', ask: () => get('/v1/bookings', firstPage(app)), draw }, table.el);
 }

@@ -33,7 +33,7 @@ export function reader(app, { call, what, ask, draw }, ...parts) {
       answer = await ask();
     } catch (err) {
       body.hidden = address !== shown.address; // do not show the previous search's rows as results of a new search
-      remark(`${body.hidden ? 'Not shown now' : `As it was at ${minute(shown.at)}`}: ${app.explain(err)}`, true);
+      remark(`${body.hidden ? 'Could not load the data' : `Refresh failed (last updated at ${minute(shown.at)})`}: ${app.explain(err)}`, true);
       return;
     } finally {
       setAttr(body, 'aria-busy', false);

@@ -2,7 +2,7 @@
 import { joined, number, plural, setting, words } from './format.js';
 
 /** @param {Api.PolicyRule} r */
-export const whom = (r) => (r.who_type ? `${words(r.who_type)} ${r.who}` : 'everybody') + (r.per && `, each ${r.per}`);
+export const whom = (r) => (r.who_type ? `${words(r.who_type)} ${r.who}` : 'everyone') + (r.per && `, per ${r.per}`);
 
 /** @param {{vendor: string}} part */
 export const ofVendor = ({ vendor }) => vendor && ` of vendor ${vendor}`;
@@ -16,7 +16,7 @@ const SEAT_RULES = new Set(['max', 'reserve', 'max_overdraft', 'soft_limit', 'bo
 export function amount(r) {
   const time = Number(r.time_ms) ? setting(Number(r.time_ms)) : '';
   if (r.kind === 'max_borrow_hours') return `${number(r.seats)} h`;
-  if (r.kind === 'profile') return `lifespan ${time || '–'}, grace ${setting(Number(r.grace_ms))}`;
+  if (r.kind === 'profile') return `TTL ${time || '–'}, grace ${setting(Number(r.grace_ms))}`;
   return r.seats || SEAT_RULES.has(r.kind) ? plural(r.seats, 'seat') : time;
 }
 
@@ -28,8 +28,8 @@ export function amount(r) {
 export function statements(policy) {
   if (!policy) return new Set();
   return new Set([
-    ...(policy.ignore_case ? ['names are compared without case'] : []),
-    ...policy.ignore_case_of.map((vendor) => `names of vendor ${vendor} are compared without case`),
+    ...(policy.ignore_case ? ['names are case-insensitive'] : []),
+    ...policy.ignore_case_of.map((vendor) => `names are case-insensitive for vendor ${vendor}`),
     ...policy.groups.flatMap((g) => {
       const name = `${g.hosts ? 'host group' : 'group'} ${g.name}${ofVendor(g)}`;
       return [joined(name, g.priority && `priority ${g.priority}`), ...g.members.map((member) => `${member} in ${name}`)];

@@ -7,7 +7,7 @@ const PENDING = 'seatkeeper-signin';
 const redirect = `${location.origin}/ui/`;
 
 /** @param {unknown} err */
-const failure = (err) => `You are not signed in: ${err instanceof Error ? err.message : err}.`;
+const failure = (err) => `Sign-in failed: ${err instanceof Error ? err.message : err}.`;
 
 async function goToProvider() {
   const { url, state, verifier } = await post('/v1/signin/start', { redirect_uri: redirect });
@@ -23,8 +23,8 @@ async function finishSignIn() {
   const pending = JSON.parse(sessionStorage.getItem(PENDING) ?? '{}');
   sessionStorage.removeItem(PENDING);
   history.replaceState(null, '', pending.page ?? redirect);
-  if (pending.state !== answer.get('state')) throw new Error('this sign-in did not begin in this tab; try again');
-  if (answer.has('error')) throw new Error(`the provider says ${answer.get('error_description') || answer.get('error')}`);
+  if (pending.state !== answer.get('state')) throw new Error('this sign-in was not started in this tab; try again');
+  if (answer.has('error')) throw new Error(`the identity provider reported: ${answer.get('error_description') || answer.get('error')}`);
   const { secret } = await post('/v1/signin/finish', { redirect_uri: redirect, code: answer.get('code') ?? '', verifier: pending.verifier });
   token.set(secret);
 }
@@ -49,8 +49,8 @@ export async function signOut() {
  * @param {number} status
  */
 const advice = (message, status) => (status === 403
-  ? `This token may not look here: ${message}. Use one with the role viewer or operator; whoami shows what a token may do: seatkeeper token whoami.`
-  : `The token was refused: ${message}. Paste the whole token, as it was shown when it was made (skt_…), or ask an admin for another one: seatkeeper token create --role viewer.`);
+  ? `This access token cannot view the dashboard: ${message}. Use one with the viewer or operator role. To check a token’s role, run: seatkeeper token whoami.`
+  : `The access token was rejected: ${message}. Paste the complete token (skt_…), or ask an administrator to create a new one with: seatkeeper token create --role viewer.`);
 
 /**
  * signIn creates the dialog that is shown when the server requires an access token.
@@ -59,15 +59,15 @@ const advice = (message, status) => (status === 403
 export function signIn(enter) {
   const field = h('input', {
     type: 'password', id: 'token', autocomplete: 'current-password', required: true, spellcheck: 'false',
-    pattern: '\\s*[ -~]+\\s*', title: 'A token begins with skt_', // an HTTP header can carry only ASCII
+    pattern: '\\s*[ -~]+\\s*', title: 'An access token starts with skt_', // an HTTP header can carry only ASCII
   });
   const wrong = h('p', { class: 'error', role: 'alert' });
   const submit = h('button', { type: 'submit', class: 'main', text: 'Sign in' });
   const asPerson = h('button', { type: 'button', id: 'provider', class: 'main' });
-  const offer = h('p', { class: 'muted', text: 'This cluster asks for a token: one with the role viewer shows, one with the role operator may also make changes.' });
+  const offer = h('p', { class: 'muted', text: 'This cluster requires an access token. The viewer role has read-only access, and the operator role can also make changes.' });
   const form = h('form', { method: 'dialog' }, h('h2', { id: 'door-title', text: 'Sign in' }), offer,
-    h('input', { type: 'text', autocomplete: 'username', value: 'seatkeeper', hidden: true }), h('label', { for: 'token' }, h('span', { text: 'Token' }), field), wrong,
-    h('p', { class: 'muted', text: 'This browser remembers the sign-in. On a shared computer, sign out when you are done.' }),
+    h('input', { type: 'text', autocomplete: 'username', value: 'seatkeeper', hidden: true }), h('label', { for: 'token' }, h('span', { text: 'Access token' }), field), wrong,
+    h('p', { class: 'muted', text: 'You will stay signed in on this browser. On a shared computer, sign out when you are done.' }),
     h('div', { class: 'buttons' }, submit));
   const el = h('dialog', { id: 'door', 'aria-labelledby': 'door-title' }, form);
   el.addEventListener('cancel', (e) => e.preventDefault()); // the page is empty until the user signs in
@@ -87,10 +87,10 @@ export function signIn(enter) {
       if (provider) {
         setText(asPerson, `Sign in with ${provider}`);
         offer.replaceChildren(asPerson);
-        setText(submit, 'Sign in with the token');
+        setText(submit, 'Sign in with access token');
         submit.classList.remove('main');
       }
-      const refused = provider && status === 401 ? 'Your sign-in has ended, or the token is not valid. Sign in again.' : advice(message, status);
+      const refused = provider && status === 401 ? 'Your session has expired or the access token is invalid. Sign in again.' : advice(message, status);
       setText(wrong, failed || (message && refused));
       if (!el.open) el.showModal();
       (provider ? asPerson : field).focus();

@@ -132,7 +132,7 @@ export class Stream {
         this.heard = Date.now();
         if (!once && this.windows.crowded()) return;
       }
-      if (!once) throw new Error('the stream has ended');
+      if (!once) throw new Error('the stream was closed');
     } finally {
       clearTimeout(opening);
       over.abort();
@@ -145,7 +145,7 @@ export class Stream {
     try {
       if (data) this.on.frame(JSON.parse(data));
     } catch (err) { reportError(err); } // this is a bug in the page, not a connection failure
-    if (event.startsWith('event: full')) throw new Problem(503, { message: 'this node has too many dashboards open; close one, or open another node’s' });
+    if (event.startsWith('event: full')) throw new Problem(503, { message: 'this node has too many dashboards open; close one, or use another node' });
     this.failures = 0;
     this.on.state('live');
   }

@@ -19,7 +19,7 @@ const isBorrowed = (l) => ['borrowed', 'quarantined'].includes(l.state);
 /** @param {Api.LeaseEntry} l */
 const staysInUse = (l) => `stays in use until ${when(l.until)}, because its borrower may be offline`;
 
-const FOREIGN = 'in use at the foreign server';
+const FOREIGN = 'in use on the third-party license server';
 
 /** lingers describes a revoked lease whose seats stay in use for another linger_ms. @param {Api.LeaseEntry} l */
 const lingers = (l) => `in use for another ${span(l.linger_ms ?? 0)}, as its license requires`;
@@ -37,13 +37,13 @@ const mayLinger = (app, l) => app.status.pools.some((p) => p.tenant === l.tenant
  * @param {App} app @param {Api.LeaseEntry} l
  */
 function outcome(app, l) {
-  if (isBorrowed(l)) return `It ${staysInUse(l)}.`;
-  if (mirrorOf(l.instance_id)) return `It stays ${FOREIGN}, and mirror ${mirrorOf(l.instance_id)} will list it again. Take it back there.`;
-  const soon = mayLinger(app, l) ? 'when the linger and minimum checkout times of the license have passed' : 'at once';
-  const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} free ${soon}.`;
-  if (!l.sharers) return `${free} The program learns of it at its next heartbeat and goes on until then.`;
-  const shared = l.count === 1 ? 'this seat, and all lose it' : 'these seats, and all lose them';
-  return `${number(l.sharers + 1)} sessions share ${shared}. ${free} The programs learn of it at their next heartbeat and go on until then.`;
+  if (isBorrowed(l)) return `The seat ${staysInUse(l)}.`;
+  if (mirrorOf(l.instance_id)) return `The seat stays ${FOREIGN}, and mirror ${mirrorOf(l.instance_id)} will list it again. Revoke it on that server instead.`;
+  const soon = mayLinger(app, l) ? 'when the linger and minimum checkout times of the license have passed' : 'immediately';
+  const free = `${l.count === 1 ? 'The seat is' : 'The seats are'} freed ${soon}.`;
+  if (!l.sharers) return `${free} The application keeps running until its next heartbeat, when it is notified.`;
+  const shared = l.count === 1 ? 'this seat, and all of them will lose it' : 'these seats, and all of them will lose them';
+  return `${number(l.sharers + 1)} sessions share ${shared}. ${free} Each application keeps running until its next heartbeat, when it is notified.`;
 }
 
 /** @param {App} app @param {Api.LeaseEntry} l */
@@ -51,19 +51,19 @@ export function revokeLease(app, l) {
   const who = l.user || 'the holder';
   async function run() {
     const { killed: [killed] } = await post('/v1/kill', { lease_ids: [l.id], handles: [l.handle], tenant: l.tenant });
-    if (!killed) return 'It had ended already';
-    if (mirrorOf(killed.instance_id)) return `${l.feature} of ${who} stays ${FOREIGN}`;
-    if (killed.linger_ms) return `Taken back: ${l.feature} from ${who} stays ${lingers(killed)}`;
-    return isBorrowed(killed) ? `Revoked: ${l.feature} of ${who} ${staysInUse(killed)}` : `Taken back: ${l.feature} from ${who}`;
+    if (!killed) return 'The lease had already expired or been released';
+    if (mirrorOf(killed.instance_id)) return `${l.feature} held by ${who} stays ${FOREIGN}`;
+    if (killed.linger_ms) return `Revoked ${l.feature} from ${who}. The seat stays ${lingers(killed)}`;
+    return isBorrowed(killed) ? `Revoked ${l.feature} from ${who}. The seat ${staysInUse(killed)}` : `Revoked ${l.feature} from ${who}`;
   }
-  const title = `Take ${l.count === 1 ? 'this seat' : `these ${number(l.count)} seats`} back?`;
-  const dialog = confirm(app, { id: 'kill', title, yes: `Take back from ${who}`, no: 'Keep it', danger: true, run },
+  const title = `Revoke this lease${l.count === 1 ? '' : ` of ${number(l.count)} seats`}?`;
+  const dialog = confirm(app, { id: 'kill', title, yes: `Revoke from ${who}`, no: 'Cancel', danger: true, run },
     facts({ Feature: `${l.feature} ${l.version}`, Tenant: multiTenant(app.status, [l]) && l.tenant, Seats: `${number(l.count)} (number ${seats(l.seats)})`,
       User: l.user, Host: l.host, Display: l.display, State: l.state, Since: when(l.since), Handle: String(l.handle) }),
     h('p', { class: 'muted', text: outcome(app, l) }),
-    l.user && button(`All seats of ${l.user}…`, () => {
+    l.user && button(`Revoke all leases of ${l.user}…`, () => {
       dialog.close();
-      revokeAll(app, l).catch((err) => report(`That failed: ${app.explain(err)}`));
+      revokeAll(app, l).catch((err) => report(`Request failed: ${app.explain(err)}`));
     }, 'other'));
 }
 
@@ -73,9 +73,9 @@ export function revokeLease(app, l) {
  * @param {Api.LeaseEntry} l @param {number} taken
  */
 function whyInUse(l, taken) {
-  if (isBorrowed(l)) return `in use until ${when(l.until)}: borrowed`;
+  if (isBorrowed(l)) return `in use until ${when(l.until)} (borrowed)`;
   if (l.linger_ms) return lingers(l);
-  return mirrorOf(l.instance_id) ? FOREIGN : taken <= l.sharers && 'in use: others share it';
+  return mirrorOf(l.instance_id) ? FOREIGN : taken <= l.sharers && 'in use by other sessions';
 }
 
 /** charges groups the leases that share the same seats. @param {Api.LeaseEntry[]} leases */
@@ -90,7 +90,7 @@ function charges(leases) {
 function summary(leases) {
   const all = charges(leases);
   const kept = sum(all, (c) => (c.stays ? c.count : 0));
-  return `${plural(leases.length, 'allocation')}, ${plural(sum(all, (c) => c.count) - kept, 'seat')} free at once${kept ? `, ${number(kept)} still in use` : ''}`;
+  return `${plural(leases.length, 'lease')}, ${plural(sum(all, (c) => c.count) - kept, 'seat')} freed immediately${kept ? `, ${number(kept)} still in use` : ''}`;
 }
 
 /**
@@ -100,17 +100,17 @@ function summary(leases) {
 async function revokeAll(app, { user, tenant }) {
   const { killed: listed } = await post('/v1/kill', { user, tenant, dry_run: true });
   if (!listed.length) {
-    report(`${user} holds no seat any more`);
+    report(`${user} no longer holds any leases`);
     return;
   }
   const rows = charges(listed);
   /** @type {Table<typeof rows[0]>} */
-  const table = new Table('What is taken back', [
+  const table = new Table('Leases to revoke', [
     { name: 'Feature', text: (c) => c.lease.feature, detail: (c) => c.lease.version },
     { name: 'Host', kind: 'text', text: (c) => c.lease.host },
     { name: 'Sessions', kind: 'num', text: (c) => number(c.sessions) },
     { name: 'Seats', kind: 'num', text: (c) => number(c.count) },
-    { name: 'Afterwards', kind: 'text', text: (c) => c.stays || 'free' },
+    { name: 'Result', kind: 'text', text: (c) => c.stays || 'freed' },
   ]);
   table.set(rows, LISTED);
   async function run() {
@@ -118,9 +118,9 @@ async function revokeAll(app, { user, tenant }) {
     for (let i = 0; i < listed.length; i += BATCH) {
       taken.push(...(await post('/v1/kill', { tenant, lease_ids: listed.slice(i, i + BATCH).map((l) => l.id) })).killed);
     }
-    return `Taken back from ${user}: ${summary(taken)}`;
+    return `Revoked from ${user}: ${summary(taken)}`;
   }
-  const title = `Take back all seats of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
-  confirm(app, { id: 'kill-all', title, yes: 'Take all back', no: 'Keep them', danger: true, run },
+  const title = `Revoke all leases of ${user}${multiTenant(app.status, listed) ? ` in tenant ${tenant}` : ''}?`;
+  confirm(app, { id: 'kill-all', title, yes: 'Revoke all', no: 'Cancel', danger: true, run },
     table.el, h('p', { text: `${summary(listed)}.${rows.length > LISTED ? ` The first ${LISTED} are listed.` : ''}` }));
 }

@@ -10,11 +10,11 @@ import { confirm, modal } from './dialog.js';
 
 const SHOWN = 200;
 const ROLES = {
-  viewer: 'viewer: looks',
-  client: 'client: takes seats',
-  operator: 'operator: takes seats back, edits the policy',
-  vendor: 'vendor: applies licences',
-  admin: 'admin: does everything',
+  viewer: 'viewer: read-only access',
+  client: 'client: checks out seats',
+  operator: 'operator: revokes leases, edits the policy',
+  vendor: 'vendor: applies licenses',
+  admin: 'admin: full access',
 };
 
 /** @param {Api.AccessToken} t */
@@ -23,8 +23,8 @@ const isOwn = (t) => token.get().startsWith(`skt_${t.id}_`);
 /** @param {string} secret */
 function showOnce(secret) {
   const field = h('textarea', { id: 'secret', readonly: true, rows: 3, text: secret });
-  const dialog = modal('made', 'Copy the token now', labelled('It is shown this once', field),
-    h('div', { class: 'buttons' }, button('I have copied it', () => dialog.close(), 'main')));
+  const dialog = modal('made', 'Copy your access token', labelled('It will not be shown again', field),
+    h('div', { class: 'buttons' }, button('Done', () => dialog.close(), 'main')));
   field.select();
 }
 
@@ -33,38 +33,38 @@ function create(app) {
   const description = h('input', { id: 'description', required: true, maxlength: 120, autocomplete: 'off' });
   const role = choice('role', ROLES);
   const [tenant, user] = [app.tenant, ''].map((value) => h('input', { value, placeholder: 'any', maxlength: 120, autocomplete: 'off' }));
-  const days = choice('expires', { 1: 'After a day', 30: 'After 30 days', 90: 'After 90 days', 365: 'After a year', never: 'Never' }, '90');
+  const days = choice('expires', { 1: 'After 1 day', 30: 'After 30 days', 90: 'After 90 days', 365: 'After 1 year', never: 'Never' }, '90');
   async function run() {
     const made = await post('/v1/tokens', { description: description.value, role: role.value, tenant: tenant.value.trim(), user: user.value.trim(),
       expires_in_s: days.value === 'never' ? 0 : (Number(days.value) * DAY) / 1000 });
     dialog.close();
     showOnce(made.secret);
-    return `Created: token ${made.token?.id}`;
+    return `Created access token ${made.token?.id}`;
   }
-  const dialog = confirm(app, { id: 'create', title: 'New token', yes: 'Create', run }, labelled('What it is for', description), labelled('Role', role),
-    labelled('Only for tenant', tenant), labelled('Only for user', user), labelled('Expires', days));
+  const dialog = confirm(app, { id: 'create', title: 'New access token', yes: 'Create', run }, labelled('Description', description), labelled('Role', role),
+    labelled('Restrict to tenant', tenant), labelled('Restrict to user', user), labelled('Expires', days));
 }
 
 /** @param {App} app @param {Api.AccessToken} t */
 function revoke(app, t) {
   async function run() {
     await post('/v1/tokens/revoke', { id: t.id });
-    return `Revoked: token ${t.id}`;
+    return `Revoked access token ${t.id}`;
   }
-  confirm(app, { id: 'revoke', title: 'Revoke this token?', yes: 'Revoke', no: 'Keep it', danger: true, run },
-    facts({ For: t.description, Id: t.id, Role: t.role, Tenant: t.tenant, User: t.user }),
-    h('p', { text: `${isOwn(t) ? 'You are signed in with it. ' : ''}Every call with it is refused from now on, heartbeats too. This cannot be undone.` }));
+  confirm(app, { id: 'revoke', title: 'Revoke this access token?', yes: 'Revoke', no: 'Cancel', danger: true, run },
+    facts({ Description: t.description, ID: t.id, Role: t.role, Tenant: t.tenant, User: t.user }),
+    h('p', { text: `${isOwn(t) ? 'You are signed in with this token. ' : ''}All requests that use it will be rejected, including heartbeats. This cannot be undone.` }));
 }
 
 /** @param {App} app @returns {View} */
 export function tokens(app) {
   if (!app.frame.who.enforced) {
-    return { parts: [card('Tokens', null, h('p', { class: 'empty', text: 'This cluster is open: it asks nobody for a token. The first one closes it: seatkeeper acl bootstrap' }))] };
+    return { parts: [card('Access tokens', null, h('p', { class: 'empty', text: 'Authentication is disabled on this cluster. To enable it and create the first admin token, run: seatkeeper acl bootstrap' }))] };
   }
   /** @type {Table<Api.AccessToken>} */
-  const table = new Table('Tokens', [
-    { name: 'For', text: (t) => t.description || 'not described', detail: (t) => (isOwn(t) ? 'yours' : '') },
-    { name: 'Id', kind: 'mono', text: (t) => t.id },
+  const table = new Table('Access tokens', [
+    { name: 'Description', text: (t) => t.description || 'no description', detail: (t) => (isOwn(t) ? '(current)' : '') },
+    { name: 'ID', kind: 'mono', text: (t) => t.id },
     { name: 'Role', text: (t) => t.role },
     { name: 'Tenant', text: (t) => t.tenant || 'any' },
     { name: 'User', kind: 'name', text: (t) => t.user || 'any' },
@@ -74,17 +74,17 @@ export function tokens(app) {
   ], { key: (t) => t.id });
   const search = searchField('filter', 'Filter tokens');
   const filters = new Filters({ 'Filter tokens': search }, () => { app.address(filters.params()); list.load(); });
-  const list = reader(app, { call: 'GET /v1/tokens', what: 'tokens', ask: () => get('/v1/tokens'), draw }, table.el);
+  const list = reader(app, { call: 'GET /v1/tokens', what: 'access tokens', ask: () => get('/v1/tokens'), draw }, table.el);
 
   /** @param {Api.TokenListResponse} answer */
   function draw(answer) {
     const matching = answer.tokens.filter((t) => (!app.tenant || !t.tenant || t.tenant === app.tenant) && matches(search.value, t.description, t.id, t.role, t.tenant, t.user));
     table.set(matching.toReversed(), SHOWN);
-    if (!matching.length) return 'No token is like that.';
-    return matching.length > SHOWN ? `These are the newest ${SHOWN}: filter to see others.` : '';
+    if (!matching.length) return 'No results.';
+    return matching.length > SHOWN ? `Showing the newest ${SHOWN}. Use the filter to find others.` : '';
   }
   return {
-    parts: [card('Tokens', app.may('GET /v1/tokens') && [filters.el, button('New token…', () => create(app), 'main')], list.el)],
+    parts: [card('Access tokens', app.may('GET /v1/tokens') && [filters.el, button('New token…', () => create(app), 'main')], list.el)],
     every: 15_000,
     load: list.load,
     show: (params) => filters.restore(params),

@@ -39,7 +39,7 @@ function sums(app, filter, grouping, sorted) {
     }),
     { name: 'Feature', by: 'feature', optional: true, value: (s) => s.feature, text: (s) => s.feature },
     tenantColumn(app),
-    { name: 'Share', kind: 'wide', make: () => meter((s) => seatHours(s) / seatHours(rows[0])) },
+    { name: 'Relative use', kind: 'wide', make: () => meter((s) => seatHours(s) / seatHours(rows[0])) },
     { name: 'Seat hours', kind: 'num strong', by: 'hours', value: seatHours, text: (s) => decimal(seatHours(s)) },
     { name: 'Peak', kind: 'num', by: 'peak', value: (s) => s.peak, text: (s) => number(s.peak) },
     { name: 'Checkouts', kind: 'num', by: 'checkouts', value: (s) => s.checkouts, text: (s) => number(s.checkouts) },
@@ -62,9 +62,9 @@ function sums(app, filter, grouping, sorted) {
     csv.hidden = !rows.length;
     setText(total, joined(daysOf(filter()).join(' to '), by === 'feature' && `${decimal(sum(rows, seatHours))} seat hours`));
     return [
-      !rows.length && 'Nothing like that was used in this period.',
+      !rows.length && 'No results for this period.',
       rows.length > SHOWN && `${number(rows.length - SHOWN)} more rows are in the CSV file.`,
-      by.endsWith('group') && 'Groups are those of today’s policy; a member of several counts in each.',
+      by.endsWith('group') && 'Usage is grouped by the current policy. A member of several groups is counted in each.',
       answer.truncated && GAP,
     ].filter(Boolean).join(' ');
   }
@@ -93,8 +93,8 @@ function peaks(app, filter) {
       curve.update({ ...range(), points: points.map((p) => ({ t: Date.parse(p.start), used: p.peak, total: 0 })) });
       return curve.el;
     }));
-    if (!features.length) return 'No seat was in use.';
-    return features.length > PLOTS ? `These are the ${PLOTS} most used; choose a feature to see another.` : '';
+    if (!features.length) return 'No seats were in use in this period.';
+    return features.length > PLOTS ? `Showing the ${PLOTS} most used features. Select a feature to see another.` : '';
   }
   return reader(app, { call: 'GET /v1/usage/concurrency', what: 'usage', ask, draw }, plots);
 }
@@ -106,7 +106,7 @@ export function usage(app) {
   const feature = choice('feature', { '': 'All features' });
   const [user, project] = [searchField('user', 'Exact name'), searchField('project', 'Exact name')];
   const days = period(30);
-  const filters = new Filters({ 'Add up by': grouping, ...days.fields, Feature: feature, User: user, Project: project }, () => { remember(); load(); });
+  const filters = new Filters({ 'Group by': grouping, ...days.fields, Feature: feature, User: user, Project: project }, () => { remember(); load(); });
   const filter = () => ({ tenant: app.tenant, feature: feature.value, user: user.value.trim(), project: project.value.trim(), ...days.range() });
   const added = sums(app, filter, grouping, remember);
   if (!app.may('GET /v1/usage/sums')) return { parts: [card('Usage', null, added.el)], load: added.load };
@@ -119,7 +119,7 @@ export function usage(app) {
     for (const part of [added, overTime, week]) await part.load();
   }
   return {
-    parts: [card('Usage', added.tools, filters.el, added.el), card('Most seats in use', null, overTime.el), week.el, planner.el],
+    parts: [card('Usage', added.tools, filters.el, added.el), card('Peak concurrent use', null, overTime.el), week.el, planner.el],
     load,
     show(params) { filters.restore(params); added.table.restore(params); },
     update() { setOptions(feature, app.status.pools.map((p) => p.feature)); planner.update(); },

@@ -21,14 +21,14 @@ const LAG = 5000;
 
 // REMEDY holds the suggested fix for each kind of finding.
 const REMEDY = {
-  leader: 'Start the nodes that are down: a majority is enough. If they are lost: runbook, “A majority is lost for good”.',
-  away: 'Start it, and it catches up. If it is lost: runbook, “A node is lost”.',
-  behind: 'Just replaced, it catches up. Else its disk or network is too slow: seatkeeper doctor',
-  differ: 'Stop the node that differs from the others and replace it: runbook, “Replace a node”.',
-  licence: 'Apply the vendor’s new file under Licences.',
-  over: 'Nothing more is granted until seats come back.',
-  full: 'See who holds them, and what for.',
-  reserved: 'See for whom.',
+  leader: 'Start enough of the stopped nodes to restore quorum. If they are permanently lost, see docs/disaster-recovery.md.',
+  away: 'Start the node, and it will catch up. If it is permanently lost, replace it (see docs/membership.md).',
+  behind: 'A recently replaced node catches up by itself. Otherwise its disk or network may be too slow. Run: seatkeeper doctor',
+  differ: 'Stop the node whose state differs from the others, and replace it (see docs/membership.md).',
+  licence: 'Upload a new license file from the vendor on the Licenses page.',
+  over: 'New checkouts are denied until seats are released.',
+  full: 'Check who holds the seats.',
+  reserved: 'Check who the seats are reserved for.',
 };
 
 /** @param {Finding} f */
@@ -47,24 +47,24 @@ const ofCluster = (level, key, text, remedy) => ({ about: 'cluster', to: '#clust
 /** @param {Frame} frame */
 function* checkNodes({ status: { nodes, leader }, stale, peers }) {
   const away = nodes.filter((n) => n.role === 'unreachable').map((n) => nodeName(n.id));
-  const silent = away.length === 1 ? `Node ${away[0]} does not answer` : `Nodes ${away.join(', ')} do not answer`;
+  const silent = away.length === 1 ? `Node ${away[0]} is unreachable` : `Nodes ${away.join(', ')} are unreachable`;
   if (stale || !leader) {
-    yield ofCluster('bad', 'leader', `No leader: no seat can be taken until a majority of nodes is back${away.length ? `. ${silent}` : ''}`, REMEDY.leader);
+    yield ofCluster('bad', 'leader', `No leader: checkouts will fail until quorum is restored${away.length ? `. ${silent}` : ''}`, REMEDY.leader);
   } else if (away.length) {
     // An unreachable node's role does not show whether it is a voter, so prefer the peer list.
     const voters = nodes.filter((n) => peers?.peers.find((p) => p.id === n.id)?.voter ?? n.role !== 'learner');
     const lost = voters.filter((n) => n.role === 'unreachable').length;
     const last = lost > 0 && (voters.length - lost - 1) * 2 <= voters.length;
-    yield ofCluster(last ? 'bad' : 'warn', `away/${away}`, last ? `${silent}: one more lost node and no seat can be taken` : silent, REMEDY.away);
+    yield ofCluster(last ? 'bad' : 'warn', `away/${away}`, last ? `${silent}: one more node failure will stop all checkouts` : silent, REMEDY.away);
   }
   const reached = nodes.filter((n) => n.role !== 'unreachable');
   const most = Math.max(...reached.map((n) => Number(n.applied_index)));
   for (const n of reached) {
     const behind = most - Number(n.applied_index);
-    if (behind > LAG) yield ofCluster('warn', `behind/${n.id}`, `Node ${nodeName(n.id)} is ${number(behind)} entries behind`, REMEDY.behind);
+    if (behind > LAG) yield ofCluster('warn', `behind/${n.id}`, `Node ${nodeName(n.id)} is ${number(behind)} log entries behind`, REMEDY.behind);
   }
   const odd = reached.find((n) => reached.some((m) => m.applied_index === n.applied_index && m.state_hash && n.state_hash && m.state_hash !== n.state_hash));
-  if (odd) yield ofCluster('bad', 'differ', `Nodes differ at entry ${number(odd.applied_index)}: their state is not the same`, REMEDY.differ);
+  if (odd) yield ofCluster('bad', 'differ', `State divergence: nodes have different state at log index ${number(odd.applied_index)}`, REMEDY.differ);
 }
 
 /**
@@ -91,11 +91,11 @@ const nameOf = (status, p, version = p.version) => `${p.feature} ${version}`.tri
 /** @param {Api.StatusResponse} status @returns {Generator<Finding>} */
 function* checkLicenses(status) {
   const common = /** @type {const} */ ({ about: 'licence', to: '#licences', remedy: REMEDY.licence });
-  if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No licence is installed: no seat can be taken' };
+  if (!status.pools.length) yield { ...common, level: 'warn', key: 'unlicensed', text: 'No license is installed, so all checkouts are denied' };
   for (const p of status.pools) {
     for (const end of endsOf(p)) {
       const { level, text, date } = ending(status, p, end);
-      if (level) yield { ...common, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}`, text: `${nameOf(status, p)}: ${text} (last day ${date})` };
+      if (level) yield { ...common, level, tenant: p.tenant, key: `ends/${p.feature}/${p.version}/${date}`, text: `${nameOf(status, p)}: ${text} (valid through ${date})` };
     }
   }
 }
@@ -120,9 +120,9 @@ function checkSeats(status, pools) {
   const open = pools.findLastIndex((p) => p.total > 0 && (p.uncounted || free(p) > 0));
   const full = pools.slice(open + 1).filter((p) => counted(p) && p.version !== pools[open]?.version);
   const left = sum(full, overdraftLeft);
-  const overdraft = left ? `The overdraft still grants ${plural(left, 'seat')}.` : '';
+  const overdraft = left ? `The overdraft allows ${plural(left, 'more seat')}.` : '';
   const queued = sum(pools, (p) => p.queued);
-  const wait = queued ? `, ${plural(queued, 'request waits', 'requests wait')}` : '';
+  const wait = queued ? `, ${plural(queued, 'request')} queued` : '';
 
   // Skip pools whose license has expired. Their seats are either covered by a successor or reported by an alarm.
   const over = pools.find((p) => counted(p) && p.over_use > 0) ?? pools.find((p) => counted(p) && beyond(p) > 0);
@@ -132,11 +132,11 @@ function checkSeats(status, pools) {
   }
   if (!full.length) return queued ? finding('note', 'queued', `${nameOf(status, first, '')}: ${plural(queued, 'request')} in the queue`, '', '#waiting') : undefined;
   const name = nameOf(status, first, open < 0 ? '' : full[0].version);
-  if (full.some((p) => p.in_use > 0 || !p.reserved)) return finding('warn', 'full', `${name}: no seat is free${wait}`, overdraft || REMEDY.full);
+  if (full.some((p) => p.in_use > 0 || !p.reserved)) return finding('warn', 'full', `${name}: no seats available${wait}`, overdraft || REMEDY.full);
   // A mirror's reservations do not appear in the policy, so link to the Cluster section. A mirror that blocks all its
   // pools raises a single alarm there.
   const [mirror] = full.flatMap((p) => p.reserved_for).flatMap((r) => (r.who_type === 'project' && mirrorOf(r.who)) || []);
-  if (mirror) return finding('note', 'mirrored', `${name}: mirror ${mirror} keeps the seats for its foreign server${wait}`, '', '#cluster');
+  if (mirror) return finding('note', 'mirrored', `${name}: mirror ${mirror} has reserved the seats for its third-party license server${wait}`, '', '#cluster');
   const booked = full.some((p) => p.reserved > sum(p.reserved_for, (r) => r.seats));
   return finding('warn', 'reserved', `${name}: all seats are reserved${wait}`, REMEDY.reserved, booked ? '#waiting' : '#policy');
 }

@@ -33,14 +33,14 @@ type benchFlags struct {
 // addOwn registers the flags that configure the cluster and CPU pinning.
 func (f *benchFlags) addOwn(cmd *cobra.Command) {
 	p := cmd.PersistentFlags()
-	p.StringVar(&f.feature, "feature", "seat", "feature to check out; with --addr its pool needs a seat for each client")
-	p.StringSliceVar(&f.tenants, "tenants", nil, "with --addr: tenants to spread the clients over (default: --tenant)")
-	p.IntVar(&f.nodes, "nodes", 3, "servers to start, without --addr")
-	p.IntVar(&f.port, "port", 0, "API port of the first server (default: any free ones)")
-	p.StringVar(&f.dir, "data-dir", "", "where the servers keep their data (default: a temporary folder on a real disk, removed at the end)")
-	p.String("log-store", "bolt", "has no effect: there is one log store")
-	p.IntSliceVar(&f.serverCPUs, "server-cpus", nil, "CPUs of the servers (Linux), for example 0")
-	p.IntSliceVar(&f.myCPUs, "client-cpus", nil, "CPUs of the clients (Linux), for example 1")
+	p.StringVar(&f.feature, "feature", "seat", "feature to check out; with --addr, its pool must have a seat for each client")
+	p.StringSliceVar(&f.tenants, "tenants", nil, "with --addr, tenants to distribute the clients across (default: --tenant)")
+	p.IntVar(&f.nodes, "nodes", 3, "number of servers to start if --addr is not given")
+	p.IntVar(&f.port, "port", 0, "API port of the first server (default: any free port)")
+	p.StringVar(&f.dir, "data-dir", "", "directory for the servers' data (default: a temporary directory on disk, removed on exit)")
+	p.String("log-store", "bolt", "has no effect, because there is only one log store")
+	p.IntSliceVar(&f.serverCPUs, "server-cpus", nil, "CPUs to pin the servers to, for example 0 (Linux only)")
+	p.IntSliceVar(&f.myCPUs, "client-cpus", nil, "CPUs to pin the clients to, for example 1 (Linux only)")
 }
 
 // loadFlags holds the flags of a benchmark that increases the load in steps.
@@ -51,26 +51,29 @@ type loadFlags struct {
 }
 
 func (f *loadFlags) add(cmd *cobra.Command, clients []int) {
-	cmd.Flags().IntSliceVar(&f.clients, "clients", clients, "clients at the same time, one step for each number")
+	cmd.Flags().IntSliceVar(&f.clients, "clients", clients, "number of concurrent clients; each number in the list is one step")
 	f.addTimes(cmd)
-	cmd.Flags().Float64Var(&f.rate, "rate", 0, "operations a second in all: an open loop, whose latency counts from when each should have begun; 0: as fast as answers come")
+	cmd.Flags().Float64Var(&f.rate, "rate", 0, "total operations per second, with latency measured from each operation's scheduled start (open loop); 0 sends as fast as responses arrive")
 }
 
 func (f *loadFlags) addTimes(cmd *cobra.Command) {
-	cmd.Flags().DurationVar(&f.duration, "duration", 10*time.Second, "how long each step is measured")
-	cmd.Flags().DurationVar(&f.warmup, "warmup", 2*time.Second, "how long each step runs before it is measured; thrown away")
+	cmd.Flags().DurationVar(&f.duration, "duration", 10*time.Second, "measurement time for each step")
+	cmd.Flags().DurationVar(&f.warmup, "warmup", 2*time.Second, "warm-up time before each step, which is not measured")
 }
 
 func BenchCommand(a *cli.App) *cobra.Command {
 	var f benchFlags
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure a cluster: speed, failover, fairness, growth",
-		Long: `Measures a cluster as its clients see it. With --addr that is a running one; without,
-three servers of this binary are started on loopback with their data on a real disk,
-and removed at the end. Numbers depend on the machine: compare ratios of one run.
+		Short: "Benchmark a cluster's throughput, failover, fairness and scalability",
+		Long: `Measure a cluster's performance from the clients' point of view.
 
-Do not run it against a cluster that people use: it takes all it can get.`,
+Do not run this command against a production cluster, because it generates as much load
+as it can.
+
+With --addr, the benchmark uses a running cluster. Otherwise it starts three servers on
+loopback, with their data on a real disk, and removes them afterward. Absolute numbers
+depend on the machine, so compare the ratios within one run.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -84,19 +87,21 @@ func benchCycleCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Cycle{Probe: 2 * time.Second}
 	cmd := &cobra.Command{
 		Use:   "cycle",
-		Short: "Checkout and check-in, beside what gRPC and the disk alone can do",
-		Long: `Every client takes a seat and gives it back, over and over: a new lease each time in a
-session that stays (with --fresh a new session too). In the same run the gRPC echo,
-fsync and a round trip of raft are measured, and all of them one after the other as a lone
-checkout meets them, so that shares of those limits can be stated.`,
+		Short: "Measure checkout and check-in against gRPC and disk baselines",
+		Long: `Each client repeatedly checks out a seat and checks it in. Every cycle creates a new
+lease in the same session, or in a new session with --fresh.
+
+The same run measures three baselines: a gRPC echo, an fsync and a Raft round trip. It
+also measures them in sequence, as a single checkout encounters them, so that the
+results can be given as a fraction of these limits.`,
 		Args: cobra.NoArgs,
 	}
 	var l loadFlags
 	l.add(cmd, []int{1, 64, 256})
-	cmd.Flags().StringVar(&b.Via, "via", bench.ViaRaw, "raw: a gRPC call for each request; pipeline: clients of a connection share a stream; sdk: sessions of the Go SDK")
-	cmd.Flags().BoolVar(&b.Fresh, "fresh", false, "open and end a session in each cycle")
-	cmd.Flags().BoolVar(&b.Limits, "limits", true, "measure gRPC echo, fsync and round trip too")
-	cmd.Flags().DurationVar(&b.Probe, "probe", b.Probe, "how long each of those is measured")
+	cmd.Flags().StringVar(&b.Via, "via", bench.ViaRaw, "how to send requests: raw (one gRPC call each), pipeline (one shared stream per connection) or sdk (Go SDK sessions)")
+	cmd.Flags().BoolVar(&b.Fresh, "fresh", false, "open and close a session in each cycle")
+	cmd.Flags().BoolVar(&b.Limits, "limits", true, "also measure the gRPC echo, fsync and Raft round-trip baselines")
+	cmd.Flags().DurationVar(&b.Probe, "probe", b.Probe, "measurement time for each baseline")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Clients, b.Warmup, b.Duration, b.Rate = l.clients, l.warmup, l.duration, l.rate
 		return measure(a, cmd, *f, benchNeeds{seats: maxOf(l.clients), clients: maxOf(l.clients)}, b)
@@ -108,15 +113,15 @@ func benchHeartbeatCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Heartbeat{PerMessage: bench.DefaultPerMessage, Window: bench.DefaultWindow}
 	cmd := &cobra.Command{
 		Use:   "heartbeat",
-		Short: "Renewals, each of them replicated",
+		Short: "Measure replicated lease renewals",
 		Args:  cobra.NoArgs,
 	}
 	var l loadFlags
 	l.add(cmd, []int{1, 64})
-	cmd.Flags().StringSliceVar(&b.Forms, "form", bench.Forms, "forms of heartbeat to measure")
-	cmd.Flags().IntVar(&b.Sessions, "sessions", 0, "sessions in all, shared out to the clients (default: as many as they need)")
-	cmd.Flags().IntVar(&b.PerMessage, "per-message", b.PerMessage, "sessions renewed by one message of the batched forms")
-	cmd.Flags().IntVar(&b.Window, "window", b.Window, "messages of a stream that are on their way at once")
+	cmd.Flags().StringSliceVar(&b.Forms, "form", bench.Forms, "kinds of heartbeat to measure")
+	cmd.Flags().IntVar(&b.Sessions, "sessions", 0, "total number of sessions, divided among the clients (default: as many as the clients need)")
+	cmd.Flags().IntVar(&b.PerMessage, "per-message", b.PerMessage, "sessions renewed per message in batched heartbeats")
+	cmd.Flags().IntVar(&b.Window, "window", b.Window, "messages in flight per stream")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Clients, b.Warmup, b.Duration, b.Rate = l.clients, l.warmup, l.duration, l.rate
 		return measure(a, cmd, *f, benchNeeds{seats: b.Need(), clients: maxOf(l.clients)}, b)
@@ -128,12 +133,12 @@ func benchFailoverCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Failover{Kills: 50, Clients: 16, Rest: 500 * time.Millisecond}
 	cmd := &cobra.Command{
 		Use:   "failover",
-		Short: "Kill the leader under load: when is the next checkout acknowledged",
+		Short: "Measure the time from a leader crash to the next successful checkout",
 		Args:  cobra.NoArgs,
 	}
-	cmd.Flags().IntVar(&b.Kills, "kills", b.Kills, "how often the leader is killed (SIGKILL)")
-	cmd.Flags().IntVar(&b.Clients, "clients", b.Clients, "raw clients and as many of the SDK that check out all the time")
-	cmd.Flags().DurationVar(&b.Rest, "rest", b.Rest, "how long the cluster is whole between two kills")
+	cmd.Flags().IntVar(&b.Kills, "kills", b.Kills, "number of times to kill the leader with SIGKILL")
+	cmd.Flags().IntVar(&b.Clients, "clients", b.Clients, "number of raw gRPC clients, and also of SDK clients, that check out continuously")
+	cmd.Flags().DurationVar(&b.Rest, "rest", b.Rest, "time to run with all nodes up between two kills")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return measure(a, cmd, *f, benchNeeds{seats: 2 * b.Clients, clients: b.Clients, own: true}, b)
 	}
@@ -144,18 +149,20 @@ func benchSurgeCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	b := bench.Surge{Quiet: 4, QuietRate: 100, Aggressive: 500}
 	cmd := &cobra.Command{
 		Use:   "surge",
-		Short: "One tenant misbehaves: what does a quiet one feel",
-		Long: `The quiet tenant is measured alone, beside clients of another tenant that retry as the
-SDK does, and beside ones that ignore every refusal, each on its own connection or many on
-shared streams. On a small machine keep servers and clients apart: --server-cpus 0
+		Short: "Measure how an aggressive tenant affects a quiet one",
+		Long: `Measure a quiet tenant alone, and then while another tenant floods the cluster. The
+other tenant's clients first retry as the SDK does. Then they ignore every rejection,
+either on a connection each or on shared streams.
+
+On a small machine, pin the servers and clients to different CPUs with --server-cpus 0
 --client-cpus 1.`,
 		Args: cobra.NoArgs,
 	}
 	var l loadFlags
 	l.addTimes(cmd)
-	cmd.Flags().IntVar(&b.Quiet, "quiet", b.Quiet, "clients of the quiet tenant")
-	cmd.Flags().Float64Var(&b.QuietRate, "quiet-rate", b.QuietRate, "cycles a second of the quiet tenant")
-	cmd.Flags().IntVar(&b.Aggressive, "aggressive", b.Aggressive, "clients of the other tenant")
+	cmd.Flags().IntVar(&b.Quiet, "quiet", b.Quiet, "number of clients of the quiet tenant")
+	cmd.Flags().Float64Var(&b.QuietRate, "quiet-rate", b.QuietRate, "cycles per second of the quiet tenant")
+	cmd.Flags().IntVar(&b.Aggressive, "aggressive", b.Aggressive, "number of clients of the aggressive tenant")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Warmup, b.Duration = l.warmup, l.duration
 		return measure(a, cmd, *f, benchNeeds{seats: 4 * (b.Aggressive + 100), tenants: 2}, surge{b})
@@ -168,18 +175,18 @@ func benchMillionCommand(a *cli.App, f *benchFlags) *cobra.Command {
 		Lifespan: 30 * time.Second, Grace: time.Second, Restart: true}
 	cmd := &cobra.Command{
 		Use:   "million",
-		Short: "A million leases: growth, memory, expiry, restart, snapshots",
+		Short: "Measure latency, memory, expiry, restarts and snapshots with a million leases",
 		Args:  cobra.NoArgs,
 	}
 	var l loadFlags
 	l.addTimes(cmd)
-	cmd.Flags().IntVar(&b.Leases, "leases", b.Leases, "leases to fill")
-	cmd.Flags().IntVar(&b.Few, "few", b.Few, "leases to compare with")
-	cmd.Flags().IntVar(&b.PerSession, "per-session", b.PerSession, "leases in a session, filled by one checkout")
-	cmd.Flags().IntVar(&b.Expiring, "expiring", b.Expiring, "leases that fall due together; 0 leaves that out")
-	cmd.Flags().DurationVar(&b.Lifespan, "lifespan", b.Lifespan, "lifespan of those: longer than they take to fill")
-	cmd.Flags().IntVar(&b.Clients, "clients", b.Clients, "clients that check out and in meanwhile")
-	cmd.Flags().BoolVar(&b.Restart, "restart", b.Restart, "kill all servers at the end and start them again")
+	cmd.Flags().IntVar(&b.Leases, "leases", b.Leases, "number of leases to create")
+	cmd.Flags().IntVar(&b.Few, "few", b.Few, "number of leases for the baseline measurement")
+	cmd.Flags().IntVar(&b.PerSession, "per-session", b.PerSession, "leases per session, all created by one checkout")
+	cmd.Flags().IntVar(&b.Expiring, "expiring", b.Expiring, "number of leases that expire at the same time; 0 skips the expiry test")
+	cmd.Flags().DurationVar(&b.Lifespan, "lifespan", b.Lifespan, "TTL of the leases in the expiry test; must be longer than it takes to create them")
+	cmd.Flags().IntVar(&b.Clients, "clients", b.Clients, "number of clients that check out and check in during the test")
+	cmd.Flags().BoolVar(&b.Restart, "restart", b.Restart, "kill and restart all servers at the end")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		b.Warmup, b.Duration = l.warmup, l.duration
 		// Batching puts many leases in each log entry, so with the default interval there might be no snapshot to
@@ -203,7 +210,7 @@ func benchAggressorsCommand(a *cli.App, f *benchFlags) *cobra.Command {
 	cmd.Flags().StringVar(&g.Style, "style", bench.StylePolite, "polite, rude or streamed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if err := load.GiveWay(); err != nil {
-			return fmt.Errorf("priority of the aggressors: %w", err)
+			return fmt.Errorf("failed to lower the priority of the aggressive clients: %w", err)
 		}
 		g.Working = func() { fmt.Fprintln(a.Stderr, aggressorsWork) }
 		g.Tenant, g.Warmup, g.Duration = a.Cfg.Client.Tenant, l.warmup, l.duration
@@ -281,7 +288,7 @@ func measure(a *cli.App, cmd *cobra.Command, f benchFlags, needs benchNeeds, b b
 	}
 	if err := t.Measure(ctx, r, b); err != nil {
 		if ctx.Err() != nil && cmd.Context().Err() == nil {
-			return cli.Exitf(cli.ExitError1, "interrupted: nothing is reported")
+			return cli.Exitf(cli.ExitError1, "the benchmark was interrupted, so there are no results")
 		}
 		return cli.APIError(err)
 	}

@@ -51,7 +51,7 @@ func benchTarget(ctx context.Context, a *cli.App, f benchFlags, needs benchNeeds
 
 func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, error) {
 	if needs.own {
-		return nil, cli.Usagef("this benchmark kills servers: leave out --addr, and it starts its own")
+		return nil, cli.Usagef("this benchmark kills servers, so it cannot use --addr; omit the flag and it starts its own cluster")
 	}
 	t := &bench.Target{Feature: f.feature, Tenants: f.tenants, Token: a.Cfg.Client.Token}
 	if len(t.Tenants) == 0 {
@@ -59,7 +59,7 @@ func runningTarget(a *cli.App, f benchFlags, needs benchNeeds) (*bench.Target, e
 	}
 	for _, address := range config.SplitList(a.Cfg.Client.Addr) {
 		if strings.HasPrefix(address, "https://") {
-			return nil, cli.Usagef("bench speaks plain text only: %s", address)
+			return nil, cli.Usagef("bench does not support TLS: %s", address)
 		}
 		t.Addresses = append(t.Addresses, strings.TrimPrefix(address, "http://"))
 	}
@@ -116,7 +116,7 @@ func tempDirOnDisk() (string, error) {
 		}
 		os.RemoveAll(dir)
 	}
-	return "", cli.Exitf(cli.ExitError1, "the temporary folders are in memory, where fsync costs nothing: name one on a disk with --data-dir")
+	return "", cli.Exitf(cli.ExitError1, "the temporary directories are in memory, where fsync times are unrealistic; use --data-dir to specify a directory on disk")
 }
 
 // installTenants installs a license for each tenant.
@@ -172,7 +172,7 @@ type benchNodes struct{ d *Cluster }
 func (b benchNodes) find(address string) (*Node, error) {
 	i := slices.IndexFunc(b.d.Nodes, func(n *Node) bool { return n.API == address })
 	if i < 0 {
-		return nil, errors.New(address + " is none of the servers started here")
+		return nil, errors.New(address + " is not one of the servers that this benchmark started")
 	}
 	return b.d.Nodes[i], nil
 }

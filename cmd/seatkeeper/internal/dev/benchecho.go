@@ -57,7 +57,7 @@ func startEcho(ctx context.Context) (*echo, error) {
 	}
 	if err != nil {
 		e.end()
-		return nil, fmt.Errorf("no round trip of raft can be measured: %w", err)
+		return nil, fmt.Errorf("cannot measure the Raft round-trip time: %w", err)
 	}
 	return e, nil
 }

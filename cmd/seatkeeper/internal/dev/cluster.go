@@ -78,10 +78,10 @@ const (
 // directory. Data from an earlier run in dir is kept.
 func NewCluster(binary, dir string, n, port int) (*Cluster, error) {
 	if n < 1 || n > maxDevNodes {
-		return nil, cli.Usagef("--nodes %d: use 1 to %d", n, maxDevNodes)
+		return nil, cli.Usagef("--nodes %d: must be between 1 and %d", n, maxDevNodes)
 	}
 	if port < 1 || port+PortsPerNode*n > 65535 {
-		return nil, cli.Usagef("--port %d: use 1 to %d", port, 65535-PortsPerNode*n)
+		return nil, cli.Usagef("--port %d: must be between 1 and %d", port, 65535-PortsPerNode*n)
 	}
 	d := &Cluster{Dir: dir}
 	if dir == "" {
@@ -106,7 +106,7 @@ func (d *Cluster) prepare(binary string, n, port int) error {
 	}
 	d.Dir = abs
 	if err := os.MkdirAll(d.Dir, 0o700); err != nil {
-		return cli.Exitf(cli.ExitError1, "%s: %s: choose another --data-dir", d.Dir, files.Message(err))
+		return cli.Exitf(cli.ExitError1, "%s: %s; choose another --data-dir", d.Dir, files.Message(err))
 	}
 	if err := d.MakeVendor(); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (d *Cluster) MakeVendor() error {
 	}
 	d.Vendor.VerifierKey, err = d.keep("vendor.verifier.key", func() (string, error) {
 		if verifier == "" {
-			return "", cli.Exitf(cli.ExitError1, "%s has a signer key without its verifier key: choose another --data-dir", d.Dir)
+			return "", cli.Exitf(cli.ExitError1, "%s has the vendor's private signing key but not its public key; choose another --data-dir", d.Dir)
 		}
 		return verifier, nil
 	})
@@ -232,7 +232,7 @@ func (d *Cluster) checkPorts(remedy string) error {
 	for _, n := range d.Nodes {
 		for _, address := range []string{n.API, n.Raft, n.Gossip} {
 			if err := checkFree(address, address == n.Gossip); err != nil {
-				return cli.Exitf(cli.ExitError1, "%s of %s is in use: stop what uses it, or choose other ports with %s", address, n.Name, remedy)
+				return cli.Exitf(cli.ExitError1, "address %s for %s is in use; stop the process that uses it, or choose other ports with %s", address, n.Name, remedy)
 			}
 		}
 	}
@@ -265,7 +265,7 @@ func FreePorts(n int) (int, error) {
 			return port, nil
 		}
 	}
-	return 0, cli.Exitf(cli.ExitError1, "no %d free ports between %d and %d: choose them with --port", 3*n, from, to)
+	return 0, cli.Exitf(cli.ExitError1, "cannot find %d free ports between %d and %d; choose the ports with --port", 3*n, from, to)
 }
 
 func blockFree(port, n int) bool {

@@ -38,7 +38,7 @@ func DemoCommand(a *cli.App) *cobra.Command {
 	var port int
 	cmd := &cobra.Command{
 		Use:    "demo",
-		Short:  "Run the story: a cluster, two clients, a dead leader, a crashed client",
+		Short:  "Demonstrate leader failover and recovery from a client crash",
 		Hidden: true, // users run it with "make demo"
 		Args:   cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -53,7 +53,7 @@ func DemoCommand(a *cli.App) *cobra.Command {
 			return playDemo(ctx, a, port)
 		},
 	}
-	cmd.Flags().IntVar(&port, "port", 0, "API port of the first node (default: any free ones)")
+	cmd.Flags().IntVar(&port, "port", 0, "API port of the first node (default: any free port)")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ func playDemo(ctx context.Context, a *cli.App, port int) (err error) {
 	defer func() {
 		err = errors.Join(err, s.cleanUp())
 		if err == nil {
-			s.say("nothing is left behind: three processes ended, %s removed (%s in all)", s.cluster.Dir, Since(s.began))
+			s.say("cleaned up: stopped three servers and removed %s (total time %s)", s.cluster.Dir, Since(s.began))
 		}
 	}()
 	for _, step := range []func(context.Context) error{
@@ -122,15 +122,15 @@ func (s *demo) startCluster(ctx context.Context, port int) error {
 	for _, n := range d.Nodes {
 		processes = append(processes, fmt.Sprintf("%s (pid %d, %s)", n.Name, n.PID(), n.API))
 	}
-	s.say("three servers run: %s; %s leads; their disks are in %s", strings.Join(processes, ", "), d.Node(st.Leader).Name, d.Dir)
+	s.say("started three servers: %s; %s is the leader; their data is in %s", strings.Join(processes, ", "), d.Node(st.Leader).Name, d.Dir)
 	var pools []string
 	for _, p := range st.Pools {
 		pools = append(pools, fmt.Sprintf("%s %d", p.Feature, p.Total))
 	}
 	if len(st.Pools) != len(demoFeatures) {
-		return cli.Exitf(cli.ExitError1, "the licence gave the pools %v, want %d of them", pools, len(demoFeatures))
+		return cli.Exitf(cli.ExitError1, "the license created the pools %v, but %d were expected", pools, len(demoFeatures))
 	}
-	s.say("a licence signed by %s is installed: %s seats", d.Vendor.Name, strings.Join(pools, ", "))
+	s.say("installed a license signed by %s: %s seats", d.Vendor.Name, strings.Join(pools, ", "))
 	return nil
 }
 
@@ -191,7 +191,7 @@ func (s *demo) checkInUse(ctx context.Context) error {
 			for _, seat := range l.Seats() {
 				name := fmt.Sprintf("%s seat %d", l.Feature(), seat)
 				if other, twice := holder[name]; twice {
-					return cli.Exitf(cli.ExitError1, "%s is held by %s and by %s", name, other, c.user)
+					return cli.Exitf(cli.ExitError1, "%s is held by both %s and %s", name, other, c.user)
 				}
 				holder[name] = c.user
 			}
@@ -203,7 +203,7 @@ func (s *demo) checkInUse(ctx context.Context) error {
 	}
 	for _, p := range st.Pools {
 		if int(p.InUse) != believed[p.Feature] {
-			return cli.Exitf(cli.ExitError1, "%s: the cluster charges %d seats, clients hold %d", p.Feature, p.InUse, believed[p.Feature])
+			return cli.Exitf(cli.ExitError1, "%s: seats in use: %d according to the cluster, but %d according to the clients", p.Feature, p.InUse, believed[p.Feature])
 		}
 	}
 	return nil
@@ -218,20 +218,20 @@ func (s *demo) killLeader(ctx context.Context) error {
 	refs := s.refs()
 	killed := time.Now()
 	old.Kill()
-	s.say("SIGKILL for the leader, %s (pid %d)", old.Name, old.PID())
+	s.say("killed the leader, %s (pid %d), with SIGKILL", old.Name, old.PID())
 	err = cli.WaitFor(ctx, "a new leader", demoStepTimeout, func(ctx context.Context) error {
 		if st, err = s.cluster.StatusNow(ctx, s.conn); err != nil {
 			return err
 		}
 		if st.Leader == "" || s.cluster.Node(st.Leader) == old {
-			return errors.New("there is none yet")
+			return errors.New("no new leader has been elected yet")
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	s.say("%s leads after %s", s.cluster.Node(st.Leader).Name, Since(killed))
+	s.say("%s became the leader after %s", s.cluster.Node(st.Leader).Name, Since(killed))
 	for _, c := range s.clients {
 		if err := c.session.Renew(ctx); err != nil {
 			return cli.APIError(err)
@@ -243,7 +243,7 @@ func (s *demo) killLeader(ctx context.Context) error {
 	if now := s.refs(); !slices.Equal(refs, now) {
 		return cli.Exitf(cli.ExitError1, "the leases changed: before %v, now %v", refs, now)
 	}
-	s.say("nothing was lost: ann and bob renewed and hold the same leases, seats and tokens; seats in use equal what they hold")
+	s.say("no lease was lost: ann and bob renewed their leases and have the same seats and fencing tokens, and the cluster's count of seats in use matches")
 	return nil
 }
 
@@ -263,7 +263,7 @@ func (s *demo) fillPool(ctx context.Context) error {
 	const total, held = 10, 5
 	greedy, err := s.open(ctx, "eve", client.Item{Feature: "cad", Count: total - held + 1})
 	if cli.ReasonOf(err) != string(lease.NoSeats) {
-		return cli.Exitf(cli.ExitError1, "eve asked for one cad seat more than are free, and got: %v", err)
+		return cli.Exitf(cli.ExitError1, "expected no_seats when eve requested more cad seats than are free, but got: %v", err)
 	}
 	if greedy.leases, err = greedy.session.Checkout(ctx, client.Item{Feature: "cad", Count: total - held}); err != nil {
 		return cli.APIError(err)
@@ -271,7 +271,7 @@ func (s *demo) fillPool(ctx context.Context) error {
 	if err := s.checkInUse(ctx); err != nil {
 		return err
 	}
-	s.say("nothing is issued twice: eve is refused %d cad seats (no_seats), asks for %d and holds %s", total-held+1, total-held, greedy.holds())
+	s.say("no seat is granted twice: eve requests %d cad seats and is denied (no_seats), then requests %d and gets %s", total-held+1, total-held, greedy.holds())
 	return nil
 }
 
@@ -293,7 +293,7 @@ func (s *demo) rejoin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.say("%s is started again (pid %d) and catches up: all three have the state hash %.12s", back.Name, back.PID(), hash)
+	s.say("restarted %s (pid %d), and it caught up: all three nodes have the state hash %.12s", back.Name, back.PID(), hash)
 	return nil
 }
 
@@ -333,7 +333,7 @@ func (s *demo) crashClient(ctx context.Context) error {
 	if err := s.waitRender(ctx, 1, demoStepTimeout); err != nil {
 		return err
 	}
-	s.say("dan's program takes the only render seat (heartbeat lifespan %s, then %s grace) and is killed with SIGKILL (pid %d)", demoLifespan, demoGrace, s.crashed.Process.Pid)
+	s.say("dan's program checks out the only render seat (TTL %s, grace period %s) and is then killed with SIGKILL (pid %d)", demoLifespan, demoGrace, s.crashed.Process.Pid)
 	if err := s.crashed.Process.Kill(); err != nil {
 		return err
 	}
@@ -344,10 +344,10 @@ func (s *demo) crashClient(ctx context.Context) error {
 		return err
 	}
 	if time.Since(killed) > bound {
-		s.say("dan's seat is free again after %s (bound: %s where processors are free; this machine is very busy)", Since(killed), bound)
+		s.say("dan's seat is free again after %s (expected within %s, but this machine is very busy)", Since(killed), bound)
 		return nil
 	}
-	s.say("dan's seat is free again after %s (bound: %s)", Since(killed), bound)
+	s.say("dan's seat is free again after %s (expected within %s)", Since(killed), bound)
 	return nil
 }
 
@@ -360,7 +360,7 @@ func (s *demo) waitRender(ctx context.Context, want int32, bound time.Duration) 
 		}
 		for _, p := range st.Pools {
 			if p.Feature == "render" && p.InUse != want {
-				return fmt.Errorf("%d are", p.InUse)
+				return fmt.Errorf("%d in use", p.InUse)
 			}
 		}
 		return nil
@@ -377,7 +377,7 @@ func (s *demo) returnAll(ctx context.Context) error {
 	if err := s.checkInUse(ctx); err != nil {
 		return err
 	}
-	s.say("everybody gives back: no seat is in use")
+	s.say("all clients released their seats, and no seat is in use")
 	return nil
 }
 
@@ -403,11 +403,11 @@ func (s *demo) cleanUp() error {
 	err := s.cluster.Stop()
 	for _, n := range s.cluster.Nodes {
 		if n.Exited != nil && !IsClosed(n.Exited) {
-			err = errors.Join(err, fmt.Errorf("%s (pid %d) still runs", n.Name, n.PID()))
+			err = errors.Join(err, fmt.Errorf("%s (pid %d) is still running", n.Name, n.PID()))
 		}
 	}
 	if _, statErr := os.Stat(s.cluster.Dir); statErr == nil {
-		err = errors.Join(err, fmt.Errorf("%s is still there", s.cluster.Dir))
+		err = errors.Join(err, fmt.Errorf("%s was not removed", s.cluster.Dir))
 	}
 	return err
 }

@@ -54,11 +54,13 @@ func DevCommand(a *cli.App) *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a whole cluster on this machine, with a sample licence, for trying things",
-		Long: `Starts real server processes on loopback, installs a signed sample licence for tenant
-default (cad 10 seats, solver 5, mesh 2) and prints what to export. Ctrl-C stops the
-servers; without --data-dir nothing is left behind. Servers that die stay dead, so
-that you can see what the others do.`,
+		Short: "Run a local development cluster with a sample license",
+		Long: `Start a cluster of real server processes on loopback, and print the environment
+variable that clients need. The cluster has a signed sample license for the default
+tenant, with 10 seats of cad, 5 of solver and 2 of mesh.
+
+Press Ctrl-C to stop the servers. Unless you use --data-dir, all data is then deleted.
+A server that exits is not restarted, so you can kill one to watch a failover.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), cli.StopSignals...)
@@ -66,9 +68,9 @@ that you can see what the others do.`,
 			return dev(ctx, a, nodes, port, dir)
 		},
 	}
-	cmd.Flags().IntVar(&nodes, "nodes", 3, "how many servers")
-	cmd.Flags().IntVar(&port, "port", config.APIPort, "API port of the first node; the others follow at +10, Raft at +1, gossip at +2")
-	cmd.Flags().StringVar(&dir, "data-dir", "", "keep everything here (default: a temporary folder, removed at the end)")
+	cmd.Flags().IntVar(&nodes, "nodes", 3, "number of servers")
+	cmd.Flags().IntVar(&port, "port", config.APIPort, "API port of the first node; each further node adds 10, and a node's Raft and gossip ports are its API port +1 and +2")
+	cmd.Flags().StringVar(&dir, "data-dir", "", "directory in which to keep the cluster's data (default: a temporary directory, removed on exit)")
 	return cmd
 }
 
@@ -94,7 +96,7 @@ func dev(ctx context.Context, a *cli.App, nodes, port int, dir string) (err erro
 		go func() {
 			<-n.Exited
 			if ctx.Err() == nil {
-				fmt.Fprintf(a.Stderr, "%s (pid %d) has ended; it is not restarted (log: %s)\n", n.Name, n.PID(), n.LogPath())
+				fmt.Fprintf(a.Stderr, "%s (pid %d) has exited and will not be restarted (log: %s)\n", n.Name, n.PID(), n.LogPath())
 			}
 		}()
 	}
@@ -136,7 +138,7 @@ func (d *Cluster) WaitReady(ctx context.Context) error {
 	defer c.Close()
 	return cli.WaitFor(ctx, "a leader with all nodes", devReadyTimeout, func(ctx context.Context) error {
 		if n := d.firstExited(); n != nil {
-			return fmt.Errorf("%s has ended: %s", n.Name, n.LastLog())
+			return fmt.Errorf("%s has exited: %s", n.Name, n.LastLog())
 		}
 		s, err := d.StatusNow(ctx, c)
 		if err != nil {
@@ -248,12 +250,12 @@ func printDevReady(a *cli.App, d *Cluster) error {
 			t.Row(n.Name, n.Address, n.PID, n.Log)
 		}
 		t.Text("")
-		t.Text("licence of %s for tenant %s: cad 10 seats, solver 5, mesh 2. In another terminal:", ready.Vendor, ready.Tenant)
+		t.Text("Installed a sample license from %s for tenant %s (seats: cad 10, solver 5, mesh 2). In another terminal, run:", ready.Vendor, ready.Tenant)
 		t.Text("")
 		t.Text("  export SEATKEEPER_ADDR=%s", d.Address())
 		t.Text("  seatkeeper run cad -- sh -c 'seatkeeper leases'")
 		t.Text("  curl -L --data '{\"feature\":\"cad\",\"user\":\"ann\",\"host\":\"ws1\"}' http://%s/v1/checkout", d.Nodes[0].API)
 		t.Text("")
-		t.Text("Ctrl-C stops it.")
+		t.Text("Press Ctrl-C to stop the cluster.")
 	})
 }

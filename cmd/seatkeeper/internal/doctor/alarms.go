@@ -12,34 +12,34 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-const mtuAdvice = "give all interfaces, tunnels and switches between the nodes one MTU, or lower it on the nodes (ip link set DEV mtu 1400) and let ICMP pass; ping -M do -s 1472 HOST tries it"
+const mtuAdvice = "use the same MTU on all interfaces, tunnels and switches between the nodes, or lower it on the nodes (ip link set DEV mtu 1400) and allow ICMP; test with ping -M do -s 1472 HOST"
 
 // alarmFindings gives the level, check and advice for each kind of alarm. The default is a warning under the check
 // "alarm".
 var alarmFindings = map[string]Finding{
-	cluster.FaultCertificate: {Level: LevelFail, Check: "tls/reload", Do: "do not restart it yet: put a matching pair in place that the server's user can read (chown seatkeeper: FILES), then systemctl reload seatkeeper"},
-	cluster.FaultConfig:      {Level: LevelFail, Check: "config/reload", Do: "do not restart it yet: mend what seatkeeper config validate FILE shows, then systemctl reload seatkeeper"},
-	cluster.FaultBackup:      {Level: LevelFail, Check: "backup", Do: "create backups.dir on every node, with space, writable by the server's user (systemd: also ReadWritePaths=); meanwhile: seatkeeper snapshot save FILE"},
-	cluster.FaultDataDir:     {Level: LevelFail, Check: "disk/gone", Do: "first seatkeeper snapshot save FILE; if the directory was moved, move it back; else restart the node and replace its old id (runbook, Replace a node)"},
+	cluster.FaultCertificate: {Level: LevelFail, Check: "tls/reload", Do: "do not restart the node yet; install a matching certificate and key that the server's user can read (chown seatkeeper: FILES), then run systemctl reload seatkeeper"},
+	cluster.FaultConfig:      {Level: LevelFail, Check: "config/reload", Do: "do not restart the node yet; fix the errors that seatkeeper config validate FILE reports, then run systemctl reload seatkeeper"},
+	cluster.FaultBackup:      {Level: LevelFail, Check: "backup", Do: "on every node, make sure that backups.dir exists, has free space and is writable by the server's user (with systemd, also add it to ReadWritePaths=); until then, back up with seatkeeper snapshot save FILE"},
+	cluster.FaultDataDir:     {Level: LevelFail, Check: "disk/gone", Do: "first run seatkeeper snapshot save FILE; if the data directory was moved, move it back; otherwise restart the node and replace its old ID (see docs/membership.md)"},
 	cluster.FaultMTU:         {Level: LevelFail, Check: "reach/mtu", Do: mtuAdvice},
-	cluster.FaultNotify:      {Level: LevelFail, Check: "notify", Do: "mend the hook, or notify in the config and reload; seatkeeper config test-notify FILE tries it"},
-	cluster.AlarmTrustedKeys: {Level: LevelFail, Check: "config/trusted_keys", Do: "put the same trusted_keys into every node's config, then systemctl reload seatkeeper"},
-	cluster.AlarmName:        {Level: LevelFail, Check: "cluster/name", Do: "stop the newer one, take it out (seatkeeper operator raft remove-peer ID), and start it with a name of its own and an empty data directory"},
+	cluster.FaultNotify:      {Level: LevelFail, Check: "notify", Do: "fix the webhook or command that receives notifications, or correct notify in the config and reload; test it with seatkeeper config test-notify FILE"},
+	cluster.AlarmTrustedKeys: {Level: LevelFail, Check: "config/trusted_keys", Do: "set the same trusted_keys in every node's config, then run systemctl reload seatkeeper"},
+	cluster.AlarmName:        {Level: LevelFail, Check: "cluster/name", Do: "stop the newer node, remove it (seatkeeper operator raft remove-peer ID), and start it with a unique name and an empty data directory"},
 
-	cluster.AlarmJoin:      {Do: "for a node of another cluster: the runbook, The gossip of two clusters has mixed; else the runbook, Replace a node"},
-	cluster.AlarmDisk:      {Do: "the runbook, The disk is nearly full, slow, or broken"},
-	cluster.AlarmVersion:   {Do: "seatkeeper operator upgrade shows which node is next (runbook, Upgrade)"},
-	cluster.AlarmLedger:    {Do: "the runbook, A node's ledger differs"},
-	cluster.AlarmClock:     {Do: "the runbook, A clock is wrong"},
-	lease.AlarmCalendar:    {Do: "the runbook, A clock is wrong"},
-	lease.AlarmRestored:    {Do: "wait, because seats that were granted before may still be in use; each feature resumes when its own fence ends (runbook, Lift a fence early)"},
-	lease.AlarmFenceLifted: {Do: "make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have ended"},
-	lease.AlarmReclaimed:   {Do: "stop the programs whose leases were killed; the alarm clears at their next heartbeat, or when their leases would have expired"},
-	lease.AlarmSoftLimit:   {Do: "the runbook, Who holds all the seats"},
-	mirrors.AlarmKind:      {Do: "read the log of the mirror, and run seatkeeper mirror check with its config file"},
-	lease.AlarmOverUse:     {Do: "wait until they are returned, or take them back (runbook, Who holds all the seats)"},
+	cluster.AlarmJoin:      {Do: "if the node belongs to another cluster, separate the two clusters' gossip (see docs/troubleshooting.md); otherwise replace the node (see docs/membership.md)"},
+	cluster.AlarmDisk:      {Do: "check whether the disk is full, slow or failing (see docs/troubleshooting.md)"},
+	cluster.AlarmVersion:   {Do: "run seatkeeper operator upgrade to see which node to upgrade next (see docs/upgrades.md)"},
+	cluster.AlarmLedger:    {Do: "find the node whose state has diverged and replace it (see docs/troubleshooting.md)"},
+	cluster.AlarmClock:     {Do: "check the clocks of the nodes (see docs/troubleshooting.md)"},
+	lease.AlarmCalendar:    {Do: "check the clocks of the nodes (see docs/troubleshooting.md)"},
+	lease.AlarmRestored:    {Do: "wait, because seats that were granted before may still be in use; each feature resumes when its own fence expires (to lift a fence early, see docs/disaster-recovery.md)"},
+	lease.AlarmFenceLifted: {Do: "make sure that the programs which got seats before the restore or recovery have stopped; the alarm clears when the fence would have expired"},
+	lease.AlarmReclaimed:   {Do: "stop the programs whose leases were revoked; the alarm clears at their next heartbeat, or when their leases would have expired"},
+	lease.AlarmSoftLimit:   {Do: "run seatkeeper leases to see who holds the seats (see docs/troubleshooting.md)"},
+	mirrors.AlarmKind:      {Do: "read the mirror's log, and run seatkeeper mirror check with the mirror's config file"},
+	lease.AlarmOverUse:     {Do: "wait until the excess seats are released, or revoke their leases (see docs/troubleshooting.md)"},
 	lease.AlarmGrace:       {Do: renewAdvice},
-	lease.AlarmRevoked:     {Do: "wait, or see that the borrower has stopped"},
+	lease.AlarmRevoked:     {Do: "wait for the borrow period to expire, or confirm that the borrower has stopped using the seat"},
 }
 
 // checkAlarms reports the nodes' alarms as findings. Most alarms are known to every node, so each is reported only
@@ -66,7 +66,7 @@ func (d *Doctor) checkAlarms(nodes []*Visit) {
 				x.What += " (" + about.Faults[a.Kind] + ")"
 			}
 			x.Level, x.Check = cmp.Or(x.Level, LevelWarn), cmp.Or(x.Check, "alarm")
-			x.Do = cmp.Or(x.Do, "it goes when its cause does; seatkeeper monitor --level warn and the runbook say more")
+			x.Do = cmp.Or(x.Do, "the alarm clears when its cause is fixed; for details, run seatkeeper monitor --level warn and see docs/monitoring.md")
 			d.add(x)
 		}
 	}

@@ -61,7 +61,7 @@ func (b *bundle) Add(name string, data []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(data) > MaxBundlePart || b.Size+len(data) > MaxBundle {
-		b.Errors = append(b.Errors, fmt.Sprintf("%s: left out, it has %d bytes", name, len(data)))
+		b.Errors = append(b.Errors, fmt.Sprintf("%s: omitted because its %d bytes exceed the size limit", name, len(data)))
 		return
 	}
 	b.Files[name] = data

@@ -39,20 +39,25 @@ func debugBundleCommand(a *cli.App) *cobra.Command {
 	var duration time.Duration
 	cmd := &cobra.Command{
 		Use:   "bundle",
-		Short: "Collect what support needs into one file, without secrets",
-		Long: `Writes one .tar.gz with a manifest and checksums: doctor's findings, status, members, and
-of each node its settings without secrets, metrics (twice), recent log, profiles
-(goroutines, heap, CPU), raft's numbers; facts of this host. What cannot be had is named
-in the manifest. No token, key, session secret or licence signing key is in it; names of
-users and hosts may be, in the log. Wants an operator's token where the cluster has tokens.`,
+		Short: "Create a support bundle with diagnostics from every node",
+		Long: `Write a .tar.gz support bundle with a manifest and checksums. The bundle contains
+the findings of seatkeeper doctor, the cluster's status and members, and information
+about this host. For each node, it also contains the settings, two samples of the
+metrics, the recent log, Raft statistics, and goroutine, heap and CPU profiles.
+The manifest lists anything that could not be collected.
+
+The bundle contains no access tokens, keys, session secrets or license signing keys.
+The logs may contain user and host names.
+
+If authentication is enabled, this command needs an access token with the operator role.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(), // the command must work even if the config file is invalid
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if slices.Contains(cli.Formats, output) {
-				return cli.Usagef("--output names the file here: -o seatkeeper-debug.tar.gz")
+				return cli.Usagef("for this command, --output is a file name, not a format; for example, -o seatkeeper-debug.tar.gz")
 			}
 			if duration < time.Second || duration > maxProfileTime {
-				return cli.Usagef("--duration %s: use 1s to %s", duration, maxProfileTime)
+				return cli.Usagef("--duration %s: must be between 1s and %s", duration, maxProfileTime)
 			}
 			if output == "" {
 				output = "seatkeeper-debug-" + time.Now().UTC().Format("20060102T150405Z") + ".tar.gz"
@@ -63,9 +68,9 @@ users and hosts may be, in the log. Wants an operator's token where the cluster 
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&output, "output", "o", "", "file to write, readable by its owner only (default seatkeeper-debug-TIME.tar.gz)")
-	f.StringSliceVar(&only, "node", nil, "names or ids of the nodes to ask (default: all that answer)")
-	f.DurationVar(&duration, "duration", 5*time.Second, "how long the CPU profiles take, at most 1m")
+	f.StringVarP(&output, "output", "o", "", "file to create, readable only by its owner (default seatkeeper-debug-TIME.tar.gz)")
+	f.StringSliceVar(&only, "node", nil, "names or IDs of the nodes to collect from (default: all reachable nodes)")
+	f.DurationVar(&duration, "duration", 5*time.Second, "duration of the CPU profiles, at most 1m")
 	return cmd
 }
 
@@ -76,10 +81,10 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	}
 	f, err := os.OpenFile(output, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
-		return cli.Exitf(cli.ExitError1, "%s: %s: choose another name with --output", output, files.Message(err))
+		return cli.Exitf(cli.ExitError1, "%s: %s; choose another file name with --output", output, files.Message(err))
 	}
 	b := NewBundle()
-	fmt.Fprintln(a.Stderr, "looking at the cluster …")
+	fmt.Fprintln(a.Stderr, "checking the cluster…")
 	b.addJSON("doctor.json", d.Examine(ctx))
 	b.addJSON("host.json", hostFacts())
 	if a.Cfg != nil {
@@ -89,7 +94,7 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 	for _, name := range unknown {
 		b.Missing("nodes/"+name, errNotAsked)
 	}
-	fmt.Fprintf(a.Stderr, "collecting from %d nodes for %s …\n", len(nodes), duration)
+	fmt.Fprintf(a.Stderr, "collecting from %s for %s…\n", countOf(len(nodes), "node"), duration)
 	names := d.collect(ctx, b, nodes, duration)
 	folder := strings.TrimSuffix(filepath.Base(output), ".tar.gz")
 	err = errors.Join(ctx.Err(), b.Write(f, folder, names, time.Now()), f.Close())
@@ -97,12 +102,13 @@ func writeBundle(ctx context.Context, a *cli.App, output string, only []string, 
 		_ = os.Remove(output)
 		return err
 	}
-	fmt.Fprintf(a.Stdout, "%s: %d files of %d nodes, %d parts missing; look into it before you send it\n", output, len(b.Files), len(nodes), len(b.Errors))
+	fmt.Fprintf(a.Stdout, "%s: %s from %s, %d missing; review the contents before you send it\n", output,
+		countOf(len(b.Files), "file"), countOf(len(nodes), "node"), len(b.Errors))
 	switch {
 	case len(unknown) > 0:
 		return cli.Exitf(cli.ExitUnreachable, "--node %s: %w", strings.Join(unknown, ", "), errNotAsked)
 	case len(nodes) == 0:
-		return cli.Exitf(cli.ExitUnreachable, "no node could be asked: %s holds what could be seen from here", output)
+		return cli.Exitf(cli.ExitUnreachable, "no node could be examined; %s contains only what was collected on this host", output)
 	}
 	return nil
 }
@@ -119,7 +125,7 @@ func (d *Doctor) collect(ctx context.Context, b *bundle, nodes []*Visit, duratio
 	return ids
 }
 
-var errNotAsked = errors.New("it does not answer, or there is no such node (seatkeeper members lists them)")
+var errNotAsked = errors.New("the node is unreachable or does not exist (run seatkeeper members to list the nodes)")
 
 // chosen returns the nodes named in only, or all nodes if only is empty. It also returns the names that match no
 // reachable node.
@@ -218,7 +224,7 @@ func collectPart(ctx context.Context, api pb.DiagnosisClient, part string, secon
 		case err != nil:
 			return nil, err
 		case data.Len()+len(m.Data) > MaxBundlePart:
-			return nil, fmt.Errorf("more than %d bytes", MaxBundlePart)
+			return nil, fmt.Errorf("the response exceeds %d bytes", MaxBundlePart)
 		}
 		data.Write(m.Data)
 	}

@@ -42,7 +42,7 @@ func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 		page, err := api.Usage(ctx, req)
 		if err != nil {
 			if req.PageToken == "" { // if a later page fails, check the records read so far
-				d.warn("clients", "", "not checked, because usage cannot be read: "+cli.APIError(err).Error(), "try seatkeeper usage --since 1d, also at another node (--addr)")
+				d.warn("clients", "", "skipped because the usage records cannot be read: "+cli.APIError(err).Error(), "try seatkeeper usage --since 1d, on this node and on another (--addr)")
 			}
 			break
 		}
@@ -68,10 +68,10 @@ func (d *Doctor) checkClients(ctx context.Context, api pb.ClusterClient) {
 	if more := len(clients) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("and %d more", more))
 	}
-	what := "seats lost by missed heartbeats within a day: " + strings.Join(named, ", ")
+	what := "clients that lost seats because of missed heartbeats in the last 24 hours: " + strings.Join(named, ", ")
 	if losses[clients[0]] < repeatedLosses && len(clients) <= maxClientsNamed {
 		d.ok("clients", "", "%s", what)
 		return
 	}
-	d.warn("clients", "", what, "their programs are killed, or their machines sleep or lose the network: seatkeeper usage --host HOST shows when (runbook, Clients intermittently lose licences)")
+	d.warn("clients", "", what, "check whether their programs are killed, or their machines sleep or lose the network; seatkeeper usage --host HOST shows when it happened (see docs/troubleshooting.md)")
 }

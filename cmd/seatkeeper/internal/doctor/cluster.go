@@ -100,8 +100,8 @@ func (d *Doctor) checkBind(nodes []*Visit) {
 		return
 	}
 	x := Finding{Level: LevelWarn, Check: "bind", Node: strings.Join(names, ", "), first: true,
-		What: fmt.Sprintf("bound to loopback only: %s (api.bind %s); no other host reaches that", strings.Join(names, ", "), strings.Join(binds, ", ")),
-		Do:   "set api.bind: 0.0.0.0:7800 and api.advertise: THIS-HOST:7800 (with tls and tokens), the same for raft and gossip if nodes are on other hosts, and restart; nothing to do if all clients are on this host"}
+		What: fmt.Sprintf("bound to loopback only: %s (api.bind %s); other hosts cannot connect", strings.Join(names, ", "), strings.Join(binds, ", ")),
+		Do:   "set api.bind: 0.0.0.0:7800 and api.advertise: THIS-HOST:7800, enable TLS and authentication, and restart; if there are nodes on other hosts, also set the raft and gossip addresses; ignore this if all clients run on this host"}
 	if others {
 		x.Level = LevelFail
 	}
@@ -113,13 +113,13 @@ func (d *Doctor) checkIdentity(nodes []*Visit) {
 	ours := d.cluster()
 	for _, v := range d.visits {
 		if id := v.clusterID(); id != "" && id != ours {
-			d.Fail("cluster", v.name(), fmt.Sprintf("at %s answers cluster %s, the others are of %s", v.address, id, ours), "take the address out of SEATKEEPER_ADDR (--addr), or point it at a node of the right cluster")
+			d.Fail("cluster", v.name(), fmt.Sprintf("the node at %s belongs to cluster %s, but the others belong to %s", v.address, id, ours), "remove the address from SEATKEEPER_ADDR (--addr), or point it at a node of the right cluster")
 		}
 	}
 	for _, v := range d.visits {
 		if first := d.node(v.Who.GetId()); first != nil && first.Raft.GetAdvertise() != v.Who.Raft.GetAdvertise() {
-			d.Fail("cluster/name", first.Name, fmt.Sprintf("two nodes are %s, at %s and at %s: a machine or its data directory was copied", first.Id, first.Raft.GetAdvertise(), v.Who.Raft.GetAdvertise()),
-				"stop the copy at once, and start it with a name of its own and an empty data directory")
+			d.Fail("cluster/name", first.Name, fmt.Sprintf("two nodes have the ID %s, at %s and at %s; a machine or its data directory was cloned", first.Id, first.Raft.GetAdvertise(), v.Who.Raft.GetAdvertise()),
+				"stop the clone immediately, then start it with a unique name and an empty data directory")
 		}
 	}
 	for _, v := range nodes {
@@ -127,8 +127,8 @@ func (d *Doctor) checkIdentity(nodes []*Visit) {
 			// checkQuorum reports nodes that have not joined a cluster yet.
 			foreign := p.ClusterId != v.Who.ClusterId && p.ClusterId != "" && v.Who.ClusterId != ""
 			if p.Port == "api" && p.Error == "" && (p.AnsweredId != p.Id || foreign) {
-				d.Fail("cluster", v.Who.Name, fmt.Sprintf("%s looks for %s at %s and finds %s of cluster %s", v.Who.Name, p.Id, p.Address, p.AnsweredId, p.ClusterId),
-					"check api.advertise of that node, and what its name resolves to on "+v.Who.Name)
+				d.Fail("cluster", v.Who.Name, fmt.Sprintf("%s expected %s at %s, but found %s of cluster %s", v.Who.Name, p.Id, p.Address, p.AnsweredId, p.ClusterId),
+					"check that node's api.advertise, and what its host name resolves to on "+v.Who.Name)
 			}
 		}
 	}
@@ -167,11 +167,11 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 	for _, v := range nodes {
 		s := v.Who.RaftState
 		if len(s.GetMembers()) == 0 {
-			do := "check join, gossip.key and cluster_name on it and on the others, and that as many nodes run as bootstrap_expect says"
+			do := "check join, gossip.key and cluster_name on all nodes, and make sure that at least bootstrap_expect nodes are running"
 			if from, at := unreached(nodes, v.Who.Id, "raft"); from != "" {
-				do = fmt.Sprintf("%s does not reach it at its Raft address %s, and a leader that does not cannot take it in: check raft.bind and raft.advertise on it, and the firewall", from, at)
+				do = fmt.Sprintf("%s cannot reach this node's Raft address %s, and a leader must reach it to add the node; check the node's raft.bind and raft.advertise, and the firewall", from, at)
 			}
-			d.Fail("quorum", v.Who.Name, fmt.Sprintf("%s belongs to no cluster yet; by gossip it sees %s", v.Who.Name, joinOrNone(v.Who.GossipMembers)), do)
+			d.Fail("quorum", v.Who.Name, fmt.Sprintf("%s has not joined a cluster yet; members seen by gossip: %s", v.Who.Name, joinOrNone(v.Who.GossipMembers)), do)
 			continue
 		}
 		if newest == nil || s.CommitIndex > newest.CommitIndex {
@@ -196,21 +196,21 @@ func (d *Doctor) checkQuorum(nodes []*Visit) {
 	leaders := d.leaders(nodes)
 	switch {
 	case len(leaders) == 0 && len(missing) == 0:
-		d.Fail("quorum", "", fmt.Sprintf("no leader, though all %d voters answer", voters), "what keeps them from electing one is in the other findings, or in their logs; then the runbook, No leader")
+		d.Fail("quorum", "", fmt.Sprintf("no leader, although all voters (%d) are reachable", voters), "look for the cause in the other findings and in the nodes' logs (see docs/troubleshooting.md)")
 	case len(leaders) == 0:
-		d.Fail("quorum", "", fmt.Sprintf("no leader: %d of %d voters answer and %d are needed; %s missing", there, voters, voters/2+1, strings.Join(missing, ", ")),
-			"start the missing nodes and see that they reach each other's Raft port; for good lost: the runbook, No leader")
+		d.Fail("quorum", "", fmt.Sprintf("no leader: %d of %d voters reachable, but a quorum is %d; unreachable: %s", there, voters, voters/2+1, strings.Join(missing, ", ")),
+			"start the missing nodes and make sure that they can reach each other's Raft port; if they are permanently lost, see docs/disaster-recovery.md")
 	case len(missing) > 0:
-		d.warn("quorum", "", fmt.Sprintf("%s leads; of %d voters %s do not answer here", leaders[0], voters, strings.Join(missing, ", ")),
-			fmt.Sprintf("bring them back: the cluster works with %d of %d; what is lost for good is replaced as the runbook says (A node is lost)", voters/2+1, voters))
+		d.warn("quorum", "", fmt.Sprintf("%s is the leader, but not all %d voters are reachable from this host; unreachable: %s", leaders[0], voters, strings.Join(missing, ", ")),
+			fmt.Sprintf("bring them back online, because the cluster needs %d of %d voters; replace any node that is permanently lost (see docs/membership.md)", voters/2+1, voters))
 	default:
-		d.ok("quorum", "", "%s leads; all %d voters answer", leaders[0], voters)
+		d.ok("quorum", "", "%s is the leader; all voters (%d) are reachable", leaders[0], voters)
 	}
 	switch {
 	case voters == 1 && len(newest.Members) > 1:
-		d.warn("quorum", "", fmt.Sprintf("one of %d members votes: the cluster stops with it", len(newest.Members)), "seatkeeper operator autopilot state shows what keeps the others from their votes")
+		d.warn("quorum", "", fmt.Sprintf("only one of %d members is a voter, so the cluster stops if that node fails", len(newest.Members)), "run seatkeeper operator autopilot state to see why the others have not been promoted")
 	case voters > 0 && voters%2 == 0:
-		d.warn("quorum", "", fmt.Sprintf("%d voters survive the loss of %d, the same as %d", voters, (voters-1)/2, voters-1), "add a node, or remove one: three or five voters")
+		d.warn("quorum", "", fmt.Sprintf("%d voters tolerate no more node failures (%d) than %d would", voters, (voters-1)/2, voters-1), "add or remove a node, so that there are three or five voters")
 	}
 }
 
@@ -222,7 +222,7 @@ func (d *Doctor) checkVotes(ctx context.Context, api pb.MembershipClient) {
 		for _, s := range state.Servers {
 			if s.Id == w.Id {
 				what, do, _ := strings.Cut(w.Why, "; ")
-				d.warn("quorum/vote", w.Name, what, cmp.Or(do, "wait")+" (runbook, Grow a cluster)")
+				d.warn("quorum/vote", w.Name, what, cmp.Or(do, "wait")+" (see docs/membership.md)")
 			}
 		}
 	}
@@ -243,7 +243,7 @@ func (d *Doctor) leaders(nodes []*Visit) (list []string) {
 
 func joinOrNone(list []string) string {
 	if len(list) == 0 {
-		return "nobody"
+		return "none"
 	}
 	return strings.Join(list, ", ")
 }
@@ -256,7 +256,7 @@ func (d *Doctor) checkVersions(nodes []*Visit) {
 	if len(by) < 2 {
 		return
 	}
-	d.warn("version", "", "versions differ: "+describeByValue(by), "finish the upgrade: one node at a time, followers first (runbook, Upgrade)")
+	d.warn("version", "", "nodes run different versions: "+describeByValue(by), "finish the upgrade one node at a time, followers first (see docs/upgrades.md)")
 }
 
 // describeByValue lists the nodes that have each value, as in "v1 on node-1, node-2; v2 on node-3".
@@ -283,7 +283,7 @@ func (d *Doctor) checkClocks(nodes []*Visit) {
 	slices.Sort(offsets)
 	middle := offsets[(len(offsets)-1)/2]
 	if off := (-middle).Abs(); off > clockWarn {
-		d.warn("clock", config.OSHost(), fmt.Sprintf("the clock of this machine is %s %s those of the nodes", off.Round(time.Second), aheadOrBehind(-middle)), "synchronise it: chronyc makestep, or systemctl restart systemd-timesyncd")
+		d.warn("clock", config.OSHost(), fmt.Sprintf("the clock of this machine is %s %s the nodes' clocks", off.Round(time.Second), aheadOrBehind(-middle)), "synchronize the clock with chronyc makestep or systemctl restart systemd-timesyncd")
 	}
 	for _, v := range nodes {
 		if v.First != nil {
@@ -295,25 +295,25 @@ func (d *Doctor) checkClocks(nodes []*Visit) {
 func (d *Doctor) JudgeClock(v *Visit, middle time.Duration) {
 	ahead, uncertainty := v.First.offset()
 	off := ahead - middle
-	const sync = "synchronise it with the others: chronyc makestep, or systemctl restart systemd-timesyncd"
-	text := fmt.Sprintf("the clock of %s is %s %s the others'", v.Who.Name, off.Abs().Round(time.Second), aheadOrBehind(off))
+	const sync = "synchronize the clock with chronyc makestep or systemctl restart systemd-timesyncd"
+	text := fmt.Sprintf("the clock of %s is %s %s the other clocks", v.Who.Name, off.Abs().Round(time.Second), aheadOrBehind(off))
 	switch {
 	case off.Abs()-uncertainty > clockFail:
-		d.Fail("clock", v.Who.Name, text+": licence dates and certificates go by it", sync)
+		d.Fail("clock", v.Who.Name, text+"; license dates and certificates depend on it", sync)
 	case off.Abs()-uncertainty > clockWarn:
 		d.warn("clock", v.Who.Name, text, sync)
 	default:
-		d.ok("clock", v.Who.Name, "the clock of %s is within %s of the others'", v.Who.Name, max(off.Abs(), uncertainty, time.Millisecond).Round(time.Millisecond))
+		d.ok("clock", v.Who.Name, "the clock of %s is within %s of the other clocks", v.Who.Name, max(off.Abs(), uncertainty, time.Millisecond).Round(time.Millisecond))
 	}
 	rate, unsure, ok := v.rate()
 	wrong := max(rate-1, 1-rate) - unsure
-	text = fmt.Sprintf("the clock that leases run on goes %.4f times as fast on %s as here", rate, v.Who.Name)
+	text = fmt.Sprintf("the monotonic clock runs %.4f times as fast on %s as on this host", rate, v.Who.Name)
 	switch {
 	case !ok:
 	case wrong > RateFail:
-		d.Fail("clock/rate", v.Who.Name, text+": more than leases allow for", "do not let this node lead (seatkeeper operator raft transfer-leader), and look at its clock source (/sys/devices/system/clocksource)")
+		d.Fail("clock/rate", v.Who.Name, text+", which exceeds the safety margin of leases", "move leadership away from this node (seatkeeper operator raft transfer-leader), and check its clock source (/sys/devices/system/clocksource)")
 	case wrong > RateWarn:
-		d.warn("clock/rate", v.Who.Name, text, "look at its clock source (/sys/devices/system/clocksource) or its hypervisor")
+		d.warn("clock/rate", v.Who.Name, text, "check the node's clock source (/sys/devices/system/clocksource) and its hypervisor")
 	}
 }
 
@@ -339,8 +339,8 @@ func (d *Doctor) checkGossipKeys(nodes []*Visit) {
 	if len(by) < 2 {
 		return
 	}
-	d.Fail("gossip/key", "", "the gossip key is not the same everywhere: "+describeByValue(by),
-		"put the same gossip.key into every node's config and restart; while keys are being replaced: finish it (runbook, Rotate certificates and keys)")
+	d.Fail("gossip/key", "", "the gossip keys differ: "+describeByValue(by),
+		"set the same gossip.key in every node's config and restart; if a key rotation is in progress, finish it (see docs/tls.md)")
 }
 
 // raftTimeoutOf returns a node's Raft timeout. Older releases do not report it, so the default is assumed.
@@ -359,8 +359,8 @@ func (d *Doctor) checkTimeouts(nodes []*Visit) {
 		by[t] = append(by[t], v.Who.Name)
 	}
 	if len(by) > 1 {
-		d.warn("raft/timeout", "", "raft.timeout is not the same everywhere: "+describeByValue(by),
-			"put the same raft.timeout into every node's config and restart one after the other: the shortest one makes needless elections")
+		d.warn("raft/timeout", "", "raft.timeout differs between nodes: "+describeByValue(by),
+			"set the same raft.timeout in every node's config and restart the nodes one at a time; the shortest timeout causes needless elections")
 	}
 }
 
@@ -393,7 +393,7 @@ func (d *Doctor) checkLag(w *pb.ExamineResponse) {
 		return
 	}
 	behind := max(int64(leader.RaftState.CommitIndex)-int64(s.AppliedIndex), 0)
-	const do = "look at its disk and the network to the leader; a restart catches up from a snapshot"
+	const do = "check the node's disk and its network connection to the leader; after a restart, it catches up from a snapshot"
 	text := fmt.Sprintf("%s is %d entries behind the leader", w.Name, behind)
 	switch silent := time.Duration(s.LastContactMs) * time.Millisecond; {
 	case behind > LagFail:
@@ -401,8 +401,8 @@ func (d *Doctor) checkLag(w *pb.ExamineResponse) {
 	case behind > LagWarn:
 		d.warn("lag", w.Name, text, do)
 	case silent > silentWarn:
-		d.warn("lag", w.Name, fmt.Sprintf("%s has not heard of the leader for %s", w.Name, silent.Round(time.Millisecond)), "check the way from the leader to its Raft port")
+		d.warn("lag", w.Name, fmt.Sprintf("%s has not heard from the leader for %s", w.Name, silent.Round(time.Millisecond)), "check that the leader can reach the node's Raft port")
 	default:
-		d.ok("lag", w.Name, "%s follows, %d entries behind", w.Name, behind)
+		d.ok("lag", w.Name, "%s is a follower with a replication lag of %d", w.Name, behind)
 	}
 }

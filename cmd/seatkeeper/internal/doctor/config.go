@@ -30,10 +30,10 @@ func (d *Doctor) checkConfig(ctx context.Context) {
 		d.ok("config", l.Name, "%s is valid: node %s of cluster %s", l.File, l.Name, l.ClusterName)
 	}
 	if l.Gossip.Key != "" || len(l.Gossip.Keys) > 0 {
-		d.checkMode("config/mode", l.File, "the gossip key is in it")
+		d.checkMode("config/mode", l.File, "it contains the gossip key")
 	}
 	if l.TLS.Key != "" {
-		d.checkMode("tls/mode", l.TLS.Key, "it is the private key of this node")
+		d.checkMode("tls/mode", l.TLS.Key, "it is this node's private key")
 	}
 	d.checkCertificate()
 	for _, e := range []struct{ key, address string }{
@@ -50,7 +50,7 @@ func (d *Doctor) checkConfig(ctx context.Context) {
 // badConfig reports each error in the config file with its line and column.
 func (d *Doctor) badConfig(c *config.Error) {
 	for _, p := range c.Problems {
-		d.Fail("config", "", p.Line(c.File), fmt.Sprintf("put it right; seatkeeper config validate %s shows the place", c.File))
+		d.Fail("config", "", p.Line(c.File), fmt.Sprintf("fix the error; seatkeeper config validate %s shows where it is", c.File))
 	}
 }
 
@@ -60,14 +60,14 @@ func (d *Doctor) checkMode(check, file, why string) {
 	info, err := os.Stat(file)
 	switch {
 	case err != nil:
-		d.Fail(check, "", fmt.Sprintf("%s: %s", file, files.Message(err)), "put the file there, readable by the user that the server runs as")
+		d.Fail(check, "", fmt.Sprintf("%s: %s", file, files.Message(err)), "install the file and make it readable by the server's user")
 	case runtime.GOOS == "windows":
 	case info.Mode().Perm()&0o007 != 0:
-		d.Fail(check, "", fmt.Sprintf("%s may be read by everybody on this host (mode %04o): %s", file, info.Mode().Perm(), why), "chmod 600 "+file+", and replace the secret if others have accounts here")
+		d.Fail(check, "", fmt.Sprintf("%s is readable by all users of this host (mode %04o), and %s", file, info.Mode().Perm(), why), "chmod 600 "+file+", and replace the secret if other people have accounts on this host")
 	case info.Mode().Perm()&0o020 != 0:
-		d.warn(check, "", fmt.Sprintf("%s may be written by its group (mode %04o)", file, info.Mode().Perm()), "chmod 600 "+file)
+		d.warn(check, "", fmt.Sprintf("%s is writable by its group (mode %04o)", file, info.Mode().Perm()), "chmod 600 "+file)
 	default:
-		d.ok(check, "", "%s may be read by its owner (mode %04o)", file, info.Mode().Perm())
+		d.ok(check, "", "%s has safe permissions (mode %04o)", file, info.Mode().Perm())
 	}
 }
 
@@ -78,32 +78,32 @@ func (d *Doctor) checkCertificate() {
 	if t.Cert == "" {
 		return
 	}
-	const again = "seatkeeper tls cert create NAME --host HOST in the folder of the CA"
+	const again = "run seatkeeper tls cert create NAME --host HOST in the CA's directory"
 	pair, err := tls.LoadX509KeyPair(t.Cert, t.Key)
 	if err != nil {
-		d.Fail("tls/files", d.Server.Name, fmt.Sprintf("tls.cert %s and tls.key %s: %s", t.Cert, t.Key, files.Message(err)), "the two must be of one pair, and readable here")
+		d.Fail("tls/files", d.Server.Name, fmt.Sprintf("tls.cert %s and tls.key %s: %s", t.Cert, t.Key, files.Message(err)), "make sure that the certificate and key match and that this user can read them")
 		return
 	}
-	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, "seatkeeper tls cert renew NAME in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
+	d.checkDates("tls/dates", d.Server.Name, "the certificate in "+t.Cert, pair.Leaf, renewCertAdvice("NAME"))
 	for _, ca := range certs.ReadCertificates(t.CA) {
-		d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, "make a new CA and let all trust both for a while (runbook, Rotate certificates and keys)")
+		d.checkDates("tls/dates", d.Server.Name, "the CA certificate in "+t.CA, ca, rotateCAAdvice)
 	}
 	roots, err := certs.ReadRoots(t.CA)
 	if err != nil {
-		d.Fail("tls/files", d.Server.Name, err.Error(), "put the CA certificate of the cluster there")
+		d.Fail("tls/files", d.Server.Name, err.Error(), "set tls.ca to the cluster's CA certificate")
 		return
 	}
 	o := x509.VerifyOptions{Roots: roots, Intermediates: certs.Rest(&pair), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: timeWithinValidity(pair.Leaf, d.Now())}
 	if _, err := pair.Leaf.Verify(o); err != nil {
-		d.Fail("tls/chain", d.Server.Name, fmt.Sprintf("the certificate in %s is not signed by the CA in %s", t.Cert, t.CA), again+"; all nodes need the same CA")
+		d.Fail("tls/chain", d.Server.Name, fmt.Sprintf("the certificate in %s is not signed by the CA in %s", t.Cert, t.CA), again+"; all nodes must use the same CA")
 		return
 	}
 	if pair.Leaf.VerifyHostname(t.NodeName()) != nil {
-		d.Fail("tls/name", d.Server.Name, fmt.Sprintf("the certificate in %s does not name %s: other nodes refuse it", t.Cert, t.NodeName()), again+" (never --client for a node)")
+		d.Fail("tls/name", d.Server.Name, fmt.Sprintf("the certificate in %s is not valid for %s, so other nodes will reject it", t.Cert, t.NodeName()), again+" (do not use --client for a node)")
 	}
 	host, _, _ := net.SplitHostPort(config.Advertised(d.Server.API.Bind, d.Server.API.Advertise))
 	if !config.IsWildcard(host) && pair.Leaf.VerifyHostname(host) != nil {
-		d.Fail("tls/name", d.Server.Name, fmt.Sprintf("the certificate in %s is not for %s, which clients are sent to: it names %s", t.Cert, host, certNames(pair.Leaf)), "seatkeeper tls cert create NAME --host "+host+" in the folder of the CA")
+		d.Fail("tls/name", d.Server.Name, fmt.Sprintf("the certificate in %s is not valid for %s, the advertised API host; its names are: %s", t.Cert, host, certNames(pair.Leaf)), "run seatkeeper tls cert create NAME --host "+host+" in the CA's directory")
 	}
 }
 
@@ -119,11 +119,11 @@ func (d *Doctor) checkName(ctx context.Context, key, address string, own bool) {
 	found, err := net.DefaultResolver.LookupHost(ctx, host)
 	switch {
 	case err != nil:
-		d.Fail("name", d.Server.Name, fmt.Sprintf("%s: the name %s does not resolve on this host", key, host), "put it into DNS or /etc/hosts on all nodes, or write an address")
+		d.Fail("name", d.Server.Name, fmt.Sprintf("%s: the name %s does not resolve on this host", key, host), "add the name to DNS or /etc/hosts on all nodes, or use an IP address")
 	case own && !slices.ContainsFunc(found, isOwnAddress):
-		d.warn("name", d.Server.Name, fmt.Sprintf("%s: %s is %s, which is no address of this host", key, host, strings.Join(found, ", ")), "right only behind a NAT or a load balancer; else write this host's address")
+		d.warn("name", d.Server.Name, fmt.Sprintf("%s: %s resolves to %s, which is not an address of this host", key, host, strings.Join(found, ", ")), "use an address of this host, unless the node is behind NAT or a load balancer")
 	case net.ParseIP(host) == nil:
-		d.ok("name", d.Server.Name, "%s: %s is %s", key, host, strings.Join(found, ", "))
+		d.ok("name", d.Server.Name, "%s: %s resolves to %s", key, host, strings.Join(found, ", "))
 	}
 }
 
@@ -147,7 +147,7 @@ func (d *Doctor) checkOwnDisk(ctx context.Context) {
 	}
 	dir := d.Server.DataDir
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		d.warn("disk", d.Server.Name, fmt.Sprintf("data_dir %s is not there: the node has never run here, or has lost it", dir), "an empty node joins as a new one: the runbook, A node is lost")
+		d.warn("disk", d.Server.Name, fmt.Sprintf("data_dir %s does not exist; either the node has never run on this host or its data was lost", dir), "a node with no data joins as a new member, so replace the old member if there was one (see docs/membership.md)")
 		return
 	}
 	t := d.TryDir(ctx, dir)

@@ -18,7 +18,7 @@ import (
 func DebugCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "debug",
-		Short: "Look inside one node",
+		Short: "Inspect a node's Raft log or create a support bundle",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -31,22 +31,25 @@ func debugLogCommand(a *cli.App) *cobra.Command {
 	var r storage.Replay
 	cmd := &cobra.Command{
 		Use:   "log (--data-dir DIR | --file FILE)",
-		Short: "Print what one node applied: index, term, time, commands, results, hash",
-		Long: `Prints the log as one node applied it, one JSON object a line; 64-bit numbers are
-strings. Secrets are not in it.
+		Short: "Print the Raft log entries that a node applied",
+		Long: `Print the Raft log as one node applied it, with the index, term, time, commands,
+results and state hash of each entry. The output has one JSON object per line, with
+64-bit numbers as strings. It contains no secrets.
 
---data-dir replays the data directory of a stopped node: the state that its log begins
-from, as {"snapshot": …}, then every entry that the node had certainly applied. --tail
-adds the entries after these, marked "uncertain": they may never have been committed.
+With --data-dir, the command replays the data directory of a stopped node. It prints the
+state at the start of the log as {"snapshot": …}, followed by every entry that the node
+is known to have applied. Add --tail to include later entries. They are marked
+"uncertain", because they may never have been committed.
 
---file prints the file that a server keeps with --audit-log, of a running node too. It
-also holds {"run": …} at each start of the server, after which entries are applied again
-from the newest snapshot on, and {"dropped": n} where the disk was too slow.`,
+With --file, the command prints the file that a server writes with --audit-log, even if
+the server is running. A {"run": …} line marks each server start, after which the
+entries since the latest snapshot are applied again. A {"dropped": n} line marks entries
+that were not written because the disk was too slow.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(),
 		RunE: func(*cobra.Command, []string) error {
 			if (dataDir == "") == (file == "") {
-				return cli.Usagef("name one of --data-dir (of a stopped node) and --file (written by --audit-log)")
+				return cli.Usagef("specify either --data-dir (of a stopped node) or --file (written by --audit-log)")
 			}
 			if r.To > 0 && r.From > r.To {
 				return cli.Usagef("--from %d is after --to %d", r.From, r.To)
@@ -64,9 +67,9 @@ from the newest snapshot on, and {"dropped": n} where the disk was too slow.`,
 	f := cmd.Flags()
 	f.StringVar(&dataDir, "data-dir", "", "data directory of a stopped node")
 	f.StringVar(&file, "file", "", "file that a server wrote with --audit-log")
-	f.Uint64Var(&r.From, "from", 0, "first raft index (default: all)")
-	f.Uint64Var(&r.To, "to", 0, "last raft index (default: all)")
-	f.BoolVar(&r.Tail, "tail", false, "with --data-dir: also entries that may not be committed")
+	f.Uint64Var(&r.From, "from", 0, "first Raft index to print (default: all)")
+	f.Uint64Var(&r.To, "to", 0, "last Raft index to print (default: all)")
+	f.BoolVar(&r.Tail, "tail", false, "with --data-dir, also print entries that may not have been committed")
 	return cmd
 }
 
@@ -90,7 +93,7 @@ func printApplied(file string, r storage.Replay, out io.Writer) error {
 			Index uint64 `json:"index,string"`
 		}
 		if err := json.Unmarshal(line, &entry); err != nil {
-			return fmt.Errorf("%s:%d: this is no line of an applied log: %w", file, n, err)
+			return fmt.Errorf("%s:%d: not a valid audit log line: %w", file, n, err)
 		}
 		if entry.Index > 0 && (entry.Index < r.From || r.To > 0 && entry.Index > r.To) {
 			continue

@@ -74,12 +74,12 @@ func TestDebugLogPrintsWhatANodeApplied(t *testing.T) {
 func TestDebugLogSaysWhatIsWrong(t *testing.T) {
 	junk := clitest.WriteFile(t, "junk", "hello\n")
 	for want, args := range map[string][]string{
-		"name one of --data-dir":         nil,
-		"is no data directory":           {"--data-dir", t.TempDir()},
-		"no such file":                   {"--file", "/does/not/exist"},
-		"junk:1: this is no line":        {"--file", junk},
-		"--from 5 is after --to 4":       {"--file", junk, "--from", "5", "--to", "4"},
-		"name one of --data-dir (of a s": {"--file", junk, "--data-dir", "x"},
+		"specify either --data-dir":          nil,
+		"is no data directory":               {"--data-dir", t.TempDir()},
+		"no such file":                       {"--file", "/does/not/exist"},
+		"junk:1: not a valid audit log line": {"--file", junk},
+		"--from 5 is after --to 4":           {"--file", junk, "--from", "5", "--to", "4"},
+		"specify either --data-dir (of a s":  {"--file", junk, "--data-dir", "x"},
 	} {
 		code, out, stderr := clitest.Run(t, nil, append([]string{"debug", "log"}, args...)...)
 		if code == 0 || out != "" || !strings.Contains(stderr, want) || strings.Count(stderr, "\n") != 1 {

@@ -169,7 +169,7 @@ func (d *Doctor) askLeader(ctx context.Context) {
 	}
 	c, err := d.dialCluster()
 	if err != nil {
-		d.warn("licence", "", "the leader cannot be asked: "+err.Error(), "correct that setting")
+		d.warn("licence", "", "cannot query the leader: "+err.Error(), "correct that setting")
 		return
 	}
 	defer c.Close()
@@ -301,6 +301,17 @@ func (d *Doctor) leading() *pb.ExamineResponse {
 	}
 	return nil
 }
+
+// countOf formats a count with its noun, as in "1 day" or "2 days".
+func countOf(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// days formats a duration in whole days, rounded down.
+func days(d time.Duration) string { return countOf(int(d.Hours()/24), "day") }
 
 func (r *Report) String() string {
 	var b strings.Builder

@@ -53,7 +53,7 @@ func TestDoctorFindsNothingWrongWithAHealthyCluster(t *testing.T) {
 	if code != 0 || r.Failed != 0 || r.Warnings != 0 || r.Reached != 3 {
 		t.Errorf("exit code %d\n%s", code, r)
 	}
-	for _, want := range []string{"node-1-00000001 leads; all 3 voters answer", "node-2 reaches node-3: API, gossip (TCP), gossip (UDP), Raft", "node-3 follows, 0 entries behind"} {
+	for _, want := range []string{"node-1-00000001 is the leader; all voters (3) are reachable", "node-2 reaches node-3: API, gossip (TCP), gossip (UDP), Raft", "node-3 is a follower with a replication lag of 0"} {
 		if !strings.Contains(r.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, r)
 		}
@@ -76,24 +76,24 @@ var plantedFaults = []plantedFault{
 	{name: "closed port", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
 		level: doctor.LevelFail, check: "api", what: "connection refused", do: "seatkeeper doctor --config FILE", code: 1},
 	{name: "name that does not resolve", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "no-such-host.invalid," + w.nodes[0].address },
-		level: doctor.LevelFail, check: "name", what: "the name no-such-host.invalid does not resolve here", do: "DNS or /etc/hosts", code: 1},
+		level: doctor.LevelFail, check: "name", what: "the name no-such-host.invalid does not resolve on this host", do: "DNS or /etc/hosts", code: 1},
 	{name: "a node that takes connections and never answers", plant: func(w *doctorWorld) { w.nodes[1].silent = true },
-		level: doctor.LevelFail, check: "api", what: "does not answer", do: "restart", code: 1},
+		level: doctor.LevelFail, check: "api", what: "does not respond", do: "restart", code: 1},
 	{name: "somebody else's port", plant: func(w *doctorWorld) { w.nodes[1].foreign = true },
-		level: doctor.LevelFail, check: "api", what: "no Seatkeeper node", do: "7800", code: 1},
+		level: doctor.LevelFail, check: "api", what: "not a Seatkeeper node", do: "7800", code: 1},
 	{name: "nobody at all", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.closed = true
 		}
-	}, level: doctor.LevelFail, check: "api", what: "nothing listens", do: "systemctl status", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "api", what: "nothing is listening", do: "systemctl status", code: cli.ExitUnreachable},
 	{name: "an address that is none", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "ftp://x," + w.nodes[0].address },
 		level: doctor.LevelFail, check: "address", what: "ftp://x", do: "host:port", code: 1},
 	{name: "API out of reach, Raft not", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
-		level: doctor.LevelFail, check: "api", what: "its Raft port answers the other nodes", do: "api.bind", code: 1},
+		level: doctor.LevelFail, check: "api", what: "the other nodes can reach its Raft port", do: "api.bind", code: 1},
 
 	// TLS, with real certificates.
 	{name: "wrong DNS name", plant: func(w *doctorWorld) { w.secure(w.namedOnly("other.example.com")) },
-		level: doctor.LevelFail, check: "tls/name", what: "is not for 127.0.0.1: it names other.example.com", do: "--host 127.0.0.1", code: 1},
+		level: doctor.LevelFail, check: "tls/name", what: "is not valid for 127.0.0.1; its names are: other.example.com", do: "--host 127.0.0.1", code: 1},
 	{name: "expired certificate", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "late"}, time.Hour, time.Now().Add(-48*time.Hour))
 		w.secure(pair)
@@ -116,9 +116,9 @@ var plantedFaults = []plantedFault{
 		w.secure(pair)
 		delete(w.env, "SEATKEEPER_CACERT")
 		w.env["SEATKEEPER_ADDR"] = w.nodes[0].address
-	}, level: doctor.LevelFail, check: "tls", what: "speaks TLS, and was asked in plain text", do: "write https://", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls", what: "requires TLS, but was contacted without it", do: "add https://", code: cli.ExitUnreachable},
 	{name: "TLS to a plain port", plant: func(w *doctorWorld) { w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address },
-		level: doctor.LevelFail, check: "tls", what: "speaks plain text", do: "without https://", code: cli.ExitUnreachable},
+		level: doctor.LevelFail, check: "tls", what: "does not use TLS", do: "remove https://", code: cli.ExitUnreachable},
 	{name: "client certificate missing", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
 		w.secure(pair)
@@ -127,14 +127,14 @@ var plantedFaults = []plantedFault{
 		for _, n := range w.nodes {
 			n.tls.ClientAuth, n.tls.ClientCAs = tls.RequireAndVerifyClientCert, roots
 		}
-	}, level: doctor.LevelFail, check: "tls/client", what: "asks for a client certificate", do: "SEATKEEPER_CLIENT_CERT", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls/client", what: "requires a client certificate", do: "SEATKEEPER_CLIENT_CERT", code: cli.ExitUnreachable},
 
 	{name: "no handshake", plant: func(w *doctorWorld) {
 		w.secure(tls.Certificate{})
 		for _, n := range w.nodes {
 			n.tls = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, errors.New("none") }}
 		}
-	}, level: doctor.LevelFail, check: "tls", what: "no TLS handshake with", do: "doctor --config FILE", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls", what: "TLS handshake with", do: "doctor --config FILE", code: cli.ExitUnreachable},
 	{name: "CA file that is not there", plant: func(w *doctorWorld) {
 		pair, _, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "good"}, 9000*time.Hour, time.Now())
 		w.secure(pair)
@@ -168,7 +168,7 @@ var plantedFaults = []plantedFault{
 		for _, p := range w.nodes[0].who.Probes {
 			p.Error = "connection refused"
 		}
-	}, level: doctor.LevelFail, check: "quorum", what: "no leader: 1 of 3 voters answer and 2 are needed", do: "start the missing nodes", code: 1},
+	}, level: doctor.LevelFail, check: "quorum", what: "no leader: 1 of 3 voters reachable, but a quorum is 2", do: "start the missing nodes", code: 1},
 	{name: "a node that is down", plant: func(w *doctorWorld) {
 		w.nodes[2].closed = true
 		for _, from := range []int{0, 1} {
@@ -176,36 +176,36 @@ var plantedFaults = []plantedFault{
 				w.probe(from, 2, port).Error = "connection refused"
 			}
 		}
-	}, level: doctor.LevelFail, check: "reach", what: "node-3-00000003 is reached by nobody, on no port", do: "Start it", code: 1},
+	}, level: doctor.LevelFail, check: "reach", what: "node-3-00000003 is unreachable from all other nodes on all ports", do: "start the node", code: 1},
 	{name: "a newcomer that died before it was a member", plant: func(w *doctorWorld) {
 		w.nodes[0].who.Probes = append(w.nodes[0].who.Probes, &pb.PeerProbe{Id: "node-9-00000009", Port: "raft", Address: "10.0.0.9:7801", Error: "connection refused"})
-	}, level: doctor.LevelFail, check: "reach", what: "node-9-00000009 is reached by nobody, on no port", do: "Start it", code: 1},
+	}, level: doctor.LevelFail, check: "reach", what: "node-9-00000009 is unreachable from all other nodes on all ports", do: "start the node", code: 1},
 	{name: "a voter that does not answer here", plant: func(w *doctorWorld) { w.nodes[2].closed = true },
-		level: doctor.LevelWarn, check: "quorum", what: "leads; of 3 voters node-3-00000003 do not answer here", do: "the cluster works with 2 of 3", code: 1},
+		level: doctor.LevelWarn, check: "quorum", what: "is the leader, but not all 3 voters are reachable from this host; unreachable: node-3-00000003", do: "the cluster needs 2 of 3", code: 1},
 	{name: "one direction blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "raft").Error = "i/o timeout" },
-		level: doctor.LevelFail, check: "reach/raft", what: "node-2 does not reach node-1 at Raft", do: "one direction is blocked: allow connections from node-2", code: 1},
+		level: doctor.LevelFail, check: "reach/raft", what: "node-2 cannot reach node-1 at Raft", do: "one direction is blocked; allow connections from node-2", code: 1},
 	{name: "a node that has moved", plant: func(w *doctorWorld) {
 		w.nodes[0].who.Raft, w.probe(1, 0, "raft").Error = &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}, "i/o timeout"
-	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is at 10.0.0.7:7801, and node-2 looks for it at 127.", do: "join", not: "reach/raft"},
+	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 10.0.0.7:7801, but node-2 still tries to reach it at 127.", do: "join", not: "reach/raft"},
 	{name: "gossip under the address that a name had", plant: func(w *doctorWorld) {
 		for _, port := range []string{"gossip_tcp", "gossip_udp"} {
 			w.probe(1, 0, port).Address, w.probe(1, 0, port).Error = "10.0.0.7:7802", "i/o timeout"
 		}
-	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is at 127.0.0.1, and node-2 looks for it at 10.0.0.7:7802", do: "restart it", not: "reach/gossip_tcp"},
+	}, level: doctor.LevelFail, check: "reach/moved", what: "node-1 is now at 127.0.0.1, but node-2 still tries to reach it at 10.0.0.7:7802", do: "restart it", not: "reach/gossip_tcp"},
 	{name: "an MTU hole", plant: func(w *doctorWorld) {
 		w.probe(1, 0, "raft").DropsLargePackets, w.probe(0, 1, "raft").Error = true, "i/o timeout"
 	},
-		level: doctor.LevelFail, check: "reach/mtu", what: "small packets from node-2 reach node-1", do: "one MTU", not: "reach/raft"},
+		level: doctor.LevelFail, check: "reach/mtu", what: "small packets from node-2 reach node-1", do: "the same MTU", not: "reach/raft"},
 	{name: "a machine that was copied", plant: func(w *doctorWorld) {
 		w.nodes[2].who.Id, w.nodes[2].who.Raft = w.nodes[1].who.Id, &pb.NodeEndpoint{Advertise: "10.0.0.7:7801"}
-	}, level: doctor.LevelFail, check: "cluster/name", what: "two nodes are node-2-00000002", do: "stop the copy"},
+	}, level: doctor.LevelFail, check: "cluster/name", what: "two nodes have the ID node-2-00000002", do: "stop the clone"},
 	{name: "gossip by UDP blocked", plant: func(w *doctorWorld) { w.probe(1, 0, "gossip_udp").Error = "no answer by UDP" },
-		level: doctor.LevelFail, check: "reach/gossip_udp", what: "node-2 does not reach node-1", do: "UDP as well as TCP", code: 1},
+		level: doctor.LevelFail, check: "reach/gossip_udp", what: "node-2 cannot reach node-1", do: "UDP as well as TCP", code: 1},
 	{name: "nodes on two continents", plant: func(w *doctorWorld) {
 		for port := range doctor.PortNames {
 			w.probe(1, 0, port).TookUs = 300_000
 		}
-	}, level: doctor.LevelFail, check: "reach/distance", what: "a message from node-2 to node-1 and its answer take 300ms", do: "less than raft.timeout (200ms): see what slows the network, or raise it", code: 1},
+	}, level: doctor.LevelFail, check: "reach/distance", what: "the round-trip time from node-2 to node-1 is 300ms", do: "less than raft.timeout (200ms); reduce the latency, or raise raft.timeout", code: 1},
 	{name: "a node with less clitest.Timeout", plant: func(w *doctorWorld) {
 		w.nodes[0].who.RaftState.TimeoutMs, w.nodes[2].who.RaftState.TimeoutMs = 1000, 1000
 	}, level: doctor.LevelWarn, check: "raft/timeout", what: "1s on node-1, node-3; 200ms on node-2", do: "same raft.timeout"},
@@ -214,62 +214,62 @@ var plantedFaults = []plantedFault{
 		for _, n := range w.nodes {
 			n.who.RaftState.State, n.who.RaftState.Leader = "candidate", ""
 		}
-	}, level: doctor.LevelFail, check: "quorum", what: "no leader, though all 3 voters answer", do: "the other findings", code: 1},
+	}, level: doctor.LevelFail, check: "quorum", what: "no leader, although all voters (3) are reachable", do: "the other findings", code: 1},
 	{name: "lagging follower", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagWarn + 1 },
-		level: doctor.LevelWarn, check: "lag", what: "node-2 is 5001 entries behind", do: "disk and the network"},
+		level: doctor.LevelWarn, check: "lag", what: "node-2 is 5001 entries behind", do: "disk and its network connection"},
 	{name: "follower that is a snapshot behind", plant: func(w *doctorWorld) { w.nodes[0].who.RaftState.CommitIndex = 100 + doctor.LagFail + 1 },
 		level: doctor.LevelFail, check: "lag", what: "entries behind", do: "restart", code: 1},
 	{name: "follower that does not hear the leader", plant: func(w *doctorWorld) { w.nodes[2].who.RaftState.LastContactMs = 9000 },
-		level: doctor.LevelWarn, check: "lag", what: "node-3 has not heard of the leader for 9s", do: "Raft port"},
+		level: doctor.LevelWarn, check: "lag", what: "node-3 has not heard from the leader for 9s", do: "Raft port"},
 	{name: "wrong cluster at an address", plant: func(w *doctorWorld) { w.nodes[2].who.ClusterId = "c9" },
-		level: doctor.LevelFail, check: "cluster", what: "answers cluster c9, the others are of c1", do: "--addr", code: 1},
+		level: doctor.LevelFail, check: "cluster", what: "belongs to cluster c9, but the others belong to c1", do: "--addr", code: 1},
 	{name: "another node at a node's API address", plant: func(w *doctorWorld) { w.probe(0, 1, "api").AnsweredId = "node-7-00000007" },
-		level: doctor.LevelFail, check: "cluster", what: "finds node-7-00000007", do: "api.advertise", code: 1},
+		level: doctor.LevelFail, check: "cluster", what: "found node-7-00000007", do: "api.advertise", code: 1},
 	{name: "a node that has joined nothing", plant: func(w *doctorWorld) {
 		w.nodes[2].who.RaftState.Members, w.nodes[2].who.ClusterId, w.nodes[2].who.GossipMembers = nil, "", []string{"node-3-00000003"}
-	}, level: doctor.LevelFail, check: "quorum", what: "node-3 belongs to no cluster yet", do: "gossip.key", code: 1},
+	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "gossip.key", code: 1},
 	{name: "a node that cannot be taken in", plant: func(w *doctorWorld) {
 		w.nodes[2].who.RaftState.Members, w.nodes[2].who.ClusterId = nil, ""
 		w.probe(0, 2, "raft").Error, w.probe(1, 2, "raft").Error = "connection refused", "connection refused"
 		w.probe(0, 2, "api").ClusterId, w.probe(1, 2, "api").ClusterId = "", ""
-	}, level: doctor.LevelFail, check: "quorum", what: "node-3 belongs to no cluster yet", do: "node-1 does not reach it at its Raft address 127.", code: 1, not: "cluster"},
+	}, level: doctor.LevelFail, check: "quorum", what: "node-3 has not joined a cluster yet", do: "node-1 cannot reach this node's Raft address 127.", code: 1, not: "cluster"},
 	{name: "wrong gossip key", plant: func(w *doctorWorld) { w.nodes[2].who.GossipKeyId = "ffff" },
 		level: doctor.LevelFail, check: "gossip/key", what: "aa11 on node-1, node-2; ffff on node-3", do: "same gossip.key", code: 1},
 	{name: "old version that cannot be examined", plant: func(w *doctorWorld) { w.nodes[2].old = true },
-		level: doctor.LevelWarn, check: "version", what: "cannot be examined", do: "upgrade"},
+		level: doctor.LevelWarn, check: "version", what: "too old to be examined", do: "upgrade"},
 	{name: "versions that differ", plant: func(w *doctorWorld) { w.nodes[2].who.Version = "v0" },
 		level: doctor.LevelWarn, check: "version", what: "v0 on node-3; v1 on node-1, node-2", do: "finish the upgrade"},
 	{name: "node of an older build", plant: func(w *doctorWorld) {
 		for i, n := range w.nodes {
 			n.who.LogVersion, n.who.LogVersionUnderstood = 3, uint32(4-i/2)
 		}
-	}, level: doctor.LevelWarn, check: "version/log", what: "node-3 understands log version 3 and others 4: the cluster stays at 3", do: "operator upgrade"},
+	}, level: doctor.LevelWarn, check: "version/log", what: "node-3 supports log version 3, but other nodes support 4; the cluster stays at version 3", do: "operator upgrade"},
 	{name: "log version held down by a node that is off", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.who.LogVersion, n.who.LogVersionUnderstood = 3, 4
 		}
 		w.nodes[2].closed = true
-	}, level: doctor.LevelWarn, check: "version/log", what: "the log stays at version 3 and all that answer understand 4: it waits for node-3", do: "start it", code: 1},
+	}, level: doctor.LevelWarn, check: "version/log", what: "the log stays at version 3 although all reachable nodes support 4; the cluster is waiting for node-3", do: "start the node", code: 1},
 	{name: "token that ends soon", plant: func(w *doctorWorld) { w.tokenEnds(100 * time.Hour) },
-		level: doctor.LevelWarn, check: "token/dates", what: "the token ab12 of the role client ends in 4 days", do: "token create --role client"},
+		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expires in 4 days", do: "token create --role client"},
 	{name: "token that has ended", plant: func(w *doctorWorld) { w.tokenEnds(-time.Hour) },
-		level: doctor.LevelWarn, check: "token/dates", what: "the token ab12 of the role client ended on", do: "token revoke ab12"},
+		level: doctor.LevelWarn, check: "token/dates", what: "access token ab12 (role client) expired on", do: "token revoke ab12"},
 	{name: "one voter among three", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.who.RaftState.Members[1].Voter, n.who.RaftState.Members[2].Voter = false, false
 		}
-	}, level: doctor.LevelWarn, check: "quorum", what: "one of 3 members votes", do: "autopilot state"},
+	}, level: doctor.LevelWarn, check: "quorum", what: "only one of 3 members is a voter", do: "autopilot state"},
 	{name: "even number of voters", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.who.RaftState.Members[2].Voter = false
 		}
-	}, level: doctor.LevelWarn, check: "quorum", what: "2 voters survive the loss of 0", do: "three or five"},
+	}, level: doctor.LevelWarn, check: "quorum", what: "2 voters tolerate no more node failures (0) than 1 would", do: "three or five"},
 
 	{name: "join address at which nobody is", plant: func(w *doctorWorld) {
 		for _, n := range w.nodes {
 			n.who.Probes = append(n.who.Probes, &pb.PeerProbe{Address: "10.0.0.9:7802", Port: "gossip_tcp", Error: "no route to host"})
 		}
-	}, level: doctor.LevelWarn, check: "reach/join", what: "nobody answers at 10.0.0.9:7802", do: "out of join"},
+	}, level: doctor.LevelWarn, check: "reach/join", what: "no node is reachable at the join address 10.0.0.9:7802", do: "from join"},
 
 	// Machines.
 	{name: "clock off by a minute and more", plant: func(w *doctorWorld) { w.nodes[1].ahead = 3 * time.Minute },
@@ -284,16 +284,16 @@ var plantedFaults = []plantedFault{
 	{name: "clock that runs fast", plant: func(w *doctorWorld) { w.nodes[1].fast = 1.4 },
 		level: doctor.LevelFail, check: "clock/rate", what: "as fast on node-2", do: "transfer-leader", code: 1},
 	{name: "slow disk", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 60_000 },
-		level: doctor.LevelWarn, check: "disk/sync", what: "node-1: a synced write takes 60ms", do: "SSD"},
+		level: doctor.LevelWarn, check: "disk/sync", what: "node-1: fsync latency is 60ms", do: "SSD"},
 	{name: "disk too slow to lead", plant: func(w *doctorWorld) { w.nodes[0].who.Disk.FsyncMedianUs = 600_000 },
-		level: doctor.LevelFail, check: "disk/sync", what: "lose their leadership", do: "SSD", code: 1},
+		level: doctor.LevelFail, check: "disk/sync", what: "lose its leadership", do: "SSD", code: 1},
 	{name: "full disk", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.FreeBytes = 3 << 30 },
 		level: doctor.LevelFail, check: "disk/space", what: "3.0 GiB free of 100.0 GiB (3 %)", do: "free space", code: 1},
 	{name: "disk full to the last byte", plant: func(w *doctorWorld) {
 		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.Error = 0, "write /d/disk.probe: no space left on device"
 	}, level: doctor.LevelFail, check: "disk/space", what: "0 KiB free of 100.0 GiB (0 %)", do: "free space", code: 1, first: true},
 	{name: "disk without inodes", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "open /d/disk.probe: no space left on device" },
-		level: doctor.LevelFail, check: "disk/space", what: "takes no more files", do: "df -i", code: 1},
+		level: doctor.LevelFail, check: "disk/space", what: "cannot create files", do: "df -i", code: 1},
 	{name: "disk that the operator calls full", plant: func(w *doctorWorld) {
 		w.nodes[1].who.Disk.FreeBytes, w.nodes[1].who.Disk.NearlyFull = 20<<30, proto.Bool(true)
 	}, level: doctor.LevelFail, check: "disk/space", what: "20.0 GiB free of 100.0 GiB (20 %)", do: "free space", code: 1},
@@ -303,33 +303,33 @@ var plantedFaults = []plantedFault{
 	{name: "disk that hangs", plant: func(w *doctorWorld) { w.nodes[1].who.Disk.Error = "the disk has not answered for 3s: is it hung?" },
 		level: doctor.LevelFail, check: "disk", what: "is it hung", do: "dmesg", code: 1},
 	{name: "too few open files", plant: func(w *doctorWorld) { w.nodes[1].who.Limits.OpenFiles = 1024 },
-		level: doctor.LevelWarn, check: "limits", what: "node-2 may open 1024 files", do: "LimitNOFILE"},
+		level: doctor.LevelWarn, check: "limits", what: "node-2 can open 1024 files", do: "LimitNOFILE"},
 	{name: "alarm", plant: func(w *doctorWorld) { w.nodes[1].who.Alarms = []string{"the calendar jumped"} },
-		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "runbook"},
+		level: doctor.LevelWarn, check: "alarm", what: "the calendar jumped", do: "docs/monitoring.md"},
 	{name: "history with a gap", plant: func(w *doctorWorld) { w.nodes[1].who.HistoryTrouble = "it has a gap" },
-		level: doctor.LevelWarn, check: "history", what: "on node-2 is not whole", do: "another node"},
+		level: doctor.LevelWarn, check: "history", what: "on node-2 is incomplete", do: "another node"},
 	{name: "gossip that hears nothing", plant: func(w *doctorWorld) { w.nodes[1].who.RaftState.Members[2].Health = "failed" },
-		level: doctor.LevelWarn, check: "gossip", what: "node-2 hears nothing of node-3", do: "gossip port"},
+		level: doctor.LevelWarn, check: "gossip", what: "node-2 receives no gossip from node-3", do: "gossip port"},
 
 	// Licences.
 	{name: "expired licence", plant: func(w *doctorWorld) { w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z"}} },
-		level: doctor.LevelFail, check: "licence", what: "the licence for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
+		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
 	{name: "expired licence of another place, on older nodes", plant: func(w *doctorWorld) { w.pools[0].Expiry, w.pools[0].Tz = "2020-01-02T08:00:00Z", "-08:00" },
-		level: doctor.LevelFail, check: "licence", what: "the licence for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
+		level: doctor.LevelFail, check: "licence", what: "the license for cad 1 has expired (2020-01-01)", do: "--replace", code: 1},
 	{name: "seats about to end", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 2, At: time.Now().Add(100 * time.Hour).Format(time.RFC3339)}}
-	}, level: doctor.LevelWarn, check: "licence", what: "2 of 5 seats of cad 1 end in 4 days", do: "--replace"},
+	}, level: doctor.LevelWarn, check: "licence", what: "2 of 5 seats of cad 1 expires in 4 days", do: "--replace"},
 	{name: "licence in its days of grace", plant: func(w *doctorWorld) {
 		w.pools[0].Ends = []*pb.PoolEnd{{Seats: 5, At: "2020-01-02T00:00:00Z", GraceEnd: "2090-01-02T00:00:00Z"}}
-	}, level: doctor.LevelWarn, check: "licence", what: "work by grace until 2090-01-01", do: "--replace"},
+	}, level: doctor.LevelWarn, check: "licence", what: "in its grace period until 2090-01-01", do: "--replace"},
 	{name: "licence that has not begun", plant: func(w *doctorWorld) {
 		w.licences[0].Features[0].State, w.licences[0].Features[0].Start = "not_started", "2090-01-02T00:00:00Z"
 		w.pools[0].Total = 0
-	}, level: doctor.LevelWarn, check: "licence", what: "does not start before 2090-01-02", do: "wait"},
+	}, level: doctor.LevelWarn, check: "licence", what: "is not valid until 2090-01-02", do: "wait"},
 	{name: "installed licence of another cluster", plant: func(w *doctorWorld) { w.licences[0].Cluster = "c7" },
-		level: doctor.LevelFail, check: "licence", what: "bound to cluster c7, this is c1", do: "names this cluster", code: 1},
+		level: doctor.LevelFail, check: "licence", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
 	{name: "licence file of another cluster", plant: func(w *doctorWorld) { w.args = []string{signedLicence(w, "cluster: any", "cluster: c7")} },
-		level: doctor.LevelFail, check: "licence/file", what: "bound to cluster c7, this is c1", do: "names this cluster", code: 1},
+		level: doctor.LevelFail, check: "licence/file", what: "bound to cluster c7, but this is cluster c1", do: "a license for this cluster", code: 1},
 	{name: "licence file that was edited", plant: func(w *doctorWorld) {
 		file := signedLicence(w, "", "")
 		data, _ := os.ReadFile(file)
@@ -339,9 +339,9 @@ var plantedFaults = []plantedFault{
 		w.args = []string{file}
 	}, level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "must not be edited", code: 1},
 	{name: "licence file that is not there", plant: func(w *doctorWorld) { w.args = []string{filepath.Join(w.dir, "nosuch.lic")} },
-		level: doctor.LevelFail, check: "licence/file", what: "nosuch.lic", do: "may read", code: 1},
+		level: doctor.LevelFail, check: "licence/file", what: "nosuch.lic", do: "can read", code: 1},
 	{name: "licence file of a time that is over", plant: func(w *doctorWorld) { w.args = []string{signedLicence(w, "expiry: never", "expiry: 2020-01-02")} },
-		level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "ask the vendor for a new one", code: 1},
+		level: doctor.LevelFail, check: "licence/file", what: "floating.lic", do: "ask the vendor for a new license", code: 1},
 	{name: "licence file of a vendor that nobody trusts", plant: func(w *doctorWorld) {
 		_, verifier, err := license.GenerateKey("other")
 		if err != nil {
@@ -350,14 +350,14 @@ var plantedFaults = []plantedFault{
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.TrustedKeys = []string{verifier} }), signedLicence(w, "", "")}
 	}, level: doctor.LevelFail, check: "licence/file", what: "signed by acme", do: "trusted_keys", code: 1},
 	{name: "licences that nobody can tell of", plant: func(w *doctorWorld) { w.leaderless = true },
-		level: doctor.LevelWarn, check: "licence", what: "the licences cannot be read", do: "a leader first"},
+		level: doctor.LevelWarn, check: "licence", what: "cannot read the licenses", do: "a leader first"},
 	{name: "no licence", plant: func(w *doctorWorld) { w.licences = nil },
-		level: doctor.LevelWarn, check: "licence", what: "has no licence", do: "license apply"},
+		level: doctor.LevelWarn, check: "licence", what: "has no license", do: "license apply"},
 	{name: "all seats taken", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].Queued = 5, 2 },
-		level: doctor.LevelWarn, check: "pool", what: "cad 1: all 5 seats are taken (5 in use, 0 reserved, 2 wait)", do: "seatkeeper leases --feature cad"},
+		level: doctor.LevelWarn, check: "pool", what: "cad 1: no seats available (5 licensed, 5 in use, 0 reserved, 2 queued)", do: "seatkeeper leases --feature cad"},
 
 	{name: "more seats out than licensed", plant: func(w *doctorWorld) { w.pools[0].InUse, w.pools[0].OverUse = 7, 2 },
-		level: doctor.LevelWarn, check: "pool", what: "cad 1: 2 seats more are in use than are licensed", do: "seatkeeper leases --feature cad"},
+		level: doctor.LevelWarn, check: "pool", what: "cad 1: usage exceeds the license by 2 seats", do: "seatkeeper leases --feature cad"},
 
 	// This host's config and files.
 	{name: "bound to loopback only", plant: func(w *doctorWorld) {
@@ -389,14 +389,14 @@ var plantedFaults = []plantedFault{
 			w.t.Fatal(err)
 		}
 		w.args = []string{"--config", file}
-	}, level: doctor.LevelFail, check: "config/mode", what: "the gossip key is in it", do: "chmod 600", code: 1},
+	}, level: doctor.LevelFail, check: "config/mode", what: "it contains the gossip key", do: "chmod 600", code: 1},
 	{name: "certificate and key of two pairs", plant: func(w *doctorWorld) {
 		_, cert, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		w.args = []string{"--config", w.config(func(c *config.Config) {
 			c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, filepath.Join(w.dir, "ca-key.pem"), filepath.Join(w.dir, "ca.pem")
 		})}
 		w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
-	}, level: doctor.LevelFail, check: "tls/files", what: "node-1.pem", do: "of one pair", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls/files", what: "node-1.pem", do: "certificate and key match", code: cli.ExitUnreachable},
 	{name: "certificate that another CA signed", plant: func(w *doctorWorld) {
 		_, ca, key := newDoctorCA(w.t, w.dir, "other")
 		_, cert, certKey := w.cert(ca, key, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
@@ -408,36 +408,36 @@ var plantedFaults = []plantedFault{
 			c.TLS.Cert, c.TLS.Key, c.TLS.CA, c.API.Advertise = cert, key, filepath.Join(w.dir, "ca.pem"), "seats.invalid:7800"
 		})}
 		w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
-	}, level: doctor.LevelFail, check: "tls/name", what: "is not for seats.invalid, which clients are sent to", do: "--host seats.invalid", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls/name", what: "is not valid for seats.invalid, the advertised API host", do: "--host seats.invalid", code: cli.ExitUnreachable},
 	{name: "key that is not there", plant: func(w *doctorWorld) {
 		_, cert, _ := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		w.ownTLS(cert, filepath.Join(w.dir, "nosuch-key.pem"), filepath.Join(w.dir, "ca.pem"))
-	}, level: doctor.LevelFail, check: "tls/mode", what: "nosuch-key.pem", do: "put the file there", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls/mode", what: "nosuch-key.pem", do: "install the file", code: cli.ExitUnreachable},
 	{name: "CA of the cluster that is not there", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "node-1", Peer: config.DefaultPeerName}, 9000*time.Hour, time.Now())
 		w.ownTLS(cert, key, filepath.Join(w.dir, "nosuch-ca.pem"))
-	}, level: doctor.LevelFail, check: "tls/files", what: "nosuch-ca.pem", do: "put the CA certificate of the cluster there", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls/files", what: "nosuch-ca.pem", do: "set tls.ca to the cluster's CA certificate", code: cli.ExitUnreachable},
 	{name: "config that a group may write", plant: func(w *doctorWorld) {
 		file := w.config(nil)
 		if err := os.Chmod(file, 0o660); err != nil {
 			w.t.Fatal(err)
 		}
 		w.args = []string{"--config", file}
-	}, level: doctor.LevelWarn, check: "config/mode", what: "may be written by its group (mode 0660)", do: "chmod 600", code: 1},
+	}, level: doctor.LevelWarn, check: "config/mode", what: "is writable by its group (mode 0660)", do: "chmod 600", code: 1},
 	{name: "data directory that is not there", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Name, c.DataDir = "node-9", filepath.Join(w.dir, "nosuch") })}
-	}, level: doctor.LevelWarn, check: "disk", what: "is not there: the node has never run here, or has lost it", do: "A node is lost", code: 1},
+	}, level: doctor.LevelWarn, check: "disk", what: "does not exist; either the node has never run on this host or its data was lost", do: "docs/membership.md", code: 1},
 	{name: "a client's certificate for a node", plant: func(w *doctorWorld) {
 		_, cert, key := w.cert(w.ca, w.caKey, certs.Kind{Name: "ann", Client: true}, 9000*time.Hour, time.Now())
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.TLS.Cert, c.TLS.Key, c.TLS.CA = cert, key, filepath.Join(w.dir, "ca.pem") })}
 		w.env["SEATKEEPER_ADDR"] = "https://" + w.nodes[0].address
-	}, level: doctor.LevelFail, check: "tls/name", what: "does not name node.seatkeeper", do: "never --client", code: cli.ExitUnreachable},
+	}, level: doctor.LevelFail, check: "tls/name", what: "is not valid for node.seatkeeper", do: "do not use --client", code: cli.ExitUnreachable},
 	{name: "join name that does not resolve", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.BootstrapExpect, c.Join = 3, []string{"no-such-host.invalid:7802"} })}
 	}, level: doctor.LevelFail, check: "name", what: "join: the name no-such-host.invalid", do: "DNS or /etc/hosts", code: 1},
 	{name: "advertised address of another host", plant: func(w *doctorWorld) {
 		w.args = []string{"--config", w.config(func(c *config.Config) { c.Raft.Advertise, c.Insecure = "203.0.113.9:7801", true })}
-	}, level: doctor.LevelWarn, check: "name", what: "no address of this host", do: "NAT", code: 1},
+	}, level: doctor.LevelWarn, check: "name", what: "not an address of this host", do: "NAT", code: 1},
 	{name: "config whose gossip key is not the nodes'", plant: func(w *doctorWorld) { w.args = []string{"--config", w.config(nil)} },
 		level: doctor.LevelFail, check: "gossip/key", what: "node-1.yaml", do: "same gossip.key", code: 1},
 }
@@ -514,7 +514,7 @@ func TestDoctorLooksAtTheDiskOfANodeThatDoesNotRun(t *testing.T) {
 		want  string
 	}{
 		"full":   {cluster.DiskTried{Free: 1 << 20, Total: 100 << 30}, "1 MiB free of 100.0 GiB (0 %)"},
-		"slow":   {cluster.DiskTried{Free: 50 << 30, Total: 100 << 30, Syncs: []time.Duration{time.Second, 2 * time.Second}}, "takes 2s"},
+		"slow":   {cluster.DiskTried{Free: 50 << 30, Total: 100 << 30, Syncs: []time.Duration{time.Second, 2 * time.Second}}, "fsync latency is 2s"},
 		"broken": {cluster.DiskTried{Err: errors.New("input/output error")}, "input/output error"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -529,7 +529,7 @@ func TestDoctorLooksAtTheDiskOfANodeThatDoesNotRun(t *testing.T) {
 				c.tried.Dir = dir
 				return c.tried
 			}}
-			if r := d.Examine(t.Context()); !strings.Contains(r.String(), c.want) || !strings.Contains(r.String(), "nothing listens at") {
+			if r := d.Examine(t.Context()); !strings.Contains(r.String(), c.want) || !strings.Contains(r.String(), "nothing is listening on") {
 				t.Errorf("%q is missing in\n%s", c.want, r)
 			}
 		})

@@ -13,16 +13,21 @@ import (
 func DoctorCommand(a *cli.App) *cobra.Command {
 	var quiet bool
 	cmd := &cobra.Command{
-		Use:   "doctor [LICENCE-FILE...]",
-		Short: "Find what is wrong with a cluster, its network, clocks, disks and licences",
-		Long: `Looks at every node that it finds and lets each of them look at the others, so that a
-network that is open in one direction only shows. On a node, --config FILE also looks at
-its config, keys, names and disk, whether it runs or not. Licence files are looked at as
-the cluster would when they are applied.
+		Use:   "doctor [LICENSE-FILE...]",
+		Short: "Diagnose problems with a cluster's network, clocks, disks and licenses",
+		Long: `Check every node of the cluster and report each problem with a suggested fix. Each node
+also probes the other nodes, which reveals network paths that are blocked in only one
+direction. The command works even if nodes are down or there is no leader, and it
+finishes within 40 seconds.
 
-Each finding says what is, and what to do. Works with nodes down and without a leader, and
-ends within 40 seconds. Where the cluster has tokens it wants one of an operator. Exits 0
-when nothing failed, 1 when something did, 69 when no node answers.`,
+On a node, add --config FILE to also check its configuration, keys, host names and disk,
+whether or not the node is running. Pass license files as arguments to check whether the
+cluster would accept them.
+
+If authentication is enabled, this command needs an access token with the operator role.
+
+The exit status is 0 if no check failed, 1 if a check failed, and 69 if no node is
+reachable.`,
 		Annotations: cli.NoSettings(), // an invalid config file is reported as a finding
 		RunE: func(cmd *cobra.Command, files []string) error {
 			d, err := newDoctor(a, files)
@@ -38,14 +43,14 @@ when nothing failed, 1 when something did, 69 when no node answers.`,
 			}
 			switch {
 			case r.Reached == 0:
-				return cli.Exitf(cli.ExitUnreachable, "no node answers; what was found says why")
+				return cli.Exitf(cli.ExitUnreachable, "no node is reachable; see the findings for the cause")
 			case r.Failed > 0:
 				return &cli.ExitError{Code: cli.ExitError1}
 			}
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "show only what is wrong")
+	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "show only warnings and failures")
 	return cmd
 }
 

@@ -23,18 +23,25 @@ import (
 // expirySoon is how long before an expiry doctor starts to warn. It leaves enough time to renew.
 const expirySoon = 30 * 24 * time.Hour
 
+const rotateCAAdvice = "create a new CA, and make all nodes and clients trust both CAs during the transition (see docs/tls.md)"
+
+// renewCertAdvice explains how to renew the certificate with the given name.
+func renewCertAdvice(name string) string {
+	return "run seatkeeper tls cert renew " + name + " in the CA's directory, install the new files (key first), and run systemctl reload seatkeeper"
+}
+
 // checkVisits reports problems with connecting from this host to each address.
 func (d *Doctor) checkVisits() {
 	for _, v := range d.visits {
 		host, _, _ := net.SplitHostPort(v.address)
 		switch {
 		case v.lookupErr != nil:
-			d.Fail("name", v.address, fmt.Sprintf("the name %s does not resolve here", host), "put it into DNS or /etc/hosts, or use another address")
+			d.Fail("name", v.address, fmt.Sprintf("the name %s does not resolve on this host", host), "add the name to DNS or /etc/hosts, or use another address")
 			continue
 		case v.dialErr != nil:
 			what, do := explainDialError(v)
 			if d.raftReachable(v.address) {
-				what += "; its Raft port answers the other nodes, so the process runs"
+				what += "; the other nodes can reach its Raft port, so the process is running"
 			}
 			d.Fail("api", v.address, what, do)
 			continue
@@ -42,14 +49,14 @@ func (d *Doctor) checkVisits() {
 			d.Fail("tls/client", v.address, v.settings.Error(), "check SEATKEEPER_CACERT, SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY")
 			continue
 		case d.internalPort(v) != "":
-			d.Fail("api", v.address, fmt.Sprintf("%s is a %s port, which is for nodes only", v.address, d.internalPort(v)), "use the port of api.bind, 7800 unless it was changed; clients need no other")
+			d.Fail("api", v.address, fmt.Sprintf("%s is a %s port, which only other nodes can use", v.address, d.internalPort(v)), "use the API port (api.bind, 7800 by default), which is the only port that clients need")
 			continue
 		case v.tlsErr != nil:
 			d.checkHandshake(v)
 			continue
 		}
 		if len(v.resolved) > 0 {
-			d.ok("name", v.address, "%s is %s", host, strings.Join(v.resolved, ", "))
+			d.ok("name", v.address, "%s resolves to %s", host, strings.Join(v.resolved, ", "))
 		}
 		good := v.tls == nil || d.checkChain(v, host)
 		d.checkResponse(v, good)
@@ -74,14 +81,14 @@ func (d *Doctor) internalPort(v *Visit) string {
 
 func (d *Doctor) checkHandshake(v *Visit) {
 	if v.plainText || strings.Contains(v.tlsErr.Error(), "first record does not look like") {
-		d.Fail("tls", v.address, v.address+" speaks plain text, and was asked by https", "write its address without https://, or set tls.cert, tls.key and tls.ca on the node")
+		d.Fail("tls", v.address, v.address+" does not use TLS, but its address has https://", "remove https:// from the address, or set tls.cert, tls.key and tls.ca on the node")
 		return
 	}
-	do := "on that host: seatkeeper doctor --config FILE looks at its certificate and key"
+	do := "run seatkeeper doctor --config FILE on that host to check its certificate and key"
 	if errors.Is(v.tlsErr, context.DeadlineExceeded) {
-		do = "if seatkeeper doctor --config FILE gets an answer on that host, large packets are lost on the way (MTU): ping -M do -s 1472 HOST tries it"
+		do = "if seatkeeper doctor --config FILE can connect on that host, the network is dropping large packets (MTU); test with ping -M do -s 1472 HOST"
 	}
-	d.Fail("tls", v.address, fmt.Sprintf("no TLS handshake with %s: %v", v.address, v.tlsErr), do)
+	d.Fail("tls", v.address, fmt.Sprintf("TLS handshake with %s failed: %v", v.address, v.tlsErr), do)
 }
 
 // checkChain verifies the certificate that a node presents. It returns false if a client would reject it.
@@ -93,22 +100,22 @@ func (d *Doctor) checkChain(v *Visit, host string) (good bool) {
 	}
 	good = true
 	until := d.checkDates("tls/dates", v.name(), "the certificate of "+v.address, leaf,
-		"seatkeeper tls cert renew NAME in the folder of the CA, put the files in place, key first, and systemctl reload seatkeeper")
+		renewCertAdvice("NAME"))
 	if until <= 0 {
 		good = false
 	}
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: settings.RootCAs, Intermediates: intermediates(v.tls), CurrentTime: timeWithinValidity(leaf, d.Now())}); err != nil {
-		d.Fail("tls/chain", v.name(), fmt.Sprintf("the certificate of %s is signed by %q, which is not trusted here", v.address, leaf.Issuer.CommonName),
-			"set SEATKEEPER_CACERT (--cacert) to the CA file of this cluster; if it is, the node has a certificate of another CA")
+		d.Fail("tls/chain", v.name(), fmt.Sprintf("the certificate of %s is signed by %q, which this client does not trust", v.address, leaf.Issuer.CommonName),
+			"set SEATKEEPER_CACERT (--cacert) to this cluster's CA file; if it already is, the node's certificate was issued by another CA")
 		good = false
 	}
 	if err := leaf.VerifyHostname(host); err != nil {
-		d.Fail("tls/name", v.name(), fmt.Sprintf("the certificate of %s is not for %s: it names %s", v.address, host, certNames(leaf)),
-			fmt.Sprintf("seatkeeper tls cert create NAME --host %s makes one that is; or use a name that is in it", host))
+		d.Fail("tls/name", v.name(), fmt.Sprintf("the certificate of %s is not valid for %s; its names are: %s", v.address, host, certNames(leaf)),
+			fmt.Sprintf("create a new certificate with seatkeeper tls cert create NAME --host %s, or connect using one of the certificate's names", host))
 		good = false
 	}
 	if good {
-		d.ok("tls", v.name(), "%s shows a certificate for %s, signed by %q, valid for %d days", v.address, host, leaf.Issuer.CommonName, int(until.Hours()/24))
+		d.ok("tls", v.name(), "%s presents a certificate for %s, signed by %q, valid for %s", v.address, host, leaf.Issuer.CommonName, days(until))
 	}
 	return good
 }
@@ -119,7 +126,7 @@ func certNames(c *x509.Certificate) string {
 		names = append(names, ip.String())
 	}
 	if len(names) == 0 {
-		return "nobody"
+		return "none"
 	}
 	return strings.Join(names, ", ")
 }
@@ -165,11 +172,11 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 	switch {
 	case said:
 	case now.Before(from):
-		d.Fail(check, node, fmt.Sprintf("%s is not valid before %s", what, from.Format(time.RFC3339)), "is the clock of this machine right? Else: "+do)
+		d.Fail(check, node, fmt.Sprintf("%s is not valid before %s", what, from.Format(time.RFC3339)), "check the clock of this machine; if it is correct, "+do)
 	case left <= 0:
 		d.Fail(check, node, fmt.Sprintf("%s expired on %s", what, to.Format(time.DateOnly)), do)
 	case left < expirySoon:
-		d.warn(check, node, fmt.Sprintf("%s expires in %d days, on %s", what, int(left.Hours()/24), to.Format(time.DateOnly)), do)
+		d.warn(check, node, fmt.Sprintf("%s expires in %s, on %s", what, days(left), to.Format(time.DateOnly)), do)
 	}
 	return left
 }
@@ -179,13 +186,13 @@ func (d *Doctor) checkValidity(check, node, what, fingerprint string, from, to t
 func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	switch {
 	case v.Who != nil:
-		d.ok("api", v.Who.Name, "%s answers as %s (%s), version %s, within %s", v.address, v.Who.Name, v.Who.Id, v.Who.Version, v.took.Round(time.Millisecond))
+		d.ok("api", v.Who.Name, "%s is node %s (%s), version %s; it responded in %s", v.address, v.Who.Name, v.Who.Id, v.Who.Version, v.took.Round(time.Millisecond))
 		return
 	case errors.Is(v.healthErr, errSpeaksTLS):
-		d.Fail("tls", v.address, v.address+" speaks TLS, and was asked in plain text", "write https:// before the address, and set SEATKEEPER_CACERT")
+		d.Fail("tls", v.address, v.address+" requires TLS, but was contacted without it", "add https:// to the address, and set SEATKEEPER_CACERT")
 		return
 	case errors.Is(v.healthErr, errNotOurs):
-		d.Fail("api", v.address, "what answers at "+v.address+" is no Seatkeeper node", "check the port: 7800 is the API's; clients need no other")
+		d.Fail("api", v.address, "the server at "+v.address+" is not a Seatkeeper node", "check the port; clients need only the API port, which is 7800 by default")
 		return
 	case !chain:
 		return // the certificate problem explains the failure
@@ -197,15 +204,15 @@ func (d *Doctor) checkResponse(v *Visit, chain bool) {
 	}
 	switch {
 	case lease.Reason(a.Reason) == client.Unauthenticated:
-		d.Fail("token", v.address, fmt.Sprintf("%s does not take the token: %s", target, a.Message), "set SEATKEEPER_TOKEN to a token of the role operator: seatkeeper token create --role operator")
+		d.Fail("token", v.address, fmt.Sprintf("%s rejected the access token: %s", target, a.Message), "set SEATKEEPER_TOKEN to an access token with the operator role (seatkeeper token create --role operator)")
 	case lease.Reason(a.Reason) == lease.Forbidden:
-		d.Fail("token", v.address, fmt.Sprintf("the token is not enough to examine %s: %s", target, a.Message), "use a token of the role operator that is bound to no tenant: seatkeeper token create --role operator")
+		d.Fail("token", v.address, fmt.Sprintf("the access token is not authorized to examine %s: %s", target, a.Message), "use an operator access token that is not scoped to a tenant (seatkeeper token create --role operator)")
 	case strings.Contains(a.Message, "too old"):
-		d.warn("version", v.address, fmt.Sprintf("%s runs a version that cannot be examined", target), "upgrade it: one node at a time, see the runbook")
+		d.warn("version", v.address, fmt.Sprintf("%s runs a version that is too old to be examined", target), "upgrade the nodes one at a time (see docs/upgrades.md)")
 	case strings.Contains(a.Message, "certificate required"), v.healthErr != nil && strings.Contains(v.healthErr.Error(), "certificate required"):
-		d.Fail("tls/client", v.address, v.address+" asks for a client certificate", "set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY (seatkeeper tls cert create NAME --client)")
+		d.Fail("tls/client", v.address, v.address+" requires a client certificate", "set SEATKEEPER_CLIENT_CERT and SEATKEEPER_CLIENT_KEY (seatkeeper tls cert create NAME --client)")
 	default:
-		d.Fail("api", v.address, fmt.Sprintf("%s takes connections and does not answer: %s", target, a.Message), "is the process stopped or its disk hung? systemctl restart seatkeeper, and look at its log")
+		d.Fail("api", v.address, fmt.Sprintf("%s accepts connections but does not respond: %s", target, a.Message), "check whether the process is suspended or its disk is hung, then run systemctl restart seatkeeper and read its log")
 	}
 }
 

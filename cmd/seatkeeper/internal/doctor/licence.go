@@ -18,15 +18,15 @@ import (
 func (d *Doctor) checkLicenses(ctx context.Context, api pb.ClusterClient) {
 	list, err := api.LicenseList(ctx, &pb.LicenseListRequest{Tenant: d.client.Tenant})
 	if err != nil {
-		d.warn("licence", "", "the licences cannot be read: "+cli.APIError(err).Error(), "get the cluster a leader first")
+		d.warn("licence", "", "cannot read the licenses: "+cli.APIError(err).Error(), "make sure that the cluster has a leader first")
 		return
 	}
 	if len(list.Licenses) == 0 {
-		d.warn("licence", "", fmt.Sprintf("tenant %s has no licence", d.client.Tenant), "seatkeeper license apply FILE (--tenant chooses another tenant)")
+		d.warn("licence", "", fmt.Sprintf("tenant %s has no license", d.client.Tenant), "run seatkeeper license apply FILE, or select another tenant with --tenant")
 	}
 	st, err := api.Status(ctx, &pb.StatusRequest{Tenant: d.client.Tenant})
 	if err != nil {
-		d.warn("licence", "", "the pools cannot be read: "+cli.APIError(err).Error(), "get the cluster a leader first")
+		d.warn("licence", "", "cannot read the pools: "+cli.APIError(err).Error(), "make sure that the cluster has a leader first")
 		return
 	}
 	served := map[string]bool{}
@@ -64,22 +64,22 @@ func (d *Doctor) askClusterKey(ctx context.Context) string {
 
 func (d *Doctor) anyExamined() bool { return len(d.nodes()) > 0 }
 
-const renewAdvice = "ask the vendor for a new one, then seatkeeper license apply --replace FILE"
+const renewAdvice = "ask the vendor for a new license, then run seatkeeper license apply --replace FILE"
 
 // checkLicense checks one installed license. An entry that has not started yet is treated as a renewal, and not
 // reported, if its feature currently has seats.
 func (d *Doctor) checkLicense(ctx context.Context, l *pb.License, served map[string]bool) {
 	if ours := d.clusterAsNamed(ctx, l.Cluster); l.Cluster != "" && l.Cluster != ours {
-		d.Fail("licence", l.Id, fmt.Sprintf("licence %s is bound to cluster %s, this is %s", l.Id, l.Cluster, ours), "ask the vendor for one that names this cluster")
+		d.Fail("licence", l.Id, fmt.Sprintf("license %s is bound to cluster %s, but this is cluster %s", l.Id, l.Cluster, ours), "ask the vendor for a license for this cluster")
 		return
 	}
 	for _, f := range l.Features {
 		if f.State == "not_started" && !served[f.Feature] {
-			d.warn("licence", l.Id, fmt.Sprintf("%s %s of licence %s does not start before %s", f.Feature, f.Version, l.Id, admin.DayIn(f.Start, f.Lineage.GetTz())),
-				"wait, or look at the clocks of the nodes")
+			d.warn("licence", l.Id, fmt.Sprintf("%s %s of license %s is not valid until %s", f.Feature, f.Version, l.Id, admin.DayIn(f.Start, f.Lineage.GetTz())),
+				"wait for the start date, or check the nodes' clocks")
 		}
 	}
-	d.ok("licence", l.Id, "licence %s of %s is installed: %d features", l.Id, l.Vendor, len(l.Features))
+	d.ok("licence", l.Id, "license %s from %s is installed with %s", l.Id, l.Vendor, countOf(len(l.Features), "feature"))
 }
 
 // checkExpiry reports seats that have expired, or that expire soon and have not been renewed.
@@ -98,28 +98,28 @@ func (d *Doctor) checkExpiry(p *pb.PoolStatus) {
 		switch left, last := at.Sub(d.Now()), admin.ExpiryOf(e.At, e.Tz); {
 		case err != nil || left >= expirySoon:
 		case left > 0:
-			d.warn("licence", pool, fmt.Sprintf("%s end in %d days, after %s", seats, int(left.Hours()/24), last), renewAdvice)
+			d.warn("licence", pool, fmt.Sprintf("the license for %s expires in %s (valid through %s)", seats, days(left), last), renewAdvice)
 		case graceEnd.After(d.Now()):
-			d.warn("licence", pool, fmt.Sprintf("%s are past their last day and work by grace until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), renewAdvice)
+			d.warn("licence", pool, fmt.Sprintf("the license for %s has expired and is in its grace period until %s", seats, admin.ExpiryOf(e.GraceEnd, e.Tz)), renewAdvice)
 		default:
-			d.Fail("licence", pool, fmt.Sprintf("the licence for %s has expired (%s)", pool, last), renewAdvice)
+			d.Fail("licence", pool, fmt.Sprintf("the license for %s has expired (%s)", pool, last), renewAdvice)
 		}
 	}
 }
 
 func (d *Doctor) checkPool(p *pb.PoolStatus) {
 	what := fmt.Sprintf("%s %s", p.Feature, p.Version)
-	const who = "seatkeeper leases --feature %s shows who has them, seatkeeper denials who was refused"
+	const who = "run seatkeeper leases --feature %s to see who holds the seats, and seatkeeper denials to see who was denied"
 	switch {
 	case p.Uncounted:
 	case p.OverUse > 0:
-		d.warn("pool", what, fmt.Sprintf("%s: %d seats more are in use than are licensed", what, p.OverUse), fmt.Sprintf(who, p.Feature)+"; they stay until they are returned")
+		d.warn("pool", what, fmt.Sprintf("%s: usage exceeds the license by %s", what, countOf(int(p.OverUse), "seat")), fmt.Sprintf(who, p.Feature)+"; the excess leases remain valid until they are released")
 	case p.Total > 0 && p.InUse+p.Reserved+p.HeldBack >= p.Total:
 		taken := fmt.Sprintf("%d in use, %d reserved", p.InUse, p.Reserved)
 		if p.HeldBack > 0 {
 			taken += fmt.Sprintf(", %d held back for seats of other versions", p.HeldBack)
 		}
-		d.warn("pool", what, fmt.Sprintf("%s: all %d seats are taken (%s, %d wait)", what, p.Total, taken, p.Queued), fmt.Sprintf(who, p.Feature))
+		d.warn("pool", what, fmt.Sprintf("%s: no seats available (%d licensed, %s, %d queued)", what, p.Total, taken, p.Queued), fmt.Sprintf(who, p.Feature))
 	}
 }
 
@@ -127,17 +127,17 @@ func (d *Doctor) checkPool(p *pb.PoolStatus) {
 func (d *Doctor) checkFile(ctx context.Context, name string) {
 	data, err := files.ReadLimited(name, admin.MaxLicenceInput)
 	if err != nil {
-		d.Fail("licence/file", name, fmt.Sprintf("%s: %s", name, files.Message(err)), "name a signed licence file that this user may read")
+		d.Fail("licence/file", name, fmt.Sprintf("%s: %s", name, files.Message(err)), "specify a signed license file that this user can read")
 		return
 	}
 	l, by, err := license.Inspect(data)
 	if err != nil {
-		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "ask the vendor for the file again; it must not be edited")
+		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), "ask the vendor for a new copy of the file, which must not be edited")
 		return
 	}
 	if d.Server != nil {
 		if _, err := license.Verify(data, d.Server.TrustedKeys); err != nil {
-			d.Fail("licence/file", name, fmt.Sprintf("%s, signed by %s: %v", name, by, err), "add the vendor's verifier key to trusted_keys of every node, if you trust it")
+			d.Fail("licence/file", name, fmt.Sprintf("%s, signed by %s: %v", name, by, err), "if you trust the vendor, add its public key to trusted_keys on every node")
 			return
 		}
 	}
@@ -145,9 +145,9 @@ func (d *Doctor) checkFile(ctx context.Context, name string) {
 	ours := d.clusterAsNamed(ctx, l.Cluster)
 	switch err := license.Check(l, ours, lease.CalendarOf(d.Now())); {
 	case err == nil:
-		d.ok("licence/file", name, "%s: licence %s of %s may be applied", name, l.ID, l.Vendor)
+		d.ok("licence/file", name, "%s: license %s from %s can be applied", name, l.ID, l.Vendor)
 	case errors.As(err, &problem) && problem.Code == license.WrongCluster:
-		d.Fail("licence/file", name, fmt.Sprintf("%s is bound to cluster %s, this is %s", name, l.Cluster, ours), "ask the vendor for one that names this cluster (seatkeeper license request)")
+		d.Fail("licence/file", name, fmt.Sprintf("%s is bound to cluster %s, but this is cluster %s", name, l.Cluster, ours), "ask the vendor for a license for this cluster (seatkeeper license request)")
 	default:
 		d.Fail("licence/file", name, fmt.Sprintf("%s: %v", name, err), renewAdvice)
 	}

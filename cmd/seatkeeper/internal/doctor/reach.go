@@ -32,9 +32,9 @@ func (d *Doctor) checkReach(nodes []*Visit) {
 		switch {
 		case failed[to] < total[to]:
 		case strings.Contains(to, ":"):
-			d.warn("reach/join", to, fmt.Sprintf("nobody answers at %s, an address of join", to), "start the node that belongs there, or take the address out of join on all nodes")
+			d.warn("reach/join", to, fmt.Sprintf("no node is reachable at the join address %s", to), "start the node at that address, or remove the address from join on all nodes")
 		default:
-			d.Fail("reach", to, fmt.Sprintf("%s is reached by nobody, on no port", cmp.Or(names[to], to)), "is it up? Start it; if it runs, see that its addresses are those that seatkeeper members shows, and the firewalls between")
+			d.Fail("reach", to, fmt.Sprintf("%s is unreachable from all other nodes on all ports", cmp.Or(names[to], to)), "start the node if it is down; if it is running, check that its addresses match seatkeeper members, and check the firewalls")
 		}
 	}
 }
@@ -70,24 +70,24 @@ func (d *Doctor) checkReachOf(w *pb.ExamineResponse, names map[string]string, sa
 			continue
 		}
 		key, _, _ := strings.Cut(p.Port, "_")
-		what := fmt.Sprintf("%s does not reach %s at %s %s: %s", w.Name, to, PortNames[p.Port], p.Address, p.Error)
-		do := fmt.Sprintf("open the way from %s to %s; check %s.bind and %s.advertise there, and the firewall", w.Name, p.Address, key, key)
+		what := fmt.Sprintf("%s cannot reach %s at %s %s: %s", w.Name, to, PortNames[p.Port], p.Address, p.Error)
+		do := fmt.Sprintf("allow connections from %s to %s; check %s.bind and %s.advertise on the target node, and the firewall", w.Name, p.Address, key, key)
 		switch {
 		case p.Port == "gossip_udp" && slices.Contains(good[to], PortNames["gossip_tcp"]):
-			do = "allow UDP as well as TCP on the gossip port; if it is allowed: gossip.key and cluster_name must be the same on both"
+			do = "allow UDP as well as TCP on the gossip port; if it is already allowed, make sure that gossip.key and cluster_name match on both nodes"
 		case d.reaches(p.Id, w.Id, p.Port):
-			what += "; the other way is open"
-			do = fmt.Sprintf("one direction is blocked: allow connections from %s to %s in the firewall, and check %s.advertise there", w.Name, p.Address, key)
+			what += "; the reverse direction works"
+			do = fmt.Sprintf("one direction is blocked; allow connections from %s to %s in the firewall, and check %s.advertise on the target node", w.Name, p.Address, key)
 		}
 		d.Fail("reach/"+p.Port, w.Name, what, do)
 	}
 	for _, to := range sortedKeys(good) {
 		if trip, most := away[to].Round(time.Millisecond), raftTimeoutOf(w); trip >= most {
-			d.Fail("reach/distance", w.Name, fmt.Sprintf("a message from %s to %s and its answer take %v", w.Name, to, trip),
-				fmt.Sprintf("nodes have a leader only if that is less than raft.timeout (%v): see what slows the network, or raise it on all nodes and restart them", most))
+			d.Fail("reach/distance", w.Name, fmt.Sprintf("the round-trip time from %s to %s is %v", w.Name, to, trip),
+				fmt.Sprintf("the cluster can keep a leader only if the round-trip time is less than raft.timeout (%v); reduce the latency, or raise raft.timeout on all nodes and restart them", most))
 			continue
 		}
-		d.ok("reach", w.Name, "%s reaches %s: %s; the quickest answer took %v", w.Name, to, strings.Join(good[to], ", "), away[to].Round(100*time.Microsecond))
+		d.ok("reach", w.Name, "%s reaches %s: %s; fastest response: %v", w.Name, to, strings.Join(good[to], ", "), away[to].Round(100*time.Microsecond))
 	}
 }
 
@@ -116,7 +116,7 @@ func (d *Doctor) checkCauses(nodes []*Visit, names map[string]string) (explained
 	for _, v := range nodes {
 		for _, p := range v.Who.Probes {
 			if p.DropsLargePackets {
-				d.Fail("reach/mtu", v.Who.Name, fmt.Sprintf("small packets from %s reach %s at %s and large ones do not: the path has a smaller MTU than its ends", v.Who.Name, names[p.Id], p.Address), mtuAdvice)
+				d.Fail("reach/mtu", v.Who.Name, fmt.Sprintf("small packets from %s reach %s at %s, but large ones do not; the network path has a smaller MTU than the nodes", v.Who.Name, names[p.Id], p.Address), mtuAdvice)
 			}
 			if p.Error == "" {
 				continue
@@ -127,8 +127,8 @@ func (d *Doctor) checkCauses(nodes []*Visit, names map[string]string) (explained
 				explained[p] = true
 				if !moved[p.Id] {
 					moved[p.Id] = true
-					d.Fail("reach/moved", names[p.Id], fmt.Sprintf("%s is at %s, and %s looks for it at %s", names[p.Id], now, v.Who.Name, p.Address),
-						"put its present address into its own advertise keys and into join on all nodes, then restart it (runbook, All addresses change)")
+					d.Fail("reach/moved", names[p.Id], fmt.Sprintf("%s is now at %s, but %s still tries to reach it at %s", names[p.Id], now, v.Who.Name, p.Address),
+						"put the node's current address in its advertise settings and in join on all nodes, then restart it (see docs/membership.md)")
 				}
 			}
 		}

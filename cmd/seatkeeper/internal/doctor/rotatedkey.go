@@ -9,7 +9,7 @@ func (d *Doctor) gossipKeyInUse(configured [][]byte) []byte {
 	if !rotated {
 		return configured[0]
 	}
-	d.warn("gossip/key", "", d.Server.File+" has the gossip key from before a rotation: with an empty data directory this node could not join",
-		"set gossip.key to what seatkeeper operator gossip rotate-key printed, and reload")
+	d.warn("gossip/key", "", d.Server.File+" still has the gossip key from before a rotation, so this node could not rejoin with an empty data directory",
+		"set gossip.key to the key that seatkeeper operator gossip rotate-key printed, and reload")
 	return keys[0]
 }

@@ -23,17 +23,17 @@ func (d *Doctor) checkLogVersion(nodes []*Visit) {
 	for _, v := range nodes {
 		if u := v.Who.LogVersionUnderstood; u > 0 && u < highest {
 			held = true
-			d.warn("version/log", v.Who.Name, fmt.Sprintf("%s understands log version %d and others %d: the cluster stays at %d, and what is new is refused", v.Who.Name, u, highest, at),
-				"upgrade it; seatkeeper operator upgrade shows which node is next (runbook, Upgrade)")
+			d.warn("version/log", v.Who.Name, fmt.Sprintf("%s supports log version %d, but other nodes support %d; the cluster stays at version %d and rejects operations that need a newer one", v.Who.Name, u, highest, at),
+				"upgrade the node; seatkeeper operator upgrade shows which node is next (see docs/upgrades.md)")
 		}
 	}
 	switch silent := d.silentMembers(nodes); {
 	case held:
 	case at >= highest:
-		d.ok("version/log", "", "the log is at version %d, and all nodes understand it", at)
+		d.ok("version/log", "", "the log is at version %d, which all nodes support", at)
 	case len(silent) > 0:
-		d.warn("version/log", "", fmt.Sprintf("the log stays at version %d and all that answer understand %d: it waits for %s", at, highest, strings.Join(silent, ", ")),
-			"start it, or remove it from the members (runbook, A node is lost)")
+		d.warn("version/log", "", fmt.Sprintf("the log stays at version %d although all reachable nodes support %d; the cluster is waiting for %s", at, highest, strings.Join(silent, ", ")),
+			"start the node, or remove it from the cluster (see docs/membership.md)")
 	}
 }
 
@@ -69,14 +69,14 @@ func (d *Doctor) checkTokens(nodes []*Visit) {
 		if err != nil {
 			continue
 		}
-		do := fmt.Sprintf("seatkeeper token list says what it is for; seatkeeper token create --role %s makes another, and seatkeeper token revoke %s takes this one away", x.Role, x.Id)
+		do := fmt.Sprintf("find the token's purpose with seatkeeper token list, create a replacement with seatkeeper token create --role %s, then run seatkeeper token revoke %s", x.Role, x.Id)
 		if left := at.Sub(d.Now()); left > 0 {
-			d.warn("token/dates", x.Id, fmt.Sprintf("the token %s of the role %s ends in %d days, on %s", x.Id, x.Role, int(left.Hours()/24), at.Format(time.DateOnly)), do)
+			d.warn("token/dates", x.Id, fmt.Sprintf("access token %s (role %s) expires in %s, on %s", x.Id, x.Role, days(left), at.Format(time.DateOnly)), do)
 		} else {
-			d.warn("token/dates", x.Id, fmt.Sprintf("the token %s of the role %s ended on %s: whoever uses it is refused", x.Id, x.Role, at.Format(time.DateOnly)), do)
+			d.warn("token/dates", x.Id, fmt.Sprintf("access token %s (role %s) expired on %s, and requests that use it are rejected", x.Id, x.Role, at.Format(time.DateOnly)), do)
 		}
 	}
 	if required && len(ends) == 0 {
-		d.ok("token/dates", "", "no token ends within %d days", int(expirySoon.Hours()/24))
+		d.ok("token/dates", "", "no access token expires within %d days", int(expirySoon.Hours()/24))
 	}
 }

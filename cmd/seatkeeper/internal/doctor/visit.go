@@ -169,8 +169,8 @@ func (v *Visit) askHealth(ctx context.Context, secure bool) (*HealthSeen, error)
 }
 
 var (
-	errSpeaksTLS = errors.New("it speaks TLS, and was asked in plain text")
-	errNotOurs   = errors.New("what answers there is no Seatkeeper node")
+	errSpeaksTLS = errors.New("the node requires TLS, but was contacted without it")
+	errNotOurs   = errors.New("the server is not a Seatkeeper node")
 )
 
 // examine asks the node to examine itself and probe its peers, and samples the node's clocks twice.
@@ -263,11 +263,11 @@ func explainDialError(v *Visit) (what, do string) {
 	var timeout net.Error
 	switch err := v.dialErr; {
 	case strings.Contains(err.Error(), "refused"):
-		return fmt.Sprintf("nothing listens at %s (connection refused)", v.address),
-			fmt.Sprintf("on that host: systemctl status seatkeeper, then seatkeeper doctor --config FILE; if it runs there, api.bind is probably 127.0.0.1 or another port than %s", port)
+		return fmt.Sprintf("nothing is listening on %s (connection refused)", v.address),
+			fmt.Sprintf("on that host, run systemctl status seatkeeper and then seatkeeper doctor --config FILE; if the node is running, api.bind is probably 127.0.0.1 or uses a port other than %s", port)
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("no answer from %s within %s", v.address, connectTimeout),
-			fmt.Sprintf("is the host %s up, and does a firewall drop TCP %s on the way?", host, port)
+		return fmt.Sprintf("no response from %s within %s", v.address, connectTimeout),
+			fmt.Sprintf("check that host %s is up and that no firewall drops TCP port %s", host, port)
 	}
-	return fmt.Sprintf("%s cannot be reached: %v", v.address, v.dialErr), "check the address and the route to it"
+	return fmt.Sprintf("cannot connect to %s: %v", v.address, v.dialErr), "check the address and the route to it"
 }

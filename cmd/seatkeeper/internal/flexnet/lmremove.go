@@ -48,14 +48,14 @@ func ParseLmremove(args []string) (h lmHolder, list string, err error) {
 	case byHandle && len(words) == 4:
 		h.Feature, h.server, h.port = words[0], words[1], words[2]
 		if h.handle, err = strconv.ParseUint(words[3], 10, 32); err != nil || h.handle == 0 {
-			return h, "", fmt.Errorf("%q is no handle: use the last number in the parentheses of lmstat -a", words[3])
+			return h, "", fmt.Errorf("%q is not a valid handle; use the last number in parentheses on the user's line of lmstat -a", words[3])
 		}
 	case !byHandle && len(words) == 4:
 		h.Feature, h.User, h.Host, h.display = words[0], words[1], words[2], words[3]
 	case !byHandle && len(words) == 3: // the shell dropped an empty display argument
 		h.Feature, h.User, h.Host = words[0], words[1], words[2]
 	default:
-		return h, "", fmt.Errorf("4 words are needed, %d were given", len(words))
+		return h, "", fmt.Errorf("expected 4 arguments, got %d", len(words))
 	}
 	return h, list, nil
 }
@@ -94,7 +94,7 @@ func (u *lmutil) holding(ctx context.Context, h lmHolder) ([]*pb.LeaseEntry, err
 	case len(found) > 0 && h.handle >= drawnHandles: // drawn seats are freed only when every lease that uses them is revoked
 		return slices.DeleteFunc(all.Leases, func(l *pb.LeaseEntry) bool { return l.GetDraw().GetId() != found[0].Draw.Id }), nil
 	case slices.ContainsFunc(found, func(l *pb.LeaseEntry) bool { return l.User != found[0].User }):
-		return nil, fmt.Errorf("several users are shown as %s: give the real name, or use -h", h.User)
+		return nil, fmt.Errorf("several users are shown as %s; give the exact user name, or use -h with a handle", h.User)
 	}
 	return found, nil
 }

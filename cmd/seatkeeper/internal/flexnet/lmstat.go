@@ -31,13 +31,20 @@ type lmstatFlags struct {
 const lmstatUsage = `usage: lmstat [-a] [-c license_file_list] [-f [feature]] [-i [feature]] [-s [server]]
               [-S [vendor]] [-t timeout_value] [-asec] [-A] [-lm] [-vd] [--no-user-info] [-v] [-help]
 
-  -a            everything                  -f [feature]  users of a feature, or of all
-  -A            features in use only        -i [feature]  what the licences say
-  -asec         -a, start times to a second -s [server]   servers only
-  -c LIST       port@host,port@host         -S [vendor]   a vendor's features
-  -t SECONDS    how long to try             -v            version
-  -lm           servers only                -vd           servers and vendors
-  --no-user-info  totals without users      -proj, -old   accepted, without effect
+  -a              show everything
+  -A              show only features that are in use
+  -asec           like -a, with start times in seconds
+  -c LIST         servers to query, as port@host,port@host
+  -f [feature]    show the users of one feature, or of all features
+  -i [feature]    show the installed license entries
+  -lm             show only servers
+  -s [server]     show only servers, or one server
+  -S [vendor]     show a vendor's features
+  -t SECONDS      timeout
+  -v              show the version
+  -vd             show servers and vendors
+  --no-user-info  show totals without users
+  -proj, -old     accepted for compatibility and ignored
 `
 
 // lmOption returns a flag's optional value, which is the next argument unless that is another flag.
@@ -86,7 +93,7 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 			v := lmOption(args, &i)
 			n, bad := strconv.Atoi(v)
 			if bad != nil || n < 1 || n > 3600 {
-				return f, fmt.Errorf("-t %q: seconds, 1 to 3600", v)
+				return f, fmt.Errorf("-t %q: the timeout must be between 1 and 3600 seconds", v)
 			}
 			f.timeout = time.Duration(n) * time.Second
 		case "-lm":
@@ -101,7 +108,7 @@ func ParseLmstat(args []string) (f lmstatFlags, err error) {
 		case "-help", "--help", "-h":
 			f.help = true
 		default:
-			return f, fmt.Errorf("%.80q is no flag of lmstat", arg)
+			return f, fmt.Errorf("unknown flag %.80q", arg)
 		}
 	}
 	return f, nil

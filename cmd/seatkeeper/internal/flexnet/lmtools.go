@@ -60,7 +60,7 @@ func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 		case "-internet", "v4":
 			id = "INTERNET=" + firstUnicastIPv4()
 		default:
-			return cli.Exitf(cli.ExitError1, "lmhostid: %.40q is no host id that is known here: use -ether, -hostname, -user, -display or -internet, and -n for the id alone", arg)
+			return cli.Exitf(cli.ExitError1, "lmhostid: unknown host ID type %.40q; use -ether, -hostname, -user, -display or -internet, and add -n to print only the ID", arg)
 		}
 	}
 	if bare {
@@ -71,7 +71,7 @@ func (u *lmutil) lmhostid(_ context.Context, args []string) error {
 		return nil
 	}
 	fmt.Fprintf(u.stdout, "lmhostid - Seatkeeper lmstat-format view\nThe FlexNet host ID of this machine is %q\n", id)
-	fmt.Fprintln(u.stdout, "Seatkeeper's licences are not bound to a machine; a licence may name a cluster (seatkeeper license request).")
+	fmt.Fprintln(u.stdout, "Seatkeeper licenses are not bound to a machine. To bind a license to a cluster, use seatkeeper license request.")
 	return nil
 }
 
@@ -97,7 +97,8 @@ func firstUnicastIPv4() string {
 
 // lmdown always fails, because nodes must be stopped one at a time by the service manager that started them.
 func (u *lmutil) lmdown(context.Context, []string) error {
-	fmt.Fprintln(u.stdout, "lmdown: refused: a Seatkeeper cluster is not stopped from afar. Stop one node at a time with what started it (systemctl stop seatkeeper, or SIGTERM to seatkeeper server); before that, seatkeeper operator raft transfer-leader hands leadership on.")
+	fmt.Fprintln(u.stdout, "lmdown: refused: a Seatkeeper cluster cannot be shut down remotely. Stop one node at a time with systemctl stop seatkeeper, "+
+		"or send SIGTERM to seatkeeper server. Before you stop the leader, run seatkeeper operator raft transfer-leader.")
 	return &cli.ExitError{Code: cli.ExitNotAllowed}
 }
 
@@ -106,7 +107,7 @@ func (u *lmutil) lmdown(context.Context, []string) error {
 func (u *lmutil) lmreread(ctx context.Context, args []string) error {
 	list, _ := LmList(args)
 	fmt.Fprintln(u.stdout, "lmreread - Seatkeeper lmstat-format view")
-	defer fmt.Fprintln(u.stdout, "A changed file is installed by: seatkeeper license apply FILE --replace (a FlexNet file after seatkeeper license import)")
+	defer fmt.Fprintln(u.stdout, "To install a changed license file, run: seatkeeper license apply FILE --replace (convert a FlexNet file first with seatkeeper license import)")
 	return u.onPath(list, allSystems, func(u *lmutil) error {
 		installed, err := u.licences(ctx)
 		if err != nil {

@@ -27,29 +27,29 @@ type lmTool struct {
 
 // lmTools lists the supported tools in the order in which the help shows them.
 var lmTools = []lmTool{
-	{"lmborrow", "borrowed seats: -status, -return", (*lmutil).lmborrow},
-	{"lmcksum", "list the lines of the licences", (*lmutil).lmcksum},
-	{"lmdiag", "can a feature be checked out, and why not", (*lmutil).lmdiag},
-	{"lmdown", "says what to use instead", (*lmutil).lmdown},
-	{"lmhostid", "this machine's host id", (*lmutil).lmhostid},
-	{"lmremove", "take a user's seat back", (*lmutil).lmremove},
-	{"lmreread", "licences are always current; changes nothing", (*lmutil).lmreread},
-	{"lmstat", "who uses what", (*lmutil).lmstat},
-	{"lmver", "version of this program", (*lmutil).lmver},
+	{"lmborrow", "list (-status) or return (-return) borrowed seats", (*lmutil).lmborrow},
+	{"lmcksum", "list the entries of a license file or of the installed licenses", (*lmutil).lmcksum},
+	{"lmdiag", "check whether a feature can be checked out, and show why not", (*lmutil).lmdiag},
+	{"lmdown", "not supported; explains how to stop a cluster", (*lmutil).lmdown},
+	{"lmhostid", "print this machine's host ID", (*lmutil).lmhostid},
+	{"lmremove", "revoke a user's lease", (*lmutil).lmremove},
+	{"lmreread", "has no effect, because applied licenses take effect immediately", (*lmutil).lmreread},
+	{"lmstat", "show server status and license usage", (*lmutil).lmstat},
+	{"lmver", "print the version", (*lmutil).lmver},
 }
 
 // lmAlternatives maps each FlexNet tool that Seatkeeper does not need to advice on what to use instead.
 var lmAlternatives = map[string]string{
-	"lmnewlog":    "usage records rotate by themselves; see seatkeeper usage",
-	"lmswitch":    "the debug log's file is named in the config (debug_log_file); rotate it with logrotate",
-	"lmswitchr":   "usage records rotate by themselves; see seatkeeper usage",
-	"lmpath":      "addresses are set by --addr or SEATKEEPER_ADDR",
-	"lminstall":   "licence files are installed by seatkeeper license apply, foreign ones read by seatkeeper license import",
+	"lmnewlog":    "usage records are rotated automatically; see seatkeeper usage",
+	"lmswitch":    "set debug_log_file in the configuration file, and rotate the log with logrotate",
+	"lmswitchr":   "usage records are rotated automatically; see seatkeeper usage",
+	"lmpath":      "set the server addresses with --addr or SEATKEEPER_ADDR",
+	"lminstall":   "install a license with seatkeeper license apply, or convert a third-party license file with seatkeeper license import",
 	"lmtpminfo":   "seats are not tied to machines",
 	"lmvminfo":    "seats are not tied to machines",
 	"lmadmin":     "see seatkeeper help",
-	"lmgrd":       "a node is started by seatkeeper server --config FILE",
-	"lmswitchlog": "see debug_log_file in the config",
+	"lmgrd":       "start a node with seatkeeper server --config FILE",
+	"lmswitchlog": "see debug_log_file in the configuration file",
 }
 
 // LmArgs returns the arguments for the root command. If the program was invoked through a link named lmutil, lmstat,
@@ -85,13 +85,18 @@ type lmutil struct {
 func LmutilCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lmutil TOOL [flags]",
-		Short: "FlexNet's tools on this cluster: lmstat, lmremove, lmborrow, lmdiag…",
-		Long: `FlexNet's flags, text and exit codes (256 - |code|), for scripts, exporters and schedulers
-that know them. Linked or copied under the name lmutil, lmstat, lmremove… the program
-is that tool. Servers come from -c port@host,port@host, else from --addr or
-SEATKEEPER_ADDR, else from VENDOR_LICENSE_FILE and LM_LICENSE_FILE. A colon separates
-licence systems. Names are shown with "_" (hosts: "-") for what is not ASCII or would break
-a line, and are understood in that form.
+		Short: "Run FlexNet-compatible tools such as lmstat, lmremove and lmdiag",
+		Long: `Run a FlexNet-compatible tool against the cluster. The tools use FlexNet's flags,
+output formats and exit codes (256 - |code|), so existing scripts, exporters and
+schedulers keep working. If you link or copy the seatkeeper binary to a name such as
+lmutil, lmstat or lmremove, it runs as that tool.
+
+The tools use the servers given by -c port@host,port@host. Without -c, they use --addr
+or SEATKEEPER_ADDR, and then VENDOR_LICENSE_FILE and LM_LICENSE_FILE. Use commas between
+the nodes of one cluster and colons between clusters.
+
+In the output, characters that are not ASCII or that would break parsing are replaced
+with "_" ("-" in host names). The tools also accept names in that form.
 
 Tools:
 ` + lmToolList(),
@@ -164,7 +169,7 @@ func useTool(ctx context.Context, a *cli.App, args []string) error {
 		fmt.Fprintf(a.Stdout, "%s: not needed here: %s\n", args[0], instead)
 		return &cli.ExitError{Code: cli.ExitError1}
 	}
-	return cli.Usagef("lmutil has no tool %q: seatkeeper lmutil -help lists them", args[0])
+	return cli.Usagef("unknown lmutil tool %q; run seatkeeper lmutil -help to list the tools", args[0])
 }
 
 func (u *lmutil) tenant() string { return u.Cfg.Client.Tenant }

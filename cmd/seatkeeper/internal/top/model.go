@@ -94,13 +94,13 @@ func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	case topKilled:
 		switch {
 		case msg.err != nil:
-			m.note = "not taken back: " + cli.OneLine(msg.err.Error())
+			m.note = "failed to revoke the lease: " + cli.OneLine(msg.err.Error())
 		case len(msg.killed) == 0:
-			m.note = fmt.Sprintf("%s of %s had ended by itself", msg.lease.Feature, holderOf(msg.lease))
+			m.note = fmt.Sprintf("the %s lease of %s had already expired or been released", msg.lease.Feature, holderOf(msg.lease))
 		case admin.StaysLent(msg.killed[0]):
-			m.note = fmt.Sprintf("revoked: %s of %s %s", msg.lease.Feature, holderOf(msg.lease), admin.InUseUntil(msg.killed[0]))
+			m.note = fmt.Sprintf("revoked %s from %s; the seat %s", msg.lease.Feature, holderOf(msg.lease), admin.InUseUntil(msg.killed[0]))
 		default:
-			m.note = fmt.Sprintf("taken back: %s from %s", msg.lease.Feature, holderOf(msg.lease))
+			m.note = fmt.Sprintf("revoked %s from %s", msg.lease.Feature, holderOf(msg.lease))
 			if n := len(msg.killed); n > 1 {
 				m.note += fmt.Sprintf(", %d sessions", n)
 			}
@@ -221,10 +221,10 @@ func (m *Model) answer(name string) tea.Cmd {
 	l := m.confirming
 	m.confirming = nil
 	if name != "y" && name != "Y" {
-		m.note = "kept"
+		m.note = "canceled"
 		return nil
 	}
-	m.note = "taking it back…"
+	m.note = "revoking…"
 	return func() tea.Msg {
 		ctx, cancel := context.WithTimeout(m.ctx, cli.CallTimeout)
 		defer cancel()
@@ -269,9 +269,9 @@ func (m *Model) sharing(l *pb.LeaseEntry) string {
 			who = append(who, holderOf(x))
 		}
 	}
-	return fmt.Sprintf(" %d sessions of %s share it, and all lose it.", l.Sharers+1, strings.Join(who, ", "))
+	return fmt.Sprintf(" %d sessions (%s) share it, and all will lose it.", l.Sharers+1, strings.Join(who, ", "))
 }
 
 func holderOf(l *pb.LeaseEntry) string {
-	return cmp.Or(cli.Printable(l.User), "nobody named") + " on " + cmp.Or(cli.Printable(l.Host), "an unknown host")
+	return cmp.Or(cli.Printable(l.User), "an unknown user") + " on " + cmp.Or(cli.Printable(l.Host), "an unknown host")
 }

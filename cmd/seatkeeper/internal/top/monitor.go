@@ -25,11 +25,14 @@ func MonitorCommand(a *cli.App) *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use:   "monitor",
-		Short: "Show a node's log, live",
-		Long: `Shows the newest lines of one node's log and then those to come, until interrupted.
---level debug shows more than the node's own log (log.level) does; lines of the past are
-those that the node logged itself. A reader that is too slow is cut, and told how many
-lines it missed. Asks for an operator's token where the cluster has tokens.`,
+		Short: "Stream a node's log",
+		Long: `Print the most recent lines of one node's log, then stream new lines until interrupted.
+
+--level can be more verbose than the node's own log.level. This affects only new lines,
+because past lines are limited to what the node logged. If the client reads too slowly,
+the node disconnects it and reports how many lines it missed.
+
+If authentication is enabled, this command needs an access token with the operator role.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains(config.LogLevels, level) {
@@ -45,10 +48,10 @@ lines it missed. Asks for an operator's token where the cluster has tokens.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&level, "level", "info", "least level shown: "+strings.Join(config.LogLevels, ", "))
-	f.StringVar(&node, "node", "", "name or id of the node (default: the first address that answers)")
-	f.Uint32Var(&recent, "recent", 20, "how many lines of the past come first (at most 10000)")
-	f.BoolVar(&follow, "follow", true, "go on with the lines to come")
+	f.StringVar(&level, "level", "info", "minimum log level to show: "+strings.Join(config.LogLevels, ", "))
+	f.StringVar(&node, "node", "", "name or ID of the node (default: the first reachable address)")
+	f.Uint32Var(&recent, "recent", 20, "number of recent lines to print first (at most 10000)")
+	f.BoolVar(&follow, "follow", true, "keep streaming new lines")
 	return cmd
 }
 

@@ -24,36 +24,37 @@ const (
 )
 
 // topKeys is the help text for the key bindings.
-const topKeys = `  up, down, PgUp, PgDn   move
-  g, G                   to the first, to the last
-  /                      search, as one types; Esc shows all again
-  s, S                   sort by the next column, turn around
-  K                      take the chosen lease back (asks first)
-  ?                      help
+const topKeys = `  up, down, PgUp, PgDn   move the cursor
+  g, G                   go to the first or last row
+  /                      search as you type (Esc clears the search)
+  s, S                   sort by the next column, or reverse the order
+  K                      revoke the selected lease (asks for confirmation)
+  ?                      show help
   q                      quit`
 
 func TopCommand(a *cli.App) *cobra.Command {
 	var every time.Duration
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "Watch pools and allocations on the whole screen, and take seats back",
-		Long: `Shows the pools and who holds their seats, over a change of leader, too.
+		Short: "Watch pools and leases in a full-screen view, and revoke leases",
+		Long: `Show the pools and who holds their seats. The view keeps updating if the leader changes.
 
 ` + topKeys + `
 
-NO_COLOR is respected. Needs a terminal: for scripts there are status and leases.`,
+This command needs a terminal. In scripts, use seatkeeper status or seatkeeper leases.
+Set NO_COLOR to disable colors.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cli.IsTerminal(a.Stdout) || !isTerminalInput(a.Stdin) {
 				return cli.Exitf(cli.ExitError1, "top needs a terminal; use seatkeeper status --watch or seatkeeper leases -o json")
 			}
 			if every < topMinInterval {
-				return cli.Usagef("--interval %s: use %s or more", every, topMinInterval)
+				return cli.Usagef("--interval %s: must be at least %s", every, topMinInterval)
 			}
 			return top(cmd.Context(), a, every)
 		},
 	}
-	cmd.Flags().DurationVar(&every, "interval", time.Second, "how often to look")
+	cmd.Flags().DurationVar(&every, "interval", time.Second, "refresh interval")
 	return cmd
 }
 

@@ -66,7 +66,7 @@ func busyTop() *fakeTop {
 
 func TestTopShowsPoolsAllocationsAndQuits(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
-	s.See("leader node-1-0001", "3 of 3 nodes answer", "cad 1.0", "3 of 10", "5 free", "none free", "4 wait", "ann", "kim", "q quit", "█", "▒")
+	s.See("leader node-1-0001", "3 of 3 nodes online", "cad 1.0", "3 of 10", "5 free", "none free", "4 queued", "ann", "kim", "q quit", "█", "▒")
 	s.Type("q")
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
@@ -92,7 +92,7 @@ func TestTopSearchesAsOneTypes(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("ann")
 	s.Type("/kiq") // q is a letter here
-	s.See("no allocation is like that")
+	s.See("no results")
 	s.Press(tea.KeyBackspace)
 	s.Until("kim alone", func(text string) error {
 		if s.Row("kim") < 0 || s.Row("ann") >= 0 {
@@ -112,9 +112,9 @@ func TestTopKillsOnlyAfterAYes(t *testing.T) {
 	s.See("bob")
 	s.Press(tea.KeyDown)
 	s.Type("K")
-	s.See("Take cad (1 seat) back from bob on ws2?")
+	s.See("Revoke cad (1 seat) from bob on ws2?")
 	s.Type("n")
-	s.See("kept")
+	s.See("canceled")
 	source.set(func() {
 		if len(source.killed) != 0 {
 			t.Errorf("killed %v after a no", source.killed)
@@ -127,7 +127,7 @@ func TestTopKillsOnlyAfterAYes(t *testing.T) {
 	})
 	s.See("aaa", "from bob on ws2?")
 	s.Type("y")
-	s.See("taken back: cad from bob on ws2")
+	s.See("revoked cad from bob on ws2")
 	source.set(func() {
 		if len(source.killed) != 1 || source.killed[0] != 2 {
 			t.Errorf("killed %v, want bob's lease 2", source.killed)
@@ -146,9 +146,9 @@ func TestTopSaysWhoElseLosesASharedSeat(t *testing.T) {
 	s := clitest.OpenTop(t, source)
 	s.See("ann")
 	s.Type("K")
-	s.See("3 sessions of ann on ws1, bob on ws2 share it, and all lose it.")
+	s.See("3 sessions (ann on ws1, bob on ws2) share it, and all will lose it.")
 	s.Type("y")
-	s.See("taken back: cad from ann on ws1, 3 sessions")
+	s.See("revoked cad from ann on ws1, 3 sessions")
 	s.Type("q")
 	s.WaitFinished(t, teatest.WithFinalTimeout(10*time.Second))
 }
@@ -162,9 +162,9 @@ func TestTopSaysUntilWhenABorrowedSeatStaysInUse(t *testing.T) {
 	s := clitest.OpenTop(t, source)
 	s.See("ann")
 	s.Type("K")
-	s.See("back from ann on ws1? It " + until)
+	s.See("from ann on ws1? The seat " + until)
 	s.Type("y")
-	s.See("revoked: cad of ann on ws1 " + until)
+	s.See("revoked cad from ann on ws1; the seat " + until)
 	s.Type("q")
 	s.WaitFinished(t, teatest.WithFinalTimeout(clitest.Timeout))
 }
@@ -174,9 +174,9 @@ func TestTopKeepsTheLastStateWhenNobodyAnswers(t *testing.T) {
 	s := clitest.OpenTop(t, source)
 	s.See("ann")
 	source.set(func() { source.err = errors.New("connection refused") })
-	s.See("as it was at ", "s ago; no answer now: connection refused", "ann")
+	s.See("last updated at ", "s ago; refresh failed: connection refused", "ann")
 	source.set(func() { source.err, source.frame.Stale = nil, true })
-	s.See("leader none", "no leader for ", "one node's own state")
+	s.See("leader none", "no leader for ", "one node's local state")
 	source.set(func() { source.frame.Stale = false })
 	s.See("leader node-1-0001")
 	s.Type("q")
@@ -228,7 +228,7 @@ func TestTopOnANarrowTerminalKeepsWhatMatters(t *testing.T) {
 	// What is asked is read whole, and so is how to answer.
 	m.Update(tea.KeyPressMsg{Code: 'K', Text: "K"})
 	text := strings.Join(strings.Fields(drawn(m, 36, 20)), " ")
-	if !strings.Contains(text, "Take cad (2 seats) back from ann on ws1? y takes it, any other key keeps it") {
+	if !strings.Contains(text, "Revoke cad (2 seats) from ann on ws1? y revokes, any other key cancels") {
 		t.Errorf("the question is\n%s", text)
 	}
 	m.Update(tea.KeyPressMsg{Code: 'n', Text: "n"})
@@ -252,7 +252,7 @@ func TestTopShowsTheFullestPoolsWhereNotAllFit(t *testing.T) {
 	m := top.NewModel(t.Context(), source, time.Second)
 	m.Update(m.Init()())
 	text := drawn(m, 110, 24)
-	if !strings.Contains(text, "feature-33") || !strings.Contains(text, "33 emptier") || strings.Contains(text, "feature-00") {
+	if !strings.Contains(text, "feature-33") || !strings.Contains(text, "33 more with lower usage") || strings.Contains(text, "feature-00") {
 		t.Errorf("what is full is not shown:\n%s", text)
 	}
 }
@@ -261,7 +261,7 @@ func TestTopHelpsAndGoesBack(t *testing.T) {
 	s := clitest.OpenTop(t, busyTop())
 	s.See("ann", "? help")
 	s.Type("?")
-	s.See("take the chosen lease back", "sort by the next column", "any key goes back")
+	s.See("revoke the selected lease", "sort by the next column", "any key to go back")
 	s.Type("q")
 	s.See("ann", "? help")
 	s.Type("q")

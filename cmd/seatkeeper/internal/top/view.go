@@ -121,8 +121,8 @@ func topHelp() []string {
 	for _, l := range strings.Split(topKeys, "\n") {
 		lines = append(lines, strings.TrimPrefix(l, "  "))
 	}
-	return append(lines, "", "DUE is the time to the next heartbeat; a lease that misses it is expiring, then gone.",
-		"Bars: full blocks are in use, shaded ones reserved.")
+	return append(lines, "", "DUE is the time until the next heartbeat. A lease that misses it will expire.",
+		"In the bars, solid blocks are seats in use and shaded blocks are reserved seats.")
 }
 
 // rows returns the number of leases that fit on the screen.
@@ -141,9 +141,9 @@ func (m *Model) head() []string {
 	st := m.frame.Status
 	if st == nil {
 		if m.lastErr != "" {
-			return m.wrapped(topBad, "no answer: "+m.lastErr)
+			return m.wrapped(topBad, "cannot reach the cluster: "+m.lastErr)
 		}
-		return []string{topFaint.Render("asking the cluster…")}
+		return []string{topFaint.Render("connecting to the cluster…")}
 	}
 	leader := topGood.Render(cmp.Or(cli.Printable(st.Leader), "none"))
 	if m.frame.Stale || st.Leader == "" {
@@ -155,16 +155,16 @@ func (m *Model) head() []string {
 			reached++
 		}
 	}
-	nodes := fmt.Sprintf("%d of %d nodes answer", reached, len(st.Nodes))
+	nodes := fmt.Sprintf("%d of %d nodes online", reached, len(st.Nodes))
 	if reached < len(st.Nodes) {
 		nodes = topWarn.Render(nodes)
 	}
-	lines := []string{fmt.Sprintf("%s  leader %s  %s  %s  epoch %d  entry %d", topBold.Render("seatkeeper"), leader, nodes, countOf(int(st.Leases), "lease"), st.Epoch, st.RaftIndex)}
+	lines := []string{fmt.Sprintf("%s  leader %s  %s  %s  epoch %d  index %d", topBold.Render("seatkeeper"), leader, nodes, countOf(int(st.Leases), "lease"), st.Epoch, st.RaftIndex)}
 	switch {
 	case m.lastErr != "":
-		lines = append(lines, m.wrapped(topBad, fmt.Sprintf("as it was at %s, %s ago; no answer now: %s", m.seen.Format(time.TimeOnly), age(m.seen), m.lastErr))...)
+		lines = append(lines, m.wrapped(topBad, fmt.Sprintf("last updated at %s, %s ago; refresh failed: %s", m.seen.Format(time.TimeOnly), age(m.seen), m.lastErr))...)
 	case m.frame.Stale:
-		lines = append(lines, m.wrapped(topBad, "no leader for "+age(m.leaderless)+": one node's own state, perhaps old; seats cannot be taken")...)
+		lines = append(lines, m.wrapped(topBad, "no leader for "+age(m.leaderless)+"; showing one node's local state, which may be stale; checkouts will fail")...)
 	}
 	for _, alarm := range st.Alarms {
 		lines = append(lines, topWarn.Render("alarm: "+cli.Printable(alarm)))
@@ -220,7 +220,7 @@ func (m *Model) pools() []string {
 		}
 	}
 	if left := len(all) - len(shown); left > 0 {
-		lines = append(lines, topFaint.Render(fmt.Sprintf("%d emptier: seatkeeper status lists them", left)))
+		lines = append(lines, topFaint.Render(fmt.Sprintf("%d more with lower usage; run seatkeeper status to list all pools", left)))
 	}
 	return lines
 }
@@ -245,9 +245,9 @@ func (m *Model) pool(p *pb.PoolStatus) string {
 	case p.OverUse > 0:
 		return line + topWarn.Render(fmt.Sprintf(" %5d over", p.OverUse))
 	case p.Uncounted:
-		return line + topFaint.Render(" not counted")
+		return line + topFaint.Render(" uncounted")
 	case p.Total == 0:
-		return line + topFaint.Render(" no valid licence")
+		return line + topFaint.Render(" no valid license")
 	}
 	if free == 0 {
 		line += topWarn.Render(" none free")
@@ -255,10 +255,10 @@ func (m *Model) pool(p *pb.PoolStatus) string {
 		line += fmt.Sprintf(" %5d free", free)
 	}
 	if p.Queued > 0 {
-		line += topWarn.Render(fmt.Sprintf("  %d wait", p.Queued))
+		line += topWarn.Render(fmt.Sprintf("  %d queued", p.Queued))
 	}
 	if p.Expiring > 0 {
-		line += topWarn.Render(fmt.Sprintf("  %d late", p.Expiring))
+		line += topWarn.Render(fmt.Sprintf("  %d overdue", p.Expiring))
 	}
 	return line
 }
@@ -339,7 +339,7 @@ func (m *Model) titles() string {
 func (m *Model) row(i int) string {
 	if i >= len(m.frame.Leases) {
 		if i == 0 && m.frame.Status != nil {
-			return topFaint.Render(map[bool]string{true: "nobody holds a seat", false: "no allocation is like that"}[m.search.Value() == ""])
+			return topFaint.Render(map[bool]string{true: "no seats are checked out", false: "no results"}[m.search.Value() == ""])
 		}
 		return ""
 	}
@@ -359,13 +359,13 @@ func (m *Model) footer() []string {
 	switch {
 	case m.confirming != nil:
 		l := m.confirming
-		question := fmt.Sprintf("Take %s (%s) back from %s?", cli.Printable(l.Feature), countOf(int(l.Count), "seat"), holderOf(l)) + m.sharing(l)
+		question := fmt.Sprintf("Revoke %s (%s) from %s?", cli.Printable(l.Feature), countOf(int(l.Count), "seat"), holderOf(l)) + m.sharing(l)
 		if admin.StaysLent(l) {
-			question += " It " + admin.InUseUntil(l) + "."
+			question += " The seat " + admin.InUseUntil(l) + "."
 		}
-		return append(m.wrapped(topBad, question), topBad.Render("y takes it, any other key keeps it"))
+		return append(m.wrapped(topBad, question), topBad.Render("y revokes, any other key cancels"))
 	case m.showHelp:
-		return []string{topFaint.Render("any key goes back")}
+		return []string{topFaint.Render("Press any key to go back")}
 	case m.searching:
 		return []string{m.search.View()}
 	case m.note != "":
@@ -373,12 +373,12 @@ func (m *Model) footer() []string {
 	}
 	found := ""
 	if s := m.search.Value(); s != "" {
-		found = fmt.Sprintf("%d with %q, Esc shows all  ", len(m.frame.Leases), s)
+		found = fmt.Sprintf("%d matching %q (Esc to clear)  ", len(m.frame.Leases), s)
 	}
 	if m.frame.more {
-		found += fmt.Sprintf("the first %d: / finds the others  ", len(m.frame.Leases))
+		found += fmt.Sprintf("showing the first %d (/ to search all)  ", len(m.frame.Leases))
 	}
-	return []string{topFaint.Render(found + "? help  K take back  / search  s sort  S turn  q quit")}
+	return []string{topFaint.Render(found + "? help  K revoke  / search  s sort  S reverse  q quit")}
 }
 
 // cell pads or truncates text to exactly width terminal columns.
