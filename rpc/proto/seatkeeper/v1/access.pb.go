@@ -21,20 +21,25 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// AccessToken is what is known of a token; its secret is not.
+// AccessToken describes an access token. It does not include the secret.
 type AccessToken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// viewer, operator, admin, vendor or client
+	// The token's public ID (16 hexadecimal digits).
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The token's role: "client", "viewer", "operator", "vendor" or "admin".
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// Whom it acts for; empty means anybody.
-	Tenant      string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	User        string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// The tenant that the token is scoped to. Empty means all tenants.
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The user that the token is scoped to. Empty means all users.
+	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// A free-form description of the token.
 	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
-	// RFC 3339; expires is empty when it never does.
-	Created       string `protobuf:"bytes,6,opt,name=created,proto3" json:"created,omitempty"`
-	Expires       string `protobuf:"bytes,7,opt,name=expires,proto3" json:"expires,omitempty"`
-	Expired       bool   `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"`
+	// When the token was created (RFC 3339).
+	Created string `protobuf:"bytes,6,opt,name=created,proto3" json:"created,omitempty"`
+	// When the token expires (RFC 3339). Empty if it never expires.
+	Expires string `protobuf:"bytes,7,opt,name=expires,proto3" json:"expires,omitempty"`
+	// True if the token has expired.
+	Expired       bool `protobuf:"varint,8,opt,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -125,17 +130,20 @@ func (x *AccessToken) GetExpired() bool {
 	return false
 }
 
+// AclBootstrapRequest is the request for `Access.AclBootstrap`.
 type AclBootstrapRequest struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Description string                 `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
-	// A token that the caller has minted itself, so that its secret never leaves it and the
-	// request can be sent again: the id (16 hexadecimal digits) and the SHA-256 of the text
-	// "skt_ID_SECRET" (SECRET: 64 hexadecimal digits). Left out, the cluster mints one.
-	TokenId     string `protobuf:"bytes,2,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A free-form description of the token, up to 128 bytes.
+	Description string `protobuf:"bytes,1,opt,name=description,proto3" json:"description,omitempty"`
+	// The ID of an access token that the caller has generated (16 hexadecimal digits). A caller that generates the token
+	// keeps its secret private and can safely retry the request. If `token_id` and `token_digest` are both empty, the
+	// cluster generates the token.
+	TokenId string `protobuf:"bytes,2,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// The SHA-256 digest of the generated token's text, "skt_ID_SECRET", where SECRET is 64 hexadecimal digits.
 	TokenDigest []byte `protobuf:"bytes,3,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
-	// An admin's token in the place of lost ones. The leader makes it only if this token_id and
-	// token_digest stand in the file acl-reset of its data directory, which shows that the
-	// caller has its machine; the file is used up.
+	// If true, creates a new admin token to replace lost ones. The file acl-reset in the leader's data directory must
+	// contain this `token_id` and `token_digest`, which proves that the caller has access to the leader's host. The file
+	// works only once.
 	ResetAdmin    bool `protobuf:"varint,190,opt,name=reset_admin,json=resetAdmin,proto3" json:"reset_admin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -199,11 +207,13 @@ func (x *AclBootstrapRequest) GetResetAdmin() bool {
 	return false
 }
 
+// AclBootstrapResponse is the response from `Access.AclBootstrap`.
 type AclBootstrapResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Token *AccessToken           `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// The token itself, unless the caller minted it. It is shown this once and can never be
-	// read again.
+	// The new access token.
+	Token *AccessToken `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The secret text of the access token. It is returned only once and cannot be retrieved later. Empty if the caller
+	// generated the token.
 	Secret        string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -253,16 +263,22 @@ func (x *AclBootstrapResponse) GetSecret() string {
 	return ""
 }
 
+// TokenCreateRequest is the request for `Access.TokenCreate`.
 type TokenCreateRequest struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Role        string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
-	Tenant      string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	User        string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Description string                 `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
-	// Seconds from now after which it is no longer accepted; 0 means never.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The token's role: "client", "viewer", "operator", "vendor" or "admin". Required.
+	Role string `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"`
+	// If set, the token may act only for this tenant.
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If set, the token may check out, preview and borrow only as this user.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// A free-form description of the token, up to 128 bytes.
+	Description string `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`
+	// The token's lifetime in seconds. 0 means that it never expires.
 	ExpiresInS uint32 `protobuf:"varint,5,opt,name=expires_in_s,json=expiresInS,proto3" json:"expires_in_s,omitempty"`
-	// As in AclBootstrapRequest.
-	TokenId       string `protobuf:"bytes,6,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// The ID of an access token that the caller has generated, as in `AclBootstrapRequest`. Optional.
+	TokenId string `protobuf:"bytes,6,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
+	// The SHA-256 digest of the generated token, as in `AclBootstrapRequest`. Optional.
 	TokenDigest   []byte `protobuf:"bytes,7,opt,name=token_digest,json=tokenDigest,proto3" json:"token_digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -347,11 +363,13 @@ func (x *TokenCreateRequest) GetTokenDigest() []byte {
 	return nil
 }
 
+// TokenCreateResponse is the response from `Access.TokenCreate`.
 type TokenCreateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Token *AccessToken           `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// The token itself, unless the caller minted it. It is shown this once and can never be
-	// read again.
+	// The new access token.
+	Token *AccessToken `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The secret text of the access token. It is returned only once and cannot be retrieved later. Empty if the caller
+	// generated the token.
 	Secret        string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -401,6 +419,7 @@ func (x *TokenCreateResponse) GetSecret() string {
 	return ""
 }
 
+// TokenListRequest is the request for `Access.TokenList`.
 type TokenListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -437,9 +456,10 @@ func (*TokenListRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{5}
 }
 
+// TokenListResponse is the response from `Access.TokenList`.
 type TokenListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The oldest first.
+	// The access tokens, oldest first.
 	Tokens        []*AccessToken `protobuf:"bytes,1,rep,name=tokens,proto3" json:"tokens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,9 +502,11 @@ func (x *TokenListResponse) GetTokens() []*AccessToken {
 	return nil
 }
 
+// TokenRevokeRequest is the request for `Access.TokenRevoke`.
 type TokenRevokeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The public ID of the access token, not its secret text.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +548,7 @@ func (x *TokenRevokeRequest) GetId() string {
 	return ""
 }
 
+// TokenRevokeResponse is the response from `Access.TokenRevoke`.
 type TokenRevokeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -562,6 +585,7 @@ func (*TokenRevokeResponse) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
+// WhoAmIRequest is the request for `Access.WhoAmI`.
 type WhoAmIRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -598,16 +622,20 @@ func (*WhoAmIRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{9}
 }
 
+// WhoAmIResponse is the response from `Access.WhoAmI`.
 type WhoAmIResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What stands in audit trails.
+	// The name that identifies the caller in the audit log.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Empty while the cluster is open.
-	Role   string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// The role of the caller's access token. Empty while authentication is disabled.
+	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// The tenant that the caller is scoped to. Empty means all tenants.
 	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	User   string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	// Whether calls need a token.
-	Enforced      bool   `protobuf:"varint,5,opt,name=enforced,proto3" json:"enforced,omitempty"`
+	// The user that the caller's access token or certificate is restricted to. Empty means all users.
+	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// True if calls require an access token.
+	Enforced bool `protobuf:"varint,5,opt,name=enforced,proto3" json:"enforced,omitempty"`
+	// When the caller's access token expires (RFC 3339). Empty if it never expires.
 	Expires       string `protobuf:"bytes,6,opt,name=expires,proto3" json:"expires,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -685,6 +713,7 @@ func (x *WhoAmIResponse) GetExpires() string {
 	return ""
 }
 
+// SignInOptionsRequest is the request for `SignIn.SignInOptions`.
 type SignInOptionsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -721,9 +750,10 @@ func (*SignInOptionsRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{11}
 }
 
+// SignInOptionsResponse is the response from `SignIn.SignInOptions`.
 type SignInOptionsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The provider's host name; empty: there are only tokens.
+	// The host name of the OpenID Connect provider. Empty if SSO is not configured.
 	Provider      string `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -766,9 +796,10 @@ func (x *SignInOptionsResponse) GetProvider() string {
 	return ""
 }
 
+// SignInStartRequest is the request for `SignIn.SignInStart`.
 type SignInStartRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The address of the dashboard, as it is registered with the provider.
+	// The URL of the dashboard, exactly as it is registered with the provider.
 	RedirectUri   string `protobuf:"bytes,1,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -811,11 +842,14 @@ func (x *SignInStartRequest) GetRedirectUri() string {
 	return ""
 }
 
+// SignInStartResponse is the response from `SignIn.SignInStart`.
 type SignInStartResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
-	// The caller keeps both, and goes on only if the provider returns this state.
-	State         string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The provider URL to send the browser to.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// The OAuth state value. Keep it, and continue only if the provider's redirect returns the same value.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The PKCE code verifier. Keep it and send it to `SignInFinish`.
 	Verifier      string `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -872,11 +906,15 @@ func (x *SignInStartResponse) GetVerifier() string {
 	return ""
 }
 
+// SignInFinishRequest is the request for `SignIn.SignInFinish`.
 type SignInFinishRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RedirectUri   string                 `protobuf:"bytes,1,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
-	Code          string                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
-	Verifier      string                 `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The same URL as in `SignInStartRequest`.
+	RedirectUri string `protobuf:"bytes,1,opt,name=redirect_uri,json=redirectUri,proto3" json:"redirect_uri,omitempty"`
+	// The authorization code from the provider's redirect.
+	Code string `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	// The `verifier` from `SignInStartResponse`.
+	Verifier      string `protobuf:"bytes,3,opt,name=verifier,proto3" json:"verifier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -932,9 +970,10 @@ func (x *SignInFinishRequest) GetVerifier() string {
 	return ""
 }
 
+// SignInFinishResponse is the response from `SignIn.SignInFinish`.
 type SignInFinishResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The token.
+	// The secret text of the new access token.
 	Secret        string `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -977,6 +1016,7 @@ func (x *SignInFinishResponse) GetSecret() string {
 	return ""
 }
 
+// SignOutRequest is the request for `SignIn.SignOut`.
 type SignOutRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1013,6 +1053,7 @@ func (*SignOutRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_access_proto_rawDescGZIP(), []int{17}
 }
 
+// SignOutResponse is the response from `SignIn.SignOut`.
 type SignOutResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

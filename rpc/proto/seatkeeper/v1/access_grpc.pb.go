@@ -30,15 +30,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Access says who may use the API. A cluster is open until its first token is made; from
-// then on every call shows one, as "authorization: Bearer TOKEN".
+// Access manages the access tokens that authenticate API calls. A cluster accepts every caller until its first access
+// token is created, unless `acl.required` is set. After that, calls must send the header "Authorization: Bearer TOKEN".
 type AccessClient interface {
-	// AclBootstrap makes the first token, an admin's, once in the life of a cluster.
+	// AclBootstrap enables authentication and creates the first access token, which has the admin role. It needs no
+	// access token and succeeds only once per cluster, unless `reset_admin` is set.
 	AclBootstrap(ctx context.Context, in *AclBootstrapRequest, opts ...grpc.CallOption) (*AclBootstrapResponse, error)
+	// TokenCreate creates an access token.
 	TokenCreate(ctx context.Context, in *TokenCreateRequest, opts ...grpc.CallOption) (*TokenCreateResponse, error)
+	// TokenList lists all access tokens, without their secrets.
 	TokenList(ctx context.Context, in *TokenListRequest, opts ...grpc.CallOption) (*TokenListResponse, error)
+	// TokenRevoke revokes an access token. It refuses to revoke the last unscoped admin token that never expires.
 	TokenRevoke(ctx context.Context, in *TokenRevokeRequest, opts ...grpc.CallOption) (*TokenRevokeResponse, error)
-	// WhoAmI says what the caller is known as, and may do.
+	// WhoAmI returns the caller's identity, role and scope.
 	WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...grpc.CallOption) (*WhoAmIResponse, error)
 }
 
@@ -104,15 +108,19 @@ func (c *accessClient) WhoAmI(ctx context.Context, in *WhoAmIRequest, opts ...gr
 // All implementations must embed UnimplementedAccessServer
 // for forward compatibility.
 //
-// Access says who may use the API. A cluster is open until its first token is made; from
-// then on every call shows one, as "authorization: Bearer TOKEN".
+// Access manages the access tokens that authenticate API calls. A cluster accepts every caller until its first access
+// token is created, unless `acl.required` is set. After that, calls must send the header "Authorization: Bearer TOKEN".
 type AccessServer interface {
-	// AclBootstrap makes the first token, an admin's, once in the life of a cluster.
+	// AclBootstrap enables authentication and creates the first access token, which has the admin role. It needs no
+	// access token and succeeds only once per cluster, unless `reset_admin` is set.
 	AclBootstrap(context.Context, *AclBootstrapRequest) (*AclBootstrapResponse, error)
+	// TokenCreate creates an access token.
 	TokenCreate(context.Context, *TokenCreateRequest) (*TokenCreateResponse, error)
+	// TokenList lists all access tokens, without their secrets.
 	TokenList(context.Context, *TokenListRequest) (*TokenListResponse, error)
+	// TokenRevoke revokes an access token. It refuses to revoke the last unscoped admin token that never expires.
 	TokenRevoke(context.Context, *TokenRevokeRequest) (*TokenRevokeResponse, error)
-	// WhoAmI says what the caller is known as, and may do.
+	// WhoAmI returns the caller's identity, role and scope.
 	WhoAmI(context.Context, *WhoAmIRequest) (*WhoAmIResponse, error)
 	mustEmbedUnimplementedAccessServer()
 }
@@ -293,14 +301,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// SignIn gives people a token for their identity at an OpenID Connect provider.
+// SignIn provides single sign-on (SSO). It issues an access token to a user who has authenticated with an OpenID
+// Connect provider.
 type SignInClient interface {
+	// SignInOptions reports whether SSO is configured. It needs no access token.
 	SignInOptions(ctx context.Context, in *SignInOptionsRequest, opts ...grpc.CallOption) (*SignInOptionsResponse, error)
-	// SignInStart says where to send the browser. The node remembers nothing of it.
+	// SignInStart returns the provider URL to send the browser to. It needs no access token. The node stores no state, so
+	// any node can finish the sign-in.
 	SignInStart(ctx context.Context, in *SignInStartRequest, opts ...grpc.CallOption) (*SignInStartResponse, error)
-	// SignInFinish trades the provider's code for a token.
+	// SignInFinish exchanges the provider's authorization code for an access token.
 	SignInFinish(ctx context.Context, in *SignInFinishRequest, opts ...grpc.CallOption) (*SignInFinishResponse, error)
-	// SignOut revokes the caller's token if a sign-in made it.
+	// SignOut revokes the caller's access token if it was issued by a sign-in. Otherwise it does nothing.
 	SignOut(ctx context.Context, in *SignOutRequest, opts ...grpc.CallOption) (*SignOutResponse, error)
 }
 
@@ -356,14 +367,17 @@ func (c *signInClient) SignOut(ctx context.Context, in *SignOutRequest, opts ...
 // All implementations must embed UnimplementedSignInServer
 // for forward compatibility.
 //
-// SignIn gives people a token for their identity at an OpenID Connect provider.
+// SignIn provides single sign-on (SSO). It issues an access token to a user who has authenticated with an OpenID
+// Connect provider.
 type SignInServer interface {
+	// SignInOptions reports whether SSO is configured. It needs no access token.
 	SignInOptions(context.Context, *SignInOptionsRequest) (*SignInOptionsResponse, error)
-	// SignInStart says where to send the browser. The node remembers nothing of it.
+	// SignInStart returns the provider URL to send the browser to. It needs no access token. The node stores no state, so
+	// any node can finish the sign-in.
 	SignInStart(context.Context, *SignInStartRequest) (*SignInStartResponse, error)
-	// SignInFinish trades the provider's code for a token.
+	// SignInFinish exchanges the provider's authorization code for an access token.
 	SignInFinish(context.Context, *SignInFinishRequest) (*SignInFinishResponse, error)
-	// SignOut revokes the caller's token if a sign-in made it.
+	// SignOut revokes the caller's access token if it was issued by a sign-in. Otherwise it does nothing.
 	SignOut(context.Context, *SignOutRequest) (*SignOutResponse, error)
 	mustEmbedUnimplementedSignInServer()
 }

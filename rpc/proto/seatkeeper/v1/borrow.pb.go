@@ -21,27 +21,42 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// BorrowRequest is the request for `Borrowing.Borrow`.
 type BorrowRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// 0 means 1.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The feature to borrow. Required.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats. 0 means 1.
 	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// For how long, in milliseconds.
+	// The borrow period in milliseconds. Required. The license and the policy limit it.
 	TermMs uint64 `protobuf:"varint,4,opt,name=term_ms,json=termMs,proto3" json:"term_ms,omitempty"`
-	// The token is bound to instance_id, or else to user and host.
-	User          string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Host          string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
-	Display       string `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
+	// The borrower's user name. The borrow token is bound to `user` and `host`, unless `instance_id` is set.
+	User string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	// The borrower's host name. Either `host` or `instance_id` is required.
+	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The user's display or terminal.
+	Display string `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
+	// A value that the application defines. A license can share seats between sessions with the same value.
 	VendorDefined string `protobuf:"bytes,8,opt,name=vendor_defined,json=vendorDefined,proto3" json:"vendor_defined,omitempty"`
-	Project       string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
-	InstanceId    string `protobuf:"bytes,10,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	SessionId     string `protobuf:"bytes,11,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The project that the usage is attributed to.
+	Project string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	// An identifier of the installation or device. If set, the borrow token is bound to it instead of to `user` and
+	// `host`.
+	InstanceId string `protobuf:"bytes,10,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// The session ID, as in `CheckoutRequest`. If it is empty, the server uses a one-time session, and a retry is treated
+	// as a new request.
+	SessionId string `protobuf:"bytes,11,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The session's secret, as in `CheckoutRequest`.
 	SessionSecret string `protobuf:"bytes,12,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
-	Incarnation   uint64 `protobuf:"varint,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Seq           uint64 `protobuf:"varint,14,opt,name=seq,proto3" json:"seq,omitempty"`
-	Tenant        string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Asks for a proof of the token.
+	// The session's incarnation, as in `CheckoutRequest`. 0 means the current one.
+	Incarnation uint64 `protobuf:"varint,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The request's sequence number, as in `CheckoutRequest`.
+	Seq uint64 `protobuf:"varint,14,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If true, the response includes a license proof for the borrow token.
 	Prove         bool `protobuf:"varint,16,opt,name=prove,proto3" json:"prove,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -189,21 +204,27 @@ func (x *BorrowRequest) GetProve() bool {
 	return false
 }
 
+// BorrowResponse is the response from `Borrowing.Borrow`.
 type BorrowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Lease *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The signed token: a JWS in compact form. Whoever has it can return the seat.
+	// The borrowed lease.
+	Lease *Lease `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The borrow token, a JWS in compact form. Keep it private, because it is the credential for renewing and returning
+	// the seats.
 	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	// RFC 3339.
+	// When the borrow period expires (RFC 3339).
 	Until string `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	// Renew when this much of the term has passed, in milliseconds.
+	// The time in milliseconds after which the client should renew, if it is online. It is half of the remaining period.
 	RenewAfterMs uint64 `protobuf:"varint,4,opt,name=renew_after_ms,json=renewAfterMs,proto3" json:"renew_after_ms,omitempty"`
-	// The JWK set to verify the token by, as JSON.
-	Jwks      string `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
+	// The JWK set that verifies the borrow token, as JSON text.
+	Jwks string `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
+	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,6,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	Replayed  bool   `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// Only if it was asked for. It is kept with the token, whose hash is its nonce.
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
+	// True if an earlier request with the same `seq` already had this effect.
+	Replayed bool `protobuf:"varint,8,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	// The license proof, if `prove` was set. Its nonce is the hash of the borrow token, so store the two together.
 	Proof         *Proof `protobuf:"bytes,9,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -302,12 +323,14 @@ func (x *BorrowResponse) GetProof() *Proof {
 	return nil
 }
 
+// RenewBorrowRequest is the request for `Borrowing.RenewBorrow`.
 type RenewBorrowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Token string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// From now, in milliseconds; 0 means as long as it was borrowed for.
+	// The current borrow token.
+	Token string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The new borrow period in milliseconds, counted from now. 0 means the same length as the token's period.
 	TermMs uint64 `protobuf:"varint,2,opt,name=term_ms,json=termMs,proto3" json:"term_ms,omitempty"`
-	// Asks for a proof of the new token.
+	// If true, the response includes a license proof for the new borrow token.
 	Prove         bool `protobuf:"varint,3,opt,name=prove,proto3" json:"prove,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -364,16 +387,25 @@ func (x *RenewBorrowRequest) GetProve() bool {
 	return false
 }
 
+// RenewBorrowResponse is the response from `Borrowing.RenewBorrow`.
 type RenewBorrowResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	Until         string                 `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
-	RenewAfterMs  uint64                 `protobuf:"varint,4,opt,name=renew_after_ms,json=renewAfterMs,proto3" json:"renew_after_ms,omitempty"`
-	Jwks          string                 `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,6,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
-	Proof         *Proof                 `protobuf:"bytes,8,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The borrowed lease.
+	Lease *Lease `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The new borrow token.
+	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	// When the extended borrow period expires (RFC 3339).
+	Until string `protobuf:"bytes,3,opt,name=until,proto3" json:"until,omitempty"`
+	// The time in milliseconds after which the client should renew again, if it is online.
+	RenewAfterMs uint64 `protobuf:"varint,4,opt,name=renew_after_ms,json=renewAfterMs,proto3" json:"renew_after_ms,omitempty"`
+	// The JWK set that verifies the new borrow token, as JSON text.
+	Jwks string `protobuf:"bytes,5,opt,name=jwks,proto3" json:"jwks,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,6,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,7,opt,name=term,proto3" json:"term,omitempty"`
+	// The license proof, if `prove` was set.
+	Proof         *Proof `protobuf:"bytes,8,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -464,9 +496,11 @@ func (x *RenewBorrowResponse) GetProof() *Proof {
 	return nil
 }
 
+// ReturnBorrowRequest is the request for `Borrowing.ReturnBorrow`.
 type ReturnBorrowRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The borrow token of the seats to return.
+	Token         string `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,11 +542,15 @@ func (x *ReturnBorrowRequest) GetToken() string {
 	return ""
 }
 
+// ReturnBorrowResponse is the response from `Borrowing.ReturnBorrow`.
 type ReturnBorrowResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Released      *ReleasedLease         `protobuf:"bytes,1,opt,name=released,proto3" json:"released,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lease that was released.
+	Released *ReleasedLease `protobuf:"bytes,1,opt,name=released,proto3" json:"released,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -568,13 +606,17 @@ func (x *ReturnBorrowResponse) GetTerm() uint64 {
 	return 0
 }
 
+// RevokeBorrowRequest is the request for `Borrowing.RevokeBorrow`.
 type RevokeBorrowRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// One of the two.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The ID of the borrowed lease. Set exactly one of `lease_id` and `handle`.
 	LeaseId uint64 `protobuf:"varint,2,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	Handle  uint32 `protobuf:"varint,3,opt,name=handle,proto3" json:"handle,omitempty"`
-	// Free the seat now: until the borrower's end two may use it.
+	// The handle of the borrowed lease.
+	Handle uint32 `protobuf:"varint,3,opt,name=handle,proto3" json:"handle,omitempty"`
+	// If true, frees the seats immediately. An offline borrower can keep using them until the borrow period expires, so a
+	// seat may be in use twice. A license can forbid this.
 	Now           bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -638,14 +680,18 @@ func (x *RevokeBorrowRequest) GetNow() bool {
 	return false
 }
 
+// RevokeBorrowResponse is the response from `Borrowing.RevokeBorrow`.
 type RevokeBorrowResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In quarantine until its end; not there if it was freed at once.
-	Quarantined *LeaseEntry    `protobuf:"bytes,1,opt,name=quarantined,proto3,oneof" json:"quarantined,omitempty"`
-	Released    *ReleasedLease `protobuf:"bytes,2,opt,name=released,proto3,oneof" json:"released,omitempty"`
-	RaftIndex   uint64         `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term        uint64         `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
-	// Set in addition to released if the license's linger or minimum checkout time keeps the seats in use.
+	// The revoked lease, if its seats remain in use until the borrow period expires. Omitted if `now` freed them.
+	Quarantined *LeaseEntry `protobuf:"bytes,1,opt,name=quarantined,proto3,oneof" json:"quarantined,omitempty"`
+	// The lease that was released. Omitted if it is quarantined.
+	Released *ReleasedLease `protobuf:"bytes,2,opt,name=released,proto3,oneof" json:"released,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// Set in addition to `released` if the license's linger or minimum checkout time keeps the seats in use.
 	Lingering     *LeaseEntry `protobuf:"bytes,5,opt,name=lingering,proto3,oneof" json:"lingering,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -716,6 +762,7 @@ func (x *RevokeBorrowResponse) GetLingering() *LeaseEntry {
 	return nil
 }
 
+// BorrowKeysRequest is the request for `Borrowing.BorrowKeys`.
 type BorrowKeysRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -752,15 +799,18 @@ func (*BorrowKeysRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_borrow_proto_rawDescGZIP(), []int{8}
 }
 
+// BorrowKey is a public key that verifies borrow tokens.
 type BorrowKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Kid   string                 `protobuf:"bytes,1,opt,name=kid,proto3" json:"kid,omitempty"`
-	// The public half, base64url.
+	// The key ID, which a borrow token names in its "kid" header.
+	Kid string `protobuf:"bytes,1,opt,name=kid,proto3" json:"kid,omitempty"`
+	// The Ed25519 public key, in base64url.
 	X string `protobuf:"bytes,2,opt,name=x,proto3" json:"x,omitempty"`
-	// Whether it signs new tokens.
+	// True for the key that signs new borrow tokens.
 	Signs bool `protobuf:"varint,3,opt,name=signs,proto3" json:"signs,omitempty"`
-	// RFC 3339. Until when tokens that it signed are valid; empty: it signed none.
-	Created       string `protobuf:"bytes,4,opt,name=created,proto3" json:"created,omitempty"`
+	// When the key was created (RFC 3339).
+	Created string `protobuf:"bytes,4,opt,name=created,proto3" json:"created,omitempty"`
+	// When the last borrow token signed with this key expires (RFC 3339). Empty if the key has signed none.
 	ValidUntil    string `protobuf:"bytes,5,opt,name=valid_until,json=validUntil,proto3" json:"valid_until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -831,9 +881,11 @@ func (x *BorrowKey) GetValidUntil() string {
 	return ""
 }
 
+// BorrowKeysResponse is the response from `Borrowing.BorrowKeys`.
 type BorrowKeysResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Keys          []*BorrowKey           `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The keys. The current signing key comes last.
+	Keys          []*BorrowKey `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -875,6 +927,7 @@ func (x *BorrowKeysResponse) GetKeys() []*BorrowKey {
 	return nil
 }
 
+// RotateBorrowKeyRequest is the request for `Borrowing.RotateBorrowKey`.
 type RotateBorrowKeyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -911,11 +964,15 @@ func (*RotateBorrowKeyRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_borrow_proto_rawDescGZIP(), []int{11}
 }
 
+// RotateBorrowKeyResponse is the response from `Borrowing.RotateBorrowKey`.
 type RotateBorrowKeyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kid           string                 `protobuf:"bytes,1,opt,name=kid,proto3" json:"kid,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the new signing key.
+	Kid string `protobuf:"bytes,1,opt,name=kid,proto3" json:"kid,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -31,22 +31,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Borrowing takes seats to where there is no network. The public keys that tokens are
-// verified by are also served as GET /.well-known/jwks.json, by every node.
+// Borrowing lends seats for offline use. The borrower receives a signed borrow token that applications can verify
+// without a network. Every node also serves the public keys for these tokens at GET /.well-known/jwks.json.
 type BorrowingClient interface {
-	// Borrow turns a seat into a lease with a fixed end and answers a signed token for it.
-	// It opens the session by itself; the lease outlives the session.
+	// Borrow checks out seats until a fixed time and returns a borrow token for them. It opens the session if necessary.
+	// The lease needs no heartbeats and outlives its session.
 	Borrow(ctx context.Context, in *BorrowRequest, opts ...grpc.CallOption) (*BorrowResponse, error)
-	// RenewBorrow moves the end further away and answers a new token.
+	// RenewBorrow extends the borrow period and returns a new borrow token.
 	RenewBorrow(ctx context.Context, in *RenewBorrowRequest, opts ...grpc.CallOption) (*RenewBorrowResponse, error)
-	// ReturnBorrow gives the seat back before its end.
+	// ReturnBorrow returns borrowed seats before the borrow period expires.
 	ReturnBorrow(ctx context.Context, in *ReturnBorrowRequest, opts ...grpc.CallOption) (*ReturnBorrowResponse, error)
-	// RevokeBorrow forbids the use of a borrowed seat. Its holder may not know: the seat
-	// stays charged until its end, unless now frees it at once as an overdraft.
+	// RevokeBorrow revokes a borrowed lease. An offline borrower cannot learn of this, so the seats remain in use until
+	// the borrow period expires, unless `now` is set.
 	RevokeBorrow(ctx context.Context, in *RevokeBorrowRequest, opts ...grpc.CallOption) (*RevokeBorrowResponse, error)
-	// BorrowKeys lists the keys that tokens are verified by.
+	// BorrowKeys lists the public keys that verify borrow tokens.
 	BorrowKeys(ctx context.Context, in *BorrowKeysRequest, opts ...grpc.CallOption) (*BorrowKeysResponse, error)
-	// RotateBorrowKey makes a new key the one that signs.
+	// RotateBorrowKey creates a new key for signing borrow tokens. Tokens signed with older keys remain valid.
 	RotateBorrowKey(ctx context.Context, in *RotateBorrowKeyRequest, opts ...grpc.CallOption) (*RotateBorrowKeyResponse, error)
 }
 
@@ -122,22 +122,22 @@ func (c *borrowingClient) RotateBorrowKey(ctx context.Context, in *RotateBorrowK
 // All implementations must embed UnimplementedBorrowingServer
 // for forward compatibility.
 //
-// Borrowing takes seats to where there is no network. The public keys that tokens are
-// verified by are also served as GET /.well-known/jwks.json, by every node.
+// Borrowing lends seats for offline use. The borrower receives a signed borrow token that applications can verify
+// without a network. Every node also serves the public keys for these tokens at GET /.well-known/jwks.json.
 type BorrowingServer interface {
-	// Borrow turns a seat into a lease with a fixed end and answers a signed token for it.
-	// It opens the session by itself; the lease outlives the session.
+	// Borrow checks out seats until a fixed time and returns a borrow token for them. It opens the session if necessary.
+	// The lease needs no heartbeats and outlives its session.
 	Borrow(context.Context, *BorrowRequest) (*BorrowResponse, error)
-	// RenewBorrow moves the end further away and answers a new token.
+	// RenewBorrow extends the borrow period and returns a new borrow token.
 	RenewBorrow(context.Context, *RenewBorrowRequest) (*RenewBorrowResponse, error)
-	// ReturnBorrow gives the seat back before its end.
+	// ReturnBorrow returns borrowed seats before the borrow period expires.
 	ReturnBorrow(context.Context, *ReturnBorrowRequest) (*ReturnBorrowResponse, error)
-	// RevokeBorrow forbids the use of a borrowed seat. Its holder may not know: the seat
-	// stays charged until its end, unless now frees it at once as an overdraft.
+	// RevokeBorrow revokes a borrowed lease. An offline borrower cannot learn of this, so the seats remain in use until
+	// the borrow period expires, unless `now` is set.
 	RevokeBorrow(context.Context, *RevokeBorrowRequest) (*RevokeBorrowResponse, error)
-	// BorrowKeys lists the keys that tokens are verified by.
+	// BorrowKeys lists the public keys that verify borrow tokens.
 	BorrowKeys(context.Context, *BorrowKeysRequest) (*BorrowKeysResponse, error)
-	// RotateBorrowKey makes a new key the one that signs.
+	// RotateBorrowKey creates a new key for signing borrow tokens. Tokens signed with older keys remain valid.
 	RotateBorrowKey(context.Context, *RotateBorrowKeyRequest) (*RotateBorrowKeyResponse, error)
 	mustEmbedUnimplementedBorrowingServer()
 }

@@ -21,9 +21,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// ExamineRequest is the request for `Diagnosis.Examine`.
 type ExamineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Also try the other members, each way, and the disk; takes up to four seconds.
+	// If true, the node also tests its disk and every port of the other members. This takes up to four seconds.
 	Probe         bool `protobuf:"varint,1,opt,name=probe,proto3" json:"probe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -66,45 +67,61 @@ func (x *ExamineRequest) GetProbe() bool {
 	return false
 }
 
+// ExamineResponse is the response from `Diagnosis.Examine`.
 type ExamineResponse struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Version     string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	ClusterId   string                 `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	ClusterName string                 `protobuf:"bytes,5,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	// Where it listens, and what it tells others to dial.
-	Api       *NodeEndpoint  `protobuf:"bytes,6,opt,name=api,proto3" json:"api,omitempty"`
-	Raft      *NodeEndpoint  `protobuf:"bytes,7,opt,name=raft,proto3" json:"raft,omitempty"`
-	Gossip    *NodeEndpoint  `protobuf:"bytes,8,opt,name=gossip,proto3" json:"gossip,omitempty"`
-	RaftState *RaftState     `protobuf:"bytes,9,opt,name=raft_state,json=raftState,proto3" json:"raft_state,omitempty"`
-	Probes    []*PeerProbe   `protobuf:"bytes,10,rep,name=probes,proto3" json:"probes,omitempty"`
-	Disk      *DiskProbe     `protobuf:"bytes,11,opt,name=disk,proto3" json:"disk,omitempty"`
-	Limits    *ProcessLimits `protobuf:"bytes,12,opt,name=limits,proto3" json:"limits,omitempty"`
-	// Of its own certificate and the CA's, as used for the newest connection.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's server ID (NAME-INCARNATION).
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The node's configured name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The version of Seatkeeper that the node runs.
+	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The ID of the cluster.
+	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The node's `cluster_name` setting.
+	ClusterName string `protobuf:"bytes,5,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
+	// The node's API addresses.
+	Api *NodeEndpoint `protobuf:"bytes,6,opt,name=api,proto3" json:"api,omitempty"`
+	// The node's Raft addresses.
+	Raft *NodeEndpoint `protobuf:"bytes,7,opt,name=raft,proto3" json:"raft,omitempty"`
+	// The node's gossip addresses.
+	Gossip *NodeEndpoint `protobuf:"bytes,8,opt,name=gossip,proto3" json:"gossip,omitempty"`
+	// The node's view of the Raft group.
+	RaftState *RaftState `protobuf:"bytes,9,opt,name=raft_state,json=raftState,proto3" json:"raft_state,omitempty"`
+	// The results of the connection tests. Empty unless `probe` was set.
+	Probes []*PeerProbe `protobuf:"bytes,10,rep,name=probes,proto3" json:"probes,omitempty"`
+	// The result of the disk test. Set only if `probe` was set.
+	Disk *DiskProbe `protobuf:"bytes,11,opt,name=disk,proto3" json:"disk,omitempty"`
+	// The resource limits of the server process.
+	Limits *ProcessLimits `protobuf:"bytes,12,opt,name=limits,proto3" json:"limits,omitempty"`
+	// The TLS certificates that the node currently uses. Its own comes first, followed by the CA certificates.
 	Certificates []*Certificate `protobuf:"bytes,13,rep,name=certificates,proto3" json:"certificates,omitempty"`
-	// The same on nodes with the same gossip key, which cannot be found from it; empty: none.
+	// A fingerprint of the gossip key. It is equal on nodes with the same key, and does not reveal the key. Empty if
+	// gossip is not encrypted.
 	GossipKeyId string `protobuf:"bytes,14,opt,name=gossip_key_id,json=gossipKeyId,proto3" json:"gossip_key_id,omitempty"`
-	// Members that gossip knows.
+	// The members that this node knows through gossip.
 	GossipMembers []string `protobuf:"bytes,15,rep,name=gossip_members,json=gossipMembers,proto3" json:"gossip_members,omitempty"`
-	Alarms        []string `protobuf:"bytes,16,rep,name=alarms,proto3" json:"alarms,omitempty"`
-	// The node whose gap the history has, or what else is wrong with its files; empty: nothing.
+	// The messages of the active alarms.
+	Alarms []string `protobuf:"bytes,16,rep,name=alarms,proto3" json:"alarms,omitempty"`
+	// A description of any gap or damage in the node's usage history. Empty if there is none.
 	HistoryTrouble string `protobuf:"bytes,17,opt,name=history_trouble,json=historyTrouble,proto3" json:"history_trouble,omitempty"`
-	UptimeMs       uint64 `protobuf:"varint,18,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
-	Tls            bool   `protobuf:"varint,19,opt,name=tls,proto3" json:"tls,omitempty"`
-	TokensRequired bool   `protobuf:"varint,20,opt,name=tokens_required,json=tokensRequired,proto3" json:"tokens_required,omitempty"`
-	// Version of the log that the cluster is at, as this node knows, and the highest that this
-	// node's build understands.
-	LogVersion           uint32 `protobuf:"varint,150,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	// The time since the node started, in milliseconds.
+	UptimeMs uint64 `protobuf:"varint,18,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
+	// True if the API uses TLS.
+	Tls bool `protobuf:"varint,19,opt,name=tls,proto3" json:"tls,omitempty"`
+	// The node's `acl.required` setting.
+	TokensRequired bool `protobuf:"varint,20,opt,name=tokens_required,json=tokensRequired,proto3" json:"tokens_required,omitempty"`
+	// The log version that the cluster uses, as far as this node knows.
+	LogVersion uint32 `protobuf:"varint,150,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
+	// The highest log version that this node's build supports.
 	LogVersionUnderstood uint32 `protobuf:"varint,151,opt,name=log_version_understood,json=logVersionUnderstood,proto3" json:"log_version_understood,omitempty"`
-	// Access tokens that end within 30 days, the soonest first, at most 20 of them; those that
-	// ended longer than a week ago are left out.
+	// Up to 20 access tokens that expire within 30 days or expired within the last 7 days, earliest first.
 	TokensEnding []*TokenEnd `protobuf:"bytes,152,rep,name=tokens_ending,json=tokensEnding,proto3" json:"tokens_ending,omitempty"`
-	// The alarms again, each with what identifies it.
+	// The same alarms as in `alarms`, with their kinds and subjects.
 	Raised []*Alarm `protobuf:"bytes,21,rep,name=raised,proto3" json:"raised,omitempty"`
-	// The error behind each alarm that this node raised about itself, by kind.
+	// The underlying error of each alarm that this node raised about itself, keyed by alarm kind.
 	Faults map[string]string `protobuf:"bytes,22,rep,name=faults,proto3" json:"faults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The vendors' public keys in its config.
+	// The vendors' public keys in the node's `trusted_keys` setting.
 	TrustedKeys   []string `protobuf:"bytes,23,rep,name=trusted_keys,json=trustedKeys,proto3" json:"trusted_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -322,12 +339,15 @@ func (x *ExamineResponse) GetTrustedKeys() []string {
 	return nil
 }
 
-// Alarm is something that an operator should look at. Kind and subject stay the same while it lasts.
+// Alarm is a condition that needs an operator's attention. Its kind and subject stay the same for as long as it lasts.
 type Alarm struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Kind  string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// A server id, or it begins with TENANT/FEATURE; empty: the cluster.
-	Subject       string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	// The kind of alarm. See docs/monitoring.md for the list.
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// What the alarm is about. It is a server ID, or a string that starts with TENANT/FEATURE (TENANT/MIRROR for a
+	// mirror). Empty means the whole cluster.
+	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	// A message for people. Its wording may change.
 	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -384,12 +404,14 @@ func (x *Alarm) GetText() string {
 	return ""
 }
 
-// TokenEnd is the end of an access token. Nothing here opens a door.
+// TokenEnd is the expiry time of an access token. It contains no secrets.
 type TokenEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Role  string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// RFC 3339.
+	// The token's public ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The token's role.
+	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// When the token expires (RFC 3339).
 	Expires       string `protobuf:"bytes,3,opt,name=expires,proto3" json:"expires,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -446,10 +468,13 @@ func (x *TokenEnd) GetExpires() string {
 	return ""
 }
 
+// NodeEndpoint holds the addresses of one of a node's ports.
 type NodeEndpoint struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Bind          string                 `protobuf:"bytes,1,opt,name=bind,proto3" json:"bind,omitempty"`
-	Advertise     string                 `protobuf:"bytes,2,opt,name=advertise,proto3" json:"advertise,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The address that the node listens on.
+	Bind string `protobuf:"bytes,1,opt,name=bind,proto3" json:"bind,omitempty"`
+	// The address that the node tells others to connect to.
+	Advertise     string `protobuf:"bytes,2,opt,name=advertise,proto3" json:"advertise,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -498,22 +523,31 @@ func (x *NodeEndpoint) GetAdvertise() string {
 	return ""
 }
 
+// RaftState is one node's view of the Raft group.
 type RaftState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// follower, candidate, leader or shutdown
+	// The node's Raft state: "follower", "candidate", "leader" or "shutdown".
 	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	Term  uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// Id of the leader; empty: none is known.
-	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	LastLogIndex  uint64 `protobuf:"varint,4,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
-	CommitIndex   uint64 `protobuf:"varint,5,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
-	AppliedIndex  uint64 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	// The node's current Raft term.
+	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The server ID of the leader. Empty if no leader is known.
+	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	// The index of the last entry in the node's log.
+	LastLogIndex uint64 `protobuf:"varint,4,opt,name=last_log_index,json=lastLogIndex,proto3" json:"last_log_index,omitempty"`
+	// The index of the last entry that the node knows to be committed.
+	CommitIndex uint64 `protobuf:"varint,5,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
+	// The index of the last entry that the node has applied.
+	AppliedIndex uint64 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	// The index of the last entry in the node's latest snapshot.
 	SnapshotIndex uint64 `protobuf:"varint,7,opt,name=snapshot_index,json=snapshotIndex,proto3" json:"snapshot_index,omitempty"`
-	// Since the leader was heard of; 0 on the leader. Meaningless while heard is false.
-	LastContactMs uint64        `protobuf:"varint,8,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"`
-	Heard         bool          `protobuf:"varint,9,opt,name=heard,proto3" json:"heard,omitempty"`
-	Members       []*RaftMember `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
-	// How long it waits for its leader; 0: a build that does not say.
+	// The time since the node last heard from the leader, in milliseconds. 0 on the leader. Ignore it if `heard` is
+	// false.
+	LastContactMs uint64 `protobuf:"varint,8,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"`
+	// True if the node has ever heard from a leader.
+	Heard bool `protobuf:"varint,9,opt,name=heard,proto3" json:"heard,omitempty"`
+	// The members of the Raft group.
+	Members []*RaftMember `protobuf:"bytes,10,rep,name=members,proto3" json:"members,omitempty"`
+	// The node's `raft.timeout` setting, in milliseconds. Older releases report 0.
 	TimeoutMs     uint32 `protobuf:"varint,11,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -626,15 +660,20 @@ func (x *RaftState) GetTimeoutMs() uint32 {
 	return 0
 }
 
+// RaftMember is a member of the Raft group.
 type RaftMember struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Address    string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Voter      bool                   `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
-	ApiAddress string                 `protobuf:"bytes,4,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
-	// alive, failed or unknown, by gossip.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member's server ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The member's Raft address.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// True for a voter, false for a non-voter.
+	Voter bool `protobuf:"varint,3,opt,name=voter,proto3" json:"voter,omitempty"`
+	// The node's API address.
+	ApiAddress string `protobuf:"bytes,4,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
+	// The member's health according to gossip: "alive", "left", "failed" or "unknown".
 	Health string `protobuf:"bytes,5,opt,name=health,proto3" json:"health,omitempty"`
-	// How far its log is known to agree; on the leader only.
+	// The highest log index that is known to be replicated to the member. Only the leader reports it.
 	MatchIndex    uint64 `protobuf:"varint,6,opt,name=match_index,json=matchIndex,proto3" json:"match_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -712,23 +751,26 @@ func (x *RaftMember) GetMatchIndex() uint64 {
 	return 0
 }
 
-// PeerProbe is what became of trying one port of another node.
+// PeerProbe is the result of testing one port of another node.
 type PeerProbe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Server id, or empty for an address of "join" that no member has.
-	Id      string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The other node's server ID. Empty for an address in the `join` setting that belongs to no member.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The address that was tested.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// api, raft, gossip_tcp or gossip_udp
+	// The port that was tested: "api", "raft", "gossip_tcp" or "gossip_udp".
 	Port string `protobuf:"bytes,3,opt,name=port,proto3" json:"port,omitempty"`
-	// Empty: it answered.
-	Error  string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// Why the test failed. Empty if it succeeded.
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// The duration of the test, in microseconds.
 	TookUs uint64 `protobuf:"varint,5,opt,name=took_us,json=tookUs,proto3" json:"took_us,omitempty"`
-	// What its name was resolved to, where it has one.
+	// The IP addresses that the host name resolved to. Empty if `address` has no host name.
 	Resolved []string `protobuf:"bytes,6,rep,name=resolved,proto3" json:"resolved,omitempty"`
-	// What answered at the API of another node.
-	ClusterId  string `protobuf:"bytes,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The cluster ID that the other node reported. Set only for the API port.
+	ClusterId string `protobuf:"bytes,7,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The server ID that the other node reported. Set only for the API port.
 	AnsweredId string `protobuf:"bytes,8,opt,name=answered_id,json=answeredId,proto3" json:"answered_id,omitempty"`
-	// Of the Raft port: small packets arrive there, and full ones do not.
+	// True if small packets reach the Raft port but full-size packets do not, which indicates an MTU problem.
 	DropsLargePackets bool `protobuf:"varint,9,opt,name=drops_large_packets,json=dropsLargePackets,proto3" json:"drops_large_packets,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -827,17 +869,25 @@ func (x *PeerProbe) GetDropsLargePackets() bool {
 	return false
 }
 
+// DiskProbe is the result of testing the disk that holds the data directory.
 type DiskProbe struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Dir        string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
-	FreeBytes  uint64                 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
-	TotalBytes uint64                 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// Of a few small writes with fsync in the data directory; 0: not tried.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The data directory.
+	Dir string `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	// The free space on the disk, in bytes.
+	FreeBytes uint64 `protobuf:"varint,2,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// The size of the disk, in bytes.
+	TotalBytes uint64 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	// The median time of a small write with fsync, in microseconds. 0 if none was measured.
 	FsyncMedianUs uint64 `protobuf:"varint,4,opt,name=fsync_median_us,json=fsyncMedianUs,proto3" json:"fsync_median_us,omitempty"`
-	FsyncMaxUs    uint64 `protobuf:"varint,5,opt,name=fsync_max_us,json=fsyncMaxUs,proto3" json:"fsync_max_us,omitempty"`
-	Fsyncs        uint32 `protobuf:"varint,6,opt,name=fsyncs,proto3" json:"fsyncs,omitempty"`
-	Error         string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	// Whether the node goes by it as nearly full; missing: a build that does so below a tenth.
+	// The longest time of a small write with fsync, in microseconds. 0 if none was measured.
+	FsyncMaxUs uint64 `protobuf:"varint,5,opt,name=fsync_max_us,json=fsyncMaxUs,proto3" json:"fsync_max_us,omitempty"`
+	// The number of writes that were measured.
+	Fsyncs uint32 `protobuf:"varint,6,opt,name=fsyncs,proto3" json:"fsyncs,omitempty"`
+	// Why the test failed. Empty if it succeeded.
+	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
+	// True if the node considers the disk nearly full. Older releases omit this field and use a fixed threshold of 10%
+	// free space.
 	NearlyFull    *bool `protobuf:"varint,8,opt,name=nearly_full,json=nearlyFull,proto3,oneof" json:"nearly_full,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -929,13 +979,18 @@ func (x *DiskProbe) GetNearlyFull() bool {
 	return false
 }
 
+// ProcessLimits describes the resources of the server process.
 type ProcessLimits struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	OpenFiles    uint64                 `protobuf:"varint,1,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
-	OpenFilesMax uint64                 `protobuf:"varint,2,opt,name=open_files_max,json=openFilesMax,proto3" json:"open_files_max,omitempty"`
-	// Connections that the config lets in.
-	Connections   uint32 `protobuf:"varint,3,opt,name=connections,proto3" json:"connections,omitempty"`
-	Cpus          uint32 `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The soft limit on open files. 0 if it is unknown or does not apply.
+	OpenFiles uint64 `protobuf:"varint,1,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
+	// The hard limit on open files. 0 if it is unknown or does not apply.
+	OpenFilesMax uint64 `protobuf:"varint,2,opt,name=open_files_max,json=openFilesMax,proto3" json:"open_files_max,omitempty"`
+	// The node's `limits.connections` setting.
+	Connections uint32 `protobuf:"varint,3,opt,name=connections,proto3" json:"connections,omitempty"`
+	// The number of CPUs that the process may use.
+	Cpus uint32 `protobuf:"varint,4,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	// The memory that the Go runtime has obtained from the operating system, in bytes.
 	MemoryBytes   uint64 `protobuf:"varint,5,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1006,17 +1061,22 @@ func (x *ProcessLimits) GetMemoryBytes() uint64 {
 	return 0
 }
 
+// Certificate describes a TLS certificate that a node uses.
 type Certificate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// node or ca
-	Use     string `protobuf:"bytes,1,opt,name=use,proto3" json:"use,omitempty"`
+	// The certificate's purpose: "node" or "ca".
+	Use string `protobuf:"bytes,1,opt,name=use,proto3" json:"use,omitempty"`
+	// The certificate's subject.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
-	Issuer  string `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`
-	// RFC 3339.
-	NotBefore string   `protobuf:"bytes,4,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
-	NotAfter  string   `protobuf:"bytes,5,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
-	Names     []string `protobuf:"bytes,6,rep,name=names,proto3" json:"names,omitempty"`
-	// SHA-256 of the certificate, hexadecimal.
+	// The certificate's issuer.
+	Issuer string `protobuf:"bytes,3,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// When the certificate becomes valid (RFC 3339).
+	NotBefore string `protobuf:"bytes,4,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	// When the certificate expires (RFC 3339).
+	NotAfter string `protobuf:"bytes,5,opt,name=not_after,json=notAfter,proto3" json:"not_after,omitempty"`
+	// The DNS names and IP addresses that the certificate is valid for.
+	Names []string `protobuf:"bytes,6,rep,name=names,proto3" json:"names,omitempty"`
+	// The SHA-256 digest of the certificate, in hexadecimal.
 	Fingerprint   string `protobuf:"bytes,7,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1101,6 +1161,7 @@ func (x *Certificate) GetFingerprint() string {
 	return ""
 }
 
+// ClockRequest is the request for `Diagnosis.Clock`.
 type ClockRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1137,12 +1198,14 @@ func (*ClockRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_diagnosis_proto_rawDescGZIP(), []int{11}
 }
 
+// ClockResponse is the response from `Diagnosis.Clock`.
 type ClockResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Nanoseconds since 1970, by the wall clock.
+	// The node's server ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The node's wall clock, in nanoseconds since the Unix epoch.
 	WallNs int64 `protobuf:"varint,2,opt,name=wall_ns,json=wallNs,proto3" json:"wall_ns,omitempty"`
-	// Nanoseconds since the node started, by the clock that leases run on.
+	// The time since the node started, in nanoseconds, measured by the monotonic clock that times leases.
 	MonoNs        uint64 `protobuf:"varint,3,opt,name=mono_ns,json=monoNs,proto3" json:"mono_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1199,14 +1262,15 @@ func (x *ClockResponse) GetMonoNs() uint64 {
 	return 0
 }
 
+// MonitorRequest is the request for `Diagnosis.Monitor`.
 type MonitorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// trace, debug, info, warn or error; empty: info.
+	// The lowest log level to send: "trace", "debug", "info", "warn" or "error". The default is "info".
 	Level string `protobuf:"bytes,1,opt,name=level,proto3" json:"level,omitempty"`
-	// How many lines that are already written come first, at most 10000; only what the node
-	// itself logs (log.level) is kept.
-	Recent        uint32 `protobuf:"varint,2,opt,name=recent,proto3" json:"recent,omitempty"`
-	Follow        bool   `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
+	// The number of past lines to send first, up to 10,000. The node keeps only past lines at or above its `log.level`.
+	Recent uint32 `protobuf:"varint,2,opt,name=recent,proto3" json:"recent,omitempty"`
+	// If true, the stream stays open and sends new lines as they are written.
+	Follow        bool `protobuf:"varint,3,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1262,10 +1326,12 @@ func (x *MonitorRequest) GetFollow() bool {
 	return false
 }
 
+// MonitorResponse is the response from `Diagnosis.Monitor`.
 type MonitorResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Line  string                 `protobuf:"bytes,1,opt,name=line,proto3" json:"line,omitempty"`
-	// Lines that were not sent because the reader was too slow; it is the last message then.
+	// One log line.
+	Line string `protobuf:"bytes,1,opt,name=line,proto3" json:"line,omitempty"`
+	// The number of lines that were dropped because the client read too slowly. If it is not 0, this is the last message.
 	Dropped       uint64 `protobuf:"varint,2,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1315,11 +1381,12 @@ func (x *MonitorResponse) GetDropped() uint64 {
 	return 0
 }
 
+// CollectRequest is the request for `Diagnosis.Collect`.
 type CollectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// goroutines, heap, allocs, cpu, mutex, block, metrics, settings, raft
+	// The data to send: "goroutines", "heap", "allocs", "cpu", "mutex", "block", "metrics", "settings" or "raft".
 	Part string `protobuf:"bytes,1,opt,name=part,proto3" json:"part,omitempty"`
-	// How long a CPU profile takes: 1 to 60.
+	// The duration of the CPU profile in seconds, from 1 to 60. Required if `part` is "cpu".
 	Seconds       uint32 `protobuf:"varint,2,opt,name=seconds,proto3" json:"seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1369,9 +1436,11 @@ func (x *CollectRequest) GetSeconds() uint32 {
 	return 0
 }
 
+// CollectResponse is the response from `Diagnosis.Collect`.
 type CollectResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next chunk of the data.
+	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

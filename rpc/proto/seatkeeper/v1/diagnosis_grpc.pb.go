@@ -29,17 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Diagnosis is for those who look for what is wrong with one node. Every node answers for
-// itself, with or without a leader.
+// Diagnosis helps to troubleshoot a single node. The node that receives a call responds for itself, even if the cluster
+// has no leader.
 type DiagnosisClient interface {
-	// Examine says what this node knows of itself and tries to reach the others, which is
-	// the only way to see a network that is open in one direction.
+	// Examine returns the node's configuration and state. It can also test the connections from this node to the others,
+	// which reveals a network that is blocked in only one direction.
 	Examine(ctx context.Context, in *ExamineRequest, opts ...grpc.CallOption) (*ExamineResponse, error)
-	// Clock reads this node's clocks.
+	// Clock returns the node's wall clock and monotonic clock.
 	Clock(ctx context.Context, in *ClockRequest, opts ...grpc.CallOption) (*ClockResponse, error)
-	// Monitor sends the newest lines of this node's log and, if asked to, those to come.
+	// Monitor streams the most recent lines of the node's log and, optionally, new lines as they are written. gRPC only.
 	Monitor(ctx context.Context, in *MonitorRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MonitorResponse], error)
-	// Collect sends one part of what is known of this node: a profile, metrics, settings.
+	// Collect streams one piece of diagnostic data, such as a profile, the metrics or the settings. gRPC only.
 	Collect(ctx context.Context, in *CollectRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CollectResponse], error)
 }
 
@@ -113,17 +113,17 @@ type Diagnosis_CollectClient = grpc.ServerStreamingClient[CollectResponse]
 // All implementations must embed UnimplementedDiagnosisServer
 // for forward compatibility.
 //
-// Diagnosis is for those who look for what is wrong with one node. Every node answers for
-// itself, with or without a leader.
+// Diagnosis helps to troubleshoot a single node. The node that receives a call responds for itself, even if the cluster
+// has no leader.
 type DiagnosisServer interface {
-	// Examine says what this node knows of itself and tries to reach the others, which is
-	// the only way to see a network that is open in one direction.
+	// Examine returns the node's configuration and state. It can also test the connections from this node to the others,
+	// which reveals a network that is blocked in only one direction.
 	Examine(context.Context, *ExamineRequest) (*ExamineResponse, error)
-	// Clock reads this node's clocks.
+	// Clock returns the node's wall clock and monotonic clock.
 	Clock(context.Context, *ClockRequest) (*ClockResponse, error)
-	// Monitor sends the newest lines of this node's log and, if asked to, those to come.
+	// Monitor streams the most recent lines of the node's log and, optionally, new lines as they are written. gRPC only.
 	Monitor(*MonitorRequest, grpc.ServerStreamingServer[MonitorResponse]) error
-	// Collect sends one part of what is known of this node: a profile, metrics, settings.
+	// Collect streams one piece of diagnostic data, such as a profile, the metrics or the settings. gRPC only.
 	Collect(*CollectRequest, grpc.ServerStreamingServer[CollectResponse]) error
 	mustEmbedUnimplementedDiagnosisServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: seatkeeper/v1/entitlements.proto
 
-// What licences say of a feature beyond seats and dates.
+// Messages that describe a license's terms other than seat counts and dates.
 
 package seatkeeperv1
 
@@ -23,12 +23,13 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// LicenseTokens is the price of a seat.
+// LicenseTokens is the price of one seat of a token-priced feature.
 type LicenseTokens struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The feature whose seats are the tokens.
-	Feature       string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Cost          int32  `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
+	// The feature whose seats serve as the license tokens.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The number of license tokens that one seat costs.
+	Cost          int32 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -77,11 +78,13 @@ func (x *LicenseTokens) GetCost() int32 {
 	return 0
 }
 
-// LicensePackage is what a package or suite consists of.
+// LicensePackage lists the components of a package or suite.
 type LicensePackage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One seat covers all components that one holder uses.
-	Suite         bool                `protobuf:"varint,1,opt,name=suite,proto3" json:"suite,omitempty"`
+	// True for a suite, where one seat covers all components that one holder uses. In a plain package, the components are
+	// counted independently.
+	Suite bool `protobuf:"varint,1,opt,name=suite,proto3" json:"suite,omitempty"`
+	// The features in the package.
 	Components    []*LicenseComponent `protobuf:"bytes,2,rep,name=components,proto3" json:"components,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -131,12 +134,15 @@ func (x *LicensePackage) GetComponents() []*LicenseComponent {
 	return nil
 }
 
+// LicenseComponent is one feature of a package or suite.
 type LicenseComponent struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// Empty: that of the package.
-	Version       string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count         int32  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The component's version. Empty means the version of the package.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats of this feature that each seat of the package provides.
+	Count         int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -192,18 +198,20 @@ func (x *LicenseComponent) GetCount() int32 {
 	return 0
 }
 
-// LicenseLineage says where a line comes from and what it replaces.
+// LicenseLineage says when a license entry was issued, what it supersedes and how it is distinguished from others.
 type LicenseLineage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// RFC 3339; empty: with the licence.
-	Issued     string   `protobuf:"bytes,1,opt,name=issued,proto3" json:"issued,omitempty"`
+	// When the entry was issued (RFC 3339). Empty means the license's issue date.
+	Issued string `protobuf:"bytes,1,opt,name=issued,proto3" json:"issued,omitempty"`
+	// The features whose earlier entries stop counting once this entry starts.
 	Supersedes []string `protobuf:"bytes,2,rep,name=supersedes,proto3" json:"supersedes,omitempty"`
-	// Offset from UTC of the days that start and expiry are, +05:30; empty: UTC.
-	Tz      string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
+	// The UTC offset in which the entry's start and expiry days are defined, such as "+05:30". Empty means UTC.
+	Tz string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
+	// A label chosen by the vendor. Seats with different variants are counted in separate pools.
 	Variant string `protobuf:"bytes,4,opt,name=variant,proto3" json:"variant,omitempty"`
-	// RFC 3339: end of the days of grace; empty: there are none.
+	// When the grace days after the entry's expiry end (RFC 3339). Empty if it has none.
 	GraceEnd string `protobuf:"bytes,5,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
-	// KEY=value, by which rules may select the line.
+	// Attributes of the form KEY=value. Policy rules can select the entry by them.
 	Attributes    []string `protobuf:"bytes,6,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -281,15 +289,17 @@ func (x *LicenseLineage) GetAttributes() []string {
 	return nil
 }
 
-// PoolDraw says what pays for a seat of a pool.
+// PoolDraw describes the license tokens or suite seats that pay for the seats of a pool.
 type PoolDraw struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The feature that pays: tokens or a suite.
+	// The feature that pays, which is a pool of license tokens or a suite.
 	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// Per seats of the pool cost cost seats of it.
-	Cost          int32 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
-	Per           int32 `protobuf:"varint,3,opt,name=per,proto3" json:"per,omitempty"`
-	Suite         bool  `protobuf:"varint,4,opt,name=suite,proto3" json:"suite,omitempty"`
+	// The number of seats of `feature` that are needed for every `per` seats of this pool.
+	Cost int32 `protobuf:"varint,2,opt,name=cost,proto3" json:"cost,omitempty"`
+	// The number of this pool's seats that `cost` pays for.
+	Per int32 `protobuf:"varint,3,opt,name=per,proto3" json:"per,omitempty"`
+	// True if a suite pays, false if license tokens do.
+	Suite         bool `protobuf:"varint,4,opt,name=suite,proto3" json:"suite,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,18 +362,23 @@ func (x *PoolDraw) GetSuite() bool {
 	return false
 }
 
-// PoolTerms are the terms that all seats of a pool have.
+// PoolTerms holds the license terms that apply to all seats of a pool.
 type PoolTerms struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Variant       string                 `protobuf:"bytes,1,opt,name=variant,proto3" json:"variant,omitempty"`
-	LingerMs      uint32                 `protobuf:"varint,2,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
-	IdleFloorMs   uint32                 `protobuf:"varint,3,opt,name=idle_floor_ms,json=idleFloorMs,proto3" json:"idle_floor_ms,omitempty"`
-	MinCheckoutMs uint32                 `protobuf:"varint,4,opt,name=min_checkout_ms,json=minCheckoutMs,proto3" json:"min_checkout_ms,omitempty"`
-	// The seats are those of a suite: only its components take them.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A label chosen by the vendor. Seats with different variants are counted in separate pools.
+	Variant string `protobuf:"bytes,1,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The minimum time that a seat remains in use after it is released, in milliseconds.
+	LingerMs uint32 `protobuf:"varint,2,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
+	// The minimum idle time before a policy may reclaim a seat, in milliseconds. 0 means the default of 15 minutes.
+	IdleFloorMs uint32 `protobuf:"varint,3,opt,name=idle_floor_ms,json=idleFloorMs,proto3" json:"idle_floor_ms,omitempty"`
+	// The minimum time that a checkout keeps its seats in use, in milliseconds.
+	MinCheckoutMs uint32 `protobuf:"varint,4,opt,name=min_checkout_ms,json=minCheckoutMs,proto3" json:"min_checkout_ms,omitempty"`
+	// True if the pool holds the seats of a suite, which only the suite's components can use.
 	Suite bool `protobuf:"varint,5,opt,name=suite,proto3" json:"suite,omitempty"`
-	// As in LicenseFeature.
-	MaxLeaseTimeMs  uint32 `protobuf:"varint,6,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
-	NoBorrowReclaim bool   `protobuf:"varint,7,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
+	// The upper bound on a lease's TTL plus grace period, in milliseconds. 0 means no bound.
+	MaxLeaseTimeMs uint32 `protobuf:"varint,6,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
+	// True if operators may not free a borrowed seat before its borrow period expires.
+	NoBorrowReclaim bool `protobuf:"varint,7,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -447,15 +462,16 @@ func (x *PoolTerms) GetNoBorrowReclaim() bool {
 	return false
 }
 
-// PoolEnd is a date at which a pool loses seats.
+// PoolEnd is a date on which some of a pool's seats expire.
 type PoolEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Seats int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
-	// RFC 3339: the first instant after their last day.
+	// The number of seats that expire.
+	Seats int32 `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	// The first instant after the seats' last valid day (RFC 3339).
 	At string `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// Offset from UTC of that day, +05:30; empty: UTC.
+	// The UTC offset in which that day is defined, such as "+05:30". Empty means UTC.
 	Tz string `protobuf:"bytes,3,opt,name=tz,proto3" json:"tz,omitempty"`
-	// RFC 3339: end of the days of grace; empty: there are none.
+	// When the grace days after the expiry end (RFC 3339). Empty if there are none.
 	GraceEnd      string `protobuf:"bytes,4,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -519,14 +535,17 @@ func (x *PoolEnd) GetGraceEnd() string {
 	return ""
 }
 
-// LeaseDraw is what a lease takes from another pool of its vendor.
+// LeaseDraw describes the license tokens or suite seats that a lease uses from another pool of the same vendor.
 type LeaseDraw struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Live leases with the same id are paid for together: count their seats once.
-	Id            uint32 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Feature       string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Seats         int32  `protobuf:"varint,4,opt,name=seats,proto3" json:"seats,omitempty"`
+	// Identifies the payment. Active leases with the same ID share it, so count its seats only once.
+	Id uint32 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The feature that pays for the lease.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The version of the pool that pays.
+	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of license tokens or suite seats in use.
+	Seats         int32 `protobuf:"varint,4,opt,name=seats,proto3" json:"seats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

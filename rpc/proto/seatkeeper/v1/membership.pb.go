@@ -21,6 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// AutopilotStateRequest is the request for `Membership.AutopilotState`.
 type AutopilotStateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -57,17 +58,20 @@ func (*AutopilotStateRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_membership_proto_rawDescGZIP(), []int{0}
 }
 
+// AutopilotStateResponse is the response from `Membership.AutopilotState`.
 type AutopilotStateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whether every member is healthy.
+	// True if every member is healthy.
 	Healthy bool `protobuf:"varint,1,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// How many more voters may be lost before nobody can lead.
+	// The number of further voters that can fail without losing the quorum.
 	FailureTolerance uint32 `protobuf:"varint,2,opt,name=failure_tolerance,json=failureTolerance,proto3" json:"failure_tolerance,omitempty"`
-	// Server ids.
-	Leader  string          `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	Voters  []string        `protobuf:"bytes,4,rep,name=voters,proto3" json:"voters,omitempty"`
+	// The server ID of the leader.
+	Leader string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	// The server IDs of the voters.
+	Voters []string `protobuf:"bytes,4,rep,name=voters,proto3" json:"voters,omitempty"`
+	// The health of each member.
 	Servers []*ServerHealth `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
-	// Nodes that would join and cannot, and members without a vote.
+	// The non-voters, and the nodes that are trying to join but cannot.
 	Waiting       []*WaitingServer `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -145,24 +149,33 @@ func (x *AutopilotStateResponse) GetWaiting() []*WaitingServer {
 	return nil
 }
 
+// ServerHealth is the health of one member, as the leader sees it.
 type ServerHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Raft address.
-	Address    string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	// The member's server ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The member's configured name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The member's Raft address.
+	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	// The node's API address.
 	ApiAddress string `protobuf:"bytes,4,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
-	// alive, left, failed or unknown, by gossip.
+	// The member's health according to gossip: "alive", "left", "failed" or "unknown".
 	Status string `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
-	Voter  bool   `protobuf:"varint,6,opt,name=voter,proto3" json:"voter,omitempty"`
-	Leader bool   `protobuf:"varint,7,opt,name=leader,proto3" json:"leader,omitempty"`
-	// How long ago it last answered the leader; -1: not since the leader leads.
+	// True for a voter, false for a non-voter.
+	Voter bool `protobuf:"varint,6,opt,name=voter,proto3" json:"voter,omitempty"`
+	// True if the member is the leader.
+	Leader bool `protobuf:"varint,7,opt,name=leader,proto3" json:"leader,omitempty"`
+	// The time since the member last responded to the leader, in milliseconds. -1 if it has not responded since the
+	// leader was elected.
 	LastContactMs int64 `protobuf:"varint,8,opt,name=last_contact_ms,json=lastContactMs,proto3" json:"last_contact_ms,omitempty"`
-	// How far its log is known to agree with the leader's.
-	LastTerm  uint64 `protobuf:"varint,9,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	// The Raft term of the last log entry that is known to be replicated to the member.
+	LastTerm uint64 `protobuf:"varint,9,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	// The index of the last log entry that is known to be replicated to the member.
 	LastIndex uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
-	Healthy   bool   `protobuf:"varint,11,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	// Since when it is as healthy as it is, RFC 3339; at the longest since the leader leads.
+	// True if the member responds to the leader and its log is up to date.
+	Healthy bool `protobuf:"varint,11,opt,name=healthy,proto3" json:"healthy,omitempty"`
+	// When `healthy` last changed (RFC 3339). It is never earlier than the election of the current leader.
 	StableSince   string `protobuf:"bytes,12,opt,name=stable_since,json=stableSince,proto3" json:"stable_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -282,13 +295,16 @@ func (x *ServerHealth) GetStableSince() string {
 	return ""
 }
 
+// WaitingServer is a node that is waiting to join the cluster or to become a voter.
 type WaitingServer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Raft address.
+	// The node's server ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The node's configured name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The node's Raft address.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
-	// What keeps it out or from its vote, and what to do.
+	// A message that explains why the node is waiting and what to do.
 	Why           string `protobuf:"bytes,4,opt,name=why,proto3" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -352,11 +368,12 @@ func (x *WaitingServer) GetWhy() string {
 	return ""
 }
 
+// AddPeerRequest is the request for `Membership.AddPeer`.
 type AddPeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Server id (NAME-INCARNATION), or the name of a live node.
+	// The server ID (NAME-INCARNATION), or the name of a live node.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Raft address, for a server that gossip cannot see.
+	// The server's Raft address. Needed only if gossip cannot discover the server.
 	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -406,9 +423,11 @@ func (x *AddPeerRequest) GetAddress() string {
 	return ""
 }
 
+// AddPeerResponse is the response from `Membership.AddPeer`.
 type AddPeerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID of the new member.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -450,13 +469,14 @@ func (x *AddPeerResponse) GetId() string {
 	return ""
 }
 
+// ReplacePeerRequest is the request for `Membership.ReplacePeer`.
 type ReplacePeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The dead member: its server id, or a name.
+	// The server ID or name of the dead member.
 	Old string `protobuf:"bytes,1,opt,name=old,proto3" json:"old,omitempty"`
-	// The live server that takes its place: its server id, or a name.
+	// The server ID or name of the live node that replaces it.
 	New string `protobuf:"bytes,2,opt,name=new,proto3" json:"new,omitempty"`
-	// Set from the second call on: that the old member is gone is then no mistake.
+	// Set this on every call after the first. It is then not an error if the old member has already been removed.
 	Begun         bool `protobuf:"varint,3,opt,name=begun,proto3" json:"begun,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -513,13 +533,16 @@ func (x *ReplacePeerRequest) GetBegun() bool {
 	return false
 }
 
+// ReplacePeerResponse is the response from `Membership.ReplacePeer`.
 type ReplacePeerResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Server ids.
-	Old  string `protobuf:"bytes,1,opt,name=old,proto3" json:"old,omitempty"`
-	New  string `protobuf:"bytes,2,opt,name=new,proto3" json:"new,omitempty"`
-	Done bool   `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
-	// What was done now, or is waited for, for people.
+	// The server ID of the old member.
+	Old string `protobuf:"bytes,1,opt,name=old,proto3" json:"old,omitempty"`
+	// The server ID of the new member.
+	New string `protobuf:"bytes,2,opt,name=new,proto3" json:"new,omitempty"`
+	// True if the replacement is complete.
+	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
+	// A message that describes what this call did, or what the replacement is waiting for.
 	Step          string `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -583,11 +606,13 @@ func (x *ReplacePeerResponse) GetStep() string {
 	return ""
 }
 
+// GossipKeysRequest is the request for `Membership.GossipKeys`.
 type GossipKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ids of all keys from now on; the first one encrypts. Empty: nothing changes.
+	// The IDs of all keys that the node should use from now on. The first key encrypts, and all keys decrypt. If the list
+	// is empty, nothing changes.
 	KeyIds []string `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
-	// One of them that the node does not have yet: 32 bytes.
+	// A key (32 bytes) that is listed in `key_ids` but that the node does not have yet.
 	NewKey        []byte `protobuf:"bytes,2,opt,name=new_key,json=newKey,proto3" json:"new_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -637,11 +662,12 @@ func (x *GossipKeysRequest) GetNewKey() []byte {
 	return nil
 }
 
+// GossipKeysResponse is the response from `Membership.GossipKeys`.
 type GossipKeysResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Server id of the node that answers.
+	// The server ID of the node that responded.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The first one encrypts. An id does not reveal its key.
+	// The IDs of the node's keys. The first key encrypts. An ID does not reveal its key.
 	KeyIds        []string `protobuf:"bytes,2,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,19 +29,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Membership is for those who look after the members of the cluster. Its calls, but for
-// GossipKeys, are answered by the leader only. A dead voter is never removed by itself.
+// Membership manages the nodes of the cluster. Only the leader serves these calls, except for `GossipKeys`. A dead
+// voter is never removed automatically.
 type MembershipClient interface {
-	// AutopilotState says how healthy the members are and how many may be lost.
+	// AutopilotState returns the health of each member and the number of failures that the cluster can tolerate.
 	AutopilotState(ctx context.Context, in *AutopilotStateRequest, opts ...grpc.CallOption) (*AutopilotStateResponse, error)
-	// AddPeer makes a server a member without a vote. It gets one when it has caught up and
-	// a voter is missing.
+	// AddPeer adds a server as a non-voter. The server is promoted once it has caught up, if the cluster is short of a
+	// voter.
 	AddPeer(ctx context.Context, in *AddPeerRequest, opts ...grpc.CallOption) (*AddPeerResponse, error)
-	// ReplacePeer does the next step of putting a new server in the place of a dead member.
-	// Call it again until "done"; after each step a majority of voters answers.
+	// ReplacePeer performs the next step of replacing a dead member with a new server. Call it repeatedly until `done` is
+	// true. The cluster keeps its quorum after every step.
 	ReplacePeer(ctx context.Context, in *ReplacePeerRequest, opts ...grpc.CallOption) (*ReplacePeerResponse, error)
-	// GossipKeys lists or changes the gossip keys of the node that is asked. It keeps a change in its
-	// data directory, until the keys in its config change.
+	// GossipKeys lists or changes the gossip encryption keys of the node that receives the call. The node stores a change
+	// in its data directory, and uses it until the keys in its configuration change.
 	GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error)
 }
 
@@ -97,19 +97,19 @@ func (c *membershipClient) GossipKeys(ctx context.Context, in *GossipKeysRequest
 // All implementations must embed UnimplementedMembershipServer
 // for forward compatibility.
 //
-// Membership is for those who look after the members of the cluster. Its calls, but for
-// GossipKeys, are answered by the leader only. A dead voter is never removed by itself.
+// Membership manages the nodes of the cluster. Only the leader serves these calls, except for `GossipKeys`. A dead
+// voter is never removed automatically.
 type MembershipServer interface {
-	// AutopilotState says how healthy the members are and how many may be lost.
+	// AutopilotState returns the health of each member and the number of failures that the cluster can tolerate.
 	AutopilotState(context.Context, *AutopilotStateRequest) (*AutopilotStateResponse, error)
-	// AddPeer makes a server a member without a vote. It gets one when it has caught up and
-	// a voter is missing.
+	// AddPeer adds a server as a non-voter. The server is promoted once it has caught up, if the cluster is short of a
+	// voter.
 	AddPeer(context.Context, *AddPeerRequest) (*AddPeerResponse, error)
-	// ReplacePeer does the next step of putting a new server in the place of a dead member.
-	// Call it again until "done"; after each step a majority of voters answers.
+	// ReplacePeer performs the next step of replacing a dead member with a new server. Call it repeatedly until `done` is
+	// true. The cluster keeps its quorum after every step.
 	ReplacePeer(context.Context, *ReplacePeerRequest) (*ReplacePeerResponse, error)
-	// GossipKeys lists or changes the gossip keys of the node that is asked. It keeps a change in its
-	// data directory, until the keys in its config change.
+	// GossipKeys lists or changes the gossip encryption keys of the node that receives the call. The node stores a change
+	// in its data directory, and uses it until the keys in its configuration change.
 	GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error)
 	mustEmbedUnimplementedMembershipServer()
 }

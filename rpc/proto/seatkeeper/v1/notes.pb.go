@@ -21,9 +21,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// NoteListRequest is the request for `Notes.NoteList`.
 type NoteListRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant        string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,9 +67,10 @@ func (x *NoteListRequest) GetTenant() string {
 	return ""
 }
 
+// NoteListResponse is the response from `Notes.NoteList`.
 type NoteListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By key.
+	// The notes, sorted by key.
 	Notes         []*Note `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -110,12 +113,17 @@ func (x *NoteListResponse) GetNotes() []*Note {
 	return nil
 }
 
+// Note is a short text that is stored under a key until it expires.
 type Note struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
-	Author        string                 `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
-	RemainingMs   uint64                 `protobuf:"varint,4,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The note's key, which is unique within the tenant.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The note's text.
+	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The caller that wrote the note.
+	Author string `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
+	// The time until the note expires, in milliseconds.
+	RemainingMs   uint64 `protobuf:"varint,4,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -178,12 +186,16 @@ func (x *Note) GetRemainingMs() uint64 {
 	return 0
 }
 
+// NoteSetRequest is the request for `Notes.NoteSet`.
 type NoteSetRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Key    string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
-	Text   string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	// For how long the note is kept; 0 removes it.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The note's key, up to 256 bytes.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// The note's text, up to 2,048 bytes.
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// How long to keep the note, in milliseconds, up to 400 days. 0 deletes the note.
 	KeepMs        uint64 `protobuf:"varint,4,opt,name=keep_ms,json=keepMs,proto3" json:"keep_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -247,6 +259,7 @@ func (x *NoteSetRequest) GetKeepMs() uint64 {
 	return 0
 }
 
+// NoteSetResponse is the response from `Notes.NoteSet`.
 type NoteSetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields

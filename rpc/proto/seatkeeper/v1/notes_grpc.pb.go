@@ -27,11 +27,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Notes are short texts that the operators of a tenant leave for each other, such as why a finding
-// was put aside.
+// Notes stores short texts that a tenant's operators leave for each other, such as the reason for silencing a finding
+// on the dashboard.
 type NotesClient interface {
+	// NoteList lists a tenant's notes.
 	NoteList(ctx context.Context, in *NoteListRequest, opts ...grpc.CallOption) (*NoteListResponse, error)
-	// NoteSet replaces the note with this key.
+	// NoteSet creates, replaces or deletes the note with the given key.
 	NoteSet(ctx context.Context, in *NoteSetRequest, opts ...grpc.CallOption) (*NoteSetResponse, error)
 }
 
@@ -67,11 +68,12 @@ func (c *notesClient) NoteSet(ctx context.Context, in *NoteSetRequest, opts ...g
 // All implementations must embed UnimplementedNotesServer
 // for forward compatibility.
 //
-// Notes are short texts that the operators of a tenant leave for each other, such as why a finding
-// was put aside.
+// Notes stores short texts that a tenant's operators leave for each other, such as the reason for silencing a finding
+// on the dashboard.
 type NotesServer interface {
+	// NoteList lists a tenant's notes.
 	NoteList(context.Context, *NoteListRequest) (*NoteListResponse, error)
-	// NoteSet replaces the note with this key.
+	// NoteSet creates, replaces or deletes the note with the given key.
 	NoteSet(context.Context, *NoteSetRequest) (*NoteSetResponse, error)
 	mustEmbedUnimplementedNotesServer()
 }

@@ -21,6 +21,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// SnapshotSaveRequest is the request for `Operator.SnapshotSave`.
 type SnapshotSaveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -57,9 +58,11 @@ func (*SnapshotSaveRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_operator_proto_rawDescGZIP(), []int{0}
 }
 
+// SnapshotSaveResponse is the response from `Operator.SnapshotSave`.
 type SnapshotSaveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The next chunk of the backup file.
+	Data          []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -101,11 +104,13 @@ func (x *SnapshotSaveResponse) GetData() []byte {
 	return nil
 }
 
+// SnapshotRestoreRequest is the request for `Operator.SnapshotRestore`.
 type SnapshotRestoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next piece of the file.
+	// The next chunk of the backup file.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// In the first message: restore a backup of another cluster, and take its cluster id.
+	// If true, accepts a backup of a different cluster and adopts that cluster's ID. Only the first message's value is
+	// used.
 	ForceClusterId bool `protobuf:"varint,2,opt,name=force_cluster_id,json=forceClusterId,proto3" json:"force_cluster_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -155,17 +160,22 @@ func (x *SnapshotRestoreRequest) GetForceClusterId() bool {
 	return false
 }
 
+// SnapshotRestoreResponse is the response from `Operator.SnapshotRestore`.
 type SnapshotRestoreResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Place in the log at which the backup became the state.
+	// The index of the log entry at which the restore took effect.
 	RaftIndex uint64 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	// Last entry that is in the backup, and the SHA-256 at its end in hexadecimal.
+	// The index of the last log entry that the backup includes.
 	BackupRaftIndex uint64 `protobuf:"varint,2,opt,name=backup_raft_index,json=backupRaftIndex,proto3" json:"backup_raft_index,omitempty"`
-	Sha256          string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
-	ClusterId       string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Sessions        uint32 `protobuf:"varint,5,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	Leases          uint32 `protobuf:"varint,6,opt,name=leases,proto3" json:"leases,omitempty"`
-	// The longest fence of any feature. A feature with shorter leases is served earlier.
+	// The SHA-256 checksum at the end of the backup file, in hexadecimal.
+	Sha256 string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// The cluster ID in the backup.
+	ClusterId string `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The number of sessions in the backup.
+	Sessions uint32 `protobuf:"varint,5,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// The number of leases in the backup.
+	Leases uint32 `protobuf:"varint,6,opt,name=leases,proto3" json:"leases,omitempty"`
+	// The time until all features grant seats again, in milliseconds. Features with shorter TTLs resume earlier.
 	CheckoutsWaitMs uint32 `protobuf:"varint,7,opt,name=checkouts_wait_ms,json=checkoutsWaitMs,proto3" json:"checkouts_wait_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

@@ -27,14 +27,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Operator is for those who run the cluster. Its calls are streams, and are answered by
-// the leader only. A backup is also served as GET /v1/snapshot.
+// Operator creates and restores backups. Its calls are gRPC streams that only the leader serves. A backup can also be
+// downloaded with GET /v1/snapshot.
 type OperatorClient interface {
-	// SnapshotSave streams a backup of the state: a file with a header and a checksum.
+	// SnapshotSave streams a backup of the replicated state. The backup is a file with a header and a checksum.
 	SnapshotSave(ctx context.Context, in *SnapshotSaveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotSaveResponse], error)
-	// SnapshotRestore checks the whole backup and makes it the state of the cluster.
-	// Each feature is then fenced until the leases granted since the backup have expired. After
-	// any error but "unknown_outcome" nothing has changed.
+	// SnapshotRestore verifies a backup and replaces the cluster's state with it. Each feature is then fenced, which
+	// means that it grants no seats until any leases granted after the backup have expired. After any error except
+	// "unknown_outcome", nothing has changed.
 	SnapshotRestore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[SnapshotRestoreRequest, SnapshotRestoreResponse], error)
 }
 
@@ -82,14 +82,14 @@ type Operator_SnapshotRestoreClient = grpc.ClientStreamingClient[SnapshotRestore
 // All implementations must embed UnimplementedOperatorServer
 // for forward compatibility.
 //
-// Operator is for those who run the cluster. Its calls are streams, and are answered by
-// the leader only. A backup is also served as GET /v1/snapshot.
+// Operator creates and restores backups. Its calls are gRPC streams that only the leader serves. A backup can also be
+// downloaded with GET /v1/snapshot.
 type OperatorServer interface {
-	// SnapshotSave streams a backup of the state: a file with a header and a checksum.
+	// SnapshotSave streams a backup of the replicated state. The backup is a file with a header and a checksum.
 	SnapshotSave(*SnapshotSaveRequest, grpc.ServerStreamingServer[SnapshotSaveResponse]) error
-	// SnapshotRestore checks the whole backup and makes it the state of the cluster.
-	// Each feature is then fenced until the leases granted since the backup have expired. After
-	// any error but "unknown_outcome" nothing has changed.
+	// SnapshotRestore verifies a backup and replaces the cluster's state with it. Each feature is then fenced, which
+	// means that it grants no seats until any leases granted after the backup have expired. After any error except
+	// "unknown_outcome", nothing has changed.
 	SnapshotRestore(grpc.ClientStreamingServer[SnapshotRestoreRequest, SnapshotRestoreResponse]) error
 	mustEmbedUnimplementedOperatorServer()
 }

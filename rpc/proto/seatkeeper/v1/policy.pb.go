@@ -21,16 +21,21 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Policy is the complete set of groups and rules of one tenant.
 type Policy struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Counts the tenant's policies from 1; ignored in requests.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant that the policy belongs to. In a request, it must be empty or agree with the request's `tenant`, if that
+	// is set.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The policy's version. It starts at 1 and increases with each change. Ignored in requests.
 	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	// Names of users, hosts, groups and so on are compared without regard to case.
-	IgnoreCase bool           `protobuf:"varint,3,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
-	Groups     []*PolicyGroup `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
-	Rules      []*PolicyRule  `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
-	// Vendors in whose rules and groups case is ignored.
+	// If true, the names of users, hosts and groups are compared case-insensitively. Feature names never are.
+	IgnoreCase bool `protobuf:"varint,3,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	// The groups of users and hosts that rules can refer to.
+	Groups []*PolicyGroup `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
+	// The policy's rules.
+	Rules []*PolicyRule `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
+	// The vendors whose rules and groups compare names case-insensitively.
 	IgnoreCaseOf  []string `protobuf:"bytes,6,rep,name=ignore_case_of,json=ignoreCaseOf,proto3" json:"ignore_case_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -108,15 +113,19 @@ func (x *Policy) GetIgnoreCaseOf() []string {
 	return nil
 }
 
+// PolicyGroup is a named set of users or hosts.
 type PolicyGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// A host group: its members may also be addresses and networks.
-	Hosts   bool     `protobuf:"varint,2,opt,name=hosts,proto3" json:"hosts,omitempty"`
+	// The name of the group.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// True for a host group, false for a user group.
+	Hosts bool `protobuf:"varint,2,opt,name=hosts,proto3" json:"hosts,omitempty"`
+	// The names of the members, in which "*" matches any characters and "?" matches one. A host group can also contain IP
+	// addresses and networks.
 	Members []string `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
-	// In the queue; 0 is everybody's.
+	// The members' priority in the wait queue, from -1000 to 1000. Higher values are served first. The default is 0.
 	Priority int32 `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The vendor whose options file defines the group, if any.
+	// The vendor whose FlexNet options file defined the group, if any.
 	Vendor        string `protobuf:"bytes,5,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -187,26 +196,32 @@ func (x *PolicyGroup) GetVendor() string {
 	return ""
 }
 
+// PolicyRule is one rule of a policy. Its kind determines which other fields apply.
 type PolicyRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// include, exclude, max, reserve, profile, linger, min_checkout, idle_timeout, min_kill,
-	// max_overdraft, soft_limit, include_borrow, exclude_borrow, max_borrow_hours,
-	// borrow_low_water
+	// The kind of rule: "include", "exclude", "max", "reserve", "profile", "linger", "min_checkout", "idle_timeout",
+	// "min_kill", "max_overdraft", "soft_limit", "include_borrow", "exclude_borrow", "max_borrow_hours" or
+	// "borrow_low_water".
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// NAME or NAME:KEY=VALUE; empty means every feature.
+	// The feature or package that the rule applies to. NAME:KEY=VALUE selects only the license entries with that
+	// attribute. Empty means all features.
 	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	// user, host, display, internet, project, group, host_group; empty means everybody.
+	// What `who` names: "user", "host", "display", "internet", "project", "group" or "host_group". Empty means that the
+	// rule applies to everyone.
 	WhoType string `protobuf:"bytes,3,opt,name=who_type,json=whoType,proto3" json:"who_type,omitempty"`
-	Who     string `protobuf:"bytes,4,opt,name=who,proto3" json:"who,omitempty"`
-	// Seats, or hours of max_borrow_hours.
+	// The name, pattern or network that the rule applies to.
+	Who string `protobuf:"bytes,4,opt,name=who,proto3" json:"who,omitempty"`
+	// The number of seats. In a "max_borrow_hours" rule, it is the number of hours instead.
 	Seats int32 `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
-	// The time that the rule is about; of a profile, its lifespan.
+	// The rule's duration in milliseconds, such as a linger time or idle timeout. In a "profile" rule, it is the lease
+	// TTL.
 	TimeMs uint64 `protobuf:"varint,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	// Of a profile.
+	// The grace period of a "profile" rule, in milliseconds.
 	GraceMs uint64 `protobuf:"varint,7,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
-	// Only features of this vendor.
+	// If set, the rule applies only to this vendor's features.
 	Vendor string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// Of max: user or host, to count each one separately.
+	// In a "max" rule, "user" or "host" applies the cap to each user or host separately. Empty means one cap for all
+	// together.
 	Per           string `protobuf:"bytes,9,opt,name=per,proto3" json:"per,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -305,10 +320,12 @@ func (x *PolicyRule) GetPer() string {
 	return ""
 }
 
+// PolicyGetRequest is the request for `Policies.PolicyGet`.
 type PolicyGetRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Also send it as YAML.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If true, the response also contains the policy as YAML.
 	WithText      bool `protobuf:"varint,2,opt,name=with_text,json=withText,proto3" json:"with_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -358,12 +375,17 @@ func (x *PolicyGetRequest) GetWithText() bool {
 	return false
 }
 
+// PolicyGetResponse is the response from `Policies.PolicyGet`.
 type PolicyGetResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	Text          *string                `protobuf:"bytes,4,opt,name=text,proto3,oneof" json:"text,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The current policy.
+	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// The policy as YAML, if `with_text` was set.
+	Text          *string `protobuf:"bytes,4,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -426,15 +448,19 @@ func (x *PolicyGetResponse) GetText() string {
 	return ""
 }
 
+// PolicyApplyRequest is the request for `Policies.PolicyApply`.
 type PolicyApplyRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Policy *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	// The version that the sender saw in place (0: none); another one is refused. Left out:
-	// whatever is in place.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new policy. Required.
+	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// If set, the request is refused with "stale_request" unless the current policy has this version. 0 means that the
+	// tenant must have no policy yet.
 	ExpectedVersion *uint64 `protobuf:"varint,2,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
-	Tenant          string  `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The tenant. Empty means the tenant that the access token is scoped to, or else the policy's `tenant`, or else
+	// "default".
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PolicyApplyRequest) Reset() {
@@ -488,14 +514,18 @@ func (x *PolicyApplyRequest) GetTenant() string {
 	return ""
 }
 
+// PolicyApplyResponse is the response from `Policies.PolicyApply`.
 type PolicyApplyResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// It said the same before: nothing changed.
-	Unchanged bool   `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version of the policy that is now in effect.
+	Version uint64 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// True if the new policy is identical to the previous one.
+	Unchanged bool `protobuf:"varint,2,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
-	// What an operator should look at.
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// Possible mistakes in the policy, such as a rule for a feature that has no license.
 	Warnings      []*PolicyFinding `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -566,11 +596,15 @@ func (x *PolicyApplyResponse) GetWarnings() []*PolicyFinding {
 	return nil
 }
 
+// PolicyReserveRequest is the request for `Policies.PolicyReserve`.
 type PolicyReserveRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Mirror string                 `protobuf:"bytes,2,opt,name=mirror,proto3" json:"mirror,omitempty"`
-	// By feature. 0 ends a reservation; those of other features stay.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The name of the mirror.
+	Mirror string `protobuf:"bytes,2,opt,name=mirror,proto3" json:"mirror,omitempty"`
+	// The number of seats to reserve, keyed by feature. 0 removes a reservation. Features that are not listed keep
+	// theirs.
 	Seats         map[string]int32 `protobuf:"bytes,3,rep,name=seats,proto3" json:"seats,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -627,9 +661,10 @@ func (x *PolicyReserveRequest) GetSeats() map[string]int32 {
 	return nil
 }
 
+// PolicyReserveResponse is the response from `Policies.PolicyReserve`.
 type PolicyReserveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All reservations of the mirror, by feature.
+	// All of the mirror's reservations, keyed by feature.
 	Seats         map[string]int32 `protobuf:"bytes,1,rep,name=seats,proto3" json:"seats,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -672,11 +707,15 @@ func (x *PolicyReserveResponse) GetSeats() map[string]int32 {
 	return nil
 }
 
+// PolicyCheckRequest is the request for `Policies.PolicyCheck`.
 type PolicyCheckRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Policy *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The policy as YAML, in place of policy: at most 256 KiB, without anchors, aliases and tags.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The policy to check. Set either `policy` or `text`.
+	Policy *Policy `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else the policy's `tenant`, or else
+	// "default".
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The policy to check, as YAML of up to 256 KiB. Anchors, aliases and tags are not allowed.
 	Text          *string `protobuf:"bytes,3,opt,name=text,proto3,oneof" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -733,14 +772,19 @@ func (x *PolicyCheckRequest) GetText() string {
 	return ""
 }
 
+// PolicyCheckResponse is the response from `Policies.PolicyCheck`.
 type PolicyCheckResponse struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Findings []*PolicyFinding       `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
-	// The version in place.
-	Version   uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The explanations, warnings and errors for the policy's groups and rules.
+	Findings []*PolicyFinding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The version of the policy that is currently in effect.
+	Version uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The index of the Raft log entry that this response reflects.
 	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
-	// What text says, for PolicyApply. Left out if it cannot be read: one finding says why.
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// The policy that was parsed from `text`, ready for `PolicyApply`. Omitted if `text` could not be parsed, in which
+	// case one finding explains why.
 	Policy        *Policy `protobuf:"bytes,5,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -811,18 +855,20 @@ func (x *PolicyCheckResponse) GetPolicy() *Policy {
 	return nil
 }
 
-// PolicyFinding is what there is to say about one group or rule.
+// PolicyFinding is an explanation, warning or error about a group, a rule or the whole policy.
 type PolicyFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Index in Policy.groups or Policy.rules; -1: it is about the other, or about the whole.
+	// The group's index in `Policy.groups`, or -1 if the finding is not about a group.
 	Group int32 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Rule  int32 `protobuf:"varint,2,opt,name=rule,proto3" json:"rule,omitempty"`
-	// ok, warning or error
+	// The rule's index in `Policy.rules`, or -1 if the finding is not about a rule.
+	Rule int32 `protobuf:"varint,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The severity: "ok", "warning" or "error".
 	Severity string `protobuf:"bytes,3,opt,name=severity,proto3" json:"severity,omitempty"`
-	// What it says in plain words, and what it would come to now.
+	// What the group or rule means, or what is wrong with it, in plain words.
 	Means string `protobuf:"bytes,4,opt,name=means,proto3" json:"means,omitempty"`
-	Now   string `protobuf:"bytes,5,opt,name=now,proto3" json:"now,omitempty"`
-	// Where it stands in the text that was checked, from 1.
+	// The effect that the group or rule would have with the current licenses and leases.
+	Now string `protobuf:"bytes,5,opt,name=now,proto3" json:"now,omitempty"`
+	// The line number in `text`, starting at 1. Set only if the policy was sent as YAML.
 	Line          *int32 `protobuf:"varint,6,opt,name=line,proto3,oneof" json:"line,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -900,13 +946,16 @@ func (x *PolicyFinding) GetLine() int32 {
 	return 0
 }
 
-// PoolReservation is what of a reservation is not filled.
+// PoolReservation is the unused part of a reservation in a pool.
 type PoolReservation struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	WhoType string                 `protobuf:"bytes,1,opt,name=who_type,json=whoType,proto3" json:"who_type,omitempty"`
-	Who     string                 `protobuf:"bytes,2,opt,name=who,proto3" json:"who,omitempty"`
-	// Seats kept for them now, of so many reserved.
-	Seats         int32 `protobuf:"varint,3,opt,name=seats,proto3" json:"seats,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What `who` names, as in `PolicyRule`.
+	WhoType string `protobuf:"bytes,1,opt,name=who_type,json=whoType,proto3" json:"who_type,omitempty"`
+	// The user, host, group or project that the seats are reserved for.
+	Who string `protobuf:"bytes,2,opt,name=who,proto3" json:"who,omitempty"`
+	// The number of free seats that the reservation currently withholds from others.
+	Seats int32 `protobuf:"varint,3,opt,name=seats,proto3" json:"seats,omitempty"`
+	// The total number of seats that the rule reserves.
 	Of            int32 `protobuf:"varint,4,opt,name=of,proto3" json:"of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

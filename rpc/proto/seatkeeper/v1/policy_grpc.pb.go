@@ -29,16 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Policies serves the rules of a tenant about who may use how much.
+// Policies manages each tenant's policy, which controls who may use which features and how many seats. See
+// docs/policy.md.
 type PoliciesClient interface {
-	// PolicyGet shows the policy in place. Without one, its version is 0.
+	// PolicyGet returns the tenant's current policy. If the tenant has none, the returned version is 0.
 	PolicyGet(ctx context.Context, in *PolicyGetRequest, opts ...grpc.CallOption) (*PolicyGetResponse, error)
-	// PolicyApply puts a policy in the place of the tenant's, as a whole or not at all.
+	// PolicyApply replaces the tenant's whole policy atomically.
 	PolicyApply(ctx context.Context, in *PolicyApplyRequest, opts ...grpc.CallOption) (*PolicyApplyResponse, error)
-	// PolicyReserve sets how many seats a mirror keeps for the holders of another licence server.
-	// These reservations are no part of what PolicyGet shows and PolicyApply replaces. gRPC only.
+	// PolicyReserve sets how many seats a mirror reserves for checkouts on a third-party license server. `PolicyGet` does
+	// not show these reservations, and `PolicyApply` does not replace them. gRPC only.
 	PolicyReserve(ctx context.Context, in *PolicyReserveRequest, opts ...grpc.CallOption) (*PolicyReserveResponse, error)
-	// PolicyCheck says what each rule means and what it would come to now, and changes nothing.
+	// PolicyCheck validates a policy without applying it. It explains each rule and the effect that it would have now.
 	PolicyCheck(ctx context.Context, in *PolicyCheckRequest, opts ...grpc.CallOption) (*PolicyCheckResponse, error)
 }
 
@@ -94,16 +95,17 @@ func (c *policiesClient) PolicyCheck(ctx context.Context, in *PolicyCheckRequest
 // All implementations must embed UnimplementedPoliciesServer
 // for forward compatibility.
 //
-// Policies serves the rules of a tenant about who may use how much.
+// Policies manages each tenant's policy, which controls who may use which features and how many seats. See
+// docs/policy.md.
 type PoliciesServer interface {
-	// PolicyGet shows the policy in place. Without one, its version is 0.
+	// PolicyGet returns the tenant's current policy. If the tenant has none, the returned version is 0.
 	PolicyGet(context.Context, *PolicyGetRequest) (*PolicyGetResponse, error)
-	// PolicyApply puts a policy in the place of the tenant's, as a whole or not at all.
+	// PolicyApply replaces the tenant's whole policy atomically.
 	PolicyApply(context.Context, *PolicyApplyRequest) (*PolicyApplyResponse, error)
-	// PolicyReserve sets how many seats a mirror keeps for the holders of another licence server.
-	// These reservations are no part of what PolicyGet shows and PolicyApply replaces. gRPC only.
+	// PolicyReserve sets how many seats a mirror reserves for checkouts on a third-party license server. `PolicyGet` does
+	// not show these reservations, and `PolicyApply` does not replace them. gRPC only.
 	PolicyReserve(context.Context, *PolicyReserveRequest) (*PolicyReserveResponse, error)
-	// PolicyCheck says what each rule means and what it would come to now, and changes nothing.
+	// PolicyCheck validates a policy without applying it. It explains each rule and the effect that it would have now.
 	PolicyCheck(context.Context, *PolicyCheckRequest) (*PolicyCheckResponse, error)
 	mustEmbedUnimplementedPoliciesServer()
 }

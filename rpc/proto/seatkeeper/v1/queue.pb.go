@@ -21,15 +21,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// QueueListRequest is the request for `Queue.QueueList`.
 type QueueListRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	// Answer from this node's own state without asking the leader.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only requests for this feature. Empty means all features.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
 	Stale bool `protobuf:"varint,3,opt,name=stale,proto3" json:"stale,omitempty"`
-	// At most 1000; 0 means 1000.
+	// The maximum number of results on the page. 0, or any value above 1,000, means 1,000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// next_page_token of the last answer.
+	// The `next_page_token` of the previous response. Empty for the first page.
 	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -100,12 +103,16 @@ func (x *QueueListRequest) GetPageToken() string {
 	return ""
 }
 
+// QueueListResponse is the response from `Queue.QueueList`.
 type QueueListResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Places    []*QueuePlace          `protobuf:"bytes,1,rep,name=places,proto3" json:"places,omitempty"`
-	RaftIndex uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// Empty: that was the last page.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The queue entries, in the order in which they will be served.
+	Places []*QueuePlace `protobuf:"bytes,1,rep,name=places,proto3" json:"places,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// The `page_token` for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -169,29 +176,39 @@ func (x *QueueListResponse) GetNextPageToken() string {
 	return ""
 }
 
+// QueuePlace is one entry in the wait queue.
 type QueuePlace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// From 1, in the longest of the lines it stands in.
-	Position  uint32  `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
-	Ticket    uint64  `protobuf:"varint,2,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	Items     []*Item `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
-	User      string  `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	Host      string  `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
-	SessionId string  `protobuf:"bytes,6,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	Tenant    string  `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Priority  int32   `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
-	// RFC 3339.
+	// The entry's position, starting at 1. If it waits for several pools, this is its position in the longest queue.
+	Position uint32 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"`
+	// The number that identifies the entry in `QueueLeave`.
+	Ticket uint64 `protobuf:"varint,2,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// The features and seats that the entry waits for.
+	Items []*Item `protobuf:"bytes,3,rep,name=items,proto3" json:"items,omitempty"`
+	// The name of the user.
+	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the user's host.
+	Host string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
+	// The ID of the session that owns the entry.
+	SessionId string `protobuf:"bytes,6,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The entry's tenant.
+	Tenant string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The entry's priority, which comes from the policy's groups. Higher values are served first.
+	Priority int32 `protobuf:"varint,8,opt,name=priority,proto3" json:"priority,omitempty"`
+	// When the entry joined the queue (RFC 3339).
 	Since string `protobuf:"bytes,9,opt,name=since,proto3" json:"since,omitempty"`
-	// To its deadline.
+	// The time until the entry expires, in milliseconds.
 	RemainingMs uint32 `protobuf:"varint,10,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
-	Booking     string `protobuf:"bytes,11,opt,name=booking,proto3" json:"booking,omitempty"`
-	// It waits for a limit of its own and holds nobody up.
-	Aside   bool   `protobuf:"varint,12,opt,name=aside,proto3" json:"aside,omitempty"`
+	// The ID of the booking whose seats the checkout wants to use, if any.
+	Booking string `protobuf:"bytes,11,opt,name=booking,proto3" json:"booking,omitempty"`
+	// True if the entry is blocked by a limit of its own, such as a cap. Such an entry does not delay others.
+	Aside bool `protobuf:"varint,12,opt,name=aside,proto3" json:"aside,omitempty"`
+	// The user's display or terminal.
 	Display string `protobuf:"bytes,180,opt,name=display,proto3" json:"display,omitempty"`
-	// It names the place for people, as that of a lease does; 0 until every node of the cluster
-	// has been upgraded.
+	// A short number that identifies the entry to people and in `QueueCancel`. It is 0 until all nodes run a release that
+	// supports it.
 	Handle uint32 `protobuf:"varint,13,opt,name=handle,proto3" json:"handle,omitempty"`
-	// The id of the booking that waits here; empty: a checkout does.
+	// The ID of the booking that is waiting. Empty if the entry is a checkout.
 	Books         string `protobuf:"bytes,14,opt,name=books,proto3" json:"books,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -332,13 +349,19 @@ func (x *QueuePlace) GetBooks() string {
 	return ""
 }
 
+// QueueLeaveRequest is the request for `Queue.QueueLeave`.
 type QueueLeaveRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SessionId     string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	SessionSecret string                 `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// 0 means all places of the session.
-	Ticket        uint64 `protobuf:"varint,4,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the session.
+	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The secret that was used when the session was opened.
+	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
+	// The session's incarnation, as in `CheckoutRequest`. 0 means the current one.
+	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The ticket of the queue entry to remove. 0 means all entries of the session.
+	Ticket uint64 `protobuf:"varint,4,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// The session's tenant. It selects the concurrency limits that apply to the request. Empty means the tenant that the
+	// access token is scoped to, or else "default".
 	Tenant        string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -409,11 +432,15 @@ func (x *QueueLeaveRequest) GetTenant() string {
 	return ""
 }
 
+// QueueLeaveResponse is the response from `Queue.QueueLeave`.
 type QueueLeaveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Released      []*ReleasedLease       `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The uncollected leases that were released.
+	Released []*ReleasedLease `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -469,10 +496,12 @@ func (x *QueueLeaveResponse) GetTerm() uint64 {
 	return 0
 }
 
+// QueueCancelRequest is the request for `Queue.QueueCancel`.
 type QueueCancelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The handle of a QueuePlace.
-	Handle        uint32 `protobuf:"varint,1,opt,name=handle,proto3" json:"handle,omitempty"`
+	// The `handle` of the queue entry. Required.
+	Handle uint32 `protobuf:"varint,1,opt,name=handle,proto3" json:"handle,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant        string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -522,12 +551,15 @@ func (x *QueueCancelRequest) GetTenant() string {
 	return ""
 }
 
+// QueueCancelResponse is the response from `Queue.QueueCancel`.
 type QueueCancelResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The request as it was before it was removed.
-	Place         *QueuePlace `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
-	RaftIndex     uint64      `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64      `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// The queue entry as it was before it was removed.
+	Place *QueuePlace `protobuf:"bytes,1,opt,name=place,proto3" json:"place,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -583,21 +615,28 @@ func (x *QueueCancelResponse) GetTerm() uint64 {
 	return 0
 }
 
+// BookingCreateRequest is the request for `Queue.BookingCreate`.
 type BookingCreateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The scheduler's name for the job, one in its tenant.
+	// The scheduler's name for the job. It must be unique within the tenant.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// One feature by itself, or items; not both.
-	Feature string  `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version string  `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Count   *int32  `protobuf:"varint,4,opt,name=count,proto3,oneof" json:"count,omitempty"`
-	Items   []*Item `protobuf:"bytes,5,rep,name=items,proto3" json:"items,omitempty"`
-	// How long from now, in milliseconds: a second to a week.
+	// The feature, for a request with one item. Set either `feature` or `items`, not both.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
+	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats of `feature`. The default is 1, and an explicit 0 is an error.
+	Count *int32 `protobuf:"varint,4,opt,name=count,proto3,oneof" json:"count,omitempty"`
+	// The features to book, up to 64. Either all are booked or none.
+	Items []*Item `protobuf:"bytes,5,rep,name=items,proto3" json:"items,omitempty"`
+	// How long the booking lasts from now, in milliseconds. It must be between 1 second and 7 days.
 	ForMs uint64 `protobuf:"varint,6,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
-	// Who may use it; empty means anybody who names it.
-	User          string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
-	Host          string `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`
-	Project       string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	// If set, only this user may use the booking.
+	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
+	// If set, only this host may use the booking.
+	Host string `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`
+	// If set, only this project may use the booking.
+	Project string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -703,12 +742,16 @@ func (x *BookingCreateRequest) GetTenant() string {
 	return ""
 }
 
+// BookingCreateResponse is the response from `Queue.BookingCreate`.
 type BookingCreateResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Booking   *Booking               `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
-	RaftIndex uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// True when the same booking was there already.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The booking.
+	Booking *Booking `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// True if an identical booking already existed.
 	Replayed      bool `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -772,23 +815,27 @@ func (x *BookingCreateResponse) GetReplayed() bool {
 	return false
 }
 
+// BookingHoldRequest is the request for `Queue.BookingHold`.
 type BookingHoldRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The scheduler's name for the job, one in its tenant.
+	// The scheduler's name for the job. It must be unique within the tenant.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// None: the booking must exist or wait already.
+	// The features to book. If the list is empty, the booking must already exist or be in the wait queue.
 	Items []*Item `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
-	// How long from the answer, in milliseconds: a second to a week.
+	// How long the booking lasts after this request succeeds, in milliseconds. It must be between 1 second and 7 days.
 	ForMs uint64 `protobuf:"varint,3,opt,name=for_ms,json=forMs,proto3" json:"for_ms,omitempty"`
-	// Who may use it; empty means anybody who names it.
-	User    string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
+	// If set, only this user may use the booking.
+	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// If set, only this host may use the booking.
+	Host string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
+	// If set, only this project may use the booking.
 	Project string `protobuf:"bytes,6,opt,name=project,proto3" json:"project,omitempty"`
-	Tenant  string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// How long this request waits for seats: a minute at most.
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// How long this request waits for seats, in milliseconds, up to 1 minute. 0 means that it does not wait.
 	WaitMs uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// How long the place in the queue is kept after the answer "queued": 4 minutes at most. Seats
-	// that come meanwhile are booked until then; asking again sets the end by for_ms.
+	// How long the queue entry is kept after a "queued" response, in milliseconds, up to 4 minutes. Seats that become
+	// free meanwhile are booked only until then. Repeat the request to extend the booking to `for_ms`.
 	QueueMs       uint32 `protobuf:"varint,9,opt,name=queue_ms,json=queueMs,proto3" json:"queue_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -887,11 +934,15 @@ func (x *BookingHoldRequest) GetQueueMs() uint32 {
 	return 0
 }
 
+// BookingHoldResponse is the response from `Queue.BookingHold`.
 type BookingHoldResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Booking       *Booking               `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The booking.
+	Booking *Booking `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -947,19 +998,26 @@ func (x *BookingHoldResponse) GetTerm() uint64 {
 	return 0
 }
 
+// Booking is a set of seats that are held for a job until a fixed time.
 type Booking struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Items   []*BookedItem          `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
-	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	Project string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
-	// Who asked for it.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The scheduler's name for the job.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The booked features and seats.
+	Items []*BookedItem `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	// If set, only this user may use the booking.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// If set, only this host may use the booking.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// If set, only this project may use the booking.
+	Project string `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
+	// The caller that created the booking.
 	By string `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`
-	// RFC 3339.
+	// When the booking was created (RFC 3339).
 	Since string `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`
-	// To its end.
-	RemainingMs   uint64 `protobuf:"varint,8,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
+	// The time until the booking expires, in milliseconds.
+	RemainingMs uint64 `protobuf:"varint,8,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
+	// The booking's tenant.
 	Tenant        string `protobuf:"bytes,9,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1058,12 +1116,16 @@ func (x *Booking) GetTenant() string {
 	return ""
 }
 
+// BookedItem is the part of a booking for one feature.
 type BookedItem struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count   int32                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// How many of them the job has leased.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The licensed version of the booked seats.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of booked seats.
+	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// The number of booked seats that the job has checked out.
 	Used          int32 `protobuf:"varint,4,opt,name=used,proto3" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1127,14 +1189,16 @@ func (x *BookedItem) GetUsed() int32 {
 	return 0
 }
 
+// BookingListRequest is the request for `Queue.BookingList`.
 type BookingListRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Answer from this node's own state without asking the leader.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
 	Stale bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
-	// At most 1000; 0 means 1000.
+	// The maximum number of results on the page. 0, or any value above 1,000, means 1,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
-	// next_page_token of the last answer.
+	// The `next_page_token` of the previous response. Empty for the first page.
 	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1198,12 +1262,16 @@ func (x *BookingListRequest) GetPageToken() string {
 	return ""
 }
 
+// BookingListResponse is the response from `Queue.BookingList`.
 type BookingListResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Bookings  []*Booking             `protobuf:"bytes,1,rep,name=bookings,proto3" json:"bookings,omitempty"`
-	RaftIndex uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	// Empty: that was the last page.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The bookings, oldest first.
+	Bookings []*Booking `protobuf:"bytes,1,rep,name=bookings,proto3" json:"bookings,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// The `page_token` for the next page. Empty on the last page.
 	NextPageToken string `protobuf:"bytes,4,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1267,11 +1335,14 @@ func (x *BookingListResponse) GetNextPageToken() string {
 	return ""
 }
 
+// BookingCancelRequest is the request for `Queue.BookingCancel`.
 type BookingCancelRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// The job is over: leases that its programs have left on the booked seats are killed.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the booking.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If true, also revokes any leases that still use the booked seats. Set it when the job has finished.
 	TakeBack      bool `protobuf:"varint,3,opt,name=take_back,json=takeBack,proto3" json:"take_back,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1328,11 +1399,15 @@ func (x *BookingCancelRequest) GetTakeBack() bool {
 	return false
 }
 
+// BookingCancelResponse is the response from `Queue.BookingCancel`.
 type BookingCancelResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Booking       *Booking               `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The booking that was canceled.
+	Booking *Booking `protobuf:"bytes,1,opt,name=booking,proto3" json:"booking,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

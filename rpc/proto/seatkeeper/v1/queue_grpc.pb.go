@@ -32,23 +32,25 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Queue is who waits for seats, and what is booked for jobs.
+// Queue manages the wait queue and bookings. A booking holds seats for a job that has not checked them out yet.
 type QueueClient interface {
-	// QueueList lists the places in the order they are served.
+	// QueueList lists the waiting requests in the order in which they will be served.
 	QueueList(ctx context.Context, in *QueueListRequest, opts ...grpc.CallOption) (*QueueListResponse, error)
-	// QueueLeave gives up a place of a session, or all of them, and what was granted from
-	// the queue and not collected yet.
+	// QueueLeave removes one or all of a session's queue entries. When it removes all, it also releases leases that were
+	// granted from the queue but not yet collected.
 	QueueLeave(ctx context.Context, in *QueueLeaveRequest, opts ...grpc.CallOption) (*QueueLeaveResponse, error)
-	// QueueCancel removes a waiting request for an operator. A waiting checkout gets a final refusal.
+	// QueueCancel lets an operator remove a waiting request. A checkout that is waiting gets a final refusal.
 	QueueCancel(ctx context.Context, in *QueueCancelRequest, opts ...grpc.CallOption) (*QueueCancelResponse, error)
-	// BookingCreate keeps seats for a job from now on. The same booking again is answered
-	// again and is not made longer.
+	// BookingCreate books seats for a job, starting now. Repeating an identical request returns the existing booking and
+	// does not extend it.
 	BookingCreate(ctx context.Context, in *BookingCreateRequest, opts ...grpc.CallOption) (*BookingCreateResponse, error)
-	// BookingHold makes sure that a booking is there for so long from now: it makes it, waits
-	// for it in the queue, or sets the end of the one that exists. It may be repeated at any time.
+	// BookingHold ensures that a booking exists for the given time from now. It creates the booking, waits in the queue
+	// for its seats, or changes the expiry of the existing booking. It is safe to repeat at any time.
 	BookingHold(ctx context.Context, in *BookingHoldRequest, opts ...grpc.CallOption) (*BookingHoldResponse, error)
+	// BookingList lists the bookings, oldest first.
 	BookingList(ctx context.Context, in *BookingListRequest, opts ...grpc.CallOption) (*BookingListResponse, error)
-	// BookingCancel lets go of the seats that are not leased, or of the place in the queue.
+	// BookingCancel cancels a booking. It frees the booked seats that are not checked out, or removes the booking from
+	// the wait queue.
 	BookingCancel(ctx context.Context, in *BookingCancelRequest, opts ...grpc.CallOption) (*BookingCancelResponse, error)
 }
 
@@ -134,23 +136,25 @@ func (c *queueClient) BookingCancel(ctx context.Context, in *BookingCancelReques
 // All implementations must embed UnimplementedQueueServer
 // for forward compatibility.
 //
-// Queue is who waits for seats, and what is booked for jobs.
+// Queue manages the wait queue and bookings. A booking holds seats for a job that has not checked them out yet.
 type QueueServer interface {
-	// QueueList lists the places in the order they are served.
+	// QueueList lists the waiting requests in the order in which they will be served.
 	QueueList(context.Context, *QueueListRequest) (*QueueListResponse, error)
-	// QueueLeave gives up a place of a session, or all of them, and what was granted from
-	// the queue and not collected yet.
+	// QueueLeave removes one or all of a session's queue entries. When it removes all, it also releases leases that were
+	// granted from the queue but not yet collected.
 	QueueLeave(context.Context, *QueueLeaveRequest) (*QueueLeaveResponse, error)
-	// QueueCancel removes a waiting request for an operator. A waiting checkout gets a final refusal.
+	// QueueCancel lets an operator remove a waiting request. A checkout that is waiting gets a final refusal.
 	QueueCancel(context.Context, *QueueCancelRequest) (*QueueCancelResponse, error)
-	// BookingCreate keeps seats for a job from now on. The same booking again is answered
-	// again and is not made longer.
+	// BookingCreate books seats for a job, starting now. Repeating an identical request returns the existing booking and
+	// does not extend it.
 	BookingCreate(context.Context, *BookingCreateRequest) (*BookingCreateResponse, error)
-	// BookingHold makes sure that a booking is there for so long from now: it makes it, waits
-	// for it in the queue, or sets the end of the one that exists. It may be repeated at any time.
+	// BookingHold ensures that a booking exists for the given time from now. It creates the booking, waits in the queue
+	// for its seats, or changes the expiry of the existing booking. It is safe to repeat at any time.
 	BookingHold(context.Context, *BookingHoldRequest) (*BookingHoldResponse, error)
+	// BookingList lists the bookings, oldest first.
 	BookingList(context.Context, *BookingListRequest) (*BookingListResponse, error)
-	// BookingCancel lets go of the seats that are not leased, or of the place in the queue.
+	// BookingCancel cancels a booking. It frees the booked seats that are not checked out, or removes the booking from
+	// the wait queue.
 	BookingCancel(context.Context, *BookingCancelRequest) (*BookingCancelResponse, error)
 	mustEmbedUnimplementedQueueServer()
 }

@@ -4,9 +4,8 @@
 // 	protoc        (unknown)
 // source: seatkeeper/v1/seatkeeper.proto
 
-// The public API of Seatkeeper. One port serves it as native gRPC and, by the
-// mapping in rpc/proto/gateway.yaml, as JSON. Field names are stable; new fields
-// get new numbers.
+// The public API of Seatkeeper. One port serves it as gRPC and as JSON over HTTP, with the routes in
+// rpc/proto/gateway.yaml. Field names and numbers are stable. New releases may add fields.
 
 package seatkeeperv1
 
@@ -25,20 +24,33 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// PreviewRequest describes the checkout to preview. Its fields have the same meaning as in `CheckoutRequest`.
 type PreviewRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Feature       string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count         *int32                 `protobuf:"varint,3,opt,name=count,proto3,oneof" json:"count,omitempty"`
-	Items         []*Item                `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
-	User          string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Host          string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
-	Display       string                 `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
-	VendorDefined string                 `protobuf:"bytes,8,opt,name=vendor_defined,json=vendorDefined,proto3" json:"vendor_defined,omitempty"`
-	Project       string                 `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
-	SessionId     string                 `protobuf:"bytes,10,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	Tenant        string                 `protobuf:"bytes,11,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Booking       string                 `protobuf:"bytes,60,opt,name=booking,proto3" json:"booking,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The feature, for a request with one item. Set either `feature` or `items`, not both.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats of `feature`. The default is 1, and an explicit 0 is an error.
+	Count *int32 `protobuf:"varint,3,opt,name=count,proto3,oneof" json:"count,omitempty"`
+	// The features to preview, up to 64.
+	Items []*Item `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
+	// The name of the user.
+	User string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the user's host.
+	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The user's display or terminal.
+	Display string `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
+	// A value that the application defines. A license can share seats between sessions with the same value.
+	VendorDefined string `protobuf:"bytes,8,opt,name=vendor_defined,json=vendorDefined,proto3" json:"vendor_defined,omitempty"`
+	// The project that the usage is attributed to.
+	Project string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	// The existing session that would make the checkout. Empty means a new session.
+	SessionId string `protobuf:"bytes,10,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,11,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The ID of the booking whose seats the checkout would use.
+	Booking       string `protobuf:"bytes,60,opt,name=booking,proto3" json:"booking,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,15 +169,19 @@ func (x *PreviewRequest) GetBooking() string {
 	return ""
 }
 
+// PreviewResponse is the response from `Seats.Preview`.
 type PreviewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whether a checkout of all items together would be granted now.
-	Granted   bool           `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
-	Items     []*PreviewItem `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
-	RaftIndex uint64         `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64         `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
-	// Only if the request's booking has all the seats, but other leases of the booking hold them: the
-	// time until those leases expire unless they are renewed.
+	// True if a checkout of all items together would be granted now.
+	Granted bool `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
+	// The result for each item.
+	Items []*PreviewItem `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// Set only if the request's booking has enough seats but other leases of that booking hold them. It is the time until
+	// those leases expire unless they are renewed, in milliseconds.
 	BookingWaitMs *uint32 `protobuf:"varint,5,opt,name=booking_wait_ms,json=bookingWaitMs,proto3,oneof" json:"booking_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -236,18 +252,26 @@ func (x *PreviewResponse) GetBookingWaitMs() uint32 {
 	return 0
 }
 
+// PreviewItem is the result of a preview for one feature.
 type PreviewItem struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count   int32                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	Granted bool                   `protobuf:"varint,4,opt,name=granted,proto3" json:"granted,omitempty"`
-	// Empty when granted.
-	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The requested version.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The requested number of seats.
+	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// True if the item would be granted.
+	Granted bool `protobuf:"varint,4,opt,name=granted,proto3" json:"granted,omitempty"`
+	// The reason code for the refusal, as in `Problem`. Empty if the item would be granted.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// A message for people that explains the refusal.
 	Message string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
-	Final   bool   `protobuf:"varint,7,opt,name=final,proto3" json:"final,omitempty"`
-	Free    int32  `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`
-	// Where it would stand in the queue if it waited; 0: a wait would not help.
+	// True if repeating the request cannot succeed until something else changes, such as the license or the policy.
+	Final bool `protobuf:"varint,7,opt,name=final,proto3" json:"final,omitempty"`
+	// The number of seats that are available to this request.
+	Free int32 `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`
+	// The position that the request would get in the wait queue. 0 if it would be granted or if waiting would not help.
 	Position      uint32 `protobuf:"varint,60,opt,name=position,proto3" json:"position,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -346,11 +370,15 @@ func (x *PreviewItem) GetPosition() uint32 {
 	return 0
 }
 
+// VerifyRequest is the request for `Seats.Verify`.
 type VerifyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	LeaseId       uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	FencingToken  uint64                 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
-	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the lease. Required.
+	LeaseId uint64 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
+	// The fencing token that the lease's holder presented. Required.
+	FencingToken uint64 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// If set, the lease is valid only if it belongs to this tenant.
+	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,12 +434,17 @@ func (x *VerifyRequest) GetTenant() string {
 	return ""
 }
 
+// VerifyResponse is the response from `Seats.Verify`.
 type VerifyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Valid         bool                   `protobuf:"varint,1,opt,name=valid,proto3" json:"valid,omitempty"`
-	Lease         *Lease                 `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if the lease is still held and has this fencing token.
+	Valid bool `protobuf:"varint,1,opt,name=valid,proto3" json:"valid,omitempty"`
+	// The lease, if it is valid.
+	Lease *Lease `protobuf:"bytes,2,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,10 +507,12 @@ func (x *VerifyResponse) GetTerm() uint64 {
 	return 0
 }
 
+// StatusRequest is the request for `Cluster.Status`.
 type StatusRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Answer from this node's own state without asking the leader.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
 	Stale         bool `protobuf:"varint,2,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -527,28 +562,38 @@ func (x *StatusRequest) GetStale() bool {
 	return false
 }
 
+// StatusResponse is the response from `Cluster.Status`.
 type StatusResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Node id of the leader; empty when there is none.
-	Leader string        `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
-	Epoch  uint64        `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Nodes  []*NodeStatus `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Pools  []*PoolStatus `protobuf:"bytes,5,rep,name=pools,proto3" json:"pools,omitempty"`
-	// Cluster time in milliseconds since the first entry.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the cluster.
+	ClusterId string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The server ID of the leader. Empty if there is none.
+	Leader string `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
+	// The index of the log entry with which the leader took office. It increases with every leader change.
+	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The members of the cluster.
+	Nodes []*NodeStatus `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The pools of seats.
+	Pools []*PoolStatus `protobuf:"bytes,5,rep,name=pools,proto3" json:"pools,omitempty"`
+	// The cluster time, which leases are timed by, in milliseconds since the first log entry.
 	ClusterTimeMs uint64 `protobuf:"varint,6,opt,name=cluster_time_ms,json=clusterTimeMs,proto3" json:"cluster_time_ms,omitempty"`
-	// The calendar the licence dates are judged by, RFC 3339.
-	Calendar  string   `protobuf:"bytes,7,opt,name=calendar,proto3" json:"calendar,omitempty"`
-	Alarms    []string `protobuf:"bytes,8,rep,name=alarms,proto3" json:"alarms,omitempty"`
-	RaftIndex uint64   `protobuf:"varint,9,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64   `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
-	Sessions  uint32   `protobuf:"varint,11,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	Leases    uint32   `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
-	// Version of the log that the cluster is at: every member understands it.
+	// The date and time that the cluster checks license dates against (RFC 3339).
+	Calendar string `protobuf:"bytes,7,opt,name=calendar,proto3" json:"calendar,omitempty"`
+	// The messages of the active alarms.
+	Alarms []string `protobuf:"bytes,8,rep,name=alarms,proto3" json:"alarms,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,9,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,10,opt,name=term,proto3" json:"term,omitempty"`
+	// The number of open sessions.
+	Sessions uint32 `protobuf:"varint,11,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// The number of current leases.
+	Leases uint32 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
+	// The log version that the cluster uses. All members support it.
 	LogVersion uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
-	// The public half of the cluster key, as a licence names it; empty before log version 3.
+	// The cluster's public key, which a license can be bound to. Empty before log version 3.
 	ClusterKey string `protobuf:"bytes,13,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
-	// The alarms again, each with what identifies it.
+	// The same alarms as in `alarms`, with their kinds and subjects.
 	Raised        []*Alarm `protobuf:"bytes,190,rep,name=raised,proto3" json:"raised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -689,17 +734,22 @@ func (x *StatusResponse) GetRaised() []*Alarm {
 	return nil
 }
 
+// NodeStatus is the status that one member reports for itself.
 type NodeStatus struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// leader, follower, learner or unreachable
-	Role         string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node's server ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The node's API address.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The node's role: "leader", "follower", "learner" (a non-voter) or "unreachable".
+	Role string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
+	// The index of the last log entry that the node has applied.
 	AppliedIndex uint64 `protobuf:"varint,4,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// Hash chain over all entries applied so far; equal on all nodes at one index.
+	// A hash chain over all applied log entries, in hexadecimal. It is equal on all nodes with the same `applied_index`.
 	StateHash string `protobuf:"bytes,5,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"`
-	Version   string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
-	// Highest version of the log that its build understands.
+	// The version of Seatkeeper that the node runs.
+	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
+	// The highest log version that the node's build supports.
 	LogVersion    uint32 `protobuf:"varint,130,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -784,50 +834,64 @@ func (x *NodeStatus) GetLogVersion() uint32 {
 	return 0
 }
 
+// PoolStatus describes a pool, which holds the seats of one feature that have the same vendor, version and terms.
 type PoolStatus struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Feature  string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version  string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Total    int32                  `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
-	InUse    int32                  `protobuf:"varint,4,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
-	Reserved int32                  `protobuf:"varint,5,opt,name=reserved,proto3" json:"reserved,omitempty"`
-	Queued   int32                  `protobuf:"varint,6,opt,name=queued,proto3" json:"queued,omitempty"`
-	Vendor   string                 `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// RFC 3339; empty means never.
-	Expiry   string `protobuf:"bytes,8,opt,name=expiry,proto3" json:"expiry,omitempty"`
-	Expiring int32  `protobuf:"varint,9,opt,name=expiring,proto3" json:"expiring,omitempty"`
-	// Seats of total that anybody could have now: not in use, kept for somebody or claimed in the
-	// queue, and no more than free tokens pay for. Older nodes leave it out.
-	Free   *int32 `protobuf:"varint,60,opt,name=free,proto3,oneof" json:"free,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The highest version that the pool's seats cover.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats that are licensed now.
+	Total int32 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// The number of seats in use.
+	InUse int32 `protobuf:"varint,4,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
+	// The number of unused seats that are withheld for reservations and bookings.
+	Reserved int32 `protobuf:"varint,5,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// The number of requests that wait for seats of the pool.
+	Queued int32 `protobuf:"varint,6,opt,name=queued,proto3" json:"queued,omitempty"`
+	// The vendor that issued the license.
+	Vendor string `protobuf:"bytes,7,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// When the last of the pool's license entries expires (RFC 3339). Empty means never.
+	Expiry string `protobuf:"bytes,8,opt,name=expiry,proto3" json:"expiry,omitempty"`
+	// The number of leases that have missed their heartbeat and are in their grace period.
+	Expiring int32 `protobuf:"varint,9,opt,name=expiring,proto3" json:"expiring,omitempty"`
+	// The number of seats that anyone could check out now. It excludes seats that are in use, reserved, booked or claimed
+	// by waiting requests, and seats for which too few license tokens are free. Older releases omit it.
+	Free *int32 `protobuf:"varint,60,opt,name=free,proto3,oneof" json:"free,omitempty"`
+	// The pool's tenant.
 	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// For whom the reserved seats are kept.
+	// The reservations that withhold seats.
 	ReservedFor []*PoolReservation `protobuf:"bytes,50,rep,name=reserved_for,json=reservedFor,proto3" json:"reserved_for,omitempty"`
-	// Seats above total that the policy lets be used.
+	// The number of seats beyond `total` that the policy allows to be used.
 	OverdraftAllowed int32 `protobuf:"varint,51,opt,name=overdraft_allowed,json=overdraftAllowed,proto3" json:"overdraft_allowed,omitempty"`
-	// No number of seats runs out; total is how many the ledger could number.
+	// True if the feature has no seat limit. `total` is then only an internal maximum.
 	Uncounted bool `protobuf:"varint,40,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
-	// Seats in use beyond total: they stay until they are returned.
+	// The number of seats in use beyond `total` and the allowed overdraft, for example after a license was reduced. They
+	// remain in use until they are released.
 	OverUse int32 `protobuf:"varint,41,opt,name=over_use,json=overUse,proto3" json:"over_use,omitempty"`
-	// Seats of total that are past their last day; the first end at grace_end, RFC 3339.
-	InGrace  int32  `protobuf:"varint,42,opt,name=in_grace,json=inGrace,proto3" json:"in_grace,omitempty"`
+	// The number of seats in `total` whose license has expired but is still within its grace days.
+	InGrace int32 `protobuf:"varint,42,opt,name=in_grace,json=inGrace,proto3" json:"in_grace,omitempty"`
+	// When the first of the `in_grace` seats stop being usable (RFC 3339).
 	GraceEnd string `protobuf:"bytes,43,opt,name=grace_end,json=graceEnd,proto3" json:"grace_end,omitempty"`
-	// Packages that bring seats of the pool.
-	Packages []string  `protobuf:"bytes,44,rep,name=packages,proto3" json:"packages,omitempty"`
-	Draw     *PoolDraw `protobuf:"bytes,45,opt,name=draw,proto3" json:"draw,omitempty"`
-	// Seats of in_use that pay for other features.
+	// The packages that contribute seats to the pool.
+	Packages []string `protobuf:"bytes,44,rep,name=packages,proto3" json:"packages,omitempty"`
+	// The license tokens or suite seats that pay for the pool's seats, if any.
+	Draw *PoolDraw `protobuf:"bytes,45,opt,name=draw,proto3" json:"draw,omitempty"`
+	// The number of seats in `in_use` that pay for other features, as license tokens or suite seats.
 	Drawn int32 `protobuf:"varint,46,opt,name=drawn,proto3" json:"drawn,omitempty"`
-	// Seats above total that a policy may allow, by the licence.
+	// The number of seats beyond `total` that the license lets a policy allow.
 	LicensedOverdraft int32 `protobuf:"varint,47,opt,name=licensed_overdraft,json=licensedOverdraft,proto3" json:"licensed_overdraft,omitempty"`
-	// 0: the seats may not be borrowed.
-	BorrowHours uint32     `protobuf:"varint,48,opt,name=borrow_hours,json=borrowHours,proto3" json:"borrow_hours,omitempty"`
-	Terms       *PoolTerms `protobuf:"bytes,49,opt,name=terms,proto3" json:"terms,omitempty"`
-	// Free seats of total that cannot be had: as many are out beyond what other pools of the
-	// feature have, of an earlier version or file.
+	// The longest borrow period, in hours. 0 means that the seats cannot be borrowed.
+	BorrowHours uint32 `protobuf:"varint,48,opt,name=borrow_hours,json=borrowHours,proto3" json:"borrow_hours,omitempty"`
+	// The license terms of the pool's seats.
+	Terms *PoolTerms `protobuf:"bytes,49,opt,name=terms,proto3" json:"terms,omitempty"`
+	// The number of unused seats that cannot be granted, because another pool of the feature has that many seats in use
+	// beyond its own total. This happens after a license is replaced by one with a different version or terms.
 	HeldBack int32 `protobuf:"varint,180,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
-	// Offset from UTC of the days that expiry and grace_end are, +05:30; empty: UTC.
+	// The UTC offset in which the days of `expiry` and `grace_end` are defined, such as "+05:30". Empty means UTC.
 	Tz string `protobuf:"bytes,182,opt,name=tz,proto3" json:"tz,omitempty"`
-	// When seats end that no other line renews, the soonest first, at most 8. A date in the past is
-	// of seats in grace, or of the last that served this version.
+	// Up to 8 dates on which seats expire without being renewed by another license entry, earliest first. A date in the
+	// past refers to seats in their grace days, or to the last seats that covered this version.
 	Ends          []*PoolEnd `protobuf:"bytes,190,rep,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1045,6 +1109,7 @@ func (x *PoolStatus) GetEnds() []*PoolEnd {
 	return nil
 }
 
+// StatusLeaderRequest is the request for `Cluster.StatusLeader`.
 type StatusLeaderRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1081,12 +1146,16 @@ func (*StatusLeaderRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{9}
 }
 
+// StatusLeaderResponse identifies the leader. All fields are empty if no leader is known.
 type StatusLeaderResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// API address of the leader.
-	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Epoch         uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The server ID of the leader.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The API address of the leader.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The index of the log entry with which the leader took office. It increases with every leader change.
+	Epoch uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The leader's Raft term.
 	Term          uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1150,6 +1219,7 @@ func (x *StatusLeaderResponse) GetTerm() uint64 {
 	return 0
 }
 
+// StatusPeersRequest is the request for `Cluster.StatusPeers`.
 type StatusPeersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1186,9 +1256,11 @@ func (*StatusPeersRequest) Descriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_seatkeeper_proto_rawDescGZIP(), []int{11}
 }
 
+// StatusPeersResponse is the response from `Cluster.StatusPeers`.
 type StatusPeersResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Peers         []*Peer                `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The members of the cluster.
+	Peers         []*Peer `protobuf:"bytes,1,rep,name=peers,proto3" json:"peers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1230,22 +1302,28 @@ func (x *StatusPeersResponse) GetPeers() []*Peer {
 	return nil
 }
 
+// Peer is a member of the cluster.
 type Peer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Raft address.
-	Address    string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The member's server ID.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The member's Raft address.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The node's API address.
 	ApiAddress string `protobuf:"bytes,3,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
-	// leader or follower
-	State        string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	Voter        bool   `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
+	// The member's role: "leader" or "follower".
+	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	// True for a voter, false for a non-voter.
+	Voter bool `protobuf:"varint,5,opt,name=voter,proto3" json:"voter,omitempty"`
+	// The index of the last log entry that the member has applied. 0 if it is unreachable.
 	AppliedIndex uint64 `protobuf:"varint,6,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	// alive, left, failed or unknown, by gossip: a hint.
+	// The member's health according to gossip: "alive", "left", "failed" or "unknown". It is only a hint.
 	Health string `protobuf:"bytes,7,opt,name=health,proto3" json:"health,omitempty"`
-	Name   string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
-	// Its build, and the highest version of the log that this understands; empty and 0 where
-	// it does not answer.
-	Version       string `protobuf:"bytes,130,opt,name=version,proto3" json:"version,omitempty"`
+	// The member's configured name.
+	Name string `protobuf:"bytes,8,opt,name=name,proto3" json:"name,omitempty"`
+	// The version of Seatkeeper that the member runs. Empty if it is unreachable.
+	Version string `protobuf:"bytes,130,opt,name=version,proto3" json:"version,omitempty"`
+	// The highest log version that the member's build supports. 0 if it is unreachable.
 	LogVersion    uint32 `protobuf:"varint,131,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1351,31 +1429,41 @@ func (x *Peer) GetLogVersion() uint32 {
 	return 0
 }
 
+// LeasesRequest selects leases. A lease must match every filter that is set.
 type LeasesRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	// active, expiring, borrowed, lingering or quarantined; empty means all.
-	State     string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only leases of this feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only leases of this user.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Only leases on this host.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// Only leases in this state: "active", "expiring", "borrowed", "lingering" or "quarantined".
+	State string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	// Only leases of this session.
 	SessionId string `protobuf:"bytes,6,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	Id        uint64 `protobuf:"varint,7,opt,name=id,proto3" json:"id,omitempty"`
-	Handle    uint32 `protobuf:"varint,8,opt,name=handle,proto3" json:"handle,omitempty"`
-	// At most 1000 a page; 0 means 1000.
+	// Only the lease with this ID.
+	Id uint64 `protobuf:"varint,7,opt,name=id,proto3" json:"id,omitempty"`
+	// Only the lease with this handle.
+	Handle uint32 `protobuf:"varint,8,opt,name=handle,proto3" json:"handle,omitempty"`
+	// The maximum number of results on the page, up to 1,000. 0 means 1,000.
 	PageSize uint32 `protobuf:"varint,9,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the previous answer; empty starts at the beginning.
+	// The `next_page_token` of the previous response. Empty for the first page.
 	PageToken string `protobuf:"bytes,10,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	Stale     bool   `protobuf:"varint,11,opt,name=stale,proto3" json:"stale,omitempty"`
-	// Words that must all be in user, host, display, project, instance_id or feature, or be the
-	// handle; case and accents are ignored. At most 128 bytes.
+	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
+	Stale bool `protobuf:"varint,11,opt,name=stale,proto3" json:"stale,omitempty"`
+	// Search words, up to 128 bytes in total. Each word must equal the lease's handle or occur in its user, host,
+	// display, project, instance ID or feature. Case and accents are ignored.
 	Search string `protobuf:"bytes,110,opt,name=search,proto3" json:"search,omitempty"`
-	// Orders all that match: handle, feature, version, count, user, host, display, tenant, state,
-	// since or remaining. A - before it reverses the order.
+	// The sort order: "handle", "feature", "version", "count", "user", "host", "display", "tenant", "state", "since" or
+	// "remaining". A leading "-" reverses it.
 	Sort string `protobuf:"bytes,111,opt,name=sort,proto3" json:"sort,omitempty"`
-	// How many leases to skip.
-	Offset        uint32 `protobuf:"varint,112,opt,name=offset,proto3" json:"offset,omitempty"`
-	Totals        bool   `protobuf:"varint,113,opt,name=totals,proto3" json:"totals,omitempty"`
+	// The number of leases to skip, up to 100,000.
+	Offset uint32 `protobuf:"varint,112,opt,name=offset,proto3" json:"offset,omitempty"`
+	// If true, the response includes totals over all matching leases.
+	Totals        bool `protobuf:"varint,113,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1515,46 +1603,69 @@ func (x *LeasesRequest) GetTotals() bool {
 	return false
 }
 
+// LeaseEntry describes a lease and its holder, for operators.
 type LeaseEntry struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	Id           uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Handle       uint32                 `protobuf:"varint,2,opt,name=handle,proto3" json:"handle,omitempty"`
-	Feature      string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
-	Count        int32                  `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
-	Seats        []int32                `protobuf:"varint,5,rep,packed,name=seats,proto3" json:"seats,omitempty"`
-	User         string                 `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
-	Host         string                 `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
-	SessionId    string                 `protobuf:"bytes,8,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	State        string                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
-	FencingToken uint64                 `protobuf:"varint,10,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
-	// RFC 3339.
-	Since       string `protobuf:"bytes,11,opt,name=since,proto3" json:"since,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The lease's ID, which is never reused.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// A short number that identifies the lease to people, for example in `seatkeeper kill`. Unlike `id`, a handle is
+	// eventually reused.
+	Handle uint32 `protobuf:"varint,2,opt,name=handle,proto3" json:"handle,omitempty"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The number of seats.
+	Count int32 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// The numbers of the seats that the lease holds.
+	Seats []int32 `protobuf:"varint,5,rep,packed,name=seats,proto3" json:"seats,omitempty"`
+	// The name of the user.
+	User string `protobuf:"bytes,6,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the user's host.
+	Host string `protobuf:"bytes,7,opt,name=host,proto3" json:"host,omitempty"`
+	// The ID of the session that holds the lease.
+	SessionId string `protobuf:"bytes,8,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The state of the lease: "active", "expiring" (past its TTL, in the grace period), "borrowed", "lingering"
+	// (released, but its seats remain in use) or "quarantined" (a revoked borrowed lease whose seats remain in use).
+	State string `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`
+	// The lease's fencing token.
+	FencingToken uint64 `protobuf:"varint,10,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// When the lease was granted (RFC 3339).
+	Since string `protobuf:"bytes,11,opt,name=since,proto3" json:"since,omitempty"`
+	// The time until the lease's TTL runs out, in milliseconds.
 	RemainingMs uint32 `protobuf:"varint,12,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
-	Version     string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
-	Display     string `protobuf:"bytes,14,opt,name=display,proto3" json:"display,omitempty"`
-	Tenant      string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	InstanceId  string `protobuf:"bytes,16,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	GraceMs     uint32 `protobuf:"varint,17,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
-	// What the program asked for, where version is the licence's; empty: any.
+	// The licensed version of the seats.
+	Version string `protobuf:"bytes,13,opt,name=version,proto3" json:"version,omitempty"`
+	// The user's display or terminal.
+	Display string `protobuf:"bytes,14,opt,name=display,proto3" json:"display,omitempty"`
+	// The lease's tenant.
+	Tenant string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The installation or device identifier that the client sent, if any.
+	InstanceId string `protobuf:"bytes,16,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// The grace period that follows `remaining_ms`, in milliseconds.
+	GraceMs uint32 `protobuf:"varint,17,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	// The version that the application requested. Empty means any version.
 	RequestedVersion string `protobuf:"bytes,140,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
-	// Of a borrowed lease only: RFC 3339.
-	Until  *string `protobuf:"bytes,70,opt,name=until,proto3,oneof" json:"until,omitempty"`
-	Vendor string  `protobuf:"bytes,80,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// Leases with the same charge share their seats and are charged once.
+	// When the borrow period expires (RFC 3339). Set only for a borrowed lease.
+	Until *string `protobuf:"bytes,70,opt,name=until,proto3,oneof" json:"until,omitempty"`
+	// The vendor that issued the license.
+	Vendor string `protobuf:"bytes,80,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// Identifies the seats that the lease uses. Leases with the same value share their seats, which count only once.
 	Charge uint32 `protobuf:"varint,81,opt,name=charge,proto3" json:"charge,omitempty"`
-	// How many other leases have the same charge: the seats are free when the last one ends.
+	// The number of other leases that share the seats. The seats become free when the last of these leases ends.
 	Sharers uint32 `protobuf:"varint,82,opt,name=sharers,proto3" json:"sharers,omitempty"`
-	// It holds a seat above the licensed count.
+	// True if the lease holds a seat beyond the licensed count. Omitted otherwise.
 	Overdraft *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
-	// As in Lease.
-	LicenseId  string `protobuf:"bytes,18,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
-	Customer   string `protobuf:"bytes,19,opt,name=customer,proto3" json:"customer,omitempty"`
-	Variant    string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The ID of the license that provides the seats, as in `Lease`.
+	LicenseId string `protobuf:"bytes,18,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
+	// The customer named in the license, or else the license's tenant.
+	Customer string `protobuf:"bytes,19,opt,name=customer,proto3" json:"customer,omitempty"`
+	// The variant of the license entry, if it has one.
+	Variant string `protobuf:"bytes,20,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The first instant after the license's last valid day (RFC 3339). Empty if it never expires.
 	LicenseEnd string `protobuf:"bytes,21,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
-	// Only if tokens or seats of a suite pay for the lease.
+	// The license tokens or suite seats that pay for the lease, if any.
 	Draw *LeaseDraw `protobuf:"bytes,83,opt,name=draw,proto3,oneof" json:"draw,omitempty"`
-	// Only in the response to Kill or RevokeBorrow, and only if the license's linger or minimum
-	// checkout time keeps the seats in use: for how much longer.
+	// How much longer the license's linger or minimum checkout time keeps the seats in use, in milliseconds. Set only in
+	// responses to `Kill` and `RevokeBorrow`, and only if such a term applies.
 	LingerMs      *uint32 `protobuf:"varint,84,opt,name=linger_ms,json=lingerMs,proto3,oneof" json:"linger_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1793,13 +1904,18 @@ func (x *LeaseEntry) GetLingerMs() uint32 {
 	return 0
 }
 
+// LeasesResponse is the response from `Cluster.Leases`.
 type LeasesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leases        []*LeaseEntry          `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
-	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
-	// Only if asked for.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One page of the matching leases.
+	Leases []*LeaseEntry `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
+	// The `page_token` for the next page. Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// The totals, if the request asked for them.
 	Totals        *LeaseTotals `protobuf:"bytes,5,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1870,12 +1986,14 @@ func (x *LeasesResponse) GetTotals() *LeaseTotals {
 	return nil
 }
 
-// LeaseTotals counts all leases that match, on whichever page.
+// LeaseTotals counts all leases that match a request, across all pages.
 type LeaseTotals struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Leases uint32                 `protobuf:"varint,1,opt,name=leases,proto3" json:"leases,omitempty"`
-	// A shared seat counts once.
-	Seats         uint32 `protobuf:"varint,2,opt,name=seats,proto3" json:"seats,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of leases.
+	Leases uint32 `protobuf:"varint,1,opt,name=leases,proto3" json:"leases,omitempty"`
+	// The number of seats. A shared seat counts once.
+	Seats uint32 `protobuf:"varint,2,opt,name=seats,proto3" json:"seats,omitempty"`
+	// The number of distinct users.
 	Users         uint32 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1932,20 +2050,28 @@ func (x *LeaseTotals) GetUsers() uint32 {
 	return 0
 }
 
+// UsageRequest selects usage records. A record must match every filter that is set.
 type UsageRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	// RFC 3339; empty means open.
-	From     string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	To       string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only leases of this feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only leases that ended at or after this time (RFC 3339). Empty means no lower bound.
+	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	// Only leases that ended before this time (RFC 3339). Empty means no upper bound.
+	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	// The maximum number of results on the page, up to 1,000. 0 means 1,000.
 	PageSize uint32 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the previous answer: older records.
+	// The `next_page_token` of the previous response, to get older records. Empty for the newest page.
 	PageToken string `protobuf:"bytes,80,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	User      string `protobuf:"bytes,81,opt,name=user,proto3" json:"user,omitempty"`
-	Host      string `protobuf:"bytes,82,opt,name=host,proto3" json:"host,omitempty"`
-	Project   string `protobuf:"bytes,83,opt,name=project,proto3" json:"project,omitempty"`
-	// The licensed version of the seats.
+	// Only leases of this user.
+	User string `protobuf:"bytes,81,opt,name=user,proto3" json:"user,omitempty"`
+	// Only leases on this host.
+	Host string `protobuf:"bytes,82,opt,name=host,proto3" json:"host,omitempty"`
+	// Only leases of this project.
+	Project string `protobuf:"bytes,83,opt,name=project,proto3" json:"project,omitempty"`
+	// Only leases with this licensed version.
 	Version       string `protobuf:"bytes,84,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2051,23 +2177,39 @@ func (x *UsageRequest) GetVersion() string {
 	return ""
 }
 
+// UsageRecord describes a lease that has ended.
 type UsageRecord struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	LeaseId   uint64                 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
-	Feature   string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version   string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Count     int32                  `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
-	User      string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Host      string                 `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
-	SessionId string                 `protobuf:"bytes,7,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// RFC 3339.
-	Start         string `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
-	End           string `protobuf:"bytes,9,opt,name=end,proto3" json:"end,omitempty"`
-	Reason        string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
-	Tenant        string `protobuf:"bytes,11,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	DurationMs    uint64 `protobuf:"varint,12,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
-	Project       string `protobuf:"bytes,80,opt,name=project,proto3" json:"project,omitempty"`
-	Display       string `protobuf:"bytes,81,opt,name=display,proto3" json:"display,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the lease.
+	LeaseId uint64 `protobuf:"varint,1,opt,name=lease_id,json=leaseId,proto3" json:"lease_id,omitempty"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The licensed version of the seats.
+	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats.
+	Count int32 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// The name of the user.
+	User string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the user's host.
+	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The ID of the session that held the lease.
+	SessionId string `protobuf:"bytes,7,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// When the lease was granted (RFC 3339).
+	Start string `protobuf:"bytes,8,opt,name=start,proto3" json:"start,omitempty"`
+	// When the lease ended (RFC 3339).
+	End string `protobuf:"bytes,9,opt,name=end,proto3" json:"end,omitempty"`
+	// Why the lease ended: "normal" or "client_exit" (checked in), "missed_heartbeat", "timeout" (idle, or the borrow
+	// period expired), "linger_over", "removed_by_admin" or "dequeued" (granted from the wait queue but never collected).
+	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The lease's tenant.
+	Tenant string `protobuf:"bytes,11,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// How long the lease lasted, in milliseconds of cluster time.
+	DurationMs uint64 `protobuf:"varint,12,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	// The project that the usage is attributed to.
+	Project string `protobuf:"bytes,80,opt,name=project,proto3" json:"project,omitempty"`
+	// The user's display or terminal.
+	Display string `protobuf:"bytes,81,opt,name=display,proto3" json:"display,omitempty"`
+	// The vendor that issued the license.
 	Vendor        string `protobuf:"bytes,82,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2208,12 +2350,15 @@ func (x *UsageRecord) GetVendor() string {
 	return ""
 }
 
+// UsageResponse is the response from `Cluster.Usage`.
 type UsageResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Records []*UsageRecord         `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
-	// Records that match were left out: older ones, or such as this node does not have.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One page of the matching records, oldest first. The first page has the newest records.
+	Records []*UsageRecord `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
+	// True if matching records were omitted, either because there are more pages or because this node's history is
+	// incomplete.
 	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	// Continues with older records; empty: there are none here.
+	// The `page_token` for the next page of older records. Empty if this node has no more.
 	NextPageToken string `protobuf:"bytes,80,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2270,18 +2415,26 @@ func (x *UsageResponse) GetNextPageToken() string {
 	return ""
 }
 
+// KillRequest selects the leases to revoke. At least one of `lease_ids`, `handles`, `user`, `host`, `session_id` and
+// `feature` is required. A lease must match all of them that are set.
 type KillRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At least one selector is needed; they narrow each other.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only the leases with these IDs. A request can have up to 1,000 IDs and handles together.
 	LeaseIds []uint64 `protobuf:"varint,2,rep,packed,name=lease_ids,json=leaseIds,proto3" json:"lease_ids,omitempty"`
-	// A handle means its seats: all leases that share them are taken back too.
-	Handles       []uint32 `protobuf:"varint,3,rep,packed,name=handles,proto3" json:"handles,omitempty"`
-	User          string   `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
-	Host          string   `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
-	SessionId     string   `protobuf:"bytes,6,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	Feature       string   `protobuf:"bytes,7,opt,name=feature,proto3" json:"feature,omitempty"`
-	DryRun        bool     `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Only the leases with these handles. All other leases that share their seats are revoked too.
+	Handles []uint32 `protobuf:"varint,3,rep,packed,name=handles,proto3" json:"handles,omitempty"`
+	// Only leases of this user.
+	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// Only leases on this host.
+	Host string `protobuf:"bytes,5,opt,name=host,proto3" json:"host,omitempty"`
+	// Only leases of this session.
+	SessionId string `protobuf:"bytes,6,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// Only leases of this feature.
+	Feature string `protobuf:"bytes,7,opt,name=feature,proto3" json:"feature,omitempty"`
+	// If true, lists the selected leases without revoking them.
+	DryRun        bool `protobuf:"varint,8,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2372,12 +2525,15 @@ func (x *KillRequest) GetDryRun() bool {
 	return false
 }
 
+// KillResponse is the response from `Cluster.Kill`.
 type KillResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What was (or, with dry_run, would be) taken back.
-	Killed        []*LeaseEntry `protobuf:"bytes,1,rep,name=killed,proto3" json:"killed,omitempty"`
-	RaftIndex     uint64        `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64        `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// The leases that were revoked, or that would be revoked in a dry run.
+	Killed []*LeaseEntry `protobuf:"bytes,1,rep,name=killed,proto3" json:"killed,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2433,14 +2589,16 @@ func (x *KillResponse) GetTerm() uint64 {
 	return 0
 }
 
+// LiftFenceRequest is the request for `Cluster.LiftFence`.
 type LiftFenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty means all tenants, or the default tenant if feature is set. An access token that is scoped
-	// to a tenant always means that tenant.
+	// The tenant whose fences to lift. Empty means all tenants, or the default tenant if `feature` is set. An access
+	// token that is scoped to a tenant always selects that tenant.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Empty means all features. The tokens or the suite that pay for the feature are included.
+	// The feature whose fence to lift, together with the license tokens or suite that pay for it. Empty means all
+	// features.
 	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	// Must be true.
+	// Must be true, to confirm that a seat may be in use twice.
 	AcceptDoubleUse bool `protobuf:"varint,3,opt,name=accept_double_use,json=acceptDoubleUse,proto3" json:"accept_double_use,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -2497,11 +2655,14 @@ func (x *LiftFenceRequest) GetAcceptDoubleUse() bool {
 	return false
 }
 
+// LiftFenceResponse is the response from `Cluster.LiftFence`.
 type LiftFenceResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	RaftIndex uint64                 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// The tenant whose fences were lifted; empty means all tenants.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The tenant whose fences were lifted. Empty means all tenants.
 	Tenant        string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2558,11 +2719,12 @@ func (x *LiftFenceResponse) GetTenant() string {
 	return ""
 }
 
+// LicenseApplyRequest is the request for `Cluster.LicenseApply`.
 type LicenseApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The signed file as it is.
+	// The unmodified signed license file. In JSON, it is base64-encoded.
 	File []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// Put it in the place of the vendor's installed licence with the same id.
+	// If true, replaces the installed license with the same vendor and ID.
 	Replace       bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2612,11 +2774,15 @@ func (x *LicenseApplyRequest) GetReplace() bool {
 	return false
 }
 
+// LicenseApplyResponse is the response from `Cluster.LicenseApply`.
 type LicenseApplyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	License       *License               `protobuf:"bytes,1,opt,name=license,proto3" json:"license,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The license that was installed.
+	License *License `protobuf:"bytes,1,opt,name=license,proto3" json:"license,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2672,9 +2838,10 @@ func (x *LicenseApplyResponse) GetTerm() uint64 {
 	return 0
 }
 
+// LicenseCheckRequest is the request for `Cluster.LicenseCheck`.
 type LicenseCheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The signed file as it is.
+	// The unmodified signed license file. In JSON, it is base64-encoded.
 	File          []byte `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2717,13 +2884,16 @@ func (x *LicenseCheckRequest) GetFile() []byte {
 	return nil
 }
 
+// LicenseCheckResponse is the response from `Cluster.LicenseCheck`.
 type LicenseCheckResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	License *License               `protobuf:"bytes,1,opt,name=license,proto3" json:"license,omitempty"`
-	// The installed licence with the same vendor and id, if there is one.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The license in the file.
+	License *License `protobuf:"bytes,1,opt,name=license,proto3" json:"license,omitempty"`
+	// The installed license with the same vendor and ID, if there is one.
 	Replaces *License `protobuf:"bytes,2,opt,name=replaces,proto3,oneof" json:"replaces,omitempty"`
-	// The pools of its tenant now, and as its licences alone would make them: without use.
-	Before        []*PoolStatus `protobuf:"bytes,3,rep,name=before,proto3" json:"before,omitempty"`
+	// The tenant's pools as they are now.
+	Before []*PoolStatus `protobuf:"bytes,3,rep,name=before,proto3" json:"before,omitempty"`
+	// The tenant's pools as they would be with the file installed. They show no usage.
 	After         []*PoolStatus `protobuf:"bytes,4,rep,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2787,16 +2957,24 @@ func (x *LicenseCheckResponse) GetAfter() []*PoolStatus {
 	return nil
 }
 
+// License describes a signed license file.
 type License struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Vendor   string                 `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Tenant   string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Cluster  string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Features []*LicenseFeature      `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
-	Issued   string                 `protobuf:"bytes,6,opt,name=issued,proto3" json:"issued,omitempty"`
-	// The signed file, only in answers that ask for one licence.
-	File          []byte `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The license's ID, which the vendor chooses.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The vendor that issued the license.
+	Vendor string `protobuf:"bytes,2,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The tenant that the license belongs to.
+	Tenant string `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The public key or ID of the cluster that the license is bound to, if it is bound to one.
+	Cluster string `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// The license's entries, one for each feature, package or suite.
+	Features []*LicenseFeature `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	// When the license was issued (RFC 3339).
+	Issued string `protobuf:"bytes,6,opt,name=issued,proto3" json:"issued,omitempty"`
+	// The signed file. Set only if `LicenseList` was called with an `id`.
+	File []byte `protobuf:"bytes,7,opt,name=file,proto3" json:"file,omitempty"`
+	// The customer named in the license, if any.
 	Customer      string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2888,34 +3066,52 @@ func (x *License) GetCustomer() string {
 	return ""
 }
 
+// LicenseFeature is one entry of a license. It grants seats of a feature, package or suite.
 type LicenseFeature struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count   int32                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	// RFC 3339; empty means open.
-	Start      string `protobuf:"bytes,4,opt,name=start,proto3" json:"start,omitempty"`
-	Expiry     string `protobuf:"bytes,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
-	Serial     string `protobuf:"bytes,6,opt,name=serial,proto3" json:"serial,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature, package or suite.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The highest version that the entry covers.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats.
+	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// When the entry becomes valid (RFC 3339). Empty means immediately.
+	Start string `protobuf:"bytes,4,opt,name=start,proto3" json:"start,omitempty"`
+	// The first instant after the entry's last valid day (RFC 3339). Empty if it never expires.
+	Expiry string `protobuf:"bytes,5,opt,name=expiry,proto3" json:"expiry,omitempty"`
+	// The entry's serial number. Each serial number of a vendor is counted only once.
+	Serial string `protobuf:"bytes,6,opt,name=serial,proto3" json:"serial,omitempty"`
+	// The TTL of a lease, in milliseconds.
 	LifespanMs uint32 `protobuf:"varint,7,opt,name=lifespan_ms,json=lifespanMs,proto3" json:"lifespan_ms,omitempty"`
-	GraceMs    uint32 `protobuf:"varint,8,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
-	Share      string `protobuf:"bytes,9,opt,name=share,proto3" json:"share,omitempty"`
-	// valid, grace, expired, not_started or superseded
-	State     string `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
-	Uncounted bool   `protobuf:"varint,40,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
+	// The grace period that follows a lease's TTL, in milliseconds.
+	GraceMs uint32 `protobuf:"varint,8,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	// The rule for sharing a seat between sessions, such as "user+host max 4", or "none".
+	Share string `protobuf:"bytes,9,opt,name=share,proto3" json:"share,omitempty"`
+	// The entry's state: "valid", "grace", "expired", "not_started" or "superseded".
+	State string `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
+	// True if the entry has no seat limit.
+	Uncounted bool `protobuf:"varint,40,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
+	// The number of days for which the entry remains usable after `expiry`.
 	GraceDays uint32 `protobuf:"varint,41,opt,name=grace_days,json=graceDays,proto3" json:"grace_days,omitempty"`
-	Overdraft int32  `protobuf:"varint,42,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
-	// 0: its seats may not be borrowed.
-	BorrowHours   uint32          `protobuf:"varint,43,opt,name=borrow_hours,json=borrowHours,proto3" json:"borrow_hours,omitempty"`
-	LingerMs      uint32          `protobuf:"varint,44,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
-	IdleFloorMs   uint32          `protobuf:"varint,45,opt,name=idle_floor_ms,json=idleFloorMs,proto3" json:"idle_floor_ms,omitempty"`
-	MinCheckoutMs uint32          `protobuf:"varint,46,opt,name=min_checkout_ms,json=minCheckoutMs,proto3" json:"min_checkout_ms,omitempty"`
-	Tokens        *LicenseTokens  `protobuf:"bytes,47,opt,name=tokens,proto3" json:"tokens,omitempty"`
-	Package       *LicensePackage `protobuf:"bytes,48,opt,name=package,proto3" json:"package,omitempty"`
-	Lineage       *LicenseLineage `protobuf:"bytes,49,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	// The upper bound on a lease's TTL plus grace period; 0 means no bound.
+	// The number of seats beyond `count` that a policy may allow.
+	Overdraft int32 `protobuf:"varint,42,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
+	// The longest borrow period, in hours. 0 means that the seats cannot be borrowed.
+	BorrowHours uint32 `protobuf:"varint,43,opt,name=borrow_hours,json=borrowHours,proto3" json:"borrow_hours,omitempty"`
+	// The minimum time that a seat remains in use after it is released, in milliseconds.
+	LingerMs uint32 `protobuf:"varint,44,opt,name=linger_ms,json=lingerMs,proto3" json:"linger_ms,omitempty"`
+	// The minimum idle time before a policy may reclaim a seat, in milliseconds. 0 means the default of 15 minutes.
+	IdleFloorMs uint32 `protobuf:"varint,45,opt,name=idle_floor_ms,json=idleFloorMs,proto3" json:"idle_floor_ms,omitempty"`
+	// The minimum time that a checkout keeps its seats in use, in milliseconds.
+	MinCheckoutMs uint32 `protobuf:"varint,46,opt,name=min_checkout_ms,json=minCheckoutMs,proto3" json:"min_checkout_ms,omitempty"`
+	// The price of a seat in license tokens, if the feature is token-priced.
+	Tokens *LicenseTokens `protobuf:"bytes,47,opt,name=tokens,proto3" json:"tokens,omitempty"`
+	// The components, if the entry is a package or suite.
+	Package *LicensePackage `protobuf:"bytes,48,opt,name=package,proto3" json:"package,omitempty"`
+	// The entry's issue date, the features that it supersedes, and its attributes.
+	Lineage *LicenseLineage `protobuf:"bytes,49,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	// The upper bound on a lease's TTL plus grace period, in milliseconds. 0 means no bound.
 	MaxLeaseTimeMs uint32 `protobuf:"varint,50,opt,name=max_lease_time_ms,json=maxLeaseTimeMs,proto3" json:"max_lease_time_ms,omitempty"`
-	// Operators may not free a borrowed seat before its term ends.
+	// True if operators may not free a borrowed seat before its borrow period expires.
 	NoBorrowReclaim bool `protobuf:"varint,51,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -3105,13 +3301,16 @@ func (x *LicenseFeature) GetNoBorrowReclaim() bool {
 	return false
 }
 
+// LicenseListRequest is the request for `Cluster.LicenseList`.
 type LicenseListRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// Only licences of this vendor.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only licenses with this ID. The response then includes their signed files.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Only licenses of this vendor.
 	Vendor string `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// Answer from this node's own state, also without a leader.
+	// If true, the node responds from its local state without contacting the leader. The result may be out of date.
 	Stale         bool `protobuf:"varint,4,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3175,9 +3374,11 @@ func (x *LicenseListRequest) GetStale() bool {
 	return false
 }
 
+// LicenseListResponse is the response from `Cluster.LicenseList`.
 type LicenseListResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Licenses      []*License             `protobuf:"bytes,1,rep,name=licenses,proto3" json:"licenses,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The matching licenses.
+	Licenses      []*License `protobuf:"bytes,1,rep,name=licenses,proto3" json:"licenses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3219,11 +3420,14 @@ func (x *LicenseListResponse) GetLicenses() []*License {
 	return nil
 }
 
+// LicenseRemoveRequest is the request for `Cluster.LicenseRemove`.
 type LicenseRemoveRequest struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// Whose it is. Only needed if several vendors have a licence with this id.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The ID of the license. Required.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// The license's vendor. Needed only if several vendors have a license with this ID.
 	Vendor        string `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3280,10 +3484,13 @@ func (x *LicenseRemoveRequest) GetVendor() string {
 	return ""
 }
 
+// LicenseRemoveResponse is the response from `Cluster.LicenseRemove`.
 type LicenseRemoveResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	RaftIndex     uint64                 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,1,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3332,9 +3539,10 @@ func (x *LicenseRemoveResponse) GetTerm() uint64 {
 	return 0
 }
 
+// TransferLeadershipRequest is the request for `Cluster.TransferLeadership`.
 type TransferLeadershipRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Node id; empty lets the leader choose the most current follower.
+	// The server ID or name of the new leader. Empty selects the most up-to-date follower.
 	To            string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3377,9 +3585,11 @@ func (x *TransferLeadershipRequest) GetTo() string {
 	return ""
 }
 
+// TransferLeadershipResponse is the response from `Cluster.TransferLeadership`.
 type TransferLeadershipResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Leader        string                 `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID of the new leader. It can be empty if `to` was empty and the result is not known yet.
+	Leader        string `protobuf:"bytes,1,opt,name=leader,proto3" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3421,9 +3631,10 @@ func (x *TransferLeadershipResponse) GetLeader() string {
 	return ""
 }
 
+// RemovePeerRequest is the request for `Cluster.RemovePeer`.
 type RemovePeerRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Node id, or a name that only one member has.
+	// The member's server ID, or its name if no other member has the same name.
 	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3466,9 +3677,11 @@ func (x *RemovePeerRequest) GetId() string {
 	return ""
 }
 
+// RemovePeerResponse is the response from `Cluster.RemovePeer`.
 type RemovePeerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The server ID of the member that was removed.
+	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -4,9 +4,8 @@
 // - protoc             (unknown)
 // source: seatkeeper/v1/seatkeeper.proto
 
-// The public API of Seatkeeper. One port serves it as native gRPC and, by the
-// mapping in rpc/proto/gateway.yaml, as JSON. Field names are stable; new fields
-// get new numbers.
+// The public API of Seatkeeper. One port serves it as gRPC and as JSON over HTTP, with the routes in
+// rpc/proto/gateway.yaml. Field names and numbers are stable. New releases may add fields.
 
 package seatkeeperv1
 
@@ -36,30 +35,31 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Seats takes, keeps and gives back seats. A client needs nothing else.
+// Seats checks out, renews and checks in seats. It is the only service that a licensed application needs.
 type SeatsClient interface {
-	// Checkout takes all items or none. It opens the session by itself.
+	// Checkout requests seats of one or more features, and opens the session if it does not exist. It grants all items or
+	// none, unless `partial` is set.
 	Checkout(ctx context.Context, in *CheckoutRequest, opts ...grpc.CallOption) (*CheckoutResponse, error)
-	// Renew is the heartbeat: it extends every lease of the session.
+	// Renew is the heartbeat of a session. It extends all of the session's leases and reports any that were lost.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// RenewBatch is the heartbeat of up to 4096 sessions in one message, for agents and
-	// relays that keep them on behalf of others. Each is judged by itself. gRPC only.
+	// RenewBatch sends the heartbeats of up to 4,096 sessions in one message. It is meant for agents that keep sessions
+	// alive on behalf of others. Each session succeeds or fails separately. gRPC only.
 	RenewBatch(ctx context.Context, in *RenewBatchRequest, opts ...grpc.CallOption) (*RenewBatchResponse, error)
-	// Pipeline is Checkout, Renew, RenewBatch and Checkin as a stream: many on their way at
-	// once, each answered with its number as soon as its own log entry is applied, so
-	// answers may overtake each other, and so may requests: whoever needs an order waits
-	// for the answer. A refusal answers its request and never ends the stream. The server
-	// sends its headers when it takes the stream; without headers nothing was applied. The
-	// stream ends with UNAVAILABLE and a NotLeader detail when this node does not lead (any
-	// more), with UNKNOWN when its answers are not read for half a minute, and without error
-	// when it was idle for ten minutes. What was sent and has no answer by then may have
-	// been applied: send it again with the same seq. gRPC only.
+	// Pipeline carries many `Checkout`, `Renew`, `RenewBatch` and `Checkin` calls on one stream. gRPC only.
+	//
+	// Calls may be applied and answered in any order, and each response carries the number of its call. If order matters,
+	// wait for the response before you send the next call. A refusal affects only its own call and never closes the
+	// stream. The server sends its headers when it accepts the stream. If no headers arrive, no call was applied.
+	//
+	// The stream closes with UNAVAILABLE and a `NotLeader` detail if the node is not the leader, with UNKNOWN if the
+	// client reads no responses for 30 seconds, and without an error after 10 idle minutes. A call that has no response
+	// by then may have been applied, so retry it with the same `seq`.
 	Pipeline(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PipelineRequest, PipelineResponse], error)
-	// Checkin gives leases back; with no lease ids, all of them.
+	// Checkin releases the given leases, or all leases of the session if none are given.
 	Checkin(ctx context.Context, in *CheckinRequest, opts ...grpc.CallOption) (*CheckinResponse, error)
-	// Preview says what a checkout would get, and why not, without taking anything.
+	// Preview reports whether a checkout would be granted now, and if not, why. It does not take any seats.
 	Preview(ctx context.Context, in *PreviewRequest, opts ...grpc.CallOption) (*PreviewResponse, error)
-	// Verify says whether a lease id with this fencing token is the live holder.
+	// Verify reports whether a lease is still valid and has the given fencing token.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error)
 }
 
@@ -148,30 +148,31 @@ func (c *seatsClient) Verify(ctx context.Context, in *VerifyRequest, opts ...grp
 // All implementations must embed UnimplementedSeatsServer
 // for forward compatibility.
 //
-// Seats takes, keeps and gives back seats. A client needs nothing else.
+// Seats checks out, renews and checks in seats. It is the only service that a licensed application needs.
 type SeatsServer interface {
-	// Checkout takes all items or none. It opens the session by itself.
+	// Checkout requests seats of one or more features, and opens the session if it does not exist. It grants all items or
+	// none, unless `partial` is set.
 	Checkout(context.Context, *CheckoutRequest) (*CheckoutResponse, error)
-	// Renew is the heartbeat: it extends every lease of the session.
+	// Renew is the heartbeat of a session. It extends all of the session's leases and reports any that were lost.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// RenewBatch is the heartbeat of up to 4096 sessions in one message, for agents and
-	// relays that keep them on behalf of others. Each is judged by itself. gRPC only.
+	// RenewBatch sends the heartbeats of up to 4,096 sessions in one message. It is meant for agents that keep sessions
+	// alive on behalf of others. Each session succeeds or fails separately. gRPC only.
 	RenewBatch(context.Context, *RenewBatchRequest) (*RenewBatchResponse, error)
-	// Pipeline is Checkout, Renew, RenewBatch and Checkin as a stream: many on their way at
-	// once, each answered with its number as soon as its own log entry is applied, so
-	// answers may overtake each other, and so may requests: whoever needs an order waits
-	// for the answer. A refusal answers its request and never ends the stream. The server
-	// sends its headers when it takes the stream; without headers nothing was applied. The
-	// stream ends with UNAVAILABLE and a NotLeader detail when this node does not lead (any
-	// more), with UNKNOWN when its answers are not read for half a minute, and without error
-	// when it was idle for ten minutes. What was sent and has no answer by then may have
-	// been applied: send it again with the same seq. gRPC only.
+	// Pipeline carries many `Checkout`, `Renew`, `RenewBatch` and `Checkin` calls on one stream. gRPC only.
+	//
+	// Calls may be applied and answered in any order, and each response carries the number of its call. If order matters,
+	// wait for the response before you send the next call. A refusal affects only its own call and never closes the
+	// stream. The server sends its headers when it accepts the stream. If no headers arrive, no call was applied.
+	//
+	// The stream closes with UNAVAILABLE and a `NotLeader` detail if the node is not the leader, with UNKNOWN if the
+	// client reads no responses for 30 seconds, and without an error after 10 idle minutes. A call that has no response
+	// by then may have been applied, so retry it with the same `seq`.
 	Pipeline(grpc.BidiStreamingServer[PipelineRequest, PipelineResponse]) error
-	// Checkin gives leases back; with no lease ids, all of them.
+	// Checkin releases the given leases, or all leases of the session if none are given.
 	Checkin(context.Context, *CheckinRequest) (*CheckinResponse, error)
-	// Preview says what a checkout would get, and why not, without taking anything.
+	// Preview reports whether a checkout would be granted now, and if not, why. It does not take any seats.
 	Preview(context.Context, *PreviewRequest) (*PreviewResponse, error)
-	// Verify says whether a lease id with this fencing token is the live holder.
+	// Verify reports whether a lease is still valid and has the given fencing token.
 	Verify(context.Context, *VerifyRequest) (*VerifyResponse, error)
 	mustEmbedUnimplementedSeatsServer()
 }
@@ -403,25 +404,35 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Cluster is for operators, dashboards and exporters.
+// Cluster provides status, leases, usage, licenses and administration for operators, dashboards and exporters.
 type ClusterClient interface {
+	// Status returns the cluster's nodes, pools and alarms.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
+	// StatusLeader returns the current leader. Any node can serve it.
 	StatusLeader(ctx context.Context, in *StatusLeaderRequest, opts ...grpc.CallOption) (*StatusLeaderResponse, error)
+	// StatusPeers lists the members of the cluster. Any node can serve it.
 	StatusPeers(ctx context.Context, in *StatusPeersRequest, opts ...grpc.CallOption) (*StatusPeersResponse, error)
+	// Leases lists the current leases.
 	Leases(ctx context.Context, in *LeasesRequest, opts ...grpc.CallOption) (*LeasesResponse, error)
+	// Usage lists the leases that have ended, from the history of the node that receives the call.
 	Usage(ctx context.Context, in *UsageRequest, opts ...grpc.CallOption) (*UsageResponse, error)
+	// Kill revokes up to 10,000 leases. Their holders find out at their next heartbeat.
 	Kill(ctx context.Context, in *KillRequest, opts ...grpc.CallOption) (*KillResponse, error)
-	// LiftFence lets checkouts resume before the fence of a restore or recovery has ended. A seat may
-	// then be in use twice until the fence would have ended.
+	// LiftFence lets checkouts resume before the fence that follows a restore or recovery has expired. A seat may then be
+	// in use twice until the fence would have expired.
 	LiftFence(ctx context.Context, in *LiftFenceRequest, opts ...grpc.CallOption) (*LiftFenceResponse, error)
+	// LicenseApply verifies and installs a signed license file.
 	LicenseApply(ctx context.Context, in *LicenseApplyRequest, opts ...grpc.CallOption) (*LicenseApplyResponse, error)
-	// LicenseCheck says what LicenseApply with replace would change, and changes nothing. It is
-	// a call of its own because an older leader would skip a flag and apply the file.
+	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything. It is a separate
+	// call because an older leader would ignore a dry-run field and install the file.
 	LicenseCheck(ctx context.Context, in *LicenseCheckRequest, opts ...grpc.CallOption) (*LicenseCheckResponse, error)
+	// LicenseList lists the installed licenses.
 	LicenseList(ctx context.Context, in *LicenseListRequest, opts ...grpc.CallOption) (*LicenseListResponse, error)
+	// LicenseRemove removes a license. Seats that are in use remain so until they are released.
 	LicenseRemove(ctx context.Context, in *LicenseRemoveRequest, opts ...grpc.CallOption) (*LicenseRemoveResponse, error)
+	// TransferLeadership makes another voter the leader.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
-	// RemovePeer takes a member that is gone for good out of the raft group.
+	// RemovePeer removes a member that is permanently down from the Raft group. It refuses to remove a live member.
 	RemovePeer(ctx context.Context, in *RemovePeerRequest, opts ...grpc.CallOption) (*RemovePeerResponse, error)
 }
 
@@ -567,25 +578,35 @@ func (c *clusterClient) RemovePeer(ctx context.Context, in *RemovePeerRequest, o
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
 //
-// Cluster is for operators, dashboards and exporters.
+// Cluster provides status, leases, usage, licenses and administration for operators, dashboards and exporters.
 type ClusterServer interface {
+	// Status returns the cluster's nodes, pools and alarms.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
+	// StatusLeader returns the current leader. Any node can serve it.
 	StatusLeader(context.Context, *StatusLeaderRequest) (*StatusLeaderResponse, error)
+	// StatusPeers lists the members of the cluster. Any node can serve it.
 	StatusPeers(context.Context, *StatusPeersRequest) (*StatusPeersResponse, error)
+	// Leases lists the current leases.
 	Leases(context.Context, *LeasesRequest) (*LeasesResponse, error)
+	// Usage lists the leases that have ended, from the history of the node that receives the call.
 	Usage(context.Context, *UsageRequest) (*UsageResponse, error)
+	// Kill revokes up to 10,000 leases. Their holders find out at their next heartbeat.
 	Kill(context.Context, *KillRequest) (*KillResponse, error)
-	// LiftFence lets checkouts resume before the fence of a restore or recovery has ended. A seat may
-	// then be in use twice until the fence would have ended.
+	// LiftFence lets checkouts resume before the fence that follows a restore or recovery has expired. A seat may then be
+	// in use twice until the fence would have expired.
 	LiftFence(context.Context, *LiftFenceRequest) (*LiftFenceResponse, error)
+	// LicenseApply verifies and installs a signed license file.
 	LicenseApply(context.Context, *LicenseApplyRequest) (*LicenseApplyResponse, error)
-	// LicenseCheck says what LicenseApply with replace would change, and changes nothing. It is
-	// a call of its own because an older leader would skip a flag and apply the file.
+	// LicenseCheck shows what `LicenseApply` with `replace` would change, without changing anything. It is a separate
+	// call because an older leader would ignore a dry-run field and install the file.
 	LicenseCheck(context.Context, *LicenseCheckRequest) (*LicenseCheckResponse, error)
+	// LicenseList lists the installed licenses.
 	LicenseList(context.Context, *LicenseListRequest) (*LicenseListResponse, error)
+	// LicenseRemove removes a license. Seats that are in use remain so until they are released.
 	LicenseRemove(context.Context, *LicenseRemoveRequest) (*LicenseRemoveResponse, error)
+	// TransferLeadership makes another voter the leader.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
-	// RemovePeer takes a member that is gone for good out of the raft group.
+	// RemovePeer removes a member that is permanently down from the Raft group. It refuses to remove a live member.
 	RemovePeer(context.Context, *RemovePeerRequest) (*RemovePeerResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }

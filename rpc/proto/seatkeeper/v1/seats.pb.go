@@ -4,9 +4,8 @@
 // 	protoc        (unknown)
 // source: seatkeeper/v1/seats.proto
 
-// What every checkout, heartbeat and check-in carries, one by one and in a pipeline. There are
-// thousands of these in a second, so beside the usual code there is generated code for their
-// encoding (rpc/proto/wire).
+// The messages of checkouts, heartbeats and check-ins, both as unary calls and on a pipeline. A node handles thousands
+// per second, so they also have faster generated encoders (see rpc/proto/wire).
 
 package seatkeeperv1
 
@@ -25,17 +24,23 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// RenewResult is the result of one session's heartbeat in a batch.
 type RenewResult int32
 
 const (
+	// Never sent.
 	RenewResult_RENEW_RESULT_UNSPECIFIED RenewResult = 0
-	RenewResult_RENEW_RESULT_RENEWED     RenewResult = 1
-	// Renewed, and leases ended without the holder's doing: Renew tells which.
+	// The session was renewed.
+	RenewResult_RENEW_RESULT_RENEWED RenewResult = 1
+	// The session was renewed, but it may have lost leases or been granted some from the wait queue. Call `Renew` for the
+	// details.
 	RenewResult_RENEW_RESULT_RENEWED_WITH_NEWS RenewResult = 2
-	// As the reasons of the same names.
+	// The session has expired, was closed or never existed.
 	RenewResult_RENEW_RESULT_SESSION_UNKNOWN RenewResult = 3
-	RenewResult_RENEW_RESULT_FORBIDDEN       RenewResult = 4
-	RenewResult_RENEW_RESULT_FENCED          RenewResult = 5
+	// The session's secret is wrong.
+	RenewResult_RENEW_RESULT_FORBIDDEN RenewResult = 4
+	// A higher incarnation has taken over the session.
+	RenewResult_RENEW_RESULT_FENCED RenewResult = 5
 )
 
 // Enum value maps for RenewResult.
@@ -85,12 +90,14 @@ func (RenewResult) EnumDescriptor() ([]byte, []int) {
 	return file_seatkeeper_v1_seats_proto_rawDescGZIP(), []int{0}
 }
 
+// Item requests seats of one feature.
 type Item struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// Versions compare as decimals; empty means any.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
 	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	// 0 means 1.
+	// The number of seats. 0 means 1.
 	Count         int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -147,40 +154,58 @@ func (x *Item) GetCount() int32 {
 	return 0
 }
 
+// CheckoutRequest requests seats. Names such as `user` and `host` can be up to 128 bytes long. A session keeps the
+// names from the checkout that opened it.
 type CheckoutRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One feature by itself, or items; not both.
-	Feature       string  `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string  `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count         *int32  `protobuf:"varint,3,opt,name=count,proto3,oneof" json:"count,omitempty"`
-	Items         []*Item `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
-	User          string  `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Host          string  `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
-	Display       string  `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
-	VendorDefined string  `protobuf:"bytes,8,opt,name=vendor_defined,json=vendorDefined,proto3" json:"vendor_defined,omitempty"`
-	Project       string  `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
-	InstanceId    string  `protobuf:"bytes,10,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	// 32 hexadecimal digits minted by the client; empty lets the server mint one.
-	SessionId     string `protobuf:"bytes,11,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The feature, for a request with one item. Set either `feature` or `items`, not both.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The lowest license version that is acceptable. Versions are compared as decimal numbers. Empty means any version.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats of `feature`. The default is 1, and an explicit 0 is an error.
+	Count *int32 `protobuf:"varint,3,opt,name=count,proto3,oneof" json:"count,omitempty"`
+	// The features to check out together, up to 64.
+	Items []*Item `protobuf:"bytes,4,rep,name=items,proto3" json:"items,omitempty"`
+	// The name of the user.
+	User string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the user's host.
+	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The user's display or terminal.
+	Display string `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
+	// A value that the application defines. A license can share seats between sessions with the same value.
+	VendorDefined string `protobuf:"bytes,8,opt,name=vendor_defined,json=vendorDefined,proto3" json:"vendor_defined,omitempty"`
+	// The project that the usage is attributed to.
+	Project string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	// An identifier of the installation or device, which is shown with the lease. Optional.
+	InstanceId string `protobuf:"bytes,10,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// The session ID, which the client generates (32 hexadecimal digits). If it is empty, the server creates a new
+	// session for each request, so a retry can take additional seats.
+	SessionId string `protobuf:"bytes,11,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// A secret of up to 256 bytes that the client chooses. Required with `session_id`. Later requests for the session
+	// must send the same secret.
 	SessionSecret string `protobuf:"bytes,12,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
-	// Counts process runs of the session, from 1; 0 means the current one.
+	// The number of the process run that uses the session, starting at 1. A higher number takes over the session and
+	// locks out earlier runs. 0 means the current run.
 	Incarnation uint64 `protobuf:"varint,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// Same seq: same request, one effect, same answer. 0 means not numbered.
+	// The request's sequence number within the incarnation. Start at 1 and increase it for each new checkout or check-in.
+	// A retry with the same number has no further effect and gets the same response. 0 disables this deduplication.
 	Seq uint64 `protobuf:"varint,14,opt,name=seq,proto3" json:"seq,omitempty"`
-	// How long to wait for seats, in milliseconds.
+	// How long to wait for seats, in milliseconds, up to 10 minutes. 0 means that the request does not wait.
 	WaitMs uint32 `protobuf:"varint,15,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
 	Tenant string `protobuf:"bytes,16,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// How long the place in the queue is kept, in milliseconds; at least wait_ms, at most a
-	// day. When wait_ms ends before it, the answer is "queued" with the position, and
-	// asking again with the same session and items keeps the place.
+	// How long the request stays in the wait queue, in milliseconds. It is at least `wait_ms` and at most 24 hours. If
+	// `wait_ms` runs out first, the response is "queued" and includes the position. Repeating the request with the same
+	// session and items keeps that position.
 	QueueMs uint32 `protobuf:"varint,60,opt,name=queue_ms,json=queueMs,proto3" json:"queue_ms,omitempty"`
-	// The booking whose seats to use.
+	// The ID of the booking whose seats to use.
 	Booking string `protobuf:"bytes,61,opt,name=booking,proto3" json:"booking,omitempty"`
-	// Take the items that can be had, if any can; refused says why not the others.
+	// If true, grants the items that are available, provided that at least one is, and lists the others in `refused`. It
+	// cannot be combined with `wait_ms` or `queue_ms`.
 	Partial bool `protobuf:"varint,62,opt,name=partial,proto3" json:"partial,omitempty"`
-	// Asks for a proof: 16 to 128 random characters. A repeated request may have another.
+	// 16 to 128 random characters. If set, the response includes a license proof. A retry may use a different nonce.
 	Nonce string `protobuf:"bytes,17,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	// Hashes of up to 256 licences that need not come with the proof.
+	// The hashes of up to 256 license files that the client already has. The proof omits those files.
 	KnownLicenses []string `protobuf:"bytes,18,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -363,13 +388,17 @@ func (x *CheckoutRequest) GetKnownLicenses() []string {
 	return nil
 }
 
+// Session groups the leases of one client process. One heartbeat renews all of them.
 type Session struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// In the answer that minted it; over JSON also in those to requests that carried it.
-	Secret      string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The session's ID (32 hexadecimal digits).
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The session's secret. It is set if the server created the session for this request. JSON responses and "queued"
+	// refusals also echo the secret that the request sent.
+	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The session's current incarnation.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// How often to renew, in milliseconds.
+	// How often the client should call `Renew`, in milliseconds.
 	HeartbeatMs   uint32 `protobuf:"varint,4,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -433,32 +462,46 @@ func (x *Session) GetHeartbeatMs() uint32 {
 	return 0
 }
 
+// Lease is a grant of seats of one feature to a session.
 type Lease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Short decimal number for people; reused after release.
-	Handle       uint32  `protobuf:"varint,2,opt,name=handle,proto3" json:"handle,omitempty"`
-	Feature      string  `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version      string  `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
-	Count        int32   `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
-	Seats        []int32 `protobuf:"varint,6,rep,packed,name=seats,proto3" json:"seats,omitempty"`
-	FencingToken uint64  `protobuf:"varint,7,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
-	// active, expiring, borrowed, lingering or quarantined
+	// The lease's ID, which is never reused.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// A short number that identifies the lease to people, for example in `seatkeeper kill`. Unlike `id`, a handle is
+	// eventually reused.
+	Handle uint32 `protobuf:"varint,2,opt,name=handle,proto3" json:"handle,omitempty"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The licensed version of the seats.
+	Version string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
+	// The number of seats.
+	Count int32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
+	// The numbers of the seats that the lease holds.
+	Seats []int32 `protobuf:"varint,6,rep,packed,name=seats,proto3" json:"seats,omitempty"`
+	// A number that increases each time a seat is granted. A protected resource can use it to reject a former holder of
+	// the seat.
+	FencingToken uint64 `protobuf:"varint,7,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// The state of the lease: "active", "expiring" (past its TTL, in the grace period), "borrowed", "lingering"
+	// (released, but its seats remain in use) or "quarantined" (a revoked borrowed lease whose seats remain in use).
 	State string `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`
-	// To the deadline, in milliseconds; after it grace_ms more are charged.
+	// The time until the lease's TTL runs out, in milliseconds. Count it from the moment when the request was sent.
 	RemainingMs uint32 `protobuf:"varint,9,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
-	GraceMs     uint32 `protobuf:"varint,10,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
-	// Of a borrowed lease only: RFC 3339.
+	// The grace period that follows `remaining_ms`, in milliseconds. The seats remain in use during it.
+	GraceMs uint32 `protobuf:"varint,10,opt,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	// When the borrow period expires (RFC 3339). Set only for a borrowed lease.
 	Until *string `protobuf:"bytes,70,opt,name=until,proto3,oneof" json:"until,omitempty"`
-	// It holds a seat above the licensed count.
+	// True if the lease holds a seat beyond the licensed count. Omitted otherwise.
 	Overdraft *bool `protobuf:"varint,50,opt,name=overdraft,proto3,oneof" json:"overdraft,omitempty"`
-	// Of several licences in the pool, the one that ends last; empty once all are removed or superseded.
+	// The ID of the license that provides the seats. If several licenses contribute to the pool, it is the one that
+	// expires last. Empty if all of them have been removed or superseded.
 	LicenseId string `protobuf:"bytes,11,opt,name=license_id,json=licenseId,proto3" json:"license_id,omitempty"`
-	// The licence's customer, or else its tenant.
+	// The customer named in the license, or else the license's tenant.
 	Customer string `protobuf:"bytes,12,opt,name=customer,proto3" json:"customer,omitempty"`
-	Vendor   string `protobuf:"bytes,13,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	Variant  string `protobuf:"bytes,14,opt,name=variant,proto3" json:"variant,omitempty"`
-	// The first instant after the licence's last day, RFC 3339; empty means never.
+	// The vendor that issued the license.
+	Vendor string `protobuf:"bytes,13,opt,name=vendor,proto3" json:"vendor,omitempty"`
+	// The variant of the license entry, if it has one.
+	Variant string `protobuf:"bytes,14,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The first instant after the license's last valid day (RFC 3339). Empty if it never expires.
 	LicenseEnd    string `protobuf:"bytes,15,opt,name=license_end,json=licenseEnd,proto3" json:"license_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -613,13 +656,13 @@ func (x *Lease) GetLicenseEnd() string {
 	return ""
 }
 
-// Proof shows that the leases of an answer are of licences that their vendor signed. The Go package
-// lease/proof verifies it.
+// Proof lets a client verify that the leases in a response come from licenses that the vendor signed. The Go package
+// lease/proof performs the verification.
 type Proof struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A JWS in compact form, signed by the cluster key.
+	// A JWS in compact form, signed with the cluster key.
 	Statement string `protobuf:"bytes,1,opt,name=statement,proto3" json:"statement,omitempty"`
-	// The signed files that it names, without those in known_licenses.
+	// The signed license files that the statement refers to, except those listed in `known_licenses`.
 	Licenses      []string `protobuf:"bytes,2,rep,name=licenses,proto3" json:"licenses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -669,13 +712,17 @@ func (x *Proof) GetLicenses() []string {
 	return nil
 }
 
-// LostLease is a lease the client may still believe in.
+// LostLease is a lease that the session no longer holds. The client must stop using its seats.
 type LostLease struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	Id           uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	FencingToken uint64                 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
-	Feature      string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
-	// missed_heartbeat, removed_by_admin, fenced …
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the lease.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The lease's fencing token.
+	FencingToken uint64 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// The name of the feature. Empty if the cluster no longer has a record of the lease.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Why the lease was lost, such as "missed_heartbeat", "timeout" or "removed_by_admin". It is "release_0" if the
+	// cluster no longer has a record of the lease.
 	Reason        string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -739,20 +786,25 @@ func (x *LostLease) GetReason() string {
 	return ""
 }
 
+// CheckoutResponse is the response from `Seats.Checkout`.
 type CheckoutResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Session   *Session               `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Leases    []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
-	RaftIndex uint64                 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64                 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
-	// True when an earlier attempt with the same seq already had this effect.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session that holds the leases.
+	Session *Session `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	// The leases that were granted.
+	Leases []*Lease `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,3,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
+	// True if an earlier request with the same `seq` already had this effect.
 	Replayed bool `protobuf:"varint,5,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// Of a partial checkout: the items it did not get.
+	// The items that a `partial` checkout did not get.
 	Refused []*RefusedItem `protobuf:"bytes,60,rep,name=refused,proto3" json:"refused,omitempty"`
-	// Only if the request had a nonce.
+	// The license proof, if the request had a `nonce`.
 	Proof *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
-	// Of a repeated request over gRPC: the leases that it was granted and that have ended since. Over
-	// HTTP, such a request is refused with "fenced".
+	// For a retry over gRPC, the leases that the first attempt was granted but that have been lost since. Over HTTP, such
+	// a retry is refused with "fenced" instead.
 	Lost          []*LostLease `protobuf:"bytes,7,rep,name=lost,proto3" json:"lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -844,15 +896,21 @@ func (x *CheckoutResponse) GetLost() []*LostLease {
 	return nil
 }
 
-// RefusedItem is an item that a partial checkout did not get, and why.
+// RefusedItem is an item that a partial checkout did not get, with the reason.
 type RefusedItem struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Feature       string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Count         int32                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	Message       string                 `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
-	Final         bool                   `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The requested version.
+	Version string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	// The requested number of seats.
+	Count int32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// The reason code for the refusal, as in `Problem`.
+	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// A message for people that explains the refusal.
+	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	// True if repeating the request cannot succeed until something else changes, such as the license or the policy.
+	Final         bool `protobuf:"varint,6,opt,name=final,proto3" json:"final,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -929,10 +987,13 @@ func (x *RefusedItem) GetFinal() bool {
 	return false
 }
 
+// LeaseRef identifies a lease by its ID and fencing token.
 type LeaseRef struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	FencingToken  uint64                 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the lease.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The lease's fencing token.
+	FencingToken  uint64 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -981,19 +1042,26 @@ func (x *LeaseRef) GetFencingToken() uint64 {
 	return 0
 }
 
+// RenewRequest is the request for `Seats.Renew`.
 type RenewRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SessionId     string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	SessionSecret string                 `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
-	// A higher incarnation resumes the session for a new process run.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the session.
+	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The secret that was used when the session was opened.
+	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
+	// The session's incarnation. A restarted process resumes the session by sending a higher number. 0 means the current
+	// one.
 	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// What the client believes it holds; what it does not is answered in lost.
-	Held   []*LeaseRef `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
-	Tenant string      `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// How long nobody has worked with the program; the policy may take an idle seat back.
+	// The leases that the client believes it holds. Any that the session no longer holds are returned in `lost`.
+	Held []*LeaseRef `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
+	// The session's tenant. It selects the concurrency limits that apply to the request. Empty means the tenant that the
+	// access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// How long the application has been idle, in milliseconds. A policy's idle timeout uses it to reclaim seats.
 	IdleMs *uint64 `protobuf:"varint,50,opt,name=idle_ms,json=idleMs,proto3,oneof" json:"idle_ms,omitempty"`
-	// As in CheckoutRequest.
-	Nonce         string   `protobuf:"bytes,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// 16 to 128 random characters. If set, the response includes a license proof.
+	Nonce string `protobuf:"bytes,6,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// The hashes of up to 256 license files that the client already has. The proof omits those files.
 	KnownLicenses []string `protobuf:"bytes,7,rep,name=known_licenses,json=knownLicenses,proto3" json:"known_licenses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1085,14 +1153,20 @@ func (x *RenewRequest) GetKnownLicenses() []string {
 	return nil
 }
 
+// RenewResponse is the response from `Seats.Renew`.
 type RenewResponse struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Session   *Session               `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Leases    []*Lease               `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
-	Lost      []*LostLease           `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
-	RaftIndex uint64                 `protobuf:"varint,4,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term      uint64                 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
-	// Only if the request had a nonce.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session that was renewed.
+	Session *Session `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	// All leases that the session holds.
+	Leases []*Lease `protobuf:"bytes,2,rep,name=leases,proto3" json:"leases,omitempty"`
+	// The leases that the session has lost.
+	Lost []*LostLease `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,4,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	// The license proof, if the request had a `nonce`.
 	Proof         *Proof `protobuf:"bytes,6,opt,name=proof,proto3,oneof" json:"proof,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1170,17 +1244,19 @@ func (x *RenewResponse) GetProof() *Proof {
 	return nil
 }
 
-// RenewBatchRequest has columns instead of a message for each session: agents send
-// thousands at a time.
+// RenewBatchRequest holds the heartbeats of up to 4,096 sessions. It uses parallel arrays instead of one message per
+// session, which is more compact.
 type RenewBatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 bytes for each session.
+	// The session IDs in binary, concatenated. Each is 16 bytes long.
 	SessionIds []byte `protobuf:"bytes,1,opt,name=session_ids,json=sessionIds,proto3" json:"session_ids,omitempty"`
-	// Their secrets in the same order, all of one length, one after the other.
+	// The sessions' secrets in the same order, concatenated. All must have the same length.
 	SessionSecrets []byte `protobuf:"bytes,2,opt,name=session_secrets,json=sessionSecrets,proto3" json:"session_secrets,omitempty"`
-	// One for each session, or none: 0 for all.
-	Incarnations  []uint64 `protobuf:"varint,3,rep,packed,name=incarnations,proto3" json:"incarnations,omitempty"`
-	Tenant        string   `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The incarnation of each session. An empty list means the current incarnation for all.
+	Incarnations []uint64 `protobuf:"varint,3,rep,packed,name=incarnations,proto3" json:"incarnations,omitempty"`
+	// The session's tenant. It selects the concurrency limits that apply to the request. Empty means the tenant that the
+	// access token is scoped to, or else "default".
+	Tenant        string `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1243,20 +1319,23 @@ func (x *RenewBatchRequest) GetTenant() string {
 	return ""
 }
 
-// RenewBatchResponse has one element for each session in every column, in order.
+// RenewBatchResponse holds parallel arrays with one element for each session, in the order of the request.
 type RenewBatchResponse struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Results []RenewResult          `protobuf:"varint,1,rep,packed,name=results,proto3,enum=seatkeeper.v1.RenewResult" json:"results,omitempty"`
-	// What holds for every lease of the session: milliseconds to the first deadline, and
-	// of the shortest grace after one. 0 where it was not renewed. Renew again after a
-	// third of remaining_ms.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The result for each session.
+	Results []RenewResult `protobuf:"varint,1,rep,packed,name=results,proto3,enum=seatkeeper.v1.RenewResult" json:"results,omitempty"`
+	// The shortest remaining TTL among each session's leases, in milliseconds. 0 if the session was not renewed. Renew
+	// again after a third of this time.
 	RemainingMs []uint32 `protobuf:"varint,2,rep,packed,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"`
-	GraceMs     []uint32 `protobuf:"varint,3,rep,packed,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
-	// Folds the ids and tokens of these leases (lease.SumRefs): who believes in others must
-	// ask by Renew.
-	HeldSums      []uint64 `protobuf:"fixed64,150,rep,packed,name=held_sums,json=heldSums,proto3" json:"held_sums,omitempty"`
-	RaftIndex     uint64   `protobuf:"varint,4,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64   `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
+	// The shortest grace period among each session's leases, in milliseconds. 0 if the session was not renewed.
+	GraceMs []uint32 `protobuf:"varint,3,rep,packed,name=grace_ms,json=graceMs,proto3" json:"grace_ms,omitempty"`
+	// A checksum of the IDs and fencing tokens of each session's leases, as computed by the Go function lease.SumRefs. If
+	// it differs from the checksum of the client's own leases, the client must call `Renew`.
+	HeldSums []uint64 `protobuf:"fixed64,150,rep,packed,name=held_sums,json=heldSums,proto3" json:"held_sums,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,4,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term          uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1333,10 +1412,11 @@ func (x *RenewBatchResponse) GetTerm() uint64 {
 	return 0
 }
 
-// PipelineRequest brings what has come together: at most 256 calls and 1 MiB.
+// PipelineRequest is one message on a `Pipeline` stream. It can be up to 1 MiB long.
 type PipelineRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Calls         []*PipelineCall        `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 256 calls.
+	Calls         []*PipelineCall `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1378,9 +1458,10 @@ func (x *PipelineRequest) GetCalls() []*PipelineCall {
 	return nil
 }
 
+// PipelineCall is one call on a `Pipeline` stream.
 type PipelineCall struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Chosen by the client; the answer carries it.
+	// A number that the client chooses. The call's response carries the same number.
 	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Types that are valid to be assigned to Of:
 	//
@@ -1478,19 +1559,22 @@ type isPipelineCall_Of interface {
 }
 
 type PipelineCall_Renew struct {
+	// The heartbeat of one session.
 	Renew *RenewRequest `protobuf:"bytes,2,opt,name=renew,proto3,oneof"`
 }
 
 type PipelineCall_Batch struct {
+	// The heartbeats of many sessions.
 	Batch *RenewBatchRequest `protobuf:"bytes,3,opt,name=batch,proto3,oneof"`
 }
 
 type PipelineCall_Checkout struct {
-	// Without wait_ms: who waits for seats uses Checkout.
+	// A checkout without `wait_ms` or `queue_ms`. To wait for seats, call `Checkout` instead.
 	Checkout *CheckoutRequest `protobuf:"bytes,4,opt,name=checkout,proto3,oneof"`
 }
 
 type PipelineCall_Checkin struct {
+	// A check-in.
 	Checkin *CheckinRequest `protobuf:"bytes,5,opt,name=checkin,proto3,oneof"`
 }
 
@@ -1502,9 +1586,11 @@ func (*PipelineCall_Checkout) isPipelineCall_Of() {}
 
 func (*PipelineCall_Checkin) isPipelineCall_Of() {}
 
+// PipelineResponse is one message from the server on a `Pipeline` stream.
 type PipelineResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Answers       []*PipelineAnswer      `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The responses to calls that have finished, in any order.
+	Answers       []*PipelineAnswer `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1546,9 +1632,11 @@ func (x *PipelineResponse) GetAnswers() []*PipelineAnswer {
 	return nil
 }
 
+// PipelineAnswer is the response to one `PipelineCall`.
 type PipelineAnswer struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The `number` of the call.
+	Number uint64 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	// Types that are valid to be assigned to Of:
 	//
 	//	*PipelineAnswer_Renewed
@@ -1557,7 +1645,7 @@ type PipelineAnswer struct {
 	//	*PipelineAnswer_Checkin
 	//	*PipelineAnswer_Problem
 	Of isPipelineAnswer_Of `protobuf_oneof:"of"`
-	// Beside a problem of the reason not_leader: who leads, if that is known.
+	// The current leader, if it is known. Set only if the reason in `problem` is "not_leader".
 	NotLeader     *NotLeader `protobuf:"bytes,7,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1664,23 +1752,27 @@ type isPipelineAnswer_Of interface {
 }
 
 type PipelineAnswer_Renewed struct {
+	// The response to a successful `renew` call.
 	Renewed *RenewResponse `protobuf:"bytes,2,opt,name=renewed,proto3,oneof"`
 }
 
 type PipelineAnswer_Batch struct {
+	// The response to a successful `batch` call.
 	Batch *RenewBatchResponse `protobuf:"bytes,3,opt,name=batch,proto3,oneof"`
 }
 
 type PipelineAnswer_Checkout struct {
+	// The response to a successful `checkout` call.
 	Checkout *CheckoutResponse `protobuf:"bytes,4,opt,name=checkout,proto3,oneof"`
 }
 
 type PipelineAnswer_Checkin struct {
+	// The response to a successful `checkin` call.
 	Checkin *CheckinResponse `protobuf:"bytes,5,opt,name=checkin,proto3,oneof"`
 }
 
 type PipelineAnswer_Problem struct {
-	// Why this one was refused, or that its outcome is unknown.
+	// Set if the call was refused or its outcome is unknown.
 	Problem *Problem `protobuf:"bytes,6,opt,name=problem,proto3,oneof"`
 }
 
@@ -1694,17 +1786,26 @@ func (*PipelineAnswer_Checkin) isPipelineAnswer_Of() {}
 
 func (*PipelineAnswer_Problem) isPipelineAnswer_Of() {}
 
+// CheckinRequest is the request for `Seats.Checkin`.
 type CheckinRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	SessionId     string                 `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	SessionSecret string                 `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
-	Incarnation   uint64                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Seq           uint64                 `protobuf:"varint,4,opt,name=seq,proto3" json:"seq,omitempty"`
-	// By id alone, or by id and token in refs; neither means all leases.
-	LeaseIds []uint64    `protobuf:"varint,5,rep,packed,name=lease_ids,json=leaseIds,proto3" json:"lease_ids,omitempty"`
-	Refs     []*LeaseRef `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"`
-	// Ends the session too.
-	Close         bool   `protobuf:"varint,7,opt,name=close,proto3" json:"close,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the session.
+	SessionId string `protobuf:"bytes,1,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
+	// The secret that was used when the session was opened.
+	SessionSecret string `protobuf:"bytes,2,opt,name=session_secret,json=sessionSecret,proto3" json:"session_secret,omitempty"`
+	// The session's incarnation, as in `CheckoutRequest`. 0 means the current one.
+	Incarnation uint64 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The request's sequence number, as in `CheckoutRequest`.
+	Seq uint64 `protobuf:"varint,4,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The IDs of the leases to release. If both `lease_ids` and `refs` are empty, all of the session's leases are
+	// released, except borrowed ones.
+	LeaseIds []uint64 `protobuf:"varint,5,rep,packed,name=lease_ids,json=leaseIds,proto3" json:"lease_ids,omitempty"`
+	// The leases to release, identified by ID and fencing token.
+	Refs []*LeaseRef `protobuf:"bytes,6,rep,name=refs,proto3" json:"refs,omitempty"`
+	// If true, closes the session and releases all of its leases except borrowed ones, even those that are not listed.
+	Close bool `protobuf:"varint,7,opt,name=close,proto3" json:"close,omitempty"`
+	// The session's tenant. It selects the concurrency limits that apply to the request. Empty means the tenant that the
+	// access token is scoped to, or else "default".
 	Tenant        string `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1796,12 +1897,17 @@ func (x *CheckinRequest) GetTenant() string {
 	return ""
 }
 
+// CheckinResponse is the response from `Seats.Checkin`.
 type CheckinResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Released      []*ReleasedLease       `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
-	RaftIndex     uint64                 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	Replayed      bool                   `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The leases that were released.
+	Released []*ReleasedLease `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex uint64 `protobuf:"varint,2,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The Raft term of that log entry.
+	Term uint64 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	// True if an earlier request with the same `seq` already had this effect.
+	Replayed      bool `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1864,13 +1970,19 @@ func (x *CheckinResponse) GetReplayed() bool {
 	return false
 }
 
+// ReleasedLease is a lease that a request has released.
 type ReleasedLease struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	FencingToken  uint64                 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
-	Feature       string                 `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
-	Count         int32                  `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
-	Reason        string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The ID of the lease.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The lease's fencing token.
+	FencingToken uint64 `protobuf:"varint,2,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,3,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The number of seats.
+	Count int32 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// Why the lease ended, such as "normal". `UsageRecord` lists all values.
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1940,12 +2052,14 @@ func (x *ReleasedLease) GetReason() string {
 	return ""
 }
 
-// NotLeader is the typed detail of UNAVAILABLE from a node that does not lead.
+// NotLeader is the error detail that a node attaches to UNAVAILABLE when a call needs the leader.
 type NotLeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// API address; empty when no leader is known.
+	// The API address of the leader. Empty if no leader is known.
 	LeaderAddress string `protobuf:"bytes,1,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
-	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The index of the log entry with which the leader took office. It increases with every leader change.
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The server ID of the leader. Empty if no leader is known.
 	Leader        string `protobuf:"bytes,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2002,19 +2116,23 @@ func (x *NotLeader) GetLeader() string {
 	return ""
 }
 
-// Problem is the typed detail of every refusal; the JSON error body has the same
-// fields.
+// Problem is the error detail of every refusal. A JSON error response has the same fields, except `ticket`.
 type Problem struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	Reason       string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	Final        bool                   `protobuf:"varint,2,opt,name=final,proto3" json:"final,omitempty"`
-	RetryAfterMs uint32                 `protobuf:"varint,3,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	Message      string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	// Of "queued": where the request stands, from 1, the session that holds the place, and
-	// the place's ticket.
-	Position      uint32   `protobuf:"varint,60,opt,name=position,proto3" json:"position,omitempty"`
-	Session       *Session `protobuf:"bytes,61,opt,name=session,proto3" json:"session,omitempty"`
-	Ticket        uint64   `protobuf:"varint,62,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A stable reason code, such as "no_seats". Programs should check this field. See docs/errors.md for the list.
+	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
+	// True if repeating the request cannot succeed until something else changes, such as the license or the policy.
+	Final bool `protobuf:"varint,2,opt,name=final,proto3" json:"final,omitempty"`
+	// How long to wait before retrying, in milliseconds. 0 means that the server has no recommendation.
+	RetryAfterMs uint32 `protobuf:"varint,3,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	// A message for people. Its wording may change.
+	Message string `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	// The request's position in the wait queue, starting at 1. Set only for the reason "queued".
+	Position uint32 `protobuf:"varint,60,opt,name=position,proto3" json:"position,omitempty"`
+	// The session that owns the queue entry. Set only for a checkout with the reason "queued".
+	Session *Session `protobuf:"bytes,61,opt,name=session,proto3" json:"session,omitempty"`
+	// The ticket of the request's queue entry, for use in `QueueLeave`. 0 if the request has no entry.
+	Ticket        uint64 `protobuf:"varint,62,opt,name=ticket,proto3" json:"ticket,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

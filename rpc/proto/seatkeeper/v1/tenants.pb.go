@@ -21,13 +21,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// TenantListRequest is the request for `Tenants.TenantList`.
 type TenantListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// This one only, whatever it has; empty: all.
+	// Only this tenant, which is listed even if it has nothing. Empty means the tenant that the access token is scoped
+	// to, or else all tenants.
 	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// At most so many, 0: as many as a page has (1000).
+	// The maximum number of results on the page. 0, or any value above 1,000, means 1,000.
 	Limit uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Those behind this name: "next" of the page before.
+	// Only tenants whose names sort after this one. To get the next page, pass `next` from the previous response.
 	After         string `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -84,16 +86,19 @@ func (x *TenantListRequest) GetAfter() string {
 	return ""
 }
 
+// TenantListResponse is the response from `Tenants.TenantList`.
 type TenantListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name.
+	// The tenants, sorted by name.
 	Tenants []*TenantUse `protobuf:"bytes,1,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	// Where the next page begins; empty: this was the last.
+	// The value of `after` for the next page. Empty on the last page.
 	Next string `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
-	// All names that are nothing but a word in somebody's request, together.
-	Strangers     *StrangersUse `protobuf:"bytes,3,opt,name=strangers,proto3" json:"strangers,omitempty"`
-	Limits        *TenantLimits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
-	RaftIndex     uint64        `protobuf:"varint,5,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
+	// The combined usage of all unknown tenants. Set only if the request covers all tenants.
+	Strangers *StrangersUse `protobuf:"bytes,3,opt,name=strangers,proto3" json:"strangers,omitempty"`
+	// The concurrency limits of the requested tenant, or the default limits if the request covers all tenants.
+	Limits *TenantLimits `protobuf:"bytes,4,opt,name=limits,proto3" json:"limits,omitempty"`
+	// The index of the Raft log entry that this response reflects.
+	RaftIndex     uint64 `protobuf:"varint,5,opt,name=raft_index,json=raftIndex,proto3" json:"raft_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,31 +168,39 @@ func (x *TenantListResponse) GetRaftIndex() uint64 {
 	return 0
 }
 
+// TenantUse summarizes one tenant's licenses and usage.
 type TenantUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Whether it has a licence, seats in use or a token. One that has not shares its place in
-	// admission with all strangers.
-	Known    bool   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	// The name of the tenant.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// True for the default tenant, and for a tenant with a license, seats in use or an access token. All other tenants
+	// share one concurrency limit.
+	Known bool `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	// The number of installed licenses.
 	Licenses uint32 `protobuf:"varint,3,opt,name=licenses,proto3" json:"licenses,omitempty"`
-	Pools    uint32 `protobuf:"varint,4,opt,name=pools,proto3" json:"pools,omitempty"`
-	// Seats over all pools that count them.
+	// The number of pools.
+	Pools uint32 `protobuf:"varint,4,opt,name=pools,proto3" json:"pools,omitempty"`
+	// The number of licensed seats in all counted pools.
 	Seats uint32 `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
+	// The number of seats in use.
 	InUse uint32 `protobuf:"varint,6,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"`
-	// Seats kept for somebody by a policy or a booking.
+	// The number of unused seats that are withheld for reservations and bookings.
 	Reserved uint32 `protobuf:"varint,7,opt,name=reserved,proto3" json:"reserved,omitempty"`
-	// Requests in the queue.
+	// The number of requests in the wait queue.
 	Queued uint32 `protobuf:"varint,8,opt,name=queued,proto3" json:"queued,omitempty"`
-	// Some feature has no number of seats.
-	Uncounted bool   `protobuf:"varint,9,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
-	Leases    uint32 `protobuf:"varint,10,opt,name=leases,proto3" json:"leases,omitempty"`
-	Sessions  uint32 `protobuf:"varint,11,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	// Sessions that never had a lease.
+	// True if at least one feature has no seat limit.
+	Uncounted bool `protobuf:"varint,9,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
+	// The number of current leases.
+	Leases uint32 `protobuf:"varint,10,opt,name=leases,proto3" json:"leases,omitempty"`
+	// The number of open sessions.
+	Sessions uint32 `protobuf:"varint,11,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// The number of sessions that have never held a lease.
 	SessionsUnleased uint32 `protobuf:"varint,12,opt,name=sessions_unleased,json=sessionsUnleased,proto3" json:"sessions_unleased,omitempty"`
-	// Access tokens that are bound to it and have not expired.
+	// The number of unexpired access tokens that are scoped to the tenant.
 	Tokens uint32 `protobuf:"varint,13,opt,name=tokens,proto3" json:"tokens,omitempty"`
-	// Whether a policy was applied for it.
-	Policy        bool           `protobuf:"varint,14,opt,name=policy,proto3" json:"policy,omitempty"`
+	// True if the tenant has a policy.
+	Policy bool `protobuf:"varint,14,opt,name=policy,proto3" json:"policy,omitempty"`
+	// The tenant's current requests on the leader.
 	Traffic       *TenantTraffic `protobuf:"bytes,15,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -328,15 +341,16 @@ func (x *TenantUse) GetTraffic() *TenantTraffic {
 	return nil
 }
 
-// TenantTraffic is what a tenant asks of the node that leads.
+// TenantTraffic counts a tenant's requests on the leader.
 type TenantTraffic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Requests worked on now: those that ask and read, those that keep (renewals, check-ins).
-	InFlight     uint32 `protobuf:"varint,1,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	// The number of checkouts and reads that are running now.
+	InFlight uint32 `protobuf:"varint,1,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	// The number of renewals and check-ins that are running now.
 	InFlightKeep uint32 `protobuf:"varint,2,opt,name=in_flight_keep,json=inFlightKeep,proto3" json:"in_flight_keep,omitempty"`
-	// Requests that wait for room.
+	// The number of requests that wait for a concurrency slot.
 	Waiting uint32 `protobuf:"varint,3,opt,name=waiting,proto3" json:"waiting,omitempty"`
-	// Requests turned away for want of room since the node started.
+	// The number of requests that were refused for exceeding a concurrency limit since the node started.
 	Overloaded    uint64 `protobuf:"varint,4,opt,name=overloaded,proto3" json:"overloaded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -400,15 +414,19 @@ func (x *TenantTraffic) GetOverloaded() uint64 {
 	return 0
 }
 
+// StrangersUse is the combined usage of all unknown tenants, which are names that appear only in requests.
 type StrangersUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Names that have sessions now.
-	Tenants          uint32         `protobuf:"varint,1,opt,name=tenants,proto3" json:"tenants,omitempty"`
-	Sessions         uint32         `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	SessionsUnleased uint32         `protobuf:"varint,3,opt,name=sessions_unleased,json=sessionsUnleased,proto3" json:"sessions_unleased,omitempty"`
-	Traffic          *TenantTraffic `protobuf:"bytes,4,opt,name=traffic,proto3" json:"traffic,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The number of unknown tenants that have sessions.
+	Tenants uint32 `protobuf:"varint,1,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	// The number of open sessions.
+	Sessions uint32 `protobuf:"varint,2,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// The number of sessions that have never held a lease.
+	SessionsUnleased uint32 `protobuf:"varint,3,opt,name=sessions_unleased,json=sessionsUnleased,proto3" json:"sessions_unleased,omitempty"`
+	// The current requests of unknown tenants on the leader.
+	Traffic       *TenantTraffic `protobuf:"bytes,4,opt,name=traffic,proto3" json:"traffic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StrangersUse) Reset() {
@@ -469,21 +487,21 @@ func (x *StrangersUse) GetTraffic() *TenantTraffic {
 	return nil
 }
 
-// TenantLimits are those of the node that leads; each tenant has them by itself, strangers
-// have theirs all together.
+// TenantLimits holds the limits that the leader applies to each tenant. Unknown tenants share one set of limits.
 type TenantLimits struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Asking and reading requests worked on at once; keeping ones have as many of their own.
+	// The maximum number of concurrent checkouts and reads. Renewals and check-ins have a separate limit of the same
+	// size.
 	InFlight uint32 `protobuf:"varint,1,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
-	// The same while another tenant is active too.
+	// The maximum number of requests that run at once while another tenant is active.
 	InFlightShared uint32 `protobuf:"varint,2,opt,name=in_flight_shared,json=inFlightShared,proto3" json:"in_flight_shared,omitempty"`
-	// The same for all strangers together.
+	// The maximum number of concurrent requests of all unknown tenants together.
 	InFlightStrangers uint32 `protobuf:"varint,3,opt,name=in_flight_strangers,json=inFlightStrangers,proto3" json:"in_flight_strangers,omitempty"`
-	// Of one client.
+	// The maximum number of concurrent checkouts and reads of one client while its tenant is at its limit.
 	InFlightClient uint32 `protobuf:"varint,4,opt,name=in_flight_client,json=inFlightClient,proto3" json:"in_flight_client,omitempty"`
-	// Sessions that never had a lease.
+	// The maximum number of sessions that have never held a lease.
 	SessionsUnleased uint32 `protobuf:"varint,5,opt,name=sessions_unleased,json=sessionsUnleased,proto3" json:"sessions_unleased,omitempty"`
-	// Asking and reading ones while one of the active tenants asks for little.
+	// The maximum number of checkouts and reads that run at once while another tenant is sending only a few.
 	InFlightBesideQuiet uint32 `protobuf:"varint,6,opt,name=in_flight_beside_quiet,json=inFlightBesideQuiet,proto3" json:"in_flight_beside_quiet,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache

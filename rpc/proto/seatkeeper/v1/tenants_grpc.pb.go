@@ -26,11 +26,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Tenants is for operators: who is there, what each has, uses and may use. A tenant is a
-// name in licences, tokens and requests; nobody has to make one.
+// Tenants reports each tenant's licenses, usage and limits. Tenants do not have to be created. A tenant exists once a
+// license, an access token or a request names it.
 type TenantsClient interface {
-	// TenantList lists the tenants that have a licence, seats in use, a policy or a token. It
-	// is answered by the leader.
+	// TenantList lists the tenants that have a license, seats in use, a policy or an access token. Only the leader serves
+	// it.
 	TenantList(ctx context.Context, in *TenantListRequest, opts ...grpc.CallOption) (*TenantListResponse, error)
 }
 
@@ -56,11 +56,11 @@ func (c *tenantsClient) TenantList(ctx context.Context, in *TenantListRequest, o
 // All implementations must embed UnimplementedTenantsServer
 // for forward compatibility.
 //
-// Tenants is for operators: who is there, what each has, uses and may use. A tenant is a
-// name in licences, tokens and requests; nobody has to make one.
+// Tenants reports each tenant's licenses, usage and limits. Tenants do not have to be created. A tenant exists once a
+// license, an access token or a request names it.
 type TenantsServer interface {
-	// TenantList lists the tenants that have a licence, seats in use, a policy or a token. It
-	// is answered by the leader.
+	// TenantList lists the tenants that have a license, seats in use, a policy or an access token. Only the leader serves
+	// it.
 	TenantList(context.Context, *TenantListRequest) (*TenantListResponse, error)
 	mustEmbedUnimplementedTenantsServer()
 }

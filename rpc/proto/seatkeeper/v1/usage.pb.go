@@ -21,24 +21,35 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// DenialsRequest selects denials. A denial must match every filter that is set.
 type DenialsRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	// RFC 3339; empty means open.
-	From     string `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
-	To       string `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only denials for this feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only denials of this user.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Only denials on this host.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// The start of the time range (RFC 3339). Empty means no lower bound.
+	From string `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`
+	// The end of the time range (RFC 3339). Empty means no upper bound.
+	To string `protobuf:"bytes,6,opt,name=to,proto3" json:"to,omitempty"`
+	// The maximum number of results on the page, up to 1,000. 0 means 1,000.
 	PageSize uint32 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	// From the previous answer: older denials.
+	// The `next_page_token` of the previous response, to get older denials. Empty for the newest page.
 	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	Project   string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
-	Reason    string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Words that must all be in user, host, display, project or feature; case and accents are ignored.
+	// Only denials of this project.
+	Project string `protobuf:"bytes,9,opt,name=project,proto3" json:"project,omitempty"`
+	// Only denials with this reason code, such as "no_seats".
+	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Search words. Each word must occur in the denial's user, host, display, project or feature. Case and accents are
+	// ignored.
 	Search string `protobuf:"bytes,11,opt,name=search,proto3" json:"search,omitempty"`
-	// Leaves out those that were served.
-	OnlyTrue      bool `protobuf:"varint,12,opt,name=only_true,json=onlyTrue,proto3" json:"only_true,omitempty"`
+	// If true, returns only true denials. A denial is a true denial unless the requester got the feature within an hour.
+	OnlyTrue bool `protobuf:"varint,12,opt,name=only_true,json=onlyTrue,proto3" json:"only_true,omitempty"`
+	// If true, the response includes totals over all matching denials.
 	Totals        bool `protobuf:"varint,13,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -165,27 +176,39 @@ func (x *DenialsRequest) GetTotals() bool {
 	return false
 }
 
+// Denial is a request for seats that was refused.
 type Denial struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// RFC 3339.
-	Time      string `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
-	Feature   string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	Version   string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Count     int32  `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
-	User      string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
-	Host      string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
-	Display   string `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
-	Project   string `protobuf:"bytes,8,opt,name=project,proto3" json:"project,omitempty"`
+	// When the request was refused (RFC 3339).
+	Time string `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The requested version.
+	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The requested number of seats.
+	Count int32 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
+	// The name of the user.
+	User string `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"`
+	// The name of the user's host.
+	Host string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The user's display or terminal.
+	Display string `protobuf:"bytes,7,opt,name=display,proto3" json:"display,omitempty"`
+	// The project that the usage is attributed to.
+	Project string `protobuf:"bytes,8,opt,name=project,proto3" json:"project,omitempty"`
+	// The ID of the session that made the request.
 	SessionId string `protobuf:"bytes,9,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	Reason    string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Asking again could not help as things stood.
+	// The reason code for the refusal, as in `Problem`.
+	Reason string `protobuf:"bytes,10,opt,name=reason,proto3" json:"reason,omitempty"`
+	// True if repeating the request could not have succeeded at the time.
 	Final bool `protobuf:"varint,11,opt,name=final,proto3" json:"final,omitempty"`
-	// When the asker got the seat after all, within an hour: then it was no true denial.
-	// Empty: not.
+	// When the same session, or the same user and host, got the feature within the next hour (RFC 3339). Empty if that
+	// did not happen, which makes this a true denial.
 	Served string `protobuf:"bytes,12,opt,name=served,proto3" json:"served,omitempty"`
+	// The request's tenant.
 	Tenant string `protobuf:"bytes,13,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The vendor that issued the license.
 	Vendor string `protobuf:"bytes,14,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// FlexNet's number of the reason; 0: it has none.
+	// The FlexNet error number that corresponds to `reason`. 0 if there is none.
 	Flexnet       int32 `protobuf:"varint,15,opt,name=flexnet,proto3" json:"flexnet,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -326,14 +349,17 @@ func (x *Denial) GetFlexnet() int32 {
 	return 0
 }
 
+// DenialsResponse is the response from `History.Denials`.
 type DenialsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Oldest first.
+	// One page of the matching denials, oldest first. The first page has the newest denials.
 	Denials []*Denial `protobuf:"bytes,1,rep,name=denials,proto3" json:"denials,omitempty"`
-	// Denials that match were left out.
-	Truncated     bool   `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// True if matching denials were omitted, either because there are more pages or because this node's history is
+	// incomplete.
+	Truncated bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// The `page_token` for the next page of older denials. Empty if this node has no more.
 	NextPageToken string `protobuf:"bytes,3,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Only if asked for.
+	// The totals, if the request asked for them.
 	Totals        *DenialTotals `protobuf:"bytes,4,opt,name=totals,proto3,oneof" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -397,17 +423,22 @@ func (x *DenialsResponse) GetTotals() *DenialTotals {
 	return nil
 }
 
-// DenialTotals counts all denials that match, on whichever page.
+// DenialTotals counts all denials that match a request, across all pages.
 type DenialTotals struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Denials     uint32                 `protobuf:"varint,1,opt,name=denials,proto3" json:"denials,omitempty"`
-	TrueDenials uint32                 `protobuf:"varint,2,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
-	Users       uint32                 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
-	// The 100 largest of each, largest first.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of denials.
+	Denials uint32 `protobuf:"varint,1,opt,name=denials,proto3" json:"denials,omitempty"`
+	// The number of denials whose requester did not get the feature within an hour.
+	TrueDenials uint32 `protobuf:"varint,2,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	// The number of distinct users.
+	Users uint32 `protobuf:"varint,3,opt,name=users,proto3" json:"users,omitempty"`
+	// The 100 features with the most denials, in descending order.
 	ByFeature []*DenialCount `protobuf:"bytes,4,rep,name=by_feature,json=byFeature,proto3" json:"by_feature,omitempty"`
-	ByReason  []*DenialCount `protobuf:"bytes,5,rep,name=by_reason,json=byReason,proto3" json:"by_reason,omitempty"`
-	ByUser    []*DenialCount `protobuf:"bytes,6,rep,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
-	// This node lacks records of the span.
+	// The reason codes with the most denials, in descending order.
+	ByReason []*DenialCount `protobuf:"bytes,5,rep,name=by_reason,json=byReason,proto3" json:"by_reason,omitempty"`
+	// The 100 users with the most denials, in descending order.
+	ByUser []*DenialCount `protobuf:"bytes,6,rep,name=by_user,json=byUser,proto3" json:"by_user,omitempty"`
+	// True if this node's history may lack records from the time range.
 	Truncated     bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -492,11 +523,15 @@ func (x *DenialTotals) GetTruncated() bool {
 	return false
 }
 
+// DenialCount is the number of denials for one feature, reason or user.
 type DenialCount struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Denials       uint32                 `protobuf:"varint,2,opt,name=denials,proto3" json:"denials,omitempty"`
-	TrueDenials   uint32                 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The feature, reason code or user.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The number of denials.
+	Denials uint32 `protobuf:"varint,2,opt,name=denials,proto3" json:"denials,omitempty"`
+	// The number of denials whose requester did not get the feature within an hour.
+	TrueDenials   uint32 `protobuf:"varint,3,opt,name=true_denials,json=trueDenials,proto3" json:"true_denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,20 +587,28 @@ func (x *DenialCount) GetTrueDenials() uint32 {
 	return 0
 }
 
+// UsageSumsRequest is the request for `History.UsageSums`.
 type UsageSumsRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	Project string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
-	// RFC 3339; empty means open.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only usage of this feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only usage by this user.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Only usage on this host.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// Only usage by this project.
+	Project string `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
+	// The start of the time range (RFC 3339). Empty means no lower bound.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
-	// feature (the default), version, user, host, project, group or host_group: the groups of the policy
-	// in place now; who is in several counts in each, who is in none under an empty key.
+	// The end of the time range (RFC 3339). Empty means no upper bound.
+	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
+	// How to group the sums: "feature" (the default), "version", "user", "host", "project", "group" or "host_group".
+	// Groups come from the current policy. A member of several groups counts in each of them, and usage outside any group
+	// has an empty key.
 	By string `protobuf:"bytes,8,opt,name=by,proto3" json:"by,omitempty"`
-	// One sum for each key, over all features.
+	// If true, returns one sum for each key over all features, instead of one for each key and feature.
 	AcrossFeatures bool `protobuf:"varint,9,opt,name=across_features,json=acrossFeatures,proto3" json:"across_features,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -664,20 +707,24 @@ func (x *UsageSumsRequest) GetAcrossFeatures() bool {
 	return false
 }
 
+// UsageSum is the usage of one feature by one user, host or other group.
 type UsageSum struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// The version, user, host, project or group; empty by feature.
-	Key       string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature. Empty if `across_features` was set.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The version, user, host, project or group. Empty if the sums are grouped by feature.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// The number of leases.
 	Checkouts uint32 `protobuf:"varint,3,opt,name=checkouts,proto3" json:"checkouts,omitempty"`
-	// Seats × seconds, within the span.
+	// The seats of each lease multiplied by its seconds within the time range, summed over all leases.
 	SeatSeconds float64 `protobuf:"fixed64,4,opt,name=seat_seconds,json=seatSeconds,proto3" json:"seat_seconds,omitempty"`
-	// Most seats charged at one time; a share group counts once.
+	// The highest number of seats in use at once. A shared seat counts once.
 	Peak int32 `protobuf:"varint,5,opt,name=peak,proto3" json:"peak,omitempty"`
-	// True denials: not final ones served within an hour are left out.
+	// The number of denials whose requester did not get the feature within an hour.
 	Denials uint32 `protobuf:"varint,6,opt,name=denials,proto3" json:"denials,omitempty"`
-	Tenant  string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// As seat_seconds, but a shared seat counts once.
+	// The tenant that the sum belongs to.
+	Tenant string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The same as `seat_seconds`, except that a shared seat counts once.
 	ChargedSeconds float64 `protobuf:"fixed64,8,opt,name=charged_seconds,json=chargedSeconds,proto3" json:"charged_seconds,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -769,10 +816,12 @@ func (x *UsageSum) GetChargedSeconds() float64 {
 	return 0
 }
 
+// UsageSumsResponse is the response from `History.UsageSums`.
 type UsageSumsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Sums  []*UsageSum            `protobuf:"bytes,1,rep,name=sums,proto3" json:"sums,omitempty"`
-	// Something in the span is not known here any more.
+	// The sums, one for each tenant, feature and key.
+	Sums []*UsageSum `protobuf:"bytes,1,rep,name=sums,proto3" json:"sums,omitempty"`
+	// True if this node's history may lack records from the time range.
 	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -822,19 +871,26 @@ func (x *UsageSumsResponse) GetTruncated() bool {
 	return false
 }
 
+// ConcurrencyRequest is the request for `History.Concurrency`.
 type ConcurrencyRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	Project string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
-	// RFC 3339; from is needed, an empty to means now.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only usage of this feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only usage by this user.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Only usage on this host.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// Only usage by this project.
+	Project string `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
+	// The start of the time range (RFC 3339). Required.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
-	// Length of a step in milliseconds; 0 means 15 minutes.
+	// The end of the time range (RFC 3339). Empty means now.
+	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
+	// The length of each step, in milliseconds. 0 means 15 minutes. A response can have up to 100,000 points.
 	StepMs uint64 `protobuf:"varint,8,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
-	// Points for each licensed version of a feature.
+	// If true, returns separate points for each licensed version of a feature.
 	ByVersion     bool `protobuf:"varint,9,opt,name=by_version,json=byVersion,proto3" json:"by_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -933,15 +989,20 @@ func (x *ConcurrencyRequest) GetByVersion() bool {
 	return false
 }
 
+// ConcurrencyPoint is the usage of one feature during one step.
 type ConcurrencyPoint struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Feature string                 `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
-	// Begin of the step, RFC 3339.
-	Start  string  `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
-	Peak   int32   `protobuf:"varint,3,opt,name=peak,proto3" json:"peak,omitempty"`
-	Mean   float64 `protobuf:"fixed64,4,opt,name=mean,proto3" json:"mean,omitempty"`
-	Tenant string  `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// Only with by_version.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the feature.
+	Feature string `protobuf:"bytes,1,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The start of the step (RFC 3339).
+	Start string `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	// The highest number of seats in use during the step.
+	Peak int32 `protobuf:"varint,3,opt,name=peak,proto3" json:"peak,omitempty"`
+	// The average number of seats in use during the step.
+	Mean float64 `protobuf:"fixed64,4,opt,name=mean,proto3" json:"mean,omitempty"`
+	// The feature's tenant.
+	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The licensed version. Set only if `by_version` was set.
 	Version       string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1019,10 +1080,13 @@ func (x *ConcurrencyPoint) GetVersion() string {
 	return ""
 }
 
+// ConcurrencyResponse is the response from `History.Concurrency`.
 type ConcurrencyResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Points        []*ConcurrencyPoint    `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
-	Truncated     bool                   `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The data points for each feature and step.
+	Points []*ConcurrencyPoint `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
+	// True if this node's history may lack records from the time range.
+	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1071,17 +1135,24 @@ func (x *ConcurrencyResponse) GetTruncated() bool {
 	return false
 }
 
+// HeatmapRequest is the request for `History.Heatmap`.
 type HeatmapRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	User    string                 `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	Host    string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	Project string                 `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
-	// RFC 3339; empty means open.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this tenant. Empty means the tenant that the access token is scoped to, or else all tenants.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Only usage of this feature.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// Only usage by this user.
+	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	// Only usage on this host.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// Only usage by this project.
+	Project string `protobuf:"bytes,5,opt,name=project,proto3" json:"project,omitempty"`
+	// The start of the time range (RFC 3339). Empty means no lower bound.
 	From string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
-	// An IANA name such as Europe/Berlin; empty means UTC.
+	// The end of the time range (RFC 3339). Empty means now.
+	To string `protobuf:"bytes,7,opt,name=to,proto3" json:"to,omitempty"`
+	// The IANA time zone of the weekdays and hours, such as "Europe/Berlin". Empty means UTC.
 	Zone          string `protobuf:"bytes,8,opt,name=zone,proto3" json:"zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1173,15 +1244,18 @@ func (x *HeatmapRequest) GetZone() string {
 	return ""
 }
 
+// HeatmapCell is the usage in one hour of the week, over all weeks of the time range.
 type HeatmapCell struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 is Monday, 7 Sunday.
+	// The day of the week, from 1 (Monday) to 7 (Sunday).
 	Weekday uint32 `protobuf:"varint,1,opt,name=weekday,proto3" json:"weekday,omitempty"`
-	Hour    uint32 `protobuf:"varint,2,opt,name=hour,proto3" json:"hour,omitempty"`
-	// Seats in use in these hours.
+	// The hour of the day, from 0 to 23.
+	Hour uint32 `protobuf:"varint,2,opt,name=hour,proto3" json:"hour,omitempty"`
+	// The average number of seats in use.
 	Mean float64 `protobuf:"fixed64,3,opt,name=mean,proto3" json:"mean,omitempty"`
-	Peak int32   `protobuf:"varint,4,opt,name=peak,proto3" json:"peak,omitempty"`
-	// True denials.
+	// The highest number of seats in use.
+	Peak int32 `protobuf:"varint,4,opt,name=peak,proto3" json:"peak,omitempty"`
+	// The number of denials whose requester did not get the feature within an hour.
 	Denials       uint32 `protobuf:"varint,5,opt,name=denials,proto3" json:"denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1252,11 +1326,13 @@ func (x *HeatmapCell) GetDenials() uint32 {
 	return 0
 }
 
+// HeatmapResponse is the response from `History.Heatmap`.
 type HeatmapResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// All 168, from Monday 00:00 on.
-	Cells         []*HeatmapCell `protobuf:"bytes,1,rep,name=cells,proto3" json:"cells,omitempty"`
-	Truncated     bool           `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// All 168 hours of the week, starting with Monday 00:00.
+	Cells []*HeatmapCell `protobuf:"bytes,1,rep,name=cells,proto3" json:"cells,omitempty"`
+	// True if this node's history may lack records from the time range.
+	Truncated     bool `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,18 +1381,22 @@ func (x *HeatmapResponse) GetTruncated() bool {
 	return false
 }
 
+// PlanRequest is the request for `History.Plan`.
 type PlanRequest struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Tenant  string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
-	// RFC 3339; empty means open.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant. Empty means the tenant that the access token is scoped to, or else "default".
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The feature to plan. Required.
+	Feature string `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
+	// The start of the time range (RFC 3339). Empty means no lower bound.
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	// At most 32 counts; none: some around the licensed count.
+	// The end of the time range (RFC 3339). Empty means now.
+	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	// Up to 32 seat counts to simulate. If the list is empty, the server picks counts near the licensed count.
 	Seats []int32 `protobuf:"varint,5,rep,packed,name=seats,proto3" json:"seats,omitempty"`
-	// Is tried instead of the policy in place.
+	// A policy to simulate instead of the current one. Optional.
 	Policy *Policy `protobuf:"bytes,6,opt,name=policy,proto3" json:"policy,omitempty"`
-	// Of one seat, in any currency.
+	// The price of one seat, in any currency. 0 means that no costs are computed.
 	Price         float64 `protobuf:"fixed64,7,opt,name=price,proto3" json:"price,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1401,23 +1481,30 @@ func (x *PlanRequest) GetPrice() float64 {
 	return 0
 }
 
-// PlanOutcome is what the demand comes to with one number of seats.
+// PlanOutcome is the result of serving the recorded demand with one seat count.
 type PlanOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Seats int32                  `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
-	// Requests that found no seat when they first asked.
-	Refused        uint32  `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The seat count.
+	Seats int32 `protobuf:"varint,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	// The number of requests that found no free seat on their first attempt.
+	Refused uint32 `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"`
+	// `refused` as a percentage of all requests.
 	RefusedPercent float64 `protobuf:"fixed64,3,opt,name=refused_percent,json=refusedPercent,proto3" json:"refused_percent,omitempty"`
-	// Those of refused that never got one.
-	GaveUp        uint32 `protobuf:"varint,4,opt,name=gave_up,json=gaveUp,proto3" json:"gave_up,omitempty"`
+	// The number of refused requests that never got a seat.
+	GaveUp uint32 `protobuf:"varint,4,opt,name=gave_up,json=gaveUp,proto3" json:"gave_up,omitempty"`
+	// The number of distinct users who had a request refused.
 	PeopleRefused uint32 `protobuf:"varint,5,opt,name=people_refused,json=peopleRefused,proto3" json:"people_refused,omitempty"`
-	// Requests that met an exclusion or a cap; they are not in refused.
-	RefusedByPolicy uint32  `protobuf:"varint,6,opt,name=refused_by_policy,json=refusedByPolicy,proto3" json:"refused_by_policy,omitempty"`
-	HoursWaited     float64 `protobuf:"fixed64,7,opt,name=hours_waited,json=hoursWaited,proto3" json:"hours_waited,omitempty"`
+	// The number of requests that an exclusion or a cap refused. They are not included in `refused`.
+	RefusedByPolicy uint32 `protobuf:"varint,6,opt,name=refused_by_policy,json=refusedByPolicy,proto3" json:"refused_by_policy,omitempty"`
+	// The total time that requests waited for a seat, in hours.
+	HoursWaited float64 `protobuf:"fixed64,7,opt,name=hours_waited,json=hoursWaited,proto3" json:"hours_waited,omitempty"`
+	// The total time that seats were unused, in seat-hours.
 	SeatHoursUnused float64 `protobuf:"fixed64,8,opt,name=seat_hours_unused,json=seatHoursUnused,proto3" json:"seat_hours_unused,omitempty"`
-	Peak            int32   `protobuf:"varint,9,opt,name=peak,proto3" json:"peak,omitempty"`
-	Cost            float64 `protobuf:"fixed64,10,opt,name=cost,proto3" json:"cost,omitempty"`
-	// Compared with the licensed count.
+	// The highest number of seats in use at once.
+	Peak int32 `protobuf:"varint,9,opt,name=peak,proto3" json:"peak,omitempty"`
+	// The seat count multiplied by the request's `price`.
+	Cost float64 `protobuf:"fixed64,10,opt,name=cost,proto3" json:"cost,omitempty"`
+	// The difference between `cost` and the cost of the licensed count.
 	CostChange    float64 `protobuf:"fixed64,11,opt,name=cost_change,json=costChange,proto3" json:"cost_change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1530,27 +1617,33 @@ func (x *PlanOutcome) GetCostChange() float64 {
 	return 0
 }
 
+// PlanResponse is the response from `History.Plan`.
 type PlanResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// While it is false, only replayed is set: how many counts are finished.
-	Done     bool   `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	// True if the plan is complete. While it is false, only `replayed` is set.
+	Done bool `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
+	// The number of seat counts that have been simulated so far.
 	Replayed uint32 `protobuf:"varint,2,opt,name=replayed,proto3" json:"replayed,omitempty"`
-	// The part of the span that has records, RFC 3339.
+	// The start of the part of the time range that has records (RFC 3339).
 	From string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
-	// A request and its retries count once.
+	// The end of the part of the time range that has records (RFC 3339).
+	To string `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`
+	// The number of recorded requests. A request and its retries count once.
 	Requests uint32 `protobuf:"varint,5,opt,name=requests,proto3" json:"requests,omitempty"`
-	People   uint32 `protobuf:"varint,6,opt,name=people,proto3" json:"people,omitempty"`
-	Licensed int32  `protobuf:"varint,7,opt,name=licensed,proto3" json:"licensed,omitempty"`
-	// The smallest count that refuses under 1 % of the requests; 0: none does.
+	// The number of distinct users who made requests.
+	People uint32 `protobuf:"varint,6,opt,name=people,proto3" json:"people,omitempty"`
+	// The number of seats that are licensed now.
+	Licensed int32 `protobuf:"varint,7,opt,name=licensed,proto3" json:"licensed,omitempty"`
+	// The smallest seat count that refuses less than 1% of the requests. 0 if there is no such count.
 	Recommended int32 `protobuf:"varint,8,opt,name=recommended,proto3" json:"recommended,omitempty"`
-	// The refusals and waits that really happened.
+	// The refusals and waits that actually happened.
 	Recorded *PlanOutcome `protobuf:"bytes,9,opt,name=recorded,proto3" json:"recorded,omitempty"`
-	// The counts asked for and the recommended one, lowest first.
+	// The results for the requested seat counts and the recommended one, in ascending order.
 	Outcomes []*PlanOutcome `protobuf:"bytes,10,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
-	// What limits the answer, in sentences.
-	Notes         []string `protobuf:"bytes,11,rep,name=notes,proto3" json:"notes,omitempty"`
-	Truncated     bool     `protobuf:"varint,12,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// Messages that describe limitations of the result.
+	Notes []string `protobuf:"bytes,11,rep,name=notes,proto3" json:"notes,omitempty"`
+	// True if this node's history may lack records from the time range.
+	Truncated     bool `protobuf:"varint,12,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

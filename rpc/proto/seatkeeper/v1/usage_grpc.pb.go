@@ -30,20 +30,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// History tells what was denied and what usage comes to. Each node answers from the
-// files it keeps itself: nodes that applied the same entries answer the same. A node that
-// was behind and got a snapshot lacks what happened meanwhile, and says so (truncated).
+// History reports on past usage and denials. Each node responds from its own history files, and nodes that have applied
+// the same log entries give the same results. A node that caught up from a snapshot has a gap in its history, and sets
+// `truncated` in its responses.
 type HistoryClient interface {
-	// Denials lists refused requests.
+	// Denials lists refused requests for seats.
 	Denials(ctx context.Context, in *DenialsRequest, opts ...grpc.CallOption) (*DenialsResponse, error)
-	// UsageSums adds usage up: what ended in the span, and what goes on.
+	// UsageSums sums up usage in a time range, including leases that are still active.
 	UsageSums(ctx context.Context, in *UsageSumsRequest, opts ...grpc.CallOption) (*UsageSumsResponse, error)
-	// Concurrency tells how many seats were in use over time.
+	// Concurrency returns the number of seats in use over time.
 	Concurrency(ctx context.Context, in *ConcurrencyRequest, opts ...grpc.CallOption) (*ConcurrencyResponse, error)
-	// Heatmap folds the use of a span into the hours of a week.
+	// Heatmap aggregates usage and denials by hour of the week.
 	Heatmap(ctx context.Context, in *HeatmapRequest, opts ...grpc.CallOption) (*HeatmapResponse, error)
-	// Plan replays the recorded demand for a feature with other numbers of seats. It answers within
-	// about a second; until the answer is done, send the same request to the same node again.
+	// Plan simulates the recorded demand for a feature with different seat counts. Each call returns within about a
+	// second. Repeat the same request to the same node until `done` is true.
 	Plan(ctx context.Context, in *PlanRequest, opts ...grpc.CallOption) (*PlanResponse, error)
 }
 
@@ -109,20 +109,20 @@ func (c *historyClient) Plan(ctx context.Context, in *PlanRequest, opts ...grpc.
 // All implementations must embed UnimplementedHistoryServer
 // for forward compatibility.
 //
-// History tells what was denied and what usage comes to. Each node answers from the
-// files it keeps itself: nodes that applied the same entries answer the same. A node that
-// was behind and got a snapshot lacks what happened meanwhile, and says so (truncated).
+// History reports on past usage and denials. Each node responds from its own history files, and nodes that have applied
+// the same log entries give the same results. A node that caught up from a snapshot has a gap in its history, and sets
+// `truncated` in its responses.
 type HistoryServer interface {
-	// Denials lists refused requests.
+	// Denials lists refused requests for seats.
 	Denials(context.Context, *DenialsRequest) (*DenialsResponse, error)
-	// UsageSums adds usage up: what ended in the span, and what goes on.
+	// UsageSums sums up usage in a time range, including leases that are still active.
 	UsageSums(context.Context, *UsageSumsRequest) (*UsageSumsResponse, error)
-	// Concurrency tells how many seats were in use over time.
+	// Concurrency returns the number of seats in use over time.
 	Concurrency(context.Context, *ConcurrencyRequest) (*ConcurrencyResponse, error)
-	// Heatmap folds the use of a span into the hours of a week.
+	// Heatmap aggregates usage and denials by hour of the week.
 	Heatmap(context.Context, *HeatmapRequest) (*HeatmapResponse, error)
-	// Plan replays the recorded demand for a feature with other numbers of seats. It answers within
-	// about a second; until the answer is done, send the same request to the same node again.
+	// Plan simulates the recorded demand for a feature with different seat counts. Each call returns within about a
+	// second. Repeat the same request to the same node until `done` is true.
 	Plan(context.Context, *PlanRequest) (*PlanResponse, error)
 	mustEmbedUnimplementedHistoryServer()
 }

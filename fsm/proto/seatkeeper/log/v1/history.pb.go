@@ -21,11 +21,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// HistoryRecord is one record of a node's history of usage and denials: files of these,
-// each after its length as a varint and its CRC-32C.
+// HistoryRecord is one record in a node's usage and denial history. In a history file, each record is preceded
+// by its length (a varint) and its CRC-32C.
 type HistoryRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Log index of the entry it is of, and its place among the entry's events.
+	// The index of the log entry that produced the event, and the event's position within that entry.
 	Index uint64 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Place uint32 `protobuf:"varint,2,opt,name=place,proto3" json:"place,omitempty"`
 	// Calendar date of the event, Unix milliseconds.
@@ -172,7 +172,7 @@ type HistoryRecord_Served struct {
 }
 
 type HistoryRecord_Mark struct {
-	// The node applied all entries up to index.
+	// A checkpoint: the node has applied all entries up to index.
 	Mark bool `protobuf:"varint,7,opt,name=mark,proto3,oneof"`
 }
 
@@ -182,7 +182,7 @@ type HistoryRecord_Gap struct {
 }
 
 type HistoryRecord_Wait struct {
-	// A place in the queue has ended; without a reason it was served.
+	// A waiter left the queue. An empty reason means that it got its seats.
 	Wait *HistoryDenial `protobuf:"bytes,9,opt,name=wait,proto3,oneof"`
 }
 
@@ -198,7 +198,7 @@ func (*HistoryRecord_Gap) isHistoryRecord_Kind() {}
 
 func (*HistoryRecord_Wait) isHistoryRecord_Kind() {}
 
-// HistoryUsage is an ended lease.
+// HistoryUsage is a lease that has ended.
 type HistoryUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         uint64                 `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`
@@ -339,7 +339,7 @@ func (x *HistoryUsage) GetCharge() uint32 {
 	return 0
 }
 
-// HistoryDenial is a refused request.
+// HistoryDenial is a denied request.
 type HistoryDenial struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Tenant    string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -352,7 +352,7 @@ type HistoryDenial struct {
 	Reason    string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	Final     bool                   `protobuf:"varint,9,opt,name=final,proto3" json:"final,omitempty"`
 	At        int64                  `protobuf:"varint,10,opt,name=at,proto3" json:"at,omitempty"`
-	// Of a wait: the date on which it began.
+	// For a queue wait, the date on which the wait began.
 	StartDate     int64 `protobuf:"varint,11,opt,name=start_date,json=startDate,proto3" json:"start_date,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -465,7 +465,7 @@ func (x *HistoryDenial) GetStartDate() int64 {
 	return 0
 }
 
-// HistoryServed says that an earlier denial's asker got the seat after all.
+// HistoryServed records that the requester of an earlier denial later got the seat.
 type HistoryServed struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`

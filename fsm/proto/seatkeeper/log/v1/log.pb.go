@@ -4,8 +4,8 @@
 // 	protoc        (unknown)
 // source: seatkeeper/log/v1/log.proto
 
-// What stands in the replicated log and in snapshots. A released field never
-// changes its meaning or number; fsm/testdata keeps every released form.
+// These messages are stored in the replicated log and in snapshots. A released field must never change its
+// meaning or number. fsm/testdata keeps samples of every released format.
 
 package logv1
 
@@ -24,12 +24,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Entry is one raft log entry: either the start of an epoch or a batch of commands.
+// Entry is one Raft log entry: either the start of an epoch or a batch of commands.
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Index of the Lead entry of the epoch that proposes this. 0 in a Lead entry.
+	// The index of the Lead entry that started the proposer's epoch. It is 0 in a Lead entry.
 	Epoch uint64 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Cluster time at which it was proposed, in nanoseconds.
+	// The cluster time at which the entry was proposed, in nanoseconds.
 	Stamp int64 `protobuf:"varint,2,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	// The proposer's wall clock, in Unix milliseconds.
 	Calendar      int64      `protobuf:"varint,3,opt,name=calendar,proto3" json:"calendar,omitempty"`
@@ -104,12 +104,13 @@ func (x *Entry) GetCommands() []*Command {
 	return nil
 }
 
-// Lead starts an epoch: barrier, clock base and redirect address in one.
+// Lead starts an epoch. It acts as a barrier against entries from earlier leaders, sets the base of the new
+// leader's clock, and gives the address to which clients are redirected.
 type Lead struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Node       string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	ApiAddress string                 `protobuf:"bytes,2,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
-	// Becomes the cluster's id if it has none yet.
+	// Becomes the cluster's ID if it has none yet.
 	ClusterId     string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Version       string `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -671,12 +672,12 @@ type Command_RenewAt struct {
 }
 
 type Command_InstallLicenceV2 struct {
-	// A licence that uses what log version 2 brought: see Entitlement.
+	// Installs a license that uses a field added in log version 2; see Entitlement.
 	InstallLicenceV2 *InstallLicence `protobuf:"bytes,15,opt,name=install_licence_v2,json=installLicenceV2,proto3,oneof"`
 }
 
 type Command_InstallLicenceV3 struct {
-	// A licence that names its customer.
+	// Installs a license that names its customer.
 	InstallLicenceV3 *InstallLicence `protobuf:"bytes,16,opt,name=install_licence_v3,json=installLicenceV3,proto3,oneof"`
 }
 
@@ -741,8 +742,8 @@ type Command_RevokeToken struct {
 }
 
 type Command_InstallLicenceBy struct {
-	// As the kinds without _by, for commands that say who asked.
-	// They also carry licences and policies that use anything else of log version 4.
+	// The _by kinds are like the kinds without that suffix, but also record who made the request. They are also
+	// used for licenses and policies that need any other feature of log version 4.
 	InstallLicenceBy *InstallLicence `protobuf:"bytes,102,opt,name=install_licence_by,json=installLicenceBy,proto3,oneof"`
 }
 
@@ -763,7 +764,7 @@ type Command_SetNote struct {
 }
 
 type Command_InstallLicenceV5 struct {
-	// A license with terms that log version 5 added: see Terms.
+	// Installs a license that uses terms added in log version 5; see Terms.
 	InstallLicenceV5 *InstallLicence `protobuf:"bytes,150,opt,name=install_licence_v5,json=installLicenceV5,proto3,oneof"`
 }
 
@@ -1293,11 +1294,11 @@ func (x *Renew) GetIdle() int64 {
 	return 0
 }
 
-// RenewMany is the heartbeat of many sessions.
+// RenewMany renews many sessions in one command.
 type RenewMany struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 40 bytes for each: id (16), digest (16), incarnation (8, big endian). One field and
-	// not a message each: a million of them go through here in a second.
+	// 40 bytes per session: ID (16), digest (16) and incarnation (8, big endian). The sessions are packed into
+	// one field instead of separate messages, because a node may process a million of them per second.
 	Sessions      []byte `protobuf:"bytes,1,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1340,10 +1341,10 @@ func (x *RenewMany) GetSessions() []byte {
 	return nil
 }
 
-// RenewAt is a RenewMany whose sessions the leader had found.
+// RenewAt is a compact RenewMany that identifies sessions by their slots, which the leader has looked up.
 type RenewAt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// For each: slot (4, big endian), mark (8, big endian), incarnation (varint).
+	// For each session: slot (4 bytes, big endian), mark (8 bytes, big endian) and incarnation (varint).
 	Sessions      []byte `protobuf:"bytes,1,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1614,7 +1615,7 @@ type InstallLicence struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Licence *Licence               `protobuf:"bytes,1,opt,name=licence,proto3" json:"licence,omitempty"`
 	Replace bool                   `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
-	// For the audit log only, from log version 4 on.
+	// Who made the request, for the audit log. Added in log version 4.
 	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1676,7 +1677,7 @@ type RemoveLicence struct {
 	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Id     string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Vendor string                 `protobuf:"bytes,3,opt,name=vendor,proto3" json:"vendor,omitempty"`
-	// For the audit log only, from log version 4 on.
+	// Who made the request, for the audit log. Added in log version 4.
 	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1747,7 +1748,7 @@ type Borrow struct {
 	Principal  *Principal             `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"`
 	InstanceId string                 `protobuf:"bytes,4,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	Item       *Item                  `protobuf:"bytes,5,opt,name=item,proto3" json:"item,omitempty"`
-	// In nanoseconds.
+	// The borrow period, in nanoseconds.
 	Term          int64 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	Ephemeral     bool  `protobuf:"varint,7,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1997,7 +1998,7 @@ func (x *RevokeBorrow) GetBy() string {
 	return ""
 }
 
-// RotateBorrowKey has the private half of a key: the log is as secret as the key.
+// RotateBorrowKey contains a private key, so the log must be protected like the key itself.
 type RotateBorrowKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kid           string                 `protobuf:"bytes,1,opt,name=kid,proto3" json:"kid,omitempty"`
@@ -2080,7 +2081,7 @@ type Note struct {
 	Key    string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Text   string                 `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Author string                 `protobuf:"bytes,4,opt,name=author,proto3" json:"author,omitempty"`
-	// In a command for how long it is kept, in a snapshot until when.
+	// In a command, how long to keep the note. In a snapshot, the cluster time at which the note expires.
 	Time          int64 `protobuf:"varint,5,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2151,7 +2152,7 @@ func (x *Note) GetTime() int64 {
 	return 0
 }
 
-// ClusterKey is the private half of the key that licences are bound to.
+// ClusterKey holds the private seed of the cluster key, to which licenses can be bound.
 type ClusterKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seed          []byte                 `protobuf:"bytes,1,opt,name=seed,proto3" json:"seed,omitempty"`
@@ -2234,7 +2235,7 @@ func (*Fence) Descriptor() ([]byte, []int) {
 
 type Tick struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The date on which the clocks of a majority agree; 0: nobody asked.
+	// The date on which the clocks of a quorum of nodes agree, or 0 if the leader did not ask them.
 	Agreed        int64 `protobuf:"varint,1,opt,name=agreed,proto3" json:"agreed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2277,7 +2278,7 @@ func (x *Tick) GetAgreed() int64 {
 	return 0
 }
 
-// RestorePart stages a piece of a backup; a piece at offset 0 begins anew.
+// RestorePart stages one chunk of a backup. A chunk at offset 0 discards any chunks staged before.
 type RestorePart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sum           []byte                 `protobuf:"bytes,1,opt,name=sum,proto3" json:"sum,omitempty"`
@@ -2338,7 +2339,7 @@ func (x *RestorePart) GetData() []byte {
 	return nil
 }
 
-// Restore replaces the state by the staged backup and begins an epoch.
+// Restore replaces the state with the staged backup and starts a new epoch.
 type Restore struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sum           []byte                 `protobuf:"bytes,1,opt,name=sum,proto3" json:"sum,omitempty"`
@@ -2432,7 +2433,7 @@ type Licence struct {
 	Issued       int64                  `protobuf:"varint,5,opt,name=issued,proto3" json:"issued,omitempty"`
 	Entitlements []*Entitlement         `protobuf:"bytes,6,rep,name=entitlements,proto3" json:"entitlements,omitempty"`
 	Text         []byte                 `protobuf:"bytes,7,opt,name=text,proto3" json:"text,omitempty"`
-	// From log version 3 on; among the commands only in install_licence_v3.
+	// Added in log version 3. The older kinds install_licence and install_licence_v2 never carry it.
 	Customer      string `protobuf:"bytes,8,opt,name=customer,proto3" json:"customer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2536,7 +2537,7 @@ type Entitlement struct {
 	Grace            int64                  `protobuf:"varint,8,opt,name=grace,proto3" json:"grace,omitempty"`
 	ShareBy          uint32                 `protobuf:"varint,9,opt,name=share_by,json=shareBy,proto3" json:"share_by,omitempty"`
 	ShareMaxSessions int64                  `protobuf:"varint,10,opt,name=share_max_sessions,json=shareMaxSessions,proto3" json:"share_max_sessions,omitempty"`
-	// Log version 2.
+	// Added in log version 2.
 	ShareTotal int64        `protobuf:"varint,11,opt,name=share_total,json=shareTotal,proto3" json:"share_total,omitempty"`
 	Terms      *Terms       `protobuf:"bytes,40,opt,name=terms,proto3" json:"terms,omitempty"`
 	Overdraft  int64        `protobuf:"varint,41,opt,name=overdraft,proto3" json:"overdraft,omitempty"`
@@ -2546,7 +2547,7 @@ type Entitlement struct {
 	Zone       int64        `protobuf:"varint,45,opt,name=zone,proto3" json:"zone,omitempty"`
 	Suite      bool         `protobuf:"varint,46,opt,name=suite,proto3" json:"suite,omitempty"`
 	Components []*Component `protobuf:"bytes,47,rep,name=components,proto3" json:"components,omitempty"`
-	// Log version 4.
+	// Added in log version 4.
 	Attributes    []string `protobuf:"bytes,48,rep,name=attributes,proto3" json:"attributes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2722,7 +2723,7 @@ func (x *Entitlement) GetAttributes() []string {
 	return nil
 }
 
-// Terms are what a licence says of a feature beyond how many seats there are.
+// Terms holds the conditions that a license sets for a feature, apart from the seat count.
 type Terms struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Uncounted   bool                   `protobuf:"varint,1,opt,name=uncounted,proto3" json:"uncounted,omitempty"`
@@ -2732,9 +2733,9 @@ type Terms struct {
 	MinCheckout int64                  `protobuf:"varint,5,opt,name=min_checkout,json=minCheckout,proto3" json:"min_checkout,omitempty"`
 	Variant     string                 `protobuf:"bytes,6,opt,name=variant,proto3" json:"variant,omitempty"`
 	Draw        *Draw                  `protobuf:"bytes,7,opt,name=draw,proto3" json:"draw,omitempty"`
-	// The seats of a suite.
+	// Set if the seats belong to a suite.
 	Suite bool `protobuf:"varint,8,opt,name=suite,proto3" json:"suite,omitempty"`
-	// From log version 5 on.
+	// This field and the next were added in log version 5.
 	MaxLeaseTime    int64 `protobuf:"varint,9,opt,name=max_lease_time,json=maxLeaseTime,proto3" json:"max_lease_time,omitempty"`
 	NoBorrowReclaim bool  `protobuf:"varint,10,opt,name=no_borrow_reclaim,json=noBorrowReclaim,proto3" json:"no_borrow_reclaim,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -2841,7 +2842,7 @@ func (x *Terms) GetNoBorrowReclaim() bool {
 	return false
 }
 
-// Draw says which other pool pays for a seat.
+// Draw names the license token pool or suite that each seat also uses.
 type Draw struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Of            string                 `protobuf:"bytes,1,opt,name=of,proto3" json:"of,omitempty"`
@@ -2979,12 +2980,12 @@ func (x *Component) GetCount() int64 {
 	return 0
 }
 
-// ApplyPolicy puts a policy in the place of the tenant's.
+// ApplyPolicy replaces a tenant's policy.
 type ApplyPolicy struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Policy   *Policy                `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	Expected uint64                 `protobuf:"varint,2,opt,name=expected,proto3" json:"expected,omitempty"`
-	// For the audit log only, from log version 4 on.
+	// Who made the request, for the audit log. Added in log version 4.
 	By            string `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3041,7 +3042,7 @@ func (x *ApplyPolicy) GetBy() string {
 	return ""
 }
 
-// Policy is the rules of one tenant about who may use how much.
+// Policy holds a tenant's rules about who may use how many seats.
 type Policy struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Tenant   string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -3049,7 +3050,7 @@ type Policy struct {
 	FoldCase bool                   `protobuf:"varint,3,opt,name=fold_case,json=foldCase,proto3" json:"fold_case,omitempty"`
 	Groups   []*PolicyGroup         `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	Rules    []*PolicyRule          `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
-	// Log version 4.
+	// Added in log version 4.
 	FoldCaseOf    []string `protobuf:"bytes,6,rep,name=fold_case_of,json=foldCaseOf,proto3" json:"fold_case_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3133,7 +3134,7 @@ type PolicyGroup struct {
 	Hosts    bool                   `protobuf:"varint,2,opt,name=hosts,proto3" json:"hosts,omitempty"`
 	Members  []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	Priority int64                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
-	// Log version 4.
+	// Added in log version 4.
 	Vendor        string `protobuf:"bytes,5,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3204,7 +3205,7 @@ func (x *PolicyGroup) GetVendor() string {
 	return ""
 }
 
-// PolicyRule is one rule; kind and who_type are the numbers of lease.RuleKind and
+// PolicyRule is one rule of a policy. kind and who_type are the numeric values of lease.RuleKind and
 // lease.SubjectType, which never change.
 type PolicyRule struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -3215,7 +3216,7 @@ type PolicyRule struct {
 	Seats   int64                  `protobuf:"varint,5,opt,name=seats,proto3" json:"seats,omitempty"`
 	Time    int64                  `protobuf:"varint,6,opt,name=time,proto3" json:"time,omitempty"`
 	Grace   int64                  `protobuf:"varint,7,opt,name=grace,proto3" json:"grace,omitempty"`
-	// Log version 4.
+	// This field and the next were added in log version 4.
 	Vendor        string `protobuf:"bytes,8,opt,name=vendor,proto3" json:"vendor,omitempty"`
 	Per           uint32 `protobuf:"varint,9,opt,name=per,proto3" json:"per,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3315,7 +3316,7 @@ func (x *PolicyRule) GetPer() uint32 {
 	return 0
 }
 
-// Leave gives up a place in the queue.
+// Leave removes a session's request from the wait queue.
 type Leave struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *SessionRef            `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -3674,7 +3675,7 @@ type CreateToken struct {
 	Token *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	First bool                   `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
 	By    string                 `protobuf:"bytes,3,opt,name=by,proto3" json:"by,omitempty"`
-	// In the place of lost ones: an admin's, whatever there is.
+	// Creates an admin token to replace lost ones, regardless of which tokens exist.
 	ResetAdmin    bool `protobuf:"varint,190,opt,name=reset_admin,json=resetAdmin,proto3" json:"reset_admin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3790,7 +3791,7 @@ func (x *RevokeToken) GetBy() string {
 	return ""
 }
 
-// Token is what is kept of an access token; role is the number of access.Role.
+// Token is the stored form of an access token. role is the numeric value of access.Role.
 type Token struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3891,12 +3892,12 @@ func (x *Token) GetExpires() int64 {
 	return 0
 }
 
-// RaiseVersion says that from here on the log may hold what this version of it knows. It
-// is proposed when every member has said that it understands that version.
+// RaiseVersion allows later entries to use the features of a higher log version. The leader proposes it once
+// every member has confirmed that it supports that version.
 type RaiseVersion struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
-	// What was said, for the audit trail.
+	// The version that each member reported, for the audit log.
 	Told          []*ToldVersion `protobuf:"bytes,2,rep,name=told,proto3" json:"told,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4006,7 +4007,7 @@ func (x *ToldVersion) GetBuild() string {
 	return ""
 }
 
-// CancelWaiter removes a request from the queue for an operator.
+// CancelWaiter removes a request from the wait queue on behalf of an operator.
 type CancelWaiter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -4067,7 +4068,7 @@ func (x *CancelWaiter) GetBy() string {
 	return ""
 }
 
-// LiftFence ends the fence after a restore early.
+// LiftFence ends a fence early. A fence blocks checkouts for a while after a restore.
 type LiftFence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`

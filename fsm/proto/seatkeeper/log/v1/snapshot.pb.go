@@ -21,11 +21,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SnapshotRecord is one record of a snapshot: a stream of these, each after its length
-// as a varint, behind an eight-byte magic and before a closing checksum. Order: header,
-// licences, policies, notes, pools (each before its seats), sessions, charges, leases, pins, keys
-// of borrowing (the one that signs last), overdrawn seats, draws, access tokens, staged pieces of a
-// backup that is being restored, end.
+// SnapshotRecord is one record of a snapshot. A snapshot consists of an eight-byte magic string, a sequence of
+// records that are each preceded by their length (a varint), and a checksum.
+//
+// The records appear in this order: header, cluster key, licenses, policies, notes, pools (each followed by its
+// seats), sessions, share groups, leases, pins, borrow keys (the current signing key last), overdrawn seats, draws,
+// queue entries, bookings, fences, access tokens, staged chunks of a backup being restored, and the end record.
 type SnapshotRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -450,13 +451,12 @@ type SnapshotHeader struct {
 	Grants          uint64                 `protobuf:"varint,18,opt,name=grants,proto3" json:"grants,omitempty"`
 	Places          uint64                 `protobuf:"varint,60,opt,name=places,proto3" json:"places,omitempty"`
 	Bookings        uint64                 `protobuf:"varint,61,opt,name=bookings,proto3" json:"bookings,omitempty"`
-	// From log version 2 on, as the handles of leases and places.
+	// The counter from which leases and queue entries get their handles. Added in log version 2.
 	Handles uint64 `protobuf:"varint,62,opt,name=handles,proto3" json:"handles,omitempty"`
-	// How often the cluster was recovered from the loss of its majority, and the name of the
-	// last time.
+	// How often the cluster was recovered after losing quorum, and the ID of the most recent recovery.
 	Recoveries uint64 `protobuf:"varint,120,opt,name=recoveries,proto3" json:"recoveries,omitempty"`
 	Lineage    string `protobuf:"bytes,121,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	// From log version 5 on.
+	// This field and the next two were added in log version 5.
 	UnknownSince   int64  `protobuf:"varint,150,opt,name=unknown_since,json=unknownSince,proto3" json:"unknown_since,omitempty"`
 	ServedPriority int64  `protobuf:"zigzag64,151,opt,name=served_priority,json=servedPriority,proto3" json:"served_priority,omitempty"`
 	ServedTicket   uint64 `protobuf:"varint,152,opt,name=served_ticket,json=servedTicket,proto3" json:"served_ticket,omitempty"`
@@ -832,7 +832,7 @@ func (x *PoolRecord) GetTerms() *Terms {
 	return nil
 }
 
-// SeatRecords is a stretch of a pool's seats: three lists of one length.
+// SeatRecords holds a range of a pool's seats as three lists of equal length.
 type SeatRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pool          uint32                 `protobuf:"varint,1,opt,name=pool,proto3" json:"pool,omitempty"`
@@ -974,7 +974,7 @@ type LostRecord struct {
 	Ref     *Ref                   `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
 	Feature string                 `protobuf:"bytes,2,opt,name=feature,proto3" json:"feature,omitempty"`
 	Reason  uint32                 `protobuf:"varint,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// From log version 5 on, for a lease that an operator reclaimed.
+	// count and until are set for a lease that an operator reclaimed. Added in log version 5.
 	Count         int64 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
 	Until         int64 `protobuf:"varint,5,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1483,9 +1483,9 @@ type LeaseRecord struct {
 	Granted int64                  `protobuf:"varint,9,opt,name=granted,proto3" json:"granted,omitempty"`
 	Since   int64                  `protobuf:"varint,10,opt,name=since,proto3" json:"since,omitempty"`
 	Handle  uint32                 `protobuf:"varint,11,opt,name=handle,proto3" json:"handle,omitempty"`
-	// From log version 4 on.
+	// Added in log version 4.
 	RequestedVersion string `protobuf:"bytes,12,opt,name=requested_version,json=requestedVersion,proto3" json:"requested_version,omitempty"`
-	// Of a lease whose profile is not that of its pool.
+	// lifespan and grace are set if the lease's profile differs from its pool's.
 	Lifespan      int64 `protobuf:"varint,50,opt,name=lifespan,proto3" json:"lifespan,omitempty"`
 	Grace         int64 `protobuf:"varint,51,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1620,7 +1620,7 @@ func (x *LeaseRecord) GetGrace() int64 {
 	return 0
 }
 
-// PinRecord is of a lease whose end is fixed.
+// PinRecord describes a lease with a fixed end time, such as a borrowed or lingering lease.
 type PinRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -1697,7 +1697,7 @@ func (x *PinRecord) GetRevoked() bool {
 	return false
 }
 
-// BorrowKeyRecord is a key for tokens; the seed is the private half of the one that signs.
+// BorrowKeyRecord is a key for borrow tokens. Only the current signing key has a seed, which is its private key.
 type BorrowKeyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kid           string                 `protobuf:"bytes,1,opt,name=kid,proto3" json:"kid,omitempty"`
@@ -1774,7 +1774,7 @@ func (x *BorrowKeyRecord) GetLast() int64 {
 	return 0
 }
 
-// OverdrawnRecord is of seats that were taken from a borrower at once.
+// OverdrawnRecord describes borrowed seats that an operator reclaimed while the borrower may still be using them.
 type OverdrawnRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ref           *Ref                   `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
@@ -1883,7 +1883,7 @@ func (x *OverdrawnRecord) GetBy() string {
 	return ""
 }
 
-// DrawRecord is what charges of one pool take from another: tokens, or a suite's seat.
+// DrawRecord lists the license tokens or suite seats that the leases of one pool take from another pool.
 type DrawRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -2005,7 +2005,7 @@ func (x *RefusedRecord) GetRefusal() *Refusal {
 	return nil
 }
 
-// PlaceRecord is a place in the queue.
+// PlaceRecord is an entry in the wait queue.
 type PlaceRecord struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Slot       uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -2024,7 +2024,7 @@ type PlaceRecord struct {
 	Handle     uint32                 `protobuf:"varint,14,opt,name=handle,proto3" json:"handle,omitempty"`
 	Books      string                 `protobuf:"bytes,15,opt,name=books,proto3" json:"books,omitempty"`
 	By         string                 `protobuf:"bytes,16,opt,name=by,proto3" json:"by,omitempty"`
-	// From log version 5 on.
+	// This field and the next were added in log version 5.
 	Cap           uint32 `protobuf:"varint,17,opt,name=cap,proto3" json:"cap,omitempty"`
 	Cancelled     bool   `protobuf:"varint,18,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2187,7 +2187,7 @@ func (x *PlaceRecord) GetCancelled() bool {
 	return false
 }
 
-// StirredRecord names the pools whose line is to be looked at with the next command.
+// StirredRecord lists the pools whose wait queues the next command must serve.
 type StirredRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Pools         []uint32               `protobuf:"varint,1,rep,packed,name=pools,proto3" json:"pools,omitempty"`
@@ -2353,7 +2353,7 @@ type BookedLineRecord struct {
 	Item  *Item                  `protobuf:"bytes,1,opt,name=item,proto3" json:"item,omitempty"`
 	Pool  uint32                 `protobuf:"varint,2,opt,name=pool,proto3" json:"pool,omitempty"`
 	Used  int64                  `protobuf:"varint,3,opt,name=used,proto3" json:"used,omitempty"`
-	// The pool that keeps the tokens it costs; 0: it costs none.
+	// The pool in which the item's license tokens are booked, or 0 if the item costs no tokens.
 	Payer         uint32 `protobuf:"varint,180,opt,name=payer,proto3" json:"payer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2417,7 +2417,7 @@ func (x *BookedLineRecord) GetPayer() uint32 {
 	return 0
 }
 
-// BookedLeaseRecord says which seats of a lease are those of a booking.
+// BookedLeaseRecord records which seats of a lease come from a booking.
 type BookedLeaseRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
@@ -2494,7 +2494,7 @@ func (x *BookedLeaseRecord) GetSeats() uint32 {
 	return 0
 }
 
-// FenceRecord is the fence of one feature after a restore.
+// FenceRecord is the fence that blocks checkouts of one feature after a restore.
 type FenceRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -2573,7 +2573,7 @@ func (x *FenceRecord) GetBy() string {
 
 type SnapshotEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Records before this one.
+	// The number of records before this one.
 	Records       uint64 `protobuf:"varint,1,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
