@@ -123,7 +123,7 @@ func TestAnImportedFileCountsAsItsLinesDo(t *testing.T) {
 	}
 	again := importSample(t).Documents[0].Licence
 	again.ID = "another"
-	if r := b.Apply(9, lease.InstallLicence{Licence: again}); r.Refusal == nil || !strings.Contains(r.Refusal.Message, "already counted") {
+	if r := b.Apply(9, lease.InstallLicence{Licence: again}); r.Refusal == nil || !strings.Contains(r.Refusal.Message, "already used") {
 		t.Errorf("the same lines count twice: %+v", r.Refusal)
 	}
 }
