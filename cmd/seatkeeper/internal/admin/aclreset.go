@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// resetAdmin makes an admin's token in the place of lost ones.
+// resetAdmin creates a new admin token after the existing ones have been lost.
 func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
 	if dir == "" && a.Cfg.File != "" {
 		dir = a.Cfg.DataDir
@@ -24,7 +24,7 @@ func resetAdmin(a *cli.App, cmd *cobra.Command, dir, description string) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(path) // the server has used it up, or it is of no use
+	defer os.Remove(path) // on success, the server has already deleted it
 	c, err := a.Dial(0)
 	if err != nil {
 		return err

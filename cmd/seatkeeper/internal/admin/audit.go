@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
 
-// auditVerdict is what audit verify says of one file.
+// auditVerdict is the result of "audit verify" for one file.
 type auditVerdict struct {
 	File    string `json:"file"`
 	Lines   int    `json:"lines"`
@@ -57,14 +57,14 @@ cut off at the end either, if it was noted before.`,
 
 func short(hash string) string { return hash[:min(12, len(hash))] }
 
-// verifyAudits checks files each by itself and against each other. It keeps a sum of each
-// entry, not the entries.
+// verifyAudits verifies each file and compares the files with each other. It keeps only a hash of each entry in
+// memory.
 func verifyAudits(names []string) ([]auditVerdict, error) {
-	type told struct {
+	type seenEntry struct {
 		sum  [sha256.Size]byte
 		file string
 	}
-	entries := map[uint64]told{}
+	entries := map[uint64]seenEntry{}
 	var out []auditVerdict
 	for _, name := range names {
 		f, err := os.Open(name)
@@ -76,7 +76,7 @@ func verifyAudits(names []string) ([]auditVerdict, error) {
 			if before, known := entries[index]; known && before.sum != sum {
 				return fmt.Errorf("entry %d is told otherwise in %s", index, before.file)
 			}
-			entries[index] = told{sum, name}
+			entries[index] = seenEntry{sum, name}
 			return nil
 		})
 		f.Close()

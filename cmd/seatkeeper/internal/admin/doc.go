@@ -1,3 +1,3 @@
-// Package admin has the commands of those who look after a cluster: who holds what, licences,
-// policies, tenants, tokens, members, backups, certificates.
+// Package admin implements the commands for cluster administrators. They manage leases, licenses, policies, tenants,
+// access tokens, members, backups and certificates.
 package admin

@@ -83,7 +83,7 @@ func fenceScope(r *pb.LiftFenceRequest) string {
 	return "all features of all tenants"
 }
 
-// confirmLift always warns. It asks at a terminal, and needs --yes elsewhere.
+// confirmLift prints a warning and asks for confirmation. If stdin is not a terminal, it requires --yes instead.
 func confirmLift(a *cli.App, scope string, yes bool) error {
 	fmt.Fprintf(a.Stderr, "seatkeeper: warning: seats of %s may be in use twice if the fence is lifted, because programs may still hold leases that the cluster has forgotten\n", scope)
 	if yes {

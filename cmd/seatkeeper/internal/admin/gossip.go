@@ -61,7 +61,7 @@ type keyring struct {
 	address string
 }
 
-// call sends a request to the member itself, and notes the keys that it has afterwards.
+// call sends a request directly to the member and records the key IDs in the response.
 func (r *keyring) call(ctx context.Context, a *cli.App, request *pb.GossipKeysRequest) error {
 	link, err := cli.LinkNode(a.Cfg.Client, r.address)
 	if err != nil {
@@ -73,21 +73,22 @@ func (r *keyring) call(ctx context.Context, a *cli.App, request *pb.GossipKeysRe
 	answer, err := pb.NewMembershipClient(link.Cc).GossipKeys(ctx, request)
 	switch {
 	case err != nil && cli.StatusOf(err).Reason == "":
-		return memberIsAway(r.Node, cli.StatusOf(err).Message)
+		return memberUnreachable(r.Node, cli.StatusOf(err).Message)
 	case err != nil:
 		return cli.LinkError(err)
 	case answer.Id != r.Node || len(answer.KeyIds) == 0:
-		return memberIsAway(r.Node, answer.Id+" answers at "+r.address)
+		return memberUnreachable(r.Node, answer.Id+" answers at "+r.address)
 	}
 	r.KeyIDs = answer.KeyIds
 	return nil
 }
 
-func memberIsAway(id, why string) error {
+func memberUnreachable(id, why string) error {
 	return cli.Exitf(cli.ExitUnreachable, "%s does not answer (%s): start or remove it, then give the command again", id, why)
 }
 
-// readKeyrings fails unless every member answers: one that missed a rotation would be shut out.
+// readKeyrings returns the keyring of every member. It fails if any member is unreachable, because a member that
+// missed a rotation would be cut off from gossip.
 func readKeyrings(ctx context.Context, a *cli.App) (rings []*keyring, err error) {
 	c, err := a.Dial(0)
 	if err != nil {
@@ -101,7 +102,7 @@ func readKeyrings(ctx context.Context, a *cli.App) (rings []*keyring, err error)
 	given, _, _ := strings.Cut(a.Cfg.Client.Addr, ",")
 	for _, s := range state.Servers {
 		if s.ApiAddress == "" {
-			return nil, memberIsAway(s.Id, "gossip does not find it")
+			return nil, memberUnreachable(s.Id, "gossip does not find it")
 		}
 		r := &keyring{Node: s.Id, address: cli.WithScheme(given, s.ApiAddress)}
 		if err := r.call(ctx, a, &pb.GossipKeysRequest{}); err != nil {
@@ -120,7 +121,7 @@ func rotateGossipKey(ctx context.Context, a *cli.App) error {
 	key := make([]byte, config.GossipKeyBytes)
 	rand.Read(key)
 	fresh := []string{transport.GossipKeyID(key)}
-	var encrypting []string // several after an interrupted rotation
+	var encrypting []string // nodes may encrypt with different keys after an interrupted rotation
 	for _, r := range rings {
 		encrypting = append(encrypting, r.KeyIDs[0])
 	}

@@ -49,7 +49,7 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// AllLeases turns all pages into one answer.
+// AllLeases fetches all pages of leases and merges them into one response.
 func AllLeases(ctx context.Context, c *cli.Conn, req *pb.LeasesRequest) (*pb.LeasesResponse, error) {
 	all := &pb.LeasesResponse{}
 	for {
@@ -66,7 +66,7 @@ func AllLeases(ctx context.Context, c *cli.Conn, req *pb.LeasesRequest) (*pb.Lea
 	}
 }
 
-// drawEntries draws leases as an operator sees them.
+// drawEntries prints a table of leases with the columns that an operator needs.
 func drawEntries(t *cli.Table, leases []*pb.LeaseEntry) {
 	t.Row("HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "USER", "HOST", "DISPLAY", "STATE", "REMAINING", "SINCE", "LEASE", "TOKEN",
 		"VENDOR", "LICENCE", "ENDS", "VARIANT", "CUSTOMER")
@@ -126,7 +126,7 @@ lingering) until that time has passed. To remove a request that is waiting for s
 	return cmd
 }
 
-// drawKilled says what a kill came to, or would.
+// drawKilled prints the result of a kill or of its dry run.
 func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	drawEntries(t, killed)
 	kept, lingering, longest := 0, 0, uint32(0)
@@ -151,7 +151,7 @@ func drawKilled(t *cli.Table, killed []*pb.LeaseEntry, dryRun bool) {
 	}
 }
 
-// stillShared counts the leases whose seats somebody else keeps in use who is not among them.
+// stillShared counts the killed leases whose seats are shared with a lease that was not killed.
 func stillShared(killed []*pb.LeaseEntry) (n int) {
 	among := map[uint32]uint32{}
 	for _, l := range killed {
@@ -165,18 +165,18 @@ func stillShared(killed []*pb.LeaseEntry) (n int) {
 	return n
 }
 
-// StaysLent says of a lease, before or after a kill, that the kill does not free its seats:
-// who borrowed them may be offline and not know.
+// StaysLent reports whether a kill leaves the lease's seats in use because they are borrowed. The borrower may be
+// offline and unaware of the kill. It works on a lease listed either before or after the kill.
 func StaysLent(l *pb.LeaseEntry) bool {
 	return l.State == lease.Borrowed.String() || l.State == lease.Quarantined.String()
 }
 
-// InUseUntil goes on after the name of a lease of which StaysLent is true.
+// InUseUntil returns a phrase to print after the name of a lease for which StaysLent is true.
 func InUseUntil(l *pb.LeaseEntry) string {
 	return "stays in use until " + cli.LocalTime(l.GetUntil()) + ", for who borrowed it may be offline"
 }
 
-// readKill turns arguments and flags into selectors; without one nothing is killed.
+// readKill fills in the selectors of req from the arguments and flags. At least one selector is required.
 func readKill(req *pb.KillRequest, args []string, handles []uint, ids []string) error {
 	for _, h := range args {
 		n, err := strconv.ParseUint(h, 10, 32)

@@ -79,8 +79,8 @@ func readInput(a *cli.App, name string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// MaxLicenceInput is beyond what the licence package takes, so that its own message
-// is shown for a file that is too large.
+// MaxLicenceInput is larger than the license package's own limit, so that an oversized file gets that package's more
+// specific error.
 const MaxLicenceInput = 64 * license.MaxFileBytes
 
 func licenseSignCommand(a *cli.App) *cobra.Command {
@@ -102,7 +102,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			sign := license.Sign
-			if cmd.Flags().Changed("for") { // an empty variable in a script must not sign for any cluster
+			if cmd.Flags().Changed("for") { // an empty --for, as from an unset shell variable, must not produce an unbound license
 				request, err := readRequest(a, requestFile)
 				if err != nil {
 					return err
@@ -154,7 +154,7 @@ one), else with trusted_keys of the config file. Dates are judged by this host's
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
 			now := lease.CalendarOf(time.Now())
-			// The cluster it is bound to is not known here; the dates are.
+			// This command does not contact a cluster, so it checks the dates but not the cluster binding.
 			if err := license.Check(l, l.Cluster, now); err != nil {
 				return cli.Exitf(cli.ExitError1, "%s: %w", args[0], err)
 			}
@@ -167,7 +167,7 @@ one), else with trusted_keys of the config file. Dates are judged by this host's
 	return cmd
 }
 
-// verifierKeys reads keys given by value or by file.
+// verifierKeys returns the public keys in given. Each item is a key or the name of a file that contains one.
 func verifierKeys(given []string) ([]string, error) {
 	var keys []string
 	for _, k := range given {
@@ -221,7 +221,7 @@ func orAny(cluster string) string {
 	return cluster
 }
 
-// day is the date of an RFC 3339 time.
+// day returns the date part of an RFC 3339 time.
 func day(s string) string {
 	date, _, _ := strings.Cut(s, "T")
 	return date

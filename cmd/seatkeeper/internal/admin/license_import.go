@@ -15,7 +15,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/license"
 )
 
-// importFlags are what a FlexNet file does not say.
+// importFlags holds the flags of "license import". Most supply information that a FlexNet file does not contain.
 type importFlags struct {
 	id, cluster, issued, tz, profile, vendor, out, account string
 	strict                                                 bool
@@ -61,7 +61,7 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 	}
 	options.Policy = &lease.Policy{}
 	for _, name := range f.optionsFiles {
-		src, _, err := readSoundPolicy(a, name, true)
+		src, _, err := readValidPolicy(a, name, true)
 		if err != nil {
 			return err
 		}
@@ -82,7 +82,7 @@ func importLicences(a *cli.App, args []string, f importFlags) error {
 			return err
 		}
 	} else {
-		if err := writeAccount(a, &m, f.account); err != nil {
+		if err := writeImportReport(a, &m, f.account); err != nil {
 			return err
 		}
 		if failure == nil {
@@ -123,8 +123,8 @@ func (f *importFlags) options(tenant string, now time.Time) (o license.ImportOpt
 	return o, nil
 }
 
-// writeAccount says what became of each line.
-func writeAccount(a *cli.App, m *license.Import, file string) error {
+// writeImportReport writes the outcome of each input line to file, or to stderr if file is empty.
+func writeImportReport(a *cli.App, m *license.Import, file string) error {
 	out := a.Stderr
 	if file != "" {
 		w, err := os.Create(file)
@@ -171,7 +171,7 @@ func writeDocuments(a *cli.App, m *license.Import, f importFlags) error {
 	return files.WriteNew(f.out, string(m.Documents[0].Text), 0o644)
 }
 
-// importAnswer is the whole import in the words of JSON.
+// importAnswer is the JSON output of "license import".
 type importAnswer struct {
 	Documents []importDocument        `json:"documents"`
 	Account   []license.LineAccount   `json:"account"`

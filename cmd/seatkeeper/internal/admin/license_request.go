@@ -12,10 +12,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// An upgraded cluster makes its key about a second after its last node is back. A script may ask sooner.
+// An upgraded cluster generates its key about a second after its last node restarts. A script may ask for the key
+// sooner, so "license request" polls for it.
 const (
-	keyPatience = 10 * time.Second
-	keyPoll     = 100 * time.Millisecond
+	keyTimeout = 10 * time.Second
+	keyPoll    = 100 * time.Millisecond
 )
 
 func licenseRequestCommand(a *cli.App) *cobra.Command {
@@ -47,7 +48,7 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 		return nil, err
 	}
 	defer c.Close()
-	for end := time.Now().Add(keyPatience); time.Now().Before(end); time.Sleep(keyPoll) {
+	for end := time.Now().Add(keyTimeout); time.Now().Before(end); time.Sleep(keyPoll) {
 		st, err := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: a.Cfg.Client.Tenant})
 		if err != nil || st.ClusterKey != "" {
 			return st, cli.APIError(err)
@@ -56,7 +57,8 @@ func statusWithKey(ctx context.Context, a *cli.App) (*pb.StatusResponse, error) 
 	return nil, cli.Exitf(cli.ExitError1, "the cluster has no key yet: it makes one when all its nodes are up and upgraded (see seatkeeper status)")
 }
 
-// readRequest reads the file of --for and checks it, so that an error names this file.
+// readRequest reads the license request named by --for. It validates the request here so that an error names this
+// file.
 func readRequest(a *cli.App, name string) ([]byte, error) {
 	if name == "" {
 		return nil, cli.Usagef("--for names no file: give the customer's output of seatkeeper license request")

@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// drawFeatures draws licences with one row per feature.
+// drawFeatures prints a table of licenses with one row per feature.
 func drawFeatures(t *cli.Table, licences []*pb.License) {
 	t.Row("LICENCE", "VENDOR", "FEATURE", "VERSION", "COUNT", "START", "EXPIRY", "STATE", "SERIAL", "LIFESPAN", "GRACE", "SHARE", "TERMS")
 	for _, l := range licences {
@@ -28,10 +28,10 @@ func seatsOf(uncounted bool, count int32) string {
 	return fmt.Sprint(count)
 }
 
-// featureTerms says in short what a licence grants beyond seats and dates.
+// featureTerms summarizes a feature's license terms other than its seat count and dates.
 func featureTerms(f *pb.LicenseFeature) string {
 	var terms []string
-	some := func(is bool, format string, args ...any) {
+	addIf := func(is bool, format string, args ...any) {
 		if is {
 			terms = append(terms, fmt.Sprintf(format, args...))
 		}
@@ -58,51 +58,51 @@ func featureTerms(f *pb.LicenseFeature) string {
 		terms = append(terms, fmt.Sprintf("%d of %s a seat", k.Cost, k.Feature))
 	}
 	line := f.Lineage
-	some(f.GraceDays > 0, "%d days of grace", f.GraceDays)
-	some(f.Overdraft > 0, "overdraft %d", f.Overdraft)
-	some(f.BorrowHours > 0, "borrow %dh", f.BorrowHours)
-	some(f.LingerMs > 0, "linger %s", cli.Millis(f.LingerMs))
-	some(f.IdleFloorMs > 0, "idle floor %s", cli.Millis(f.IdleFloorMs))
-	some(f.MinCheckoutMs > 0, "minimum checkout %s", cli.Millis(f.MinCheckoutMs))
-	some(f.MaxLeaseTimeMs > 0, "maximum lease time %s", cli.Millis(f.MaxLeaseTimeMs))
-	some(f.NoBorrowReclaim, "no reclaim of borrowed seats")
-	some(line.GetTz() != "", "days of UTC%s", line.GetTz())
-	some(line.GetIssued() != "", "issued %s", day(line.GetIssued()))
-	some(len(line.GetSupersedes()) > 0, "supersedes %s", strings.Join(line.GetSupersedes(), " "))
-	some(line.GetVariant() != "", "variant %s", line.GetVariant())
+	addIf(f.GraceDays > 0, "%d days of grace", f.GraceDays)
+	addIf(f.Overdraft > 0, "overdraft %d", f.Overdraft)
+	addIf(f.BorrowHours > 0, "borrow %dh", f.BorrowHours)
+	addIf(f.LingerMs > 0, "linger %s", cli.Millis(f.LingerMs))
+	addIf(f.IdleFloorMs > 0, "idle floor %s", cli.Millis(f.IdleFloorMs))
+	addIf(f.MinCheckoutMs > 0, "minimum checkout %s", cli.Millis(f.MinCheckoutMs))
+	addIf(f.MaxLeaseTimeMs > 0, "maximum lease time %s", cli.Millis(f.MaxLeaseTimeMs))
+	addIf(f.NoBorrowReclaim, "no reclaim of borrowed seats")
+	addIf(line.GetTz() != "", "days of UTC%s", line.GetTz())
+	addIf(line.GetIssued() != "", "issued %s", day(line.GetIssued()))
+	addIf(len(line.GetSupersedes()) > 0, "supersedes %s", strings.Join(line.GetSupersedes(), " "))
+	addIf(line.GetVariant() != "", "variant %s", line.GetVariant())
 	terms = append(terms, line.GetAttributes()...)
 	return strings.Join(terms, ", ")
 }
 
-// poolNotes says in short what few pools have.
+// poolNotes summarizes the uncommon properties of a pool for the NOTES column.
 func poolNotes(p *pb.PoolStatus) string {
 	var notes []string
-	some := func(is bool, format string, args ...any) {
+	addIf := func(is bool, format string, args ...any) {
 		if is {
 			notes = append(notes, fmt.Sprintf(format, args...))
 		}
 	}
-	some(p.OverUse > 0, "%d over", p.OverUse)
-	some(p.HeldBack > 0, "%d held back", p.HeldBack)
-	some(p.InUse > p.Total+p.OverUse && !p.Uncounted, "%d overdraft", p.InUse-p.Total-p.OverUse)
-	some(p.InGrace > 0, "in grace until %s", ExpiryOf(p.GraceEnd, p.Tz))
-	if len(p.Ends) > 0 && p.InGrace == 0 { // the pool's expiry is that of its last line
+	addIf(p.OverUse > 0, "%d over", p.OverUse)
+	addIf(p.HeldBack > 0, "%d held back", p.HeldBack)
+	addIf(p.InUse > p.Total+p.OverUse && !p.Uncounted, "%d overdraft", p.InUse-p.Total-p.OverUse)
+	addIf(p.InGrace > 0, "in grace until %s", ExpiryOf(p.GraceEnd, p.Tz))
+	if len(p.Ends) > 0 && p.InGrace == 0 { // the EXPIRY column shows only the last seats to expire
 		first := p.Ends[0]
-		some(first.Seats < p.Total, "%d end after %s", first.Seats, ExpiryOf(first.At, first.Tz))
+		addIf(first.Seats < p.Total, "%d end after %s", first.Seats, ExpiryOf(first.At, first.Tz))
 	}
-	some(p.GetTerms().GetSuite(), "suite")
+	addIf(p.GetTerms().GetSuite(), "suite")
 	if d := p.Draw; d != nil && d.Suite {
 		notes = append(notes, "with suite "+d.Feature)
 	} else if d != nil {
 		notes = append(notes, fmt.Sprintf("%d of %s a seat", d.Cost, d.Feature))
 	}
-	some(p.Drawn > 0, "%d pay for others", p.Drawn)
-	some(len(p.Packages) > 0 && p.Draw == nil, "from %s", strings.Join(p.Packages, " "))
-	some(p.GetTerms().GetVariant() != "", "variant %s", p.GetTerms().GetVariant())
+	addIf(p.Drawn > 0, "%d pay for others", p.Drawn)
+	addIf(len(p.Packages) > 0 && p.Draw == nil, "from %s", strings.Join(p.Packages, " "))
+	addIf(p.GetTerms().GetVariant() != "", "variant %s", p.GetTerms().GetVariant())
 	return strings.Join(notes, ", ")
 }
 
-// inZone reads an RFC 3339 instant for the clock of a place with the offset tz; "" is UTC.
+// inZone parses an RFC 3339 time and converts it to the UTC offset tz. An empty tz means UTC.
 func inZone(instant, tz string) (time.Time, error) {
 	where := time.UTC
 	if zone, err := time.Parse("-07:00", tz); err == nil {
@@ -112,7 +112,7 @@ func inZone(instant, tz string) (time.Time, error) {
 	return t.In(where), err
 }
 
-// DayIn is the day of an RFC 3339 instant where the offset tz says; "" is UTC.
+// DayIn returns the date of an RFC 3339 time at the UTC offset tz. An empty tz means UTC.
 func DayIn(instant, tz string) string {
 	t, err := inZone(instant, tz)
 	if err != nil {
@@ -121,13 +121,13 @@ func DayIn(instant, tz string) string {
 	return t.Format(time.DateOnly)
 }
 
-// LastDay is the last day of validity, given the first instant after it.
+// LastDay returns the last second of validity, given the instant at which a license expires.
 func LastDay(instant, tz string) (time.Time, error) {
 	t, err := inZone(instant, tz)
 	return t.Add(-time.Second), err
 }
 
-// ExpiryOf writes the last day of validity, given the first instant after it.
+// ExpiryOf formats the last day of validity, given the instant at which a license expires.
 func ExpiryOf(instant, tz string) string {
 	if instant == "" {
 		return "never"
@@ -139,7 +139,7 @@ func ExpiryOf(instant, tz string) string {
 	return t.Format(time.DateOnly)
 }
 
-// DrawPools draws pools with one row each; what few have stands in a last column.
+// DrawPools prints a table with one row per pool. It adds a NOTES column only if some pool has notes.
 func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 	noted := slices.ContainsFunc(pools, func(p *pb.PoolStatus) bool { return poolNotes(p) != "" })
 	row := func(notes string, cells ...any) {
@@ -151,7 +151,7 @@ func DrawPools(t *cli.Table, pools []*pb.PoolStatus) {
 	row("NOTES", "FEATURE", "VERSION", "VENDOR", "TOTAL", "IN USE", "FREE", "EXPIRING", "EXPIRY")
 	for _, p := range pools {
 		total, free := fmt.Sprint(p.Total), fmt.Sprint(max(0, p.Total-p.InUse-p.Reserved-p.HeldBack))
-		if p.Free != nil { // older nodes leave it out
+		if p.Free != nil { // older nodes do not send this field
 			free = fmt.Sprint(*p.Free)
 		}
 		if p.Uncounted {

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// replacePoll is how often a replacement is taken a step further. Catching up takes
-	// seconds, each other step a commit.
+	// replacePoll is how often replace-peer asks the leader to take the next step. Catching up takes seconds, and
+	// each other step takes one commit.
 	replacePoll = 250 * time.Millisecond
-	// replaceTimeout bounds it: the largest state is sent in minutes.
+	// replaceTimeout limits the whole replacement. Sending a snapshot of the largest possible state takes minutes.
 	replaceTimeout = 10 * time.Minute
 )
 
@@ -98,7 +98,7 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 	r := &pb.ReplacePeerRequest{Old: old, New: next}
 	poll := time.NewTicker(replacePoll)
 	defer poll.Stop()
-	for said := ""; ; {
+	for lastStep := ""; ; {
 		x, err := c.Client.Membership().ReplacePeer(ctx, r)
 		if err != nil {
 			return memberError(err)
@@ -107,27 +107,27 @@ func replacePeer(ctx context.Context, a *cli.App, old, next string, timeout time
 			return a.Print(x, func(t *cli.Table) { t.Text("%s", x.Step) })
 		}
 		r.Old, r.New, r.Begun = x.Old, x.New, true
-		if x.Step != said {
-			said = x.Step
-			fmt.Fprintln(a.Stderr, said)
+		if x.Step != lastStep {
+			lastStep = x.Step
+			fmt.Fprintln(a.Stderr, lastStep)
 		}
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
-			return cli.Exitf(cli.ExitError1, "not done within %v (%s): give the command again to go on", timeout, said)
+			return cli.Exitf(cli.ExitError1, "not done within %v (%s): give the command again to go on", timeout, lastStep)
 		}
 	}
 }
 
-// removePeer takes a member out. Where nobody heard what became of that, the next leader knows:
-// it leads only once all that was decided before is known to it.
+// removePeer removes a member. If the outcome of the request is unknown, it checks the member list instead. That list
+// is reliable, because a new leader responds only after applying everything committed earlier.
 func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerResponse, error) {
 	members := func() ([]*pb.ServerHealth, error) {
 		state, err := c.Client.Membership().AutopilotState(ctx, &pb.AutopilotStateRequest{})
 		return state.GetServers(), err
 	}
 	before, _ := members()
-	id := ref // by a name a later node could be meant
+	id := ref // prefer the ID, because a new node could reuse the name
 	if i := slices.IndexFunc(before, func(x *pb.ServerHealth) bool { return x.Name == ref }); i >= 0 &&
 		!slices.ContainsFunc(before[i+1:], func(x *pb.ServerHealth) bool { return x.Name == ref }) {
 		id = before[i].Id
@@ -136,9 +136,9 @@ func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerRes
 	if client.ReasonOf(err) != client.UnknownOutcome {
 		return answer, err
 	}
-	left, unseen := members()
+	left, listErr := members()
 	switch {
-	case unseen != nil:
+	case listErr != nil:
 		return nil, err
 	case slices.ContainsFunc(left, func(x *pb.ServerHealth) bool { return x.Id == id }):
 		return nil, cli.Exitf(cli.ExitError1, "%s is still a member: give the command again", id)
@@ -146,36 +146,35 @@ func removePeer(ctx context.Context, c *cli.Conn, ref string) (*pb.RemovePeerRes
 	return &pb.RemovePeerResponse{Id: id}, nil
 }
 
-// transferLeader hands leadership on and waits until somebody is known to lead. Where nobody heard
-// what became of it, that must be another node.
+// transferLeader transfers leadership and waits until a leader is known. If the outcome of the request is unknown,
+// the transfer counts as successful only if a different node has become the leader.
 func transferLeader(ctx context.Context, c *cli.Conn, to string) (*pb.TransferLeadershipResponse, error) {
 	before, _ := c.Cluster.StatusLeader(ctx, &pb.StatusLeaderRequest{})
 	answer, err := c.Cluster.TransferLeadership(ctx, &pb.TransferLeadershipRequest{To: to})
-	unsure := client.ReasonOf(err) == client.UnknownOutcome
-	if err != nil && !unsure || answer.GetLeader() != "" {
+	unknownOutcome := client.ReasonOf(err) == client.UnknownOutcome
+	if err != nil && !unknownOutcome || answer.GetLeader() != "" {
 		return answer, err
 	}
 	bound := cli.CallTimeout
-	if unsure {
+	if unknownOutcome {
 		bound = server.TransferTimeout
 	}
 	answer = &pb.TransferLeadershipResponse{}
 	waited := cli.WaitFor(ctx, "a new leader", bound, func(ctx context.Context) error {
 		now, err := c.Cluster.StatusLeader(ctx, &pb.StatusLeaderRequest{})
-		if err == nil && (now.Id == "" || unsure && now.Id == before.GetId()) {
+		if err == nil && (now.Id == "" || unknownOutcome && now.Id == before.GetId()) {
 			err = errors.New("there is none yet")
 		}
 		answer.Leader = now.GetId()
 		return err
 	})
-	if unsure && waited != nil {
+	if unknownOutcome && waited != nil {
 		return nil, err
 	}
 	return answer, waited
 }
 
-// memberError says what to do where nobody heard what became of a change, and where nobody leads:
-// membership cannot be changed then.
+// memberError adds advice to the error of a membership change if its outcome is unknown or the cluster has no leader.
 func memberError(err error) error {
 	var e *client.Error
 	if errors.As(err, &e) && e.Reason == client.UnknownOutcome {
@@ -218,7 +217,7 @@ lead. Nothing is done by itself: a dead voter stays until it is removed or repla
 	return cmd
 }
 
-// drawAutopilot has Consul's words, and its columns in a table.
+// drawAutopilot prints the member health as a table, with the same labels as Consul.
 func drawAutopilot(t *cli.Table, s *pb.AutopilotStateResponse) {
 	t.Text("Healthy: %v", s.Healthy)
 	t.Text("Failure Tolerance: %d", s.FailureTolerance)
@@ -237,7 +236,7 @@ func drawAutopilot(t *cli.Table, s *pb.AutopilotStateResponse) {
 	}
 }
 
-// completePeers completes up to most arguments with the ids of the members.
+// completePeers returns a shell completion that offers member IDs for at most the given number of arguments.
 func completePeers(a *cli.App, most int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) >= most {
@@ -251,7 +250,8 @@ func completePeers(a *cli.App, most int) cobra.CompletionFunc {
 	}
 }
 
-// peerIDs asks any node for the ids of the members, with their states as descriptions.
+// peerIDs returns the member IDs as completions, each described by the member's state. Any node can serve the
+// request.
 func peerIDs(ctx context.Context, a *cli.App) (ids []cobra.Completion, err error) {
 	if a.ConfigFile == "" {
 		a.ConfigFile, _ = a.LookupEnv("SEATKEEPER_CONFIG")

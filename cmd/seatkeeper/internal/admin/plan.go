@@ -43,7 +43,7 @@ or a cap.`,
 				return err
 			}
 			if policy != "" {
-				src, _, err := readSoundPolicy(a, policy, fromOptions)
+				src, _, err := readValidPolicy(a, policy, fromOptions)
 				if err != nil {
 					return err
 				}
@@ -67,7 +67,7 @@ or a cap.`,
 	return cmd
 }
 
-// parseCounts reads numbers and ranges with commas between them.
+// parseCounts parses a comma-separated list of numbers and ranges.
 func parseCounts(text string) (counts []int32, err error) {
 	if text == "" {
 		return nil, nil
@@ -116,7 +116,7 @@ func runPlan(ctx context.Context, a *cli.App, req *pb.PlanRequest) error {
 	return printRows(a, answer, rows, slices.Concat(planSummary(a, answer), answer.Notes, notesOf(answer.Truncated))...)
 }
 
-// money is no string, so that a negative amount stays a number in CSV.
+// money is an amount to print. It is not a string, so csvCell does not escape a negative amount as a formula.
 type money float64
 
 func (m money) String() string { return fmt.Sprintf("%.2f", float64(m)) }
@@ -129,6 +129,6 @@ func planSummary(a *cli.App, p *pb.PlanResponse) []string {
 	return []string{
 		fmt.Sprintf("%s; the licensed count is %d.", verdict, p.Licensed),
 		fmt.Sprintf("Recorded from %s to %s: %d request(s) of %d user(s), %d refused, %d gave up.",
-			when(a, p.From), when(a, p.To), p.Requests, p.People, p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
+			formatTime(a, p.From), formatTime(a, p.To), p.Requests, p.People, p.Recorded.GetRefused(), p.Recorded.GetGaveUp()),
 	}
 }

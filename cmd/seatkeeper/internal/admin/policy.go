@@ -67,7 +67,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 		Short: "Put a policy in the place of the tenant's, as a whole or not at all (- for stdin)",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			src, account, err := readSoundPolicy(a, args[0], fromOptions)
+			src, account, err := readValidPolicy(a, args[0], fromOptions)
 			if err != nil {
 				return err
 			}
@@ -120,8 +120,8 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// readSoundPolicy is readPolicy, and refuses a file that could not be applied.
-func readSoundPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
+// readValidPolicy is like readPolicy, but also returns an error if the policy could not be applied.
+func readValidPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
 	src, account, err := readPolicy(a, name, fromOptions)
 	if err != nil {
 		return nil, nil, err
@@ -136,8 +136,8 @@ func readSoundPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Sou
 	return src, account, nil
 }
 
-// readPolicy reads a policy file, or with fromOptions a FlexNet options file with the
-// account of its lines.
+// readPolicy reads a policy file. If fromOptions is true, it reads a FlexNet options file instead and also returns
+// the outcome of each line.
 func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, []license.OptionsLine, error) {
 	data, err := readInput(a, name, policyfile.MaxBytes)
 	if err != nil {
@@ -168,7 +168,7 @@ func readPolicy(a *cli.App, name string, fromOptions bool) (*policyfile.Source, 
 	return src, o.Lines, nil
 }
 
-// refuseWrongLines refuses an options file of which a line is wrong, naming the first.
+// refuseWrongLines returns an error that names the first malformed line of an options file, or nil if there is none.
 func refuseWrongLines(name string, account []license.OptionsLine) error {
 	wrong := 0
 	var first license.OptionsLine
@@ -188,7 +188,7 @@ func refuseWrongLines(name string, account []license.OptionsLine) error {
 	return cli.Exitf(cli.ExitConfig, "%s:%d:%d: %s (and %d more: seatkeeper policy check --from-options %s); nothing changed", name, first.Line, first.Column, first.Becomes, wrong-1, name)
 }
 
-// tenantOfPolicy is the tenant a policy is for: what the file says, else the setting.
+// tenantOfPolicy returns the tenant named in the policy file, or the configured tenant if the file names none.
 func tenantOfPolicy(a *cli.App, src *policyfile.Source) string {
 	if src.Policy.Tenant != "" {
 		return src.Policy.Tenant
@@ -235,8 +235,8 @@ func policyShowCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// checked is one line of policy check.
-type checked struct {
+// checkResult is one entry in the output of "policy check".
+type checkResult struct {
 	Line     int    `json:"line"`
 	Column   int    `json:"column"`
 	Severity string `json:"severity"`
@@ -297,7 +297,7 @@ does without it. Exits 78 when the policy would be refused, 0 when it has warnin
 	return cmd
 }
 
-func drawChecked(t *cli.Table, name string, list []checked) {
+func drawChecked(t *cli.Table, name string, list []checkResult) {
 	for _, x := range list {
 		t.Text("%s:%d:%d: %s: %s", name, x.Line, x.Column, x.Severity, x.Means)
 		if x.Text != "" {
@@ -309,8 +309,8 @@ func drawChecked(t *cli.Table, name string, list []checked) {
 	}
 }
 
-// checkPolicy joins what the file says with what the cluster says of it, in file order.
-func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, account []license.OptionsLine, offline bool) ([]checked, error) {
+// checkPolicy combines the lines of the file with the cluster's findings about them, in file order.
+func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, account []license.OptionsLine, offline bool) ([]checkResult, error) {
 	findings, err := findings(a, command, src, offline)
 	if err != nil {
 		return nil, err
@@ -319,31 +319,31 @@ func checkPolicy(a *cli.App, command *cobra.Command, src *policyfile.Source, acc
 		return cmp.Or(cmp.Compare(placeOf(src, x).Line, placeOf(src, y).Line), cmp.Compare(placeOf(src, x).Column, placeOf(src, y).Column))
 	})
 	if account == nil {
-		var list []checked
+		var list []checkResult
 		for _, f := range findings {
 			at := placeOf(src, f)
-			list = append(list, checked{at.Line, at.Column, f.Severity, "", f.Means, f.Now})
+			list = append(list, checkResult{at.Line, at.Column, f.Severity, "", f.Means, f.Now})
 		}
 		return list, nil
 	}
 	type key struct{ line, column int }
-	said := map[key]*pb.PolicyFinding{}
+	findingAt := map[key]*pb.PolicyFinding{}
 	for _, f := range findings {
 		at := placeOf(src, f)
-		if old := said[key{at.Line, at.Column}]; old == nil || old.Severity == string(lease.FindingOK) {
-			said[key{at.Line, at.Column}] = f
+		if old := findingAt[key{at.Line, at.Column}]; old == nil || old.Severity == string(lease.FindingOK) {
+			findingAt[key{at.Line, at.Column}] = f
 		}
 	}
-	var list []checked
+	var list []checkResult
 	for _, l := range account {
-		x := checked{l.Line, l.Column, string(lease.FindingOK), l.Text, l.Becomes, ""}
+		x := checkResult{l.Line, l.Column, string(lease.FindingOK), l.Text, l.Becomes, ""}
 		switch l.Fate {
 		case license.Malformed:
 			x.Severity = string(lease.FindingError)
 		case license.Unknown, license.NotUsed:
 			x.Severity = string(l.Fate)
 		default:
-			if f := said[key{l.Line, l.Column}]; f != nil {
+			if f := findingAt[key{l.Line, l.Column}]; f != nil {
 				x.Severity, x.Now = f.Severity, f.Now
 			}
 		}
@@ -379,7 +379,7 @@ func withOfflineHint(err error) error {
 	return err
 }
 
-// policyMessage puts a policy into the API's words.
+// policyMessage converts a policy to its API message.
 func policyMessage(p lease.Policy) *pb.Policy {
 	x := &pb.Policy{Tenant: p.Tenant, IgnoreCase: p.FoldCase, IgnoreCaseOf: p.FoldCaseOf}
 	for _, g := range p.Groups {
@@ -414,7 +414,7 @@ func policyOfMessage(x *pb.Policy) (lease.Policy, error) {
 	return p, nil
 }
 
-// drawReserved says for whom seats are kept: they are neither in use nor free.
+// drawReserved prints each pool's reservations, because reserved seats count as neither in use nor free.
 func drawReserved(t *cli.Table, pools []*pb.PoolStatus) {
 	for _, p := range pools {
 		for _, r := range p.ReservedFor {

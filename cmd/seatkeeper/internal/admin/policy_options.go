@@ -19,7 +19,7 @@ import (
 
 const (
 	allVendors = "*"
-	// vendorRulesVersion is the log version from which a rule can name its vendor.
+	// vendorRulesVersion is the first log version in which a rule can name a vendor.
 	vendorRulesVersion = 4
 )
 
@@ -34,25 +34,26 @@ func addOptionsFlags(cmd *cobra.Command, fromOptions *bool, vendor *string) {
 	}
 }
 
-// mergedOptions says how an options file changes the policy in place.
+// mergedOptions describes how an options file changes the current policy.
 type mergedOptions struct {
 	file, vendor string
-	version      uint64 // of the policy in place
+	version      uint64 // version of the current policy
 	removed      []lease.Rule
 }
 
-// mergeOptions adds to src, which was read from an options file, what stays of the policy in place.
+// mergeOptions merges src, which was read from an options file, with the parts of the current policy that the file
+// does not replace.
 func mergeOptions(ctx context.Context, a *cli.App, file, vendor string, src *policyfile.Source) (m mergedOptions, err error) {
 	c, err := a.Dial(0)
 	if err != nil {
 		return m, err
 	}
 	defer c.Close()
-	inPlace, err := pb.NewPoliciesClient(c.Client).PolicyGet(ctx, &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant})
+	current, err := pb.NewPoliciesClient(c.Client).PolicyGet(ctx, &pb.PolicyGetRequest{Tenant: a.Cfg.Client.Tenant})
 	if err != nil {
 		return m, cli.APIError(err)
 	}
-	old, err := policyOfMessage(inPlace.Policy)
+	old, err := policyOfMessage(current.Policy)
 	if err != nil {
 		return m, err
 	}
@@ -97,8 +98,8 @@ func (m mergedOptions) report(a *cli.App, removed string) {
 	}
 }
 
-// refuseTooNew refuses a policy that the cluster is too old for: a leader of an older build would drop
-// the fields that it does not know, and one vendor's rules would reach all.
+// refuseTooNew returns an error if the policy needs a newer log version than the cluster has. An older leader would
+// drop the fields that it does not know, so one vendor's rules would apply to all vendors.
 func refuseTooNew(ctx context.Context, cluster pb.ClusterClient, tenant string, p lease.Policy) error {
 	entry, err := fsm.EncodeCommand(lease.ApplyPolicy{Policy: p})
 	if err != nil || entry.Needs() == fsm.FirstVersion {

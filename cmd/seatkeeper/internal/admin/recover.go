@@ -97,7 +97,7 @@ func recoverNode(a *cli.App, l *config.Loaded, fence time.Duration, yes, dryRun 
 	})
 }
 
-// confirmRecovery shows the plan and asks at a terminal; elsewhere it takes --yes.
+// confirmRecovery shows the plan and asks for confirmation. If stdin is not a terminal, it requires --yes instead.
 func confirmRecovery(a *cli.App, p cluster.RecoveryPlan, yes bool) error {
 	if yes {
 		return nil

@@ -31,7 +31,7 @@ func SnapshotCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// SnapshotInfo is what the commands print of a backup.
+// SnapshotInfo describes a backup file in the output of the snapshot commands.
 type SnapshotInfo struct {
 	fsm.BackupHeader
 	File   string `json:"file"`
@@ -39,7 +39,7 @@ type SnapshotInfo struct {
 	SHA256 string `json:"sha256"`
 }
 
-// readSnapshotFile opens and checks a backup; whole also decodes the state in it.
+// readSnapshotFile opens and verifies a backup. If whole is true, it also decodes the state in the backup.
 func readSnapshotFile(name string, whole bool) (info SnapshotInfo, err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -95,7 +95,7 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 	}
 	defer func() {
 		f.Close()
-		os.Remove(tmp) // gone already if all went well
+		os.Remove(tmp) // on success, the file has already been renamed
 	}()
 	c, err := a.Dial(0)
 	if err != nil {
@@ -182,7 +182,7 @@ lost cluster's id, to which licences may be bound. Never do so while the other s
 	return cmd
 }
 
-// confirmRestore asks at a terminal; elsewhere it takes --yes.
+// confirmRestore asks for confirmation. If stdin is not a terminal, it requires --yes instead.
 func confirmRestore(a *cli.App, info SnapshotInfo, yes bool) error {
 	if yes {
 		return nil
@@ -223,7 +223,7 @@ func restoreSnapshot(ctx context.Context, a *cli.App, info SnapshotInfo, forceID
 	})
 }
 
-// countedFile shows on a bar how far it was read.
+// countedFile is a file that updates a progress bar as it is read.
 type countedFile struct {
 	*os.File
 	bar *Bar
@@ -240,14 +240,14 @@ func (c *countedFile) Seek(offset int64, whence int) (int64, error) {
 	return c.File.Seek(offset, whence)
 }
 
-// TransferRedraw is how often a bar is drawn again: often enough to look alive.
+// TransferRedraw is the minimum interval between redraws of a progress bar.
 const TransferRedraw = 100 * time.Millisecond
 
-// Bar shows on a terminal how many bytes went through; elsewhere it shows nothing.
+// Bar is a progress bar for a transfer. It prints nothing unless stderr is a terminal.
 type Bar struct {
-	W           io.Writer // nil: no terminal
+	W           io.Writer // nil if there is no terminal
 	What        string
-	Done, Total int64 // total 0: unknown
+	Done, Total int64 // in bytes; Total is 0 if the size is unknown
 	drawn       time.Time
 }
 
@@ -277,14 +277,14 @@ func (b *Bar) Text() string {
 	return fmt.Sprintf("%s [%s%s] %3d%% of %s", b.What, strings.Repeat("=", full), strings.Repeat(" ", width-full), min(b.Done, b.Total)*100/b.Total, byteCount(b.Total))
 }
 
-// End takes the bar away: the next line is the result.
+// End erases the bar, so that the result can be printed in its place.
 func (b *Bar) End() {
 	if b.W != nil {
 		fmt.Fprint(b.W, "\r\x1b[K")
 	}
 }
 
-// byteCount words a size.
+// byteCount formats a size in bytes, KiB or MiB.
 func byteCount(n int64) string {
 	switch {
 	case n >= 10<<20:

@@ -19,9 +19,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// A cluster without a leader is what status is for, so it does not wait long: for a node that
-// hangs (client.DefaultAttemptTimeout) and an election, and then for any node to say what it
-// knows by itself.
+// The timeouts of "status" are short, because it is often used on a cluster that has no leader. StatusTimeout allows
+// for one hanging node (client.DefaultAttemptTimeout) and an election. After that, StaleTimeout limits the request
+// for any node's local state.
 const (
 	StatusTimeout = 4 * time.Second
 	StaleTimeout  = time.Second
@@ -53,12 +53,13 @@ node's own state and may be old), 69 when no node answers, 1 on any other error.
 	return cmd
 }
 
-// WatchStatus repeats status; one failure is shown and does not end it.
+// WatchStatus prints the status repeatedly until ctx is canceled. If a refresh fails, it prints the error and
+// continues.
 func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
 	for {
-		var out, said bytes.Buffer
+		var out, errOut bytes.Buffer
 		next := *a
-		next.Stdout, next.Stderr = &out, &said
+		next.Stdout, next.Stderr = &out, &errOut
 		err := status(ctx, &next)
 		if ctx.Err() != nil {
 			return nil
@@ -66,27 +67,27 @@ func WatchStatus(ctx context.Context, a *cli.App, every time.Duration) error {
 		if err != nil {
 			next.Report(err)
 		}
-		// The old screen stays until the new one is there: without a leader that takes seconds.
+		// Clear the screen only once the new output is ready, which takes seconds if there is no leader.
 		if f, ok := a.Stdout.(*os.File); ok && cli.IsTerminal(f) && a.Cfg.Client.Format == "table" {
 			screen := out.String()
 			if width, height, err := term.GetSize(f.Fd()); err == nil {
-				screen = fitScreen(screen, width, height-1-rowsOf(said.String(), width))
+				screen = fitScreen(screen, width, height-1-rowsOf(errOut.String(), width))
 			}
 			out.Reset()
 			out.WriteString("\x1b[H\x1b[2J" + screen)
 		}
 		_, _ = out.WriteTo(a.Stdout)
-		_, _ = said.WriteTo(a.Stderr)
+		_, _ = errOut.WriteTo(a.Stderr)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(every): // not a ticker: it would be due at once after a look that took long
+		case <-time.After(every): // a ticker would fire immediately after a slow refresh
 		}
 	}
 }
 
-// fitScreen leaves of a text the first lines that fit on so many rows of a terminal: what
-// stands at its top matters most, and would be scrolled away.
+// fitScreen truncates text to the lines that fit on a terminal of the given size. Otherwise the first lines, which
+// matter most, would scroll out of view.
 func fitScreen(text string, width, height int) string {
 	if rowsOf(text, width) <= height {
 		return text
@@ -102,7 +103,7 @@ func fitScreen(text string, width, height int) string {
 	return text[:end] + more
 }
 
-// rowsOf is how many rows the lines of a text take on a terminal.
+// rowsOf returns the number of rows that text occupies on a terminal of the given width.
 func rowsOf(text string, width int) (rows int) {
 	for line := range strings.Lines(text) {
 		rows += 1 + max(0, ansi.StringWidth(line)-1)/max(1, width)
@@ -120,7 +121,7 @@ func status(ctx context.Context, a *cli.App) error {
 	answer, err := LeaderStatus(ctx, c, req)
 	var noLeader error
 	if err = cli.APIError(err); cli.IsUnreachable(err) {
-		// A node that cannot ask a leader can still say what it knows.
+		// A node that cannot reach a leader can still report its local state.
 		ctx, cancel := context.WithTimeout(ctx, StaleTimeout)
 		defer cancel()
 		stale, staleErr := c.Cluster.Status(ctx, &pb.StatusRequest{Tenant: req.Tenant, Stale: true})
@@ -139,8 +140,8 @@ func status(ctx context.Context, a *cli.App) error {
 	return noLeader
 }
 
-// LeaderStatus asks the leader. One that lost leadership while it answered names none,
-// and is asked again.
+// LeaderStatus requests the status from the leader. It retries if the response names no leader, which happens when
+// the node lost leadership while handling the request.
 func LeaderStatus(ctx context.Context, c *cli.Conn, req *pb.StatusRequest) (*pb.StatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
 	defer cancel()
@@ -235,7 +236,7 @@ func listPeersCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// drawPeers keeps Consul's columns, which operators' scripts read.
+// drawPeers prints the same columns as Consul, so that existing operator scripts can parse them.
 func drawPeers(t *cli.Table, peers []*pb.Peer) {
 	var last uint64
 	for _, p := range peers {

@@ -50,7 +50,7 @@ TURNED AWAY those refused for want of room since it started.`,
 	}
 }
 
-// Tenants asks for all pages; name is the one tenant that is meant, if any.
+// Tenants fetches all pages of the tenant list. If name is not empty, it lists only that tenant.
 func Tenants(ctx context.Context, c *cli.Conn, name string) (*pb.TenantListResponse, error) {
 	req := &pb.TenantListRequest{Tenant: name}
 	all, err := c.Client.Tenants().TenantList(ctx, req)
@@ -96,7 +96,7 @@ func seatsOfTenant(x *pb.TenantUse) string {
 	return fmt.Sprint(x.GetSeats())
 }
 
-// tenantView is one tenant with what it has.
+// tenantView is the output of "tenant show".
 type tenantView struct {
 	use      *pb.TenantUse
 	limits   *pb.TenantLimits
@@ -104,7 +104,7 @@ type tenantView struct {
 	licences []*pb.License
 }
 
-// MarshalJSON writes the parts as the API does.
+// MarshalJSON encodes each part in the API's JSON format.
 func (v tenantView) MarshalJSON() ([]byte, error) {
 	use, err := cli.APIJSON.Marshal(v.use)
 	if err != nil {
@@ -206,7 +206,7 @@ func drawTenant(t *cli.Table, v tenantView) {
 	drawFeatures(t, v.licences)
 }
 
-// completeTenants offers the names of the tenants that there are.
+// completeTenants is the shell completion for tenant names.
 func completeTenants(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	if len(args) > 0 || a.Prepare(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp

@@ -34,8 +34,8 @@ func TLSCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// made is what the tls commands print.
-type made struct {
+// certInfo describes a new certificate in the output of the tls commands.
+type certInfo struct {
 	Cert    string   `json:"cert"`
 	Key     string   `json:"key"`
 	Name    string   `json:"name"`
@@ -62,7 +62,7 @@ func caCreateCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return keepPair(a, dir, "ca", made{Name: name, Expires: now.Add(time.Duration(days) * oneDay).UTC().Format(time.RFC3339)}, certPEM, keyPEM)
+			return savePair(a, dir, "ca", certInfo{Name: name, Expires: now.Add(time.Duration(days) * oneDay).UTC().Format(time.RFC3339)}, certPEM, keyPEM)
 		},
 	}
 	f := cmd.Flags()
@@ -90,11 +90,11 @@ clients reach the node by. A client's has NAME as its user and can serve nothing
 			if err := check(kind, days); err != nil {
 				return err
 			}
-			m, certPEM, keyPEM, err := signed(dir, kind, days)
+			m, certPEM, keyPEM, err := issueCertificate(dir, kind, days)
 			if err != nil {
 				return err
 			}
-			return keepPair(a, dir, kind.Name, m, certPEM, keyPEM)
+			return savePair(a, dir, kind.Name, m, certPEM, keyPEM)
 		},
 	}
 	f := cmd.Flags()
@@ -106,27 +106,27 @@ clients reach the node by. A client's has NAME as its user and can serve nothing
 	return cmd
 }
 
-// signed makes a certificate with the CA in a folder.
-func signed(dir string, kind certs.Kind, days int) (m made, certPEM, keyPEM []byte, err error) {
+// issueCertificate creates a certificate that is signed by the CA in dir.
+func issueCertificate(dir string, kind certs.Kind, days int) (m certInfo, certPEM, keyPEM []byte, err error) {
 	ca, caKey, err := certs.ReadCA(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca-key.pem"))
 	if err != nil {
-		return made{}, nil, nil, err
+		return certInfo{}, nil, nil, err
 	}
 	now := time.Now()
 	if now.After(ca.NotAfter) {
-		return made{}, nil, nil, cli.Exitf(cli.ExitError1, "the CA has expired on %s: make a new one in another folder", ca.NotAfter.Format(time.DateOnly))
+		return certInfo{}, nil, nil, cli.Exitf(cli.ExitError1, "the CA has expired on %s: make a new one in another folder", ca.NotAfter.Format(time.DateOnly))
 	}
 	ends := now.Add(time.Duration(days) * oneDay)
 	if ends.After(ca.NotAfter) {
 		ends = ca.NotAfter
 	}
-	m = made{Name: kind.Name, Hosts: kind.Hosts, Expires: ends.UTC().Format(time.RFC3339)}
+	m = certInfo{Name: kind.Name, Hosts: kind.Hosts, Expires: ends.UTC().Format(time.RFC3339)}
 	certPEM, keyPEM, err = certs.MintCert(ca, caKey, kind, time.Duration(days)*oneDay, now)
 	return m, certPEM, keyPEM, err
 }
 
 var (
-	// fileName keeps a certificate's files within their folder.
+	// fileName matches names that are safe as file names and cannot escape the directory.
 	fileName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 	dnsName  = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 )
@@ -161,7 +161,7 @@ func checkCommonName(name string) error {
 	return nil
 }
 
-func keepPair(a *cli.App, dir, name string, m made, certPEM, keyPEM []byte) error {
+func savePair(a *cli.App, dir, name string, m certInfo, certPEM, keyPEM []byte) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return cli.Exitf(cli.ExitError1, "%s: %s", dir, files.Message(err))
 	}

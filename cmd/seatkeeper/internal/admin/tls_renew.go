@@ -17,8 +17,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
 
-// setAside ends the names of the files that a renewal has replaced.
-const setAside = ".old"
+// oldSuffix is appended to the names of the files that a renewal replaces.
+const oldSuffix = ".old"
 
 func certRenewCommand(a *cli.App) *cobra.Command {
 	var dir string
@@ -38,17 +38,17 @@ hosts, or the same user. The files until now are kept as NAME.pem.old and NAME-k
 			if err != nil {
 				return err
 			}
-			m, certPEM, keyPEM, err := signed(dir, kind, days)
+			m, certPEM, keyPEM, err := issueCertificate(dir, kind, days)
 			if err != nil {
 				return err
 			}
 			for _, f := range []string{name + ".pem", name + "-key.pem"} {
 				f = filepath.Join(dir, f)
-				if err := os.Rename(f, f+setAside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				if err := os.Rename(f, f+oldSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 					return cli.Exitf(cli.ExitError1, "%s: %s", f, files.Message(err))
 				}
 			}
-			return keepPair(a, dir, name, m, certPEM, keyPEM)
+			return savePair(a, dir, name, m, certPEM, keyPEM)
 		},
 	}
 	f := cmd.Flags()
@@ -57,7 +57,7 @@ hosts, or the same user. The files until now are kept as NAME.pem.old and NAME-k
 	return cmd
 }
 
-// kindOf says what the certificate in a file is for.
+// kindOf reads an existing certificate and returns the Kind needed to issue an equivalent one.
 func kindOf(file, name string) (certs.Kind, error) {
 	data, err := files.ReadLimited(file, certs.MaxCertBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +80,7 @@ func kindOf(file, name string) (certs.Kind, error) {
 	if len(old.DNSNames) == 0 {
 		return certs.Kind{}, cli.Exitf(cli.ExitError1, "%s names no node: make it with seatkeeper tls cert create", file)
 	}
-	kind.Peer, kind.Hosts = old.DNSNames[0], old.DNSNames[1:] // as MintCert puts them
+	kind.Peer, kind.Hosts = old.DNSNames[0], old.DNSNames[1:] // MintCert puts the peer name first
 	for _, ip := range old.IPAddresses {
 		kind.Hosts = append(kind.Hosts, ip.String())
 	}

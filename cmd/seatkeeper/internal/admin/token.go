@@ -12,24 +12,24 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxTokenLife bounds --expires-in: what the wire carries.
+// maxTokenLife limits --expires-in to a value that fits the API's 32-bit seconds.
 const maxTokenLife = 100 * 365 * 24 * time.Hour
 
-// NewToken is what is printed of a token that was made: this once with its secret.
+// NewToken is the output for a newly created access token. It is the only output that includes the secret.
 type NewToken struct {
 	ID     string `json:"id"`
 	Token  string `json:"token"`
 	Role   string `json:"role"`
 	Tenant string `json:"tenant"`
 	User   string `json:"user"`
-	// Description and the dates are as the cluster keeps them.
+	// Description and the dates come from the cluster's response.
 	Description string `json:"description"`
 	Created     string `json:"created"`
 	Expires     string `json:"expires"`
 }
 
-// MintToken makes a token here, so that its secret never travels and the request can be
-// sent again when its outcome is unknown.
+// MintToken generates an access token locally. The request that creates it carries only a digest of the secret, and
+// can safely be retried if its outcome is unknown.
 func MintToken() (text, id string, digest []byte) {
 	var name [access.IDBytes]byte
 	var secret [access.SecretBytes]byte
@@ -150,7 +150,7 @@ func tokenCreateCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// printToken shows a new token: the only time that its secret is seen.
+// printToken prints a new access token. This is the only time that its secret is shown.
 func printToken(a *cli.App, x *pb.AccessToken, text string) error {
 	n := NewToken{ID: x.GetId(), Token: text, Role: x.GetRole(), Tenant: x.GetTenant(), User: x.GetUser(),
 		Description: x.GetDescription(), Created: x.GetCreated(), Expires: x.GetExpires()}
@@ -239,7 +239,7 @@ func whoAmICommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// orDash shows that nothing is there.
+// orDash returns s, or "-" if s is empty.
 func orDash(s string) string {
 	if s == "" {
 		return "-"

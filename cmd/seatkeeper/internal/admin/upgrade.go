@@ -11,7 +11,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// logVersion words what a node understands; one that does not answer says nothing.
+// logVersion formats the log version that a node supports. It returns "-" for an unreachable node, which reports 0.
 func logVersion(v uint32) string {
 	if v == 0 {
 		return "-"
@@ -19,27 +19,26 @@ func logVersion(v uint32) string {
 	return fmt.Sprint(v)
 }
 
-// UpgradeState is how far a rolling upgrade is.
+// UpgradeState describes the progress of a rolling upgrade.
 type UpgradeState struct {
-	// LogVersion is what the cluster is at, Next what it could be at if every node were of
-	// the newest build among them.
+	// LogVersion is the cluster's current log version. Next is the highest version that any node supports.
 	LogVersion uint32        `json:"log_version"`
 	Next       uint32        `json:"next_log_version"`
 	Done       bool          `json:"done"`
 	Nodes      []upgradeNode `json:"nodes"`
 }
 
-// upgradeNode is one node of it.
+// upgradeNode is the upgrade status of one node.
 type upgradeNode struct {
 	ID         string `json:"id"`
 	Role       string `json:"role"`
 	Version    string `json:"version"`
-	LogVersion uint32 `json:"log_version"` // what it understands; 0: it does not answer
-	ToDo       string `json:"to_do"`       // empty: nothing
+	LogVersion uint32 `json:"log_version"` // highest supported version; 0 if the node is unreachable
+	ToDo       string `json:"to_do"`       // empty if no action is needed
 }
 
-// upgradeStateOf says of each node whether it is to be upgraded before the others' version
-// of the log can be used, followers first.
+// upgradeStateOf determines which nodes must be upgraded before the cluster can use the newest log version. It lists
+// them in upgrade order, with followers before the leader.
 func upgradeStateOf(st *pb.StatusResponse) UpgradeState {
 	s := UpgradeState{LogVersion: st.LogVersion, Next: st.LogVersion, Done: true}
 	for _, n := range st.Nodes {

@@ -16,11 +16,10 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// maxHistory bounds how many records one command fetches: more is for a file, by pages of
-// a smaller span.
+// maxHistory limits how many records one command fetches. To export more, split the period into shorter ones.
 const maxHistory = 500_000
 
-// historyFlags narrow what is told of usage and denials.
+// historyFlags holds the filters of the "usage" and "denials" commands.
 type historyFlags struct {
 	feature, user, host, project string
 	since, until                 string
@@ -39,7 +38,7 @@ func (f *historyFlags) add(cmd *cobra.Command) {
 	l.StringVar(&f.until, "to", "", "the same as --until")
 }
 
-// span gives since and until in the API's form.
+// span returns --since and --until as RFC 3339 times.
 func (f *historyFlags) span(now time.Time) (from, to string, err error) {
 	if from, err = timeArg("--since", f.since, now); err == nil {
 		to, err = timeArg("--until", f.until, now)
@@ -47,7 +46,8 @@ func (f *historyFlags) span(now time.Time) (from, to string, err error) {
 	return from, to, err
 }
 
-// printRows writes v as print does, and rows as CSV too: the first is the heading.
+// printRows prints rows as a table or as CSV, or v as JSON or YAML, depending on the output format. The first row is
+// the header.
 func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	if a.Cfg.Client.Format != "csv" {
 		return a.Print(v, func(t *cli.Table) {
@@ -63,9 +63,9 @@ func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	for _, r := range rows {
 		cells := make([]string, len(r))
 		for i, c := range r {
-			cells[i] = plainCell(c)
+			cells[i] = csvCell(c)
 		}
-		_ = w.Write(cells) // Flush tells
+		_ = w.Write(cells) // w.Error reports any failure below
 	}
 	w.Flush()
 	for _, n := range notes {
@@ -74,9 +74,9 @@ func printRows(a *cli.App, v any, rows [][]any, notes ...string) error {
 	return w.Error()
 }
 
-// plainCell is a cell of CSV. Users and hosts are what a client says they are, and a spreadsheet takes
-// text that begins like a formula for one: an apostrophe before it makes it text again (OWASP, CSV Injection).
-func plainCell(v any) string {
+// csvCell formats a CSV cell and guards against CSV injection (see OWASP). Clients choose their own user and host
+// names, and a spreadsheet evaluates text that starts like a formula. A leading apostrophe prevents that.
+func csvCell(v any) string {
 	text := fmt.Sprint(v)
 	if _, ok := v.(string); ok && len(text) > 1 && strings.ContainsAny(text[:1], "=+-@\t\r") {
 		return "'" + text
@@ -84,8 +84,8 @@ func plainCell(v any) string {
 	return text
 }
 
-// when shows a time: local for people, as it is for programs.
-func when(a *cli.App, s string) string {
+// formatTime returns a time in the local time zone for table output, and unchanged for other formats.
+func formatTime(a *cli.App, s string) string {
 	if a.Cfg.Client.Format == "table" {
 		return cli.LocalTime(s)
 	}
@@ -172,7 +172,7 @@ func usageRecords(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags,
 	}
 	rows := [][]any{{"FEATURE", "VERSION", "COUNT", "USER", "HOST", "PROJECT", "START", "END", "SECONDS", "REASON", "LEASE"}}
 	for _, r := range all.Records {
-		rows = append(rows, []any{r.Feature, r.Version, r.Count, r.User, r.Host, r.Project, when(a, r.Start), when(a, r.End), seconds(float64(r.DurationMs) / 1000), r.Reason, r.LeaseId})
+		rows = append(rows, []any{r.Feature, r.Version, r.Count, r.User, r.Host, r.Project, formatTime(a, r.Start), formatTime(a, r.End), seconds(float64(r.DurationMs) / 1000), r.Reason, r.LeaseId})
 	}
 	return printRows(a, all, rows, notesOf(all.Truncated)...)
 }
@@ -206,7 +206,7 @@ func concurrency(ctx context.Context, a *cli.App, c *cli.Conn, f *historyFlags, 
 	}
 	rows := [][]any{{"START", "FEATURE", "PEAK", "MEAN"}}
 	for _, p := range answer.Points {
-		rows = append(rows, []any{when(a, p.Start), p.Feature, p.Peak, fmt.Sprintf("%.2f", p.Mean)})
+		rows = append(rows, []any{formatTime(a, p.Start), p.Feature, p.Peak, fmt.Sprintf("%.2f", p.Mean)})
 	}
 	if byVersion {
 		rows[0] = append(rows[0], "VERSION")
@@ -307,17 +307,17 @@ func denials(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.DenialsReques
 		}
 		req.PageToken = page.NextPageToken
 	}
-	if req.OnlyTrue { // an older server sends all
+	if req.OnlyTrue { // older servers ignore this filter
 		all.Denials = slices.DeleteFunc(all.Denials, func(d *pb.Denial) bool { return d.Served != "" })
 	}
 	rows := [][]any{{"TIME", "FEATURE", "VERSION", "COUNT", "USER", "HOST", "PROJECT", "REASON", "FLEXNET", "FINAL", "SERVED"}}
 	for _, d := range all.Denials {
-		rows = append(rows, []any{when(a, d.Time), d.Feature, d.Version, d.Count, d.User, d.Host, d.Project, d.Reason, d.Flexnet, cli.YesNo(d.Final), when(a, d.Served)})
+		rows = append(rows, []any{formatTime(a, d.Time), d.Feature, d.Version, d.Count, d.User, d.Host, d.Project, d.Reason, d.Flexnet, cli.YesNo(d.Final), formatTime(a, d.Served)})
 	}
 	return printRows(a, all, rows, notesOf(all.Truncated)...)
 }
 
-// timeArg reads a time, a local day, or a span before now, as RFC 3339.
+// timeArg parses an RFC 3339 time, a local date or an age such as 30d, and returns it as an RFC 3339 time.
 func timeArg(flag, s string, now time.Time) (string, error) {
 	if s == "" {
 		return "", nil

@@ -17,68 +17,68 @@ import (
 )
 
 const (
-	// certLook is how often at most the files are looked at for a change: a handshake
-	// costs far more than asking the system three times, and nobody waits for a second.
-	certLook = time.Second
-	// MaxCertBytes bounds a certificate file: a chain has a few kilobytes.
+	// reloadInterval is the minimum time between checks for changed files. A check takes three stat calls, far less
+	// than a TLS handshake, and a one-second delay in picking up a new certificate is harmless.
+	reloadInterval = time.Second
+	// MaxCertBytes limits the size of a certificate file. A typical chain is a few kilobytes.
 	MaxCertBytes = 1 << 20
 )
 
-// Files is a node's certificate, its key and the CA of its cluster. They are read
-// again when a file has changed, so that a certificate is replaced without a restart:
-// connections made from then on have the new one, those that stand go on.
+// Files holds a node's certificate, its private key and the cluster's CA. It reloads them when a file changes, so a
+// certificate can be replaced without a restart. New connections use the new certificate, and existing connections
+// stay open.
 type Files struct {
 	cfg config.TLS
 	log hclog.Logger
 
-	mu     sync.Mutex
-	paths  [3]string // of certificate, key and CA
-	looked time.Time
-	stamp  [3]fileStamp
-	pair   tls.Certificate
-	roots  *x509.CertPool
-	// refused is why the last Reload did not change to other paths.
-	refused error
+	mu        sync.Mutex
+	paths     [3]string // certificate, key and CA
+	lastCheck time.Time
+	stamp     [3]fileStamp
+	pair      tls.Certificate
+	roots     *x509.CertPool
+	// reloadErr is the error that kept the last Reload from switching to new paths.
+	reloadErr error
 }
 
-// fileStamp tells one content of a file from the next.
+// fileStamp is the metadata used to detect that a file has changed.
 type fileStamp struct {
 	modified time.Time
 	size     int64
 }
 
-// Open reads the files once; its error says which one is wrong.
+// Open loads the TLS files. Its error names the file that is invalid.
 func Open(cfg config.TLS, log hclog.Logger) (*Files, error) {
 	f := &Files{cfg: cfg, log: log}
 	return f, f.Reload(Paths(cfg))
 }
 
-// Paths are where certificate, key and CA are.
+// Paths returns the paths of the certificate, the key and the CA.
 func Paths(c config.TLS) [3]string { return [3]string{c.Cert, c.Key, c.CA} }
 
-// Reload reads the files now, which may be others than before. When one cannot be used the old content
-// stays, and the old files are those that are looked at.
+// Reload loads the files immediately from paths, which may differ from the current ones. If a file is unusable, the
+// old certificates stay in use and the old paths continue to be watched.
 func (f *Files) Reload(paths [3]string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	before := f.paths
 	f.paths = paths
 	err := f.read()
-	if f.refused = nil; err != nil && paths != before {
-		f.paths, f.refused = before, err
+	if f.reloadErr = nil; err != nil && paths != before {
+		f.paths, f.reloadErr = before, err
 	}
-	f.looked = time.Now()
+	f.lastCheck = time.Now()
 	f.stamp = f.stamps()
 	return err
 }
 
-// Check returns why the files of the config cannot be used now, and takes them up if they can. It reads
-// them whatever their stamps say, which do not show another owner or mode.
+// Check reloads the configured files and returns an error if they are unusable. It reads them even if they look
+// unchanged, because a fileStamp does not detect a change of owner or mode.
 func (f *Files) Check() error {
 	f.current()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return errors.Join(f.refused, f.read())
+	return errors.Join(f.reloadErr, f.read())
 }
 
 func (f *Files) read() error {
@@ -114,7 +114,7 @@ func ReadRoots(file string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// Rest are the certificates of a chain after the first.
+// Rest returns the intermediate certificates of a chain, that is, all but the first.
 func Rest(pair *tls.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
@@ -125,8 +125,7 @@ func Rest(pair *tls.Certificate) *x509.CertPool {
 	return pool
 }
 
-// Shown are the node's certificate and then those of its CA, for those who look for what
-// is wrong.
+// Shown returns the node's certificate followed by the CA certificates, for diagnostics.
 func (f *Files) Shown() []*x509.Certificate {
 	pair, _ := f.current()
 	f.mu.Lock()
@@ -135,7 +134,7 @@ func (f *Files) Shown() []*x509.Certificate {
 	return append([]*x509.Certificate{pair.Leaf}, ReadCertificates(ca)...)
 }
 
-// ReadCertificates are the certificates of a PEM file; none if it cannot be read.
+// ReadCertificates returns the certificates in a PEM file, or nil if the file cannot be read.
 func ReadCertificates(file string) (list []*x509.Certificate) {
 	data, err := files.ReadLimited(file, MaxCertBytes)
 	for err == nil {
@@ -159,13 +158,14 @@ func (f *Files) stamps() (s [3]fileStamp) {
 	return s
 }
 
-// current is what the files hold, read again if one of them has changed. A change that
-// makes no sense (the key is not yet there) is looked at again with the next one.
+// current returns the certificate and CA pool, reloading them if a file has changed. If the files are inconsistent,
+// for example because the new key has not been copied yet, it keeps the old ones and tries again after the next
+// change.
 func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := time.Now(); now.Sub(f.looked) >= certLook {
-		f.looked = now
+	if now := time.Now(); now.Sub(f.lastCheck) >= reloadInterval {
+		f.lastCheck = now
 		if s := f.stamps(); s != f.stamp {
 			f.stamp = s
 			if err := f.read(); err != nil {
@@ -178,7 +178,8 @@ func (f *Files) current() (tls.Certificate, *x509.CertPool) {
 	return f.pair, f.roots
 }
 
-// API is the TLS of the API. It prefers HTTP/2, over which all tabs of a browser share one connection.
+// API returns the TLS configuration of the API listener. It prefers HTTP/2, so that all tabs of a browser share one
+// connection.
 func (f *Files) API() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		pair, roots := f.current()
@@ -189,21 +190,21 @@ func (f *Files) API() *tls.Config {
 		case config.ClientCertsOptional:
 			c.ClientAuth = tls.VerifyClientCertIfGiven
 		default:
-			// Other nodes show theirs, also where clients need none.
+			// Other nodes present their certificates even if clients do not need one.
 			c.ClientAuth = tls.VerifyClientCertIfGiven
 		}
 		return c, nil
 	}}
 }
 
-// DialNode is the TLS of a connection to another node, whatever its address is: the name
-// that all nodes have is asked for.
+// DialNode returns the TLS configuration for connecting to another node. It verifies the peer name that all nodes
+// share, not the node's address.
 func (f *Files) DialNode() *tls.Config {
 	pair, roots := f.current()
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: f.cfg.NodeName()}
 }
 
-// Raft is the TLS of both ends of a Raft connection: each must be a node.
+// Raft returns the TLS configurations for both ends of a Raft connection. Each end must present a node certificate.
 func (f *Files) Raft() (dial, accept *tls.Config) {
 	pair, roots := f.current()
 	accept = &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientCAs: roots,

@@ -1,3 +1,2 @@
-// Package certs reads the certificates of this program, watches their files for a change, and
-// makes new ones.
+// Package certs loads TLS certificates, reloads them when their files change, and creates new ones.
 package certs

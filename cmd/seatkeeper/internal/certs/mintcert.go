@@ -22,23 +22,24 @@ import (
 )
 
 const (
-	// backdate lets a certificate be valid on machines whose clocks are behind.
+	// backdate moves the start of validity into the past, so that machines with a slow clock accept a new
+	// certificate.
 	backdate = 10 * time.Minute
-	// MaxCertDays and MaxCADays: what browsers accept of a private CA's certificates, and
-	// longer than any machine of today runs.
+	// MaxCertDays is the longest validity that browsers accept for a certificate from a private CA. MaxCADays is 20
+	// years, which is longer than any server stays in service.
 	MaxCertDays = 825
 	MaxCADays   = 7300
 )
 
-// Kind is what a certificate is for.
+// Kind describes the subject and purpose of a certificate.
 type Kind struct {
 	Name   string
-	Client bool     // of a person or program, not of a node
-	Hosts  []string // DNS names and addresses of a node, beside those every node has
-	Peer   string   // the name that makes it a node's
+	Client bool     // true for a user or program, false for a node
+	Hosts  []string // DNS names and IP addresses of a node, in addition to the default ones
+	Peer   string   // the DNS name that marks a node certificate (tls.peer_name)
 }
 
-// MintCA makes a certificate authority: certificate and key as PEM.
+// MintCA creates a certificate authority and returns its certificate and key in PEM format.
 func MintCA(name string, life time.Duration, now time.Time) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -50,8 +51,9 @@ func MintCA(name string, life time.Duration, now time.Time) (certPEM, keyPEM []b
 	return encodePair(t, t, key, key)
 }
 
-// MintCert makes a certificate signed by a CA. That of a node serves and calls other
-// nodes; that of a client only calls, and names no host, so that nobody can serve with it.
+// MintCert creates a certificate signed by ca. A node certificate is valid for both server and client authentication.
+// A client certificate is valid only for client authentication and names no host, so it cannot be used to impersonate
+// a server.
 func MintCert(ca *x509.Certificate, caKey crypto.Signer, kind Kind, life time.Duration, now time.Time) (certPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -59,7 +61,7 @@ func MintCert(ca *x509.Certificate, caKey crypto.Signer, kind Kind, life time.Du
 	}
 	t := CertTemplate(kind.Name, life, now)
 	if t.NotAfter.After(ca.NotAfter) {
-		t.NotAfter = ca.NotAfter // beyond that nobody would accept it
+		t.NotAfter = ca.NotAfter // a certificate is useless once its CA has expired
 	}
 	t.BasicConstraintsValid = true
 	t.KeyUsage = x509.KeyUsageDigitalSignature
@@ -82,7 +84,7 @@ func MintCert(ca *x509.Certificate, caKey crypto.Signer, kind Kind, life time.Du
 func CertTemplate(name string, life time.Duration, now time.Time) *x509.Certificate {
 	var serial [16]byte
 	rand.Read(serial[:])
-	serial[0] &= 0x7f // positive
+	serial[0] &= 0x7f // serial numbers must be positive
 	return &x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial[:]), Subject: pkix.Name{CommonName: name},
 		NotBefore: now.Add(-backdate).UTC(), NotAfter: now.Add(life).UTC(),
@@ -102,7 +104,7 @@ func encodePair(t, parent *x509.Certificate, key *ecdsa.PrivateKey, signer crypt
 		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}), nil
 }
 
-// ReadCA reads the CA that signs, and checks that its two files belong together.
+// ReadCA loads a CA for signing and checks that the key matches the certificate.
 func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) {
 	block := func(file, kind string) ([]byte, error) {
 		data, err := files.ReadLimited(file, MaxCertBytes)
@@ -141,8 +143,8 @@ func ReadCA(certFile, keyFile string) (*x509.Certificate, crypto.Signer, error) 
 	return ca, key, nil
 }
 
-// WritePair writes a certificate and its key (mode 0600) as NAME.pem and NAME-key.pem.
-// It overwrites nothing: a lost key is lost for good.
+// WritePair writes a certificate to base.pem and its key to base-key.pem (mode 0600). It never overwrites a file,
+// because a lost key cannot be recovered.
 func WritePair(base string, certPEM, keyPEM []byte) (certFile, keyFile string, err error) {
 	certFile, keyFile = base+".pem", base+"-key.pem"
 	for _, f := range []string{certFile, keyFile} {

@@ -1,2 +1,3 @@
-// Package child bounds the commands that a config names: what they leave running, and what they print.
+// Package child helps to run the external commands that a config file names. It kills their subprocesses on
+// cancellation and limits how much of their output is kept.
 package child

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// CancelWithChildren ends what a shell has started too, or each try would leave a process behind.
+// CancelWithChildren makes canceling cmd kill its whole process group. Otherwise each canceled shell command would
+// leave its subprocesses running.
 func CancelWithChildren(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

@@ -2,5 +2,6 @@ package child
 
 import "os/exec"
 
-// CancelWithChildren ends only the command itself: Windows has no process groups to signal.
+// CancelWithChildren does nothing on Windows, which has no process groups to signal. Canceling kills only the command
+// itself.
 func CancelWithChildren(*exec.Cmd) {}

@@ -1,6 +1,6 @@
 package child
 
-// Head keeps the first Limit bytes that are written to it.
+// Head is an io.Writer that keeps the first Limit bytes and discards the rest.
 type Head struct {
 	Data  []byte
 	Limit int

@@ -15,11 +15,11 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// CallTimeout bounds one call of a command, beside a wait for seats: it outlasts an
-// election many times, and is what a person at a prompt will bear.
+// CallTimeout limits one API call of a command, not counting any wait for seats. It is long enough for several leader
+// elections and short enough for a person at a prompt.
 const CallTimeout = 10 * time.Second
 
-// Conn is the way to the cluster for single calls: it retries and finds the leader.
+// Conn is a connection to the cluster for individual API calls. It retries failed calls and finds the leader.
 type Conn struct {
 	Client  *client.Client
 	Seats   pb.SeatsClient
@@ -27,8 +27,8 @@ type Conn struct {
 	History pb.HistoryClient
 }
 
-// Dial prepares calls to the cluster of the settings; wait is added to what a call
-// may take. Nothing is sent yet.
+// Dial returns a connection to the configured cluster without sending anything. Each call may take CallTimeout plus
+// wait.
 func (a *App) Dial(wait time.Duration) (*Conn, error) {
 	return DialCluster(a.Cfg.Client, CallTimeout+wait)
 }
@@ -45,13 +45,13 @@ func ConnOf(cl *client.Client) *Conn {
 	return &Conn{Client: cl, Seats: cl.Seats(), Cluster: cl.Cluster(), History: cl.History()}
 }
 
-// NewClient makes the SDK's client from the settings.
+// NewClient creates an SDK client from the client settings.
 func NewClient(c config.Client, timeout time.Duration) (*client.Client, error) {
 	cfg := client.Config{
 		Addresses: config.SplitList(c.Addr), Token: c.Token, Tenant: c.Tenant,
 		CACert: c.CACert, ClientCert: c.ClientCert, ClientKey: c.ClientKey, CallTimeout: timeout,
 	}
-	// FlexNet's LM_A_* settings are in the environment only.
+	// FlexNet's LM_A_* settings have no config keys, so they are read from the environment.
 	cfg, err := cfg.WithEnv()
 	if err != nil {
 		return nil, BadSettings(err)
@@ -67,13 +67,13 @@ func NewClientOf(cfg client.Config) (*client.Client, error) {
 	return cl, nil
 }
 
-// BadSettings makes wrong usage of the SDK's complaint about its settings.
+// BadSettings converts the SDK's error about invalid settings into a usage error.
 func BadSettings(err error) error { return Usagef("%w", cmp.Or(errors.Unwrap(err), err)) }
 
-// Close ends the connections; sessions of single calls stay open on the cluster.
+// Close closes the network connections. Sessions that were opened by individual calls stay open on the cluster.
 func (c *Conn) Close() { _ = c.Client.Close(context.Background()) }
 
-// Refused is a "no" of the cluster: its reason is what programs compare.
+// Refused is the error for a request that the cluster rejected. Reason is the stable code that programs compare.
 type Refused struct {
 	Reason, Message string
 }
@@ -89,7 +89,7 @@ func ReasonOf(err error) string {
 	return ""
 }
 
-// Refusal turns a reason of the error table into an error with its exit code.
+// Refusal returns the error for a rejected request, with the exit code that belongs to its reason code.
 func Refusal(reason lease.Reason, message string, final bool) error {
 	code := ExitError1
 	switch reason {
@@ -108,7 +108,7 @@ func Refusal(reason lease.Reason, message string, final bool) error {
 	return &ExitError{Code: code, Err: &Refused{string(reason), message + remedy(reason, message)}}
 }
 
-// remedy says what to do about a reason, where the message cannot know.
+// remedy returns CLI-specific advice to append to the server's message, or "" if there is none for the reason.
 func remedy(reason lease.Reason, message string) string {
 	if reason == client.Unreachable && strings.HasPrefix(message, "no leader") {
 		return "; seatkeeper status shows which nodes are missing"
@@ -130,7 +130,7 @@ func remedy(reason lease.Reason, message string) string {
 	return ""
 }
 
-// OfferWait says what else helps where no seat is free, if cmd can wait and was not told to.
+// OfferWait adds a hint about --wait to a no_seats error, if cmd has that flag and the user did not set it.
 func OfferWait(cmd *cobra.Command, err error) {
 	var r *Refused
 	wait := cmd.Flags().Lookup("wait")
@@ -139,7 +139,7 @@ func OfferWait(cmd *cobra.Command, err error) {
 	}
 }
 
-// APIError turns an error of an API call into one with an exit code.
+// APIError converts an error from an API call into an error that carries an exit code.
 func APIError(err error) error {
 	var e *client.Error
 	if !errors.As(err, &e) {
@@ -148,7 +148,7 @@ func APIError(err error) error {
 	return Refusal(e.Reason, cmp.Or(e.Message, "no answer"), e.Final)
 }
 
-// IsUnreachable says that nobody who leads could be asked.
+// IsUnreachable reports whether err means that no leader could be reached.
 func IsUnreachable(err error) bool {
 	var e *ExitError
 	return errors.As(err, &e) && e.Code == ExitUnreachable

@@ -16,30 +16,29 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/config"
 )
 
-// BuiltAs is the version that this binary was built as; empty: nobody said.
+// BuiltAs is the release version of this binary. It is empty if the build did not set one.
 var BuiltAs = ""
 
-// App is one run of the program.
+// App holds the input, output and settings of one run of the program.
 type App struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	LookupEnv      func(string) (string, bool)
 
-	// ConfigFile is --config.
+	// ConfigFile is the value of --config.
 	ConfigFile string
-	// flags are client settings given as flags, by config key.
+	// Flags holds the settings that were given as flags, indexed by config key.
 	Flags map[string]string
-	// cfg is what flags, environment, file and defaults come to.
+	// Cfg is the result of merging flags, environment variables, the config file and the defaults.
 	Cfg *config.Loaded
-	// ClockApart is the time between two looks of doctor at a clock; 0 is the usual one.
+	// ClockApart is the interval between the two clock readings that doctor takes. Zero selects the default.
 	ClockApart time.Duration
-	// reloads is where signals to reload have come since the process began; nil if its command
-	// knows none.
+	// Reloads receives the reload signals that have arrived since the process started. It is nil if the command does
+	// not support reloading.
 	Reloads chan os.Signal
-	// begun is true once a command's own code runs: an error before that is about
-	// how the command was typed.
-	begun bool
-	// status is the last line of NotifyStatus.
+	// started is true once the command line has been parsed. Any error before that is a usage error.
+	started bool
+	// status is the text that NotifyStatus last sent.
 	status string
 }
 
@@ -50,15 +49,15 @@ func (a *App) RunLine(ctx context.Context, root *cobra.Command, args []string) i
 	if err == nil {
 		return ExitOK
 	}
-	if !a.begun {
+	if !a.started {
 		err = AsUsage(cmd, err)
 	}
 	OfferWait(cmd, err)
 	return a.Report(err)
 }
 
-// Report prints err in one line (a config error also with the place it is at) and
-// returns the exit code that goes with it.
+// Report prints err on one line and returns its exit code. A config error is printed with its line, column and an
+// excerpt of the file.
 func (a *App) Report(err error) int {
 	var cfg *config.Error
 	var code *ExitError
@@ -104,7 +103,7 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 		[]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// SettingFlag puts a flag's value beside the config key that it overrides.
+// SettingFlag is a flag that overrides a config key. It stores its value in Into[Key].
 type SettingFlag struct {
 	Into map[string]string
 	Key  string
@@ -114,10 +113,10 @@ func (f *SettingFlag) String() string     { return f.Into[f.Key] }
 func (f *SettingFlag) Type() string       { return "string" }
 func (f *SettingFlag) Set(s string) error { f.Into[f.Key] = s; return nil }
 
-// Prepare loads the settings before a command runs. Commands that need none of them
-// (completion, help) run with a broken config file too.
+// Prepare loads the settings before a command runs. It skips commands that need no settings, such as completion and
+// help, so that they work even if the config file is invalid.
 func (a *App) Prepare(cmd *cobra.Command) error {
-	a.begun = true
+	a.started = true
 	if cmd.Annotations["settings"] == "none" || cmd.Name() == "help" || hasParent(cmd, "completion") ||
 		strings.HasPrefix(cmd.Name(), cobra.ShellCompRequestCmd) {
 		return nil
@@ -141,10 +140,10 @@ func hasParent(cmd *cobra.Command, name string) bool {
 	return cmd.HasParent() && cmd.Parent().Name() == name
 }
 
-// NoSettings marks a command that reads no client settings.
+// NoSettings returns the annotation for a command that does not read the client settings.
 func NoSettings() map[string]string { return map[string]string{"settings": "none"} }
 
-// BuildVersion is the version of this binary for people and for the cluster.
+// BuildVersion returns the version of this binary, as shown to users and reported to the cluster.
 func BuildVersion() string {
 	if BuiltAs != "" {
 		return BuiltAs
@@ -155,7 +154,7 @@ func BuildVersion() string {
 	return "devel"
 }
 
-// VersionLine is what version and --version print behind the name.
+// VersionLine returns the text that "version" and --version print after the program name.
 func VersionLine() string {
 	return fmt.Sprintf("%s (%s, %s/%s)", BuildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
@@ -179,8 +178,8 @@ func (a *App) VersionCommand() *cobra.Command {
 	}
 }
 
-// IsTerminal says whether w is a terminal (a character device, to be exact; the
-// difference is /dev/null, where escape codes do no harm).
+// IsTerminal reports whether w is a terminal. It accepts any character device, including /dev/null, where escape
+// codes do no harm.
 func IsTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {

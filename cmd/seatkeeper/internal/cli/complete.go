@@ -10,7 +10,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// CompleteFeatures completes the features of the tenant, also in a comma list.
+// CompleteFeatures is the shell completion for the tenant's feature names, including in a comma-separated list.
 func (a *App) CompleteFeatures(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if a.Prepare(cmd) != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -35,5 +35,5 @@ func (a *App) CompleteFeatures(cmd *cobra.Command, _ []string, typed string) ([]
 	return slices.Compact(list), cobra.ShellCompDirectiveNoFileComp
 }
 
-// CompletionTimeout bounds the question for peers that a shell asks on Tab.
+// CompletionTimeout limits the API call that shell completion makes when the user presses Tab.
 const CompletionTimeout = time.Second

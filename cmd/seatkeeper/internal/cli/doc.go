@@ -1,3 +1,3 @@
-// Package cli is one run of a command: settings, the connection to a cluster, output and exit
-// codes. Every command is a function that takes an App; nothing here knows any command.
+// Package cli provides what all commands share: settings, the connection to a cluster, output formatting and exit
+// codes. Each command takes an App. This package does not import any command.
 package cli

@@ -8,22 +8,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Exit codes: those of sysexits.h where one fits, and the shell's.
+// Exit codes follow sysexits.h where one of its codes fits, and the shell's conventions otherwise.
 const (
 	ExitOK          = 0
 	ExitError1      = 1
-	ExitUsage       = 2  // also: status found no leader
-	ExitUnreachable = 69 // EX_UNAVAILABLE: no node answers, or none leads
+	ExitUsage       = 2  // also returned by "status" when the cluster has no leader
+	ExitUnreachable = 69 // EX_UNAVAILABLE: no node responds, or there is no leader
 	ExitNoSeat      = 75 // EX_TEMPFAIL: no free seat, try later
 	ExitNotAllowed  = 77 // EX_NOPERM
 	ExitConfig      = 78 // EX_CONFIG
 	ExitCannotRun   = 126
 	ExitNotFound    = 127
-	ExitSignal      = 128 // + the signal's number
+	ExitSignal      = 128 // plus the signal number
 )
 
-// ExitError is an error that knows its exit code. A nil err prints nothing: all
-// that is to be said was said.
+// ExitError is an error with an exit code. If Err is nil, the program exits with Code and prints no message.
 type ExitError struct {
 	Code int
 	Err  error
@@ -44,19 +43,19 @@ func Exitf(code int, format string, args ...any) error {
 
 func Usagef(format string, args ...any) error { return Exitf(ExitUsage, format, args...) }
 
-// AsUsage makes an error of the command line's parser say what was meant, if a command of
-// cmd is close to it, and where help is.
+// AsUsage converts a command-line parsing error into a usage error. It suggests subcommands of cmd with a similar
+// name and points to the help.
 func AsUsage(cmd *cobra.Command, err error) error {
 	var e *ExitError
 	if errors.As(err, &e) {
 		return err
 	}
-	meant := ""
+	suggestion := ""
 	if args := cmd.Flags().Args(); len(args) > 0 && cmd.HasAvailableSubCommands() {
-		cmd.SuggestionsMinimumDistance = 2 // letters that may differ; cobra's own default
+		cmd.SuggestionsMinimumDistance = 2 // maximum edit distance, the same as cobra's default
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-			meant = ": did you mean " + strings.Join(near, " or ") + "?"
+			suggestion = ": did you mean " + strings.Join(near, " or ") + "?"
 		}
 	}
-	return Usagef("%w%s (see seatkeeper help%s)", err, meant, strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
+	return Usagef("%w%s (see seatkeeper help%s)", err, suggestion, strings.TrimPrefix(cmd.CommandPath(), "seatkeeper"))
 }

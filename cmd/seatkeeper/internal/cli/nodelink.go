@@ -21,18 +21,17 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// nodeLink is a connection to one node. What is asked over it is answered there and not by
-// the leader, which is what the SDK would find.
+// nodeLink is a connection to one specific node. Unlike an SDK client, it does not follow redirects to the leader.
 type nodeLink struct {
 	address string // host:port
 	Cc      *grpc.ClientConn
 	token   string
 }
 
-// nodeLinkTimeout bounds the making of one connection.
+// nodeLinkTimeout limits one connection attempt.
 const nodeLinkTimeout = 3 * time.Second
 
-// LinkNode prepares a connection; nothing is sent yet.
+// LinkNode returns a connection to the node at address without sending anything.
 func LinkNode(c config.Client, address string) (*nodeLink, error) {
 	hostPort, secure, err := client.HostPort(address)
 	if err != nil {
@@ -56,7 +55,7 @@ func LinkNode(c config.Client, address string) (*nodeLink, error) {
 
 func (l *nodeLink) Close() { _ = l.Cc.Close() }
 
-// With adds the token to a call.
+// With returns a context that adds the access token to a call.
 func (l *nodeLink) With(ctx context.Context) context.Context {
 	if l.token == "" {
 		return ctx
@@ -64,7 +63,7 @@ func (l *nodeLink) With(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+l.token)
 }
 
-// ClientTLS is what the client's settings come to.
+// ClientTLS builds a TLS configuration from the client settings.
 func ClientTLS(c config.Client) (*tls.Config, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CACert != "" {
@@ -84,15 +83,15 @@ func ClientTLS(c config.Client) (*tls.Config, error) {
 	return t, nil
 }
 
-// NodeNamed finds the API address of a node by its name or id; "" takes the first address
-// of the settings where a node answers. The scheme is that of the settings.
+// NodeNamed returns the API address of the node with the given name or ID. If name is empty, it returns the first
+// configured address that responds. The address has the same scheme as the configured ones.
 func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 	addresses := config.SplitList(a.Cfg.Client.Addr)
 	if len(addresses) == 0 {
 		addresses = []string{client.DefaultAddress}
 	}
 	if name == "" {
-		return firstAnswering(ctx, a.Cfg.Client, addresses), nil
+		return firstReachable(ctx, a.Cfg.Client, addresses), nil
 	}
 	answer, err := a.Peers(ctx)
 	if err != nil {
@@ -108,9 +107,9 @@ func (a *App) NodeNamed(ctx context.Context, name string) (string, error) {
 	return WithScheme(addresses[0], answer.Peers[i].ApiAddress), nil
 }
 
-// firstAnswering is the first address where a node answers, whatever it says; the first of all
-// if none does, so that the caller learns why.
-func firstAnswering(ctx context.Context, c config.Client, addresses []string) string {
+// firstReachable returns the first address at which a node responds, even with an error. If no node responds, it
+// returns addresses[0], so that the caller's own request reports the cause.
+func firstReachable(ctx context.Context, c config.Client, addresses []string) string {
 	for _, address := range addresses {
 		l, err := LinkNode(c, address)
 		if err != nil {
@@ -127,7 +126,7 @@ func firstAnswering(ctx context.Context, c config.Client, addresses []string) st
 	return addresses[0]
 }
 
-// WithScheme gives an address the scheme of another one.
+// WithScheme returns address with an https:// prefix if like uses TLS.
 func WithScheme(like, address string) string {
 	if _, secure, err := client.HostPort(like); err == nil && secure {
 		return "https://" + address
@@ -135,7 +134,7 @@ func WithScheme(like, address string) string {
 	return address
 }
 
-// LinkError is APIError for what grpc itself says.
+// LinkError is like APIError, but for the raw gRPC errors of a nodeLink.
 func LinkError(err error) error {
 	if err == nil {
 		return nil
@@ -147,27 +146,27 @@ func LinkError(err error) error {
 	return Refusal(lease.Reason(st.Reason), st.Message, st.final)
 }
 
-// nodeAnswer is an error of a call to one node: with a reason if the node itself refused.
-type nodeAnswer struct {
+// nodeError describes a failed call to one node. Reason is set only if the node itself rejected the call.
+type nodeError struct {
 	Reason, Message string
 	final           bool
 }
 
-func StatusOf(err error) nodeAnswer {
+func StatusOf(err error) nodeError {
 	st := status.Convert(err)
 	for _, d := range st.Details() {
 		if p, ok := d.(*pb.Problem); ok {
-			return nodeAnswer{p.Reason, p.Message, p.Final}
+			return nodeError{p.Reason, p.Message, p.Final}
 		}
 	}
 	message := client.PlainMessage(st.Message())
 	if st.Code() == codes.Unimplemented {
-		return nodeAnswer{string(lease.Invalid), "this node is too old to be asked that: upgrade it", true}
+		return nodeError{string(lease.Invalid), "this node is too old to be asked that: upgrade it", true}
 	}
-	return nodeAnswer{Message: message}
+	return nodeError{Message: message}
 }
 
-// Peers asks any node: each knows the members.
+// Peers returns the members of the cluster. Any node can serve this request.
 func (a *App) Peers(ctx context.Context) (*pb.StatusPeersResponse, error) {
 	c, err := a.Dial(0)
 	if err != nil {

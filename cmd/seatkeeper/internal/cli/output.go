@@ -28,11 +28,11 @@ func CheckFormat(format string) error {
 	return Usagef("output format %q: use -o %s", format, strings.Join(Formats, "|"))
 }
 
-// APIJSON writes answers exactly as the API's JSON does.
+// APIJSON marshals responses exactly as the JSON API does.
 var APIJSON = protojson.MarshalOptions{UseProtoNames: true, EmitUnpopulated: true}
 
-// Print writes v (an API message or a struct with json tags) in the chosen format;
-// draw makes the table.
+// Print writes v, an API message or a struct with JSON tags, in the selected output format. For the table format it
+// calls draw instead.
 func (a *App) Print(v any, draw func(*Table)) error {
 	format := "table"
 	if a.Cfg != nil {
@@ -70,21 +70,21 @@ func MarshalJSON(v any) ([]byte, error) {
 	return json.Marshal(v)
 }
 
-// Table is text in aligned columns, with a heading.
+// Table writes text in aligned columns.
 type Table struct{ W *tabwriter.Writer }
 
 func NewTable(w io.Writer) *Table {
 	return &Table{tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)}
 }
 
-// Text writes a line that is no row; what stands before it is aligned by itself.
+// Text writes a line of plain text. The rows before it and the rows after it are aligned separately.
 func (t *Table) Text(format string, args ...any) {
 	t.W.Flush()
 	fmt.Fprintf(t.W, format+"\n", args...)
 	t.W.Flush()
 }
 
-// Row writes one row; an empty cell shows as a dash, so that columns can be cut.
+// Row writes one row. An empty cell is printed as a dash, so that tools such as awk can still split the columns.
 func (t *Table) Row(cells ...any) {
 	for i, c := range cells {
 		if i > 0 {
@@ -101,7 +101,7 @@ func (t *Table) Row(cells ...any) {
 
 func (t *Table) Flush() error { return t.W.Flush() }
 
-// Ranges writes 1-4,7 for 1,2,3,4,7: a large lease would be a line of kilobytes.
+// Ranges formats 1,2,3,4,7 as "1-4,7". Without ranges, the seat numbers of a large lease would take kilobytes.
 func Ranges[T int | int32](list []T) string {
 	var out []string
 	sorted := slices.Sorted(slices.Values(list))
@@ -117,7 +117,7 @@ func Ranges[T int | int32](list []T) string {
 	return strings.Join(out, ",")
 }
 
-// LocalTime shows an RFC 3339 time on this host's clock.
+// LocalTime formats an RFC 3339 time in this host's time zone.
 func LocalTime(s string) string {
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil {
@@ -126,7 +126,7 @@ func LocalTime(s string) string {
 	return t.Local().Format("2006-01-02 15:04:05")
 }
 
-// Millis shows milliseconds as a span people read.
+// Millis converts milliseconds to a duration that is rounded for display.
 func Millis[T uint32 | uint64](ms T) time.Duration {
 	d := time.Duration(ms) * time.Millisecond
 	if d >= 10*time.Second {
@@ -142,8 +142,8 @@ func YesNo(b bool) string {
 	return "no"
 }
 
-// Printable shows what steers a terminal, or turns text around, as a replacement mark:
-// names are written by strangers.
+// Printable replaces non-printable characters, such as terminal control codes and bidirectional overrides, with
+// U+FFFD. Use it for names that come from untrusted clients.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

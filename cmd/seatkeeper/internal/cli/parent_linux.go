@@ -2,11 +2,11 @@ package cli
 
 import "syscall"
 
-// DieWithParent makes the kernel end a child when the thread that started it ends,
-// so that a killed dev leaves no servers behind.
+// DieWithParent makes the kernel kill a child when the thread that started it exits, so that killing "seatkeeper dev"
+// leaves no servers running.
 func DieWithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }
 
-// EndWithParent has the kernel ask a child to end when the thread that started it ends.
+// EndWithParent makes the kernel send SIGTERM to a child when the thread that started it exits.
 func EndWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} }

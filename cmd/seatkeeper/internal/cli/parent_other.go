@@ -4,8 +4,8 @@ package cli
 
 import "syscall"
 
-// DieWithParent has no equivalent here: servers of a killed dev must be ended by hand.
+// DieWithParent has no effect outside Linux. If "seatkeeper dev" is killed, its servers must be stopped manually.
 func DieWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 
-// EndWithParent has no equivalent either.
+// EndWithParent has no effect outside Linux.
 func EndWithParent() *syscall.SysProcAttr { return nil }

@@ -7,45 +7,44 @@ import (
 	"slices"
 )
 
-// ReloadsFromTheStart catches the signals to reload before anything else is done, if the
-// arguments are those of a server or an agent: uncaught, SIGHUP ends a process. It keeps one
-// that comes before the process can reload. nil for all other commands, which a terminal
-// that is closed has to end.
+// ReloadsFromTheStart starts catching reload signals if args run a server or an agent. Call it first, because an
+// uncaught SIGHUP terminates the process. A signal that arrives before the process can reload is buffered. For all
+// other commands it returns nil, because they must exit when their terminal closes.
 func ReloadsFromTheStart(args []string) chan os.Signal {
 	if len(args) == 0 || args[0] != "server" && args[0] != "agent" || slices.Contains(args, "status") {
 		return nil
 	}
 	caught := make(chan os.Signal, 1)
-	notifyOf(caught, ReloadSignals)
+	notifySignals(caught, ReloadSignals)
 	return caught
 }
 
-// CatchReloads returns where signals to reload come, and what ends that.
+// CatchReloads returns a channel that receives reload signals, and a function that stops the delivery.
 func (a *App) CatchReloads() (caught chan os.Signal, stop func()) {
 	caught = a.Reloads
 	if caught == nil {
 		caught = make(chan os.Signal, 1)
-		notifyOf(caught, ReloadSignals)
+		notifySignals(caught, ReloadSignals)
 	}
 	return caught, func() { signal.Stop(caught) }
 }
 
-// notifyOf is signal.Notify, but no signals are none and not all.
-func notifyOf(c chan<- os.Signal, signals []os.Signal) {
+// notifySignals is like signal.Notify, except that an empty list selects no signals instead of all signals.
+func notifySignals(c chan<- os.Signal, signals []os.Signal) {
 	if len(signals) > 0 {
 		signal.Notify(c, signals...)
 	}
 }
 
-// NotifyReady reports to the supervisor that it serves and takes signals, by systemd's
-// protocol (Type=notify); where nobody wants to know it does nothing.
+// NotifyReady tells systemd (Type=notify) that the process is serving requests and handling signals. It does nothing
+// if NOTIFY_SOCKET is not set.
 func (a *App) NotifyReady() error {
 	err := a.notify("READY=1")
-	_ = a.NotifyStatus("") // takes back what it waited for; the supervisor may have stopped listening
+	_ = a.NotifyStatus("") // clears the "waiting to start" status; systemd may no longer be listening
 	return err
 }
 
-// NotifyStatus gives the supervisor a line for "systemctl status".
+// NotifyStatus sets the status line that "systemctl status" shows.
 func (a *App) NotifyStatus(text string) error {
 	if text == a.status {
 		return nil

@@ -9,35 +9,36 @@ import (
 )
 
 const (
-	// RepeatEvery is how often a line about one peer is worth its place in the log. Raft
-	// says seven times a second that it does not reach a lost node.
+	// RepeatEvery is the minimum interval between identical log messages about one peer. Without it, Raft would log
+	// an unreachable node seven times a second.
 	RepeatEvery = 10 * time.Second
-	// maxRepeats bounds what is remembered of such lines: four messages for each of seven
-	// nodes, several times over.
+	// maxRepeats limits how many message and peer pairs are remembered. It is several times what is needed for four
+	// messages about each of seven nodes.
 	maxRepeats = 256
 )
 
-// repeating are the lines that raft writes again and again while a peer is away, and the
-// argument that names the peer. Everything else is always written.
-var repeating = map[string]string{
+// repeatedMessages maps each message that Raft repeats while a peer is down to the log key that names the peer. Other
+// messages are never suppressed.
+var repeatedMessages = map[string]string{
 	"failed to heartbeat to":         "peer",
 	"failed to appendEntries to":     "peer",
 	"failed to make requestVote RPC": "target",
 	"failed to contact":              "server-id",
 }
 
-// repeats leaves out lines about a peer that say what was said a moment ago.
-type repeats struct {
+// repeatFilter suppresses a log message about a peer if the same message was logged recently.
+type repeatFilter struct {
 	now  func() time.Time
 	mu   sync.Mutex
-	last map[string]time.Time // by message and peer
+	last map[string]time.Time // when each message was last logged for each peer
 }
 
-func NewRepeats() *repeats { return &repeats{now: time.Now, last: map[string]time.Time{}} }
+func NewRepeats() *repeatFilter { return &repeatFilter{now: time.Now, last: map[string]time.Time{}} }
 
-// Exclude is asked by the logger before each line. Whoever watches by monitor gets them all.
-func (r *repeats) Exclude(_ hclog.Level, msg string, args ...any) bool {
-	name, known := repeating[msg]
+// Exclude reports whether the logger should drop a message. It does not affect "seatkeeper monitor", which receives
+// every message.
+func (r *repeatFilter) Exclude(_ hclog.Level, msg string, args ...any) bool {
+	name, known := repeatedMessages[msg]
 	if !known {
 		return false
 	}
@@ -50,7 +51,7 @@ func (r *repeats) Exclude(_ hclog.Level, msg string, args ...any) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	if at, said := r.last[key]; said && now.Sub(at) < RepeatEvery {
+	if at, seen := r.last[key]; seen && now.Sub(at) < RepeatEvery {
 		return true
 	}
 	if len(r.last) >= maxRepeats {

@@ -10,19 +10,19 @@ import (
 )
 
 var (
-	// StopSignals end a server or a dev cluster in good order.
+	// StopSignals shut down a server or a dev cluster gracefully.
 	StopSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM}
-	// ReloadSignals make a server read its config again.
+	// ReloadSignals make a server reload its config file.
 	ReloadSignals = []os.Signal{syscall.SIGHUP}
-	// PassedSignals go on to the command of run.
+	// PassedSignals are forwarded to the child process of "seatkeeper run".
 	PassedSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT,
 		syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH}
 	TerminateSignal os.Signal = syscall.SIGTERM
 )
 
-// FromTerminal says that the terminal has sent s to the whole foreground process
-// group, CMD included, so that passing it on would deliver it twice: many programs
-// take a second interrupt for "end at once".
+// FromTerminal reports whether the terminal has presumably sent s to the whole foreground process group, including
+// the child process. Forwarding such a signal would deliver it twice, and many programs exit immediately on a second
+// interrupt.
 func FromTerminal(s os.Signal) bool {
 	switch s {
 	case syscall.SIGINT, syscall.SIGQUIT, syscall.SIGWINCH:
@@ -38,7 +38,7 @@ func FromTerminal(s os.Signal) bool {
 	return err == nil && foreground == unix.Getpgrp()
 }
 
-// SignalOf returns the signal that ended a process.
+// SignalOf returns the number of the signal that terminated a process, if a signal did.
 func SignalOf(p *os.ProcessState) (int, bool) {
 	status, ok := p.Sys().(syscall.WaitStatus)
 	if !ok || !status.Signaled() {
@@ -47,7 +47,7 @@ func SignalOf(p *os.ProcessState) (int, bool) {
 	return int(status.Signal()), true
 }
 
-// EndsProcess says whether a signal would end us if we did not catch it on CMD's behalf.
+// EndsProcess reports whether s would terminate this process if it were not caught for forwarding.
 func EndsProcess(s os.Signal) bool { return s != syscall.SIGWINCH }
 
 func SignalNumber(s os.Signal) int {

@@ -5,8 +5,7 @@ import (
 	"syscall"
 )
 
-// Windows has no signals but Ctrl-C and Ctrl-Break, which reach every process of
-// the console by themselves.
+// Windows has only Ctrl-C and Ctrl-Break, and the console delivers both to all of its processes.
 var (
 	StopSignals               = []os.Signal{os.Interrupt, syscall.SIGTERM}
 	ReloadSignals             = []os.Signal{}
@@ -20,5 +19,5 @@ func SignalOf(*os.ProcessState) (int, bool) { return 0, false }
 
 func EndsProcess(os.Signal) bool { return true }
 
-// SignalNumber is that of SIGINT: a console sends nothing else.
+// SignalNumber always returns the number of SIGINT, the only signal that a Windows console sends.
 func SignalNumber(os.Signal) int { return 2 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// WaitFor asks until check has no objection or the bound passes.
+// WaitFor calls check repeatedly until it returns nil or the timeout bound has passed.
 func WaitFor(ctx context.Context, what string, bound time.Duration, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()

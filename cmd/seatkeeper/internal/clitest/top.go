@@ -16,19 +16,19 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/top"
 )
 
-// watched keeps the screen as it was drawn last.
-type watched struct {
+// frameRecorder wraps the model of "top" and records the last frame that it rendered.
+type frameRecorder struct {
 	*top.Model
 	mu     *sync.Mutex
 	screen *string
 }
 
-func (w watched) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+func (w frameRecorder) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	_, cmd := w.Model.Update(msg)
 	return w, cmd
 }
 
-func (w watched) View() tea.View {
+func (w frameRecorder) View() tea.View {
 	v := w.Model.View()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,13 +40,13 @@ func (w watched) View() tea.View {
 type Screen struct {
 	*teatest.TestModel
 	t *testing.T
-	w watched
+	w frameRecorder
 }
 
-// OpenTop starts top with the data of source.
+// OpenTop starts "seatkeeper top" in a virtual terminal, reading its data from source.
 func OpenTop(t *testing.T, source top.Source, options ...tea.ProgramOption) *Screen {
 	t.Helper()
-	w := watched{top.NewModel(t.Context(), source, 10*time.Millisecond), &sync.Mutex{}, new(string)}
+	w := frameRecorder{top.NewModel(t.Context(), source, 10*time.Millisecond), &sync.Mutex{}, new(string)}
 	return &Screen{teatest.NewTestModel(t, w, teatest.WithInitialTermSize(110, 20), teatest.WithProgramOptions(options...)), t, w}
 }
 

@@ -12,14 +12,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/agent"
 )
 
-// Agent is what seatkeeper agent needs beside client.
+// Agent holds the settings of "seatkeeper agent", which also uses the client section.
 type Agent struct {
-	// Socket is the unix socket; none for none. Empty: under XDG_RUNTIME_DIR, or as
-	// defaultAgentSocket says.
+	// Socket is the path of the Unix socket, or "none" to disable it. If it is empty, SocketPath chooses a default.
 	Socket      string `yaml:"socket"`
 	SocketMode  string `yaml:"socket_mode"`
 	SocketGroup string `yaml:"socket_group"`
-	// Listen is a loopback TCP address, whose callers show the token in TokenFile.
+	// Listen is a loopback TCP address. Callers on it must present the token stored in TokenFile.
 	Listen       string   `yaml:"listen"`
 	TokenFile    string   `yaml:"token_file"`
 	StateDir     string   `yaml:"state_dir"`
@@ -39,7 +38,7 @@ type Agent struct {
 	WaitingPerUser     int `yaml:"waiting_per_user"`
 }
 
-// What agent.on_exit may say.
+// The values of agent.on_exit.
 const (
 	onExitKeep   = "keep"
 	onExitReturn = "return"
@@ -52,10 +51,10 @@ func defaultAgent() Agent {
 		Waiting: agent.DefaultWaiting, WaitingPerUser: agent.DefaultUserWaiting}
 }
 
-// noSocket is the value of agent.socket for an agent on a TCP port alone.
+// noSocket is the value of agent.socket that disables the Unix socket, leaving only the TCP port.
 const noSocket = "none"
 
-// SocketPath is where the agent listens and its callers look; "" is nowhere.
+// SocketPath returns the path of the agent's Unix socket, or "" if there is none.
 func (c *Agent) SocketPath(lookupEnv func(string) (string, bool)) string {
 	switch {
 	case c.Socket == noSocket, c.Socket == "" && runtime.GOOS == "windows":
@@ -72,6 +71,7 @@ func (c *Agent) SocketPath(lookupEnv func(string) (string, bool)) string {
 	return filepath.Join(ownFolder(os.UserCacheDir), "agent.sock")
 }
 
+// States returns the directory in which the agent stores its sessions.
 func (c *Agent) States() string {
 	switch {
 	case c.StateDir != "":
@@ -89,8 +89,8 @@ func (c *Agent) TokenPath() string {
 	return filepath.Join(c.States(), "token")
 }
 
-// ownFolder is Seatkeeper's folder in one of the user's; without a home one that only its
-// user can have made.
+// userDir returns Seatkeeper's subdirectory of a per-user directory, such as os.UserCacheDir. If the user has no home
+// directory, it returns a temporary directory named after the user ID.
 func ownFolder(of func() (string, error)) string {
 	dir, err := of()
 	if err != nil {
@@ -99,14 +99,14 @@ func ownFolder(of func() (string, error)) string {
 	return filepath.Join(dir, "seatkeeper")
 }
 
-// Settings are what can change while the agent runs.
+// Settings returns the settings that can be reloaded while the agent is running.
 func (c *Agent) Settings() agent.Settings {
 	return agent.Settings{Sessions: c.Sessions, UserSessions: c.SessionsPerUser, Connections: c.Connections,
 		UserConnections: c.ConnectionsPerUser, InFlight: c.InFlight, UserInFlight: c.InFlightPerUser, Waiting: c.Waiting,
 		UserWaiting: c.WaitingPerUser, TrustedUsers: c.TrustedUsers, ReturnOnExit: c.OnExit == onExitReturn}
 }
 
-// Mode is the mode of the socket.
+// Mode returns the file mode of the socket.
 func (c *Agent) Mode() (os.FileMode, error) {
 	switch c.SocketMode {
 	case "0600", "0660", "0666":
@@ -116,7 +116,7 @@ func (c *Agent) Mode() (os.FileMode, error) {
 	return 0, fmt.Errorf("%q: use \"0600\" (own user), \"0660\" (with agent.socket_group) or \"0666\" (everybody here; callers are known by their user id)", c.SocketMode)
 }
 
-// validate adds what keeps an agent from starting.
+// validate calls bad for each setting that would prevent the agent from starting.
 func (c *Agent) validate(bad func(key, format string, args ...any)) {
 	if _, err := c.Mode(); err != nil {
 		bad("agent.socket_mode", "%v", err)

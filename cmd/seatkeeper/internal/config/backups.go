@@ -8,26 +8,26 @@ import (
 	"time"
 )
 
-// Backups are written by the leader by itself; all nodes have the same settings, and
-// whichever leads writes into its own folder (or one that they share).
+// Backups configures automatic backups. Give all nodes the same settings. The current leader writes each backup to
+// Dir, which may be local or shared.
 type Backups struct {
-	// Dir is where; empty: none are written.
+	// Dir is the backup directory. If it is empty, automatic backups are disabled.
 	Dir string `yaml:"dir"`
-	// Every is the time from one backup to the next.
+	// Every is the interval between backups.
 	Every string `yaml:"every"`
-	// Keep is how many are kept in the folder; older ones are removed.
+	// Keep is the number of backups to keep in Dir. Older ones are deleted.
 	Keep int `yaml:"keep"`
 }
 
-// Bounds of the settings: more often than each minute the disk does little else, and a
-// backup that is older than a week restores a cluster that is gone.
+// Limits and intervals of automatic backups. More than one backup a minute would keep the disk busy, and a backup
+// that is more than a week old is too stale to be useful.
 const (
 	minBackupEvery = time.Minute
 	maxBackupEvery = 7 * 24 * time.Hour
 	maxBackupKeep  = 1000
-	// BackupLook is how often a node looks whether a backup is due and whether it leads.
+	// BackupLook is how often a node checks whether it is the leader and a backup is due.
 	BackupLook = 5 * time.Second
-	// BackupRetry is how long it waits after one that failed.
+	// BackupRetry is how long a node waits after a failed backup.
 	BackupRetry = time.Minute
 )
 
@@ -42,14 +42,14 @@ func (b *Backups) Interval() (time.Duration, error) {
 	return d, nil
 }
 
-// samePath says whether two names mean one folder.
+// samePath reports whether a and b have the same absolute path.
 func samePath(a, b string) bool {
 	x, errA := filepath.Abs(a)
 	y, errB := filepath.Abs(b)
 	return errA == nil && errB == nil && x == y
 }
 
-// PlainPath words an error about a file without the name of the system call.
+// PlainPath removes the name of the system call from a file error.
 func PlainPath(err error) error {
 	if pe := (*os.PathError)(nil); errors.As(err, &pe) {
 		return fmt.Errorf("%s: %w", pe.Path, pe.Err)

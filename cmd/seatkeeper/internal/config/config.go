@@ -22,14 +22,15 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/diagnosis"
 )
 
-// Config is the whole config file: what a server needs, and under client what the
-// commands on this host use. Every scalar can be overridden by a variable: the env
-// tag, or SEATKEEPER_ and its key in capitals (SEATKEEPER_DATA_DIR).
+// Config is the whole config file. It holds the server's settings and, under Client, the settings of CLI commands on
+// this host. An environment variable can override each value. The variable is named by the field's env tag, or else
+// is SEATKEEPER_ followed by the key in upper case, such as SEATKEEPER_DATA_DIR.
 type Config struct {
 	Name        string `yaml:"name"`
 	ClusterName string `yaml:"cluster_name"`
 	DataDir     string `yaml:"data_dir"`
-	// LogStore has no effect: there is one store. The key is released, so it stays accepted.
+	// LogStore has no effect, because there is only one log store. The key is accepted so that existing files still
+	// load.
 	LogStore        string   `yaml:"log_store"`
 	API             Endpoint `yaml:"api"`
 	Raft            Raft     `yaml:"raft"`
@@ -39,8 +40,8 @@ type Config struct {
 	TrustedKeys     []string `yaml:"trusted_keys"`
 	Log             Log      `yaml:"log"`
 	Audit           Audit    `yaml:"audit"`
-	// DebugLog is flexnet for a log in the words of FlexNet's debug log, or empty;
-	// DebugLogFile is its file, DATA_DIR/debug.log if empty.
+	// DebugLog is "flexnet" to write a log in the format of FlexNet's debug log, or empty for none. DebugLogFile is
+	// the path of that log and defaults to DATA_DIR/debug.log.
 	DebugLog     string    `yaml:"debug_log"`
 	DebugLogFile string    `yaml:"debug_log_file"`
 	TLS          TLS       `yaml:"tls"`
@@ -59,27 +60,27 @@ type Config struct {
 	Mirror       Mirror    `yaml:"mirror"`
 }
 
-// Endpoint is one listening address and what others are told to dial.
+// Endpoint is a listen address and the address that is advertised to clients and other nodes.
 type Endpoint struct {
 	Bind string `yaml:"bind"`
-	// Advertise is Bind when empty.
+	// Advertise defaults to Bind.
 	Advertise string `yaml:"advertise"`
 }
 
-// Raft is the endpoint for the other nodes, and how long they have to answer.
+// Raft configures the endpoint and the timeout for replication between nodes.
 type Raft struct {
 	Bind      string `yaml:"bind"`
 	Advertise string `yaml:"advertise"`
-	// Timeout is how long a node waits for its leader, and a leader for a majority.
+	// Timeout is how long a follower waits to hear from the leader, and how long the leader waits to hear from a
+	// quorum.
 	Timeout string `yaml:"timeout"`
 }
 
-// MinRaftTimeout: below it an fsync or a busy processor costs a leader its place.
-// MaxRaftTimeout is three times what a message takes around the earth and back; a failover
-// takes two to four of them.
+// Below MinRaftTimeout, a slow fsync or a busy CPU is enough to trigger an election. MaxRaftTimeout is three times
+// the round-trip time to the other side of the world. A failover takes two to four timeouts.
 const MinRaftTimeout, MaxRaftTimeout = 100 * time.Millisecond, time.Second
 
-// timeout reads Timeout.
+// Patience parses and validates Timeout.
 func (r Raft) Patience() (time.Duration, error) {
 	d, err := time.ParseDuration(r.Timeout)
 	if err != nil {
@@ -91,69 +92,68 @@ func (r Raft) Patience() (time.Duration, error) {
 	return d, nil
 }
 
-// Gossip is the endpoint of the gossip layer, TCP and UDP.
+// Gossip configures node discovery, which uses both TCP and UDP.
 type Gossip struct {
 	Bind      string `yaml:"bind"`
 	Advertise string `yaml:"advertise"`
-	// Key is base64 of 32 bytes, the same on all nodes.
+	// Key is the encryption key: 32 bytes in base64. It must be the same on all nodes.
 	Key string `yaml:"key" secret:"true"`
-	// Keys are used instead of Key while the key is being replaced: the first one
-	// encrypts, all of them decrypt.
+	// Keys replaces Key during a key rotation. The first key encrypts, and all keys can decrypt.
 	Keys []string `yaml:"keys" secret:"true"`
 }
 
-// TLS are the files by which this node shows who it is, to clients and to other nodes.
-// With Cert empty everything is plain text.
+// TLS configures the certificate that this node presents to clients and other nodes. If Cert is empty, TLS is
+// disabled.
 type TLS struct {
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
-	// CA is what signed the certificates of all nodes, and those of clients.
+	// CA is the certificate authority that signed the certificates of all nodes and clients.
 	CA string `yaml:"ca"`
-	// ClientCerts says whether clients of the API must show a certificate.
+	// ClientCerts controls whether API clients must present a certificate.
 	ClientCerts string `yaml:"client_certs"`
-	// BindUser holds a client with a certificate to the user that the certificate names.
+	// BindUser restricts a client with a certificate to the user named in that certificate.
 	BindUser bool `yaml:"bind_user"`
-	// PeerName is the DNS name that the certificate of every node carries.
+	// PeerName is the DNS name that every node certificate contains.
 	PeerName string `yaml:"peer_name"`
 }
 
-// What tls.client_certs may say. "none" takes a certificate that is shown, too, but only
-// to know the other nodes by it.
+// The values of tls.client_certs. With "none", a presented certificate is still verified, but it is used only to
+// recognize other nodes.
 const (
 	ClientCertsNone     = "none"
 	ClientCertsOptional = "optional"
 	ClientCertsRequired = "required"
 )
 
-// ACL says who may use the API.
+// ACL configures authentication for the API.
 type ACL struct {
-	// Required refuses every call without a token, also before the first token was made;
-	// else a cluster is open until then.
+	// Required rejects every call without an access token, even before the first token is created. If it is false,
+	// the cluster needs no authentication until then.
 	Required bool `yaml:"required"`
 }
 
-// Log chooses what the server's log says and how.
+// Log sets the level and format of the server's log.
 type Log struct {
 	Level  string `yaml:"level"`
 	Format string `yaml:"format"`
 }
 
-// Audit keeps what this node applied, for judging it afterwards.
+// Audit configures the audit log, which records every Raft entry that this node applies.
 type Audit struct {
-	// File is appended to, one JSON object a line; empty means none.
+	// File is the path of the audit log, which has one JSON object per line. If it is empty, no log is written.
 	File string `yaml:"file"`
 }
 
-// Limits bound what clients may ask of one node.
+// Limits caps the concurrent requests and connections that one node accepts.
 type Limits struct {
-	// InFlightPerTenant are served of each tenant, InFlightOf of those that have a number of their own.
+	// InFlightPerTenant limits the concurrent requests of each tenant. InFlightOf overrides it for specific tenants.
 	InFlightPerTenant int            `yaml:"in_flight_per_tenant"`
 	InFlightOf        map[string]int `yaml:"in_flight_of,omitempty"`
-	// InFlightShared of them are worked on while another tenant is active too.
+	// InFlightShared is how many of a tenant's requests are processed at once while another tenant is also active.
 	InFlightShared int `yaml:"in_flight_shared"`
-	// InFlightBesideQuiet are checkouts and reads while one of them asks for little.
+	// InFlightBesideQuiet replaces InFlightShared for checkouts and reads while an active tenant has a light load.
 	InFlightBesideQuiet int `yaml:"in_flight_beside_quiet"`
-	// InFlightStrangers are those of all tenants together that have no licence and no token.
+	// InFlightStrangers is the combined limit for all unknown tenants, which have no license and no access token.
 	InFlightStrangers     int `yaml:"in_flight_strangers"`
 	InFlightPerClient     int `yaml:"in_flight_per_client"`
 	InFlightPerConnection int `yaml:"in_flight_per_connection"`
@@ -163,15 +163,16 @@ type Limits struct {
 	Pipelines             int `yaml:"pipelines"`
 }
 
-// Snapshots say when a node writes its state down to shorten its log.
+// Snapshots controls when a node writes a snapshot of its state so that it can truncate the Raft log.
 type Snapshots struct {
-	// Entries are how many log entries are kept between two snapshots.
+	// Entries is the number of log entries that triggers a snapshot.
 	Entries int `yaml:"entries"`
-	// Bytes are how much log is, or as much as the last snapshot has, whichever is more.
+	// Bytes is the log size that triggers a snapshot. If the last snapshot was larger, its size is used instead.
 	Bytes int `yaml:"bytes"`
 }
 
-// Disk says when the disk of the data directory is nearly full: while less than both is free.
+// Disk sets the thresholds for low disk space. The disk of the data directory is nearly full when its free space is
+// below both.
 type Disk struct {
 	LowPercent int `yaml:"low_percent"`
 	LowMiB     int `yaml:"low_mib"`
@@ -181,7 +182,7 @@ func (d Disk) Low() cluster.LowSpace {
 	return cluster.LowSpace{Percent: d.LowPercent, MiB: d.LowMiB}
 }
 
-// Client is what commands use to reach a cluster.
+// Client holds the settings that CLI commands use to connect to a cluster.
 type Client struct {
 	Addr       string `yaml:"addr" env:"SEATKEEPER_ADDR"`
 	Token      string `yaml:"token" env:"SEATKEEPER_TOKEN" secret:"true"`
@@ -192,15 +193,15 @@ type Client struct {
 	Format     string `yaml:"format" env:"SEATKEEPER_FORMAT"`
 }
 
-// The ports of a node; clients need the first only.
+// The default ports of a node. Clients need only APIPort.
 const (
 	APIPort    = 7800
 	RaftPort   = 7801
 	GossipPort = 7802
 )
 
-// MinSnapshotEntries and the others: more often, a node writes its whole state for
-// next to nothing; less often, a restart replays its log for minutes.
+// Limits of the snapshot settings. More frequent snapshots would rewrite the whole state for little gain. With less
+// frequent ones, a restart would spend minutes replaying the log.
 const (
 	MinSnapshotEntries = 1000
 	MaxSnapshotEntries = 1_000_000
@@ -240,7 +241,7 @@ func Default() Config {
 	}
 }
 
-// defaultNodeName is the first label of the host name in the letters a name may have.
+// defaultNodeName converts the first label of the host name into a valid node name.
 func defaultNodeName() string {
 	label, _, _ := strings.Cut(strings.ToLower(OSHost()), ".")
 	label = strings.Trim(strings.ReplaceAll(label, "_", "-"), "-")
@@ -250,7 +251,8 @@ func defaultNodeName() string {
 	return label
 }
 
-// NodeName is a DNS label: names stand in host lists that other tools parse.
+// nodeName matches a DNS label. Node names must be DNS labels because they appear in host lists that other tools
+// parse.
 var nodeName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 var (
@@ -259,7 +261,7 @@ var (
 	logStores  = []string{"bolt", "wal"}
 )
 
-// Validate returns what keeps a server from starting with c, in the order of the file.
+// Validate returns the problems that would prevent a server from starting with c, in the order of the config file.
 func (c *Config) Validate() []Problem {
 	var found []Problem
 	bad := func(key, format string, args ...any) {
@@ -383,11 +385,11 @@ func (c *Config) validateEndpoints(bad func(key, format string, args ...any)) {
 	}
 }
 
-// openTo says what is missing where an endpoint is open to whoever reaches this host, and
-// what to do about it; "" if nothing is.
+// missingProtection checks an endpoint that other hosts can reach. It returns a message fragment that names the
+// missing protection and how to enable it, or "" if the endpoint is safe.
 func (c *Config) openTo(endpoint, host string) string {
 	switch {
-	case c.Insecure || IsLoopback(host) || endpoint == "gossip": // gossip has its key
+	case c.Insecure || IsLoopback(host) || endpoint == "gossip": // gossip is protected by gossip.key
 		return ""
 	case c.TLS.Cert == "":
 		return "without TLS: set tls.cert, tls.key and tls.ca (seatkeeper tls ca create makes them)"
@@ -397,7 +399,7 @@ func (c *Config) openTo(endpoint, host string) string {
 	return ""
 }
 
-// validateTLS checks that what belongs together is there; the files are read at the start.
+// validateTLS checks that the TLS settings are consistent. The files themselves are read at startup.
 func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
 	given := 0
 	for _, f := range []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA} {
@@ -419,7 +421,7 @@ func (c *Config) validateTLS(bad func(key, format string, args ...any)) {
 	}
 }
 
-// GossipKeys are the keys of gossip, the one that encrypts first.
+// GossipKeys returns the decoded gossip keys. The first one is used for encryption.
 func (g Gossip) GossipKeys() ([][]byte, error) {
 	list := g.Keys
 	if g.Key != "" {
@@ -448,7 +450,7 @@ func (c *Config) validateMembership(bad func(key, format string, args ...any)) {
 	} else if err != nil {
 		bad("gossip.key", "%v", err)
 	} else if len(keys) > 0 {
-		// Every node has them.
+		// Valid keys are configured, so gossip may use any address.
 	} else if host, err := splitAddress(c.Gossip.Bind); err == nil && !IsLoopback(host) {
 		bad("gossip.key", "must be set when gossip leaves this host: try openssl rand -base64 32, the same on all nodes")
 	}
@@ -485,14 +487,14 @@ func IsWildcard(host string) bool {
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// IsLoopback takes names other than localhost for reachable: a name may mean
-// another address tomorrow.
+// IsLoopback reports whether host is "localhost" or a loopback IP address. It does not resolve other names, because
+// they could later point to a different address.
 func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// Advertised is what others dial.
+// Advertised returns the address that clients and other nodes should connect to.
 func Advertised(bind, advertise string) string {
 	if advertise != "" {
 		return advertise
@@ -503,13 +505,12 @@ func Advertised(bind, advertise string) string {
 const (
 	// GossipKeyBytes selects AES-256.
 	GossipKeyBytes = 32
-	// maxGossipKeys: the new one, the old one, and one more for a replacement that was
-	// interrupted. Every packet that fits none is tried with all of them.
+	// maxGossipKeys allows the new key, the old key and one left over from an interrupted rotation. The limit is low
+	// because a packet that cannot be decrypted is tried against every key.
 	maxGossipKeys = 3
 )
 
-// Settings are the values of the config and their sources; secrets only say that they are
-// there.
+// Settings returns each config value and its source. Secrets are shown only as "(set)".
 func (l *Loaded) Settings() []diagnosis.Setting {
 	var list []diagnosis.Setting
 	for _, f := range l.Fields() {
@@ -522,8 +523,8 @@ func (l *Loaded) Settings() []diagnosis.Setting {
 	return list
 }
 
-// DefaultPeerName is the DNS name that the certificates of nodes have in common, and
-// no client's has: it is what makes a certificate that of a node.
+// DefaultPeerName is the DNS name that marks a certificate as a node certificate. Every node certificate contains it,
+// and no client certificate does.
 const DefaultPeerName = "node.seatkeeper"
 
 func (c TLS) NodeName() string {

@@ -1,3 +1,3 @@
-// Package config is the config file: its keys, their defaults and checks, and where a mistake
-// stands. Flags and variables that override keys are read here too.
+// Package config defines the keys of the config file, their defaults and their validation. It merges in flags and
+// environment variables, and reports each error with its line and column.
 package config

@@ -17,27 +17,27 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease/strictyaml"
 )
 
-// maxConfigBytes bounds a config file: more is some other file.
+// maxConfigBytes limits the size of a config file. A larger file is probably not a config file.
 const maxConfigBytes = 1 << 20
 
-// Loaded is a Config with the place each value came from.
+// Loaded is a Config together with the source of each value.
 type Loaded struct {
 	Config
 	File string
-	// origin says where a value that is not a default came from, by key.
+	// Origin maps each key that was set explicitly to the source of its value.
 	Origin map[string]string
-	// places are the tokens of the file's values, by key.
+	// positions maps each key in the file to the YAML token of its value, for error messages.
 	places map[string]*token.Token
 }
 
-// A wrong setting is reported like a wrong line of the file, wherever it came from.
+// Invalid settings use the same error types as YAML errors, even if they came from a flag or an environment variable.
 type (
 	Error   = strictyaml.Error
 	Problem = strictyaml.Problem
 )
 
-// Load merges defaults, the file (none if empty), the environment and flags.
-// It checks the form of the values; Validate judges what a server needs.
+// Load merges the defaults, the config file (if file is not empty), environment variables and flags. It checks only
+// the syntax of the values. Validate checks whether a server can run with them.
 func Load(file string, lookupEnv func(string) (string, bool), flags map[string]string) (*Loaded, error) {
 	l := &Loaded{Config: Default(), File: file, Origin: map[string]string{}, places: map[string]*token.Token{}}
 	if file != "" {
@@ -70,12 +70,12 @@ func Load(file string, lookupEnv func(string) (string, bool), flags map[string]s
 	return l, nil
 }
 
-// Check runs Validate and puts the place in the file to each problem.
+// Check runs Validate and adds the line and column to each problem.
 func (l *Loaded) Check() error {
 	return l.refused(l.Validate())
 }
 
-// CheckAgent is check for an agent, which needs nothing that a server does.
+// CheckAgent is like Check, but validates only the settings that an agent uses.
 func (l *Loaded) CheckAgent() error {
 	var found []Problem
 	bad := func(key, format string, args ...any) {
@@ -86,7 +86,7 @@ func (l *Loaded) CheckAgent() error {
 	return l.refused(found)
 }
 
-// refused is the error that problems are.
+// problemsError adds the source of each problem and returns them as one error. It returns nil if there are none.
 func (l *Loaded) refused(found []Problem) error {
 	if len(found) == 0 {
 		return nil
@@ -106,7 +106,7 @@ func (l *Loaded) refused(found []Problem) error {
 	return &Error{File: l.File, Problems: found}
 }
 
-// overridden reports whether a variable or a flag has set a key.
+// overridden reports whether key was set by an environment variable or a flag.
 func (l *Loaded) overridden(key string) bool {
 	return strings.HasPrefix(l.Origin[key], "env ") || l.Origin[key] == "flag"
 }
@@ -128,7 +128,7 @@ func (l *Loaded) readFile() error {
 	return nil
 }
 
-// notePlaces remembers where each value stands.
+// recordPositions records where each value appears in the file.
 func (l *Loaded) notePlaces(prefix string, node ast.Node) {
 	switch n := node.(type) {
 	case *ast.MappingNode:
@@ -160,7 +160,7 @@ type field struct {
 	Value    reflect.Value
 }
 
-// Fields lists the values of the config in the order of the file.
+// Fields returns all config values in the order of the config file.
 func (l *Loaded) Fields() []field { return fieldsOf("", reflect.ValueOf(&l.Config).Elem()) }
 
 func fieldsOf(prefix string, v reflect.Value) []field {
@@ -182,8 +182,9 @@ func fieldsOf(prefix string, v reflect.Value) []field {
 	return list
 }
 
-// secretFile reads a secret from the file that its variable with _FILE names, as containers
-// are given secrets: an environment is shown by too many tools. Lines are parts of a list.
+// secretFile reads a secret from the file named by the field's environment variable plus the suffix _FILE. Containers
+// usually receive secrets this way, because many tools display a process's environment. For a list, each line of the
+// file is one item.
 func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value string, err error) {
 	name, _ := lookupEnv(f.env + "_FILE")
 	if name == "" {
@@ -204,7 +205,7 @@ func (f field) secretFile(lookupEnv func(string) (string, bool)) (source, value 
 	return source, value, nil
 }
 
-// set reads a value as text, as variables and flags hold it.
+// set parses the text of an environment variable or flag and stores it in the field.
 func (f field) set(s string) error {
 	if line, ok := f.Value.Addr().Interface().(*CommandLine); ok {
 		*line = shellLine(s)
@@ -250,7 +251,7 @@ func (f field) set(s string) error {
 	return nil
 }
 
-// Text is the value as shown; secrets only say that they are there.
+// Text formats the value for display. A secret is shown only as "(set)".
 func (f field) Text() string {
 	if f.secret && f.Value.Len() > 0 {
 		return "(set)"

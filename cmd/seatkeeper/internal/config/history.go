@@ -4,7 +4,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cluster/records"
 )
 
-// History is how much a node keeps of what happened.
+// History limits the disk space that a node uses for usage and denial records.
 type History struct {
 	UsageMiB   int `yaml:"usage_mib"`
 	DenialsMiB int `yaml:"denials_mib"`

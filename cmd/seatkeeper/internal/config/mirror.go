@@ -8,7 +8,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
-// Mirror is what seatkeeper mirror needs in addition to client.
+// Mirror holds the settings of "seatkeeper mirror", which also uses the client section.
 type Mirror struct {
 	Name     string   `yaml:"name"`
 	Command  []string `yaml:"command"`
@@ -24,14 +24,14 @@ type Mirror struct {
 
 func defaultMirror() Mirror { return Mirror{Format: string(report.Lmstat), Every: "30s", Stale: "3m"} }
 
-// Times reads Every and Stale; what is no time is 0.
+// Times parses Every and Stale. An invalid duration is returned as 0.
 func (c *Mirror) Times() (every, stale time.Duration) {
 	every, _ = time.ParseDuration(c.Every)
 	stale, _ = time.ParseDuration(c.Stale)
 	return every, stale
 }
 
-// CheckMirror is Check for a mirror, which needs nothing that a server does.
+// CheckMirror is like Check, but validates only the settings that a mirror uses.
 func (l *Loaded) CheckMirror() error {
 	var found []Problem
 	bad := func(key, format string, args ...any) {

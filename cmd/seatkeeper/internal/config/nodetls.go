@@ -7,9 +7,9 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// UseNodeTLS completes the client's settings from those of a node with TLS, so that commands on its
-// machine need only --config: its address, https, its CA and, where clients must show a certificate,
-// its own.
+// UseNodeTLS derives the client settings from the node's own TLS settings, so that commands on a node need only
+// --config. It fills in the node's address, the https scheme and the CA. If client certificates are required, it also
+// uses the node's certificate.
 func (l *Loaded) UseNodeTLS() {
 	if l.TLS.Cert == "" {
 		return
@@ -21,7 +21,7 @@ func (l *Loaded) UseNodeTLS() {
 		}
 	}
 	addresses := SplitList(c.Addr)
-	if c.Addr == Default().Client.Addr && !l.overridden("client.addr") { // config init writes the default out
+	if c.Addr == Default().Client.Addr && !l.overridden("client.addr") { // "config init" writes this default into the file
 		addresses = []string{Advertised(l.API.Bind, l.API.Advertise)}
 	}
 	for i, address := range addresses {

@@ -2,18 +2,20 @@ package config
 
 import "net/url"
 
-// Notify is where notices go: to a URL or to a command. With neither there are none.
+// Notify sets the destination of notifications, which is either a webhook URL or a command. If neither is set,
+// notifications are disabled.
 type Notify struct {
-	// URL gets each notice by POST. Those of chat services are their password.
+	// URL receives each notification in a POST request. It is secret because the webhook URL of a chat service acts
+	// as a password.
 	URL string `yaml:"url" secret:"true"`
-	// Command is run for each notice. Its arguments may hold such a URL.
+	// Command is run for each notification. It is secret because its arguments may contain a webhook URL.
 	Command CommandLine `yaml:"command" secret:"true"`
 }
 
-// CommandLine is a program and its arguments. Written as one text, it is a line for the shell.
+// CommandLine is a program and its arguments. If it is written as a single string, it is run by the shell.
 type CommandLine []string
 
-// UnmarshalYAML takes a list or a text.
+// UnmarshalYAML accepts a list or a string.
 func (c *CommandLine) UnmarshalYAML(decode func(any) error) error {
 	var line string
 	if decode(&line) != nil {
@@ -30,7 +32,7 @@ func shellLine(line string) CommandLine {
 	return CommandLine{"/bin/sh", "-c", line}
 }
 
-// Wanted reports whether notices have somewhere to go.
+// Wanted reports whether a destination for notifications is configured.
 func (n Notify) Wanted() bool { return n.URL != "" || len(n.Command) > 0 }
 
 func (n Notify) validate(bad func(key, format string, args ...any)) {

@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/signin"
 )
 
-// OIDC lets people sign in to the dashboard by OpenID Connect; see signin.Config.
+// OIDC configures single sign-on to the dashboard with OpenID Connect. See signin.Config.
 type OIDC struct {
 	Issuer       string   `yaml:"issuer"`
 	ClientID     string   `yaml:"client_id"`
@@ -29,7 +29,7 @@ type OIDC struct {
 	AllTenants   []string `yaml:"all_tenants"`
 }
 
-// maxSignIn bounds how long a person keeps a role that the provider has taken away.
+// maxSignIn caps oidc.valid_for, and thus how long a user keeps a role after the identity provider has revoked it.
 const maxSignIn = 30 * 24 * time.Hour
 
 func defaultOIDC() OIDC {
@@ -61,7 +61,7 @@ func (o *OIDC) validate(acl ACL, bad func(key, format string, args ...any)) {
 	}
 }
 
-// Settings reads the file that a valid OIDC names.
+// Settings converts validated OIDC settings to a signin.Config, loading the CA file if one is configured.
 func (o *OIDC) Settings() (signin.Config, error) {
 	cfg := signin.Config{Issuer: o.Issuer, ClientID: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Rules: signin.Rules{
 		NameClaim: o.NameClaim, RolesClaim: o.RolesClaim, TenantClaim: o.TenantClaim, AllTenants: o.AllTenants,

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// OSUser and OSHost are who this process runs as and where, for principals. A
-// Windows domain is left out: users and features hold no backslash elsewhere.
+// OSUser returns the name of the user that runs this process, which is the default user of a checkout. It strips a
+// Windows domain prefix, because user names on other systems contain no backslash.
 func OSUser() string {
 	u, err := user.Current()
 	if err != nil {

@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// Tracing sends spans of traced calls to a collector. The variables of OpenTelemetry
-// (OTEL_…) are understood beside it; what stands here goes before them.
+// Tracing configures the export of OpenTelemetry traces. The standard OTEL_* environment variables also work, but
+// these settings take precedence.
 type Tracing struct {
-	// OTLPEndpoint is the collector's host:port or URL for OTLP over gRPC; empty and no
-	// OTEL_EXPORTER_OTLP_ENDPOINT means that nothing is traced, which costs nothing.
+	// OTLPEndpoint is the host:port or URL of a collector for OTLP over gRPC. If neither it nor
+	// OTEL_EXPORTER_OTLP_ENDPOINT is set, tracing is disabled and has no overhead.
 	OTLPEndpoint string `yaml:"otlp_endpoint"`
-	// SampleRatio is the part of the calls, 0 to 1, that begin a trace here. Callers that
-	// bring a trace decide for themselves.
+	// SampleRatio is the fraction of calls, from 0 to 1, for which this node starts a trace. Calls that already
+	// belong to a trace follow the caller's sampling decision.
 	SampleRatio float64 `yaml:"sample_ratio"`
-	// Insecure speaks to the collector without TLS.
+	// Insecure disables TLS for the connection to the collector.
 	Insecure bool `yaml:"insecure"`
 }
 
 const (
-	// defaultSampleRatio: one call of a hundred shows where time goes; all of a busy
-	// cluster's would fill the collector with the same.
+	// defaultSampleRatio traces one call in a hundred, which is enough to show where time is spent. Tracing every
+	// call of a busy cluster would flood the collector.
 	defaultSampleRatio = 0.01
-	// TraceFlush bounds the sending of the last spans when a node stops.
+	// TraceFlush limits how long a stopping node spends sending its remaining spans.
 	TraceFlush = time.Second
-	// TraceQueue bounds the spans that wait to be sent; more are dropped, since callers
-	// choose how many there are.
+	// TraceQueue limits the spans that are waiting to be sent. Further spans are dropped, because callers control how
+	// many are created.
 	TraceQueue = 2048
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// consumer reads lmstat -a as exporters and schedulers do.
+// consumer is the result of parsing "lmstat -a" output the way metrics exporters and job schedulers do.
 type consumer struct {
-	Servers  map[string]bool // first label: up
+	Servers  map[string]bool // whether each server is up, by the first label of its host name
 	Vendors  map[string]string
 	Features []SeenFeature
 }
@@ -17,7 +17,7 @@ type consumer struct {
 type SeenFeature struct {
 	Name                   string
 	Issued, Used           int
-	Lines, Reserved, Queue int // sums of seats; queued requests
+	Lines, Reserved, Queue int // seats on user lines, reserved seats, and the number of queued requests
 }
 
 var (
@@ -35,7 +35,7 @@ var (
 	reKind     = regexp.MustCompile(`^  (floating license|uncounted nodelocked license)$`)
 )
 
-// consume fails on any line that a consumer would not know.
+// Read parses "lmstat -a" output. It fails on any line that such tools would not recognize.
 func Read(text string) (*consumer, error) {
 	c := &consumer{Servers: map[string]bool{}, Vendors: map[string]string{}}
 	if strings.Count(text, "Feature usage info:") > 1 {
@@ -46,7 +46,7 @@ func Read(text string) (*consumer, error) {
 	number := func(s string) int {
 		n, err := strconv.Atoi(s)
 		if err != nil {
-			return 1 // left out
+			return 1 // lmstat omits a count of 1
 		}
 		return n
 	}

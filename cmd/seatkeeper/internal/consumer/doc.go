@@ -1,3 +1,3 @@
-// Package consumer reads lmstat's text as monitoring programs do, for tests of what they would
-// make of it.
+// Package consumer parses lmstat output the way monitoring tools do, so that tests can check what those tools would
+// see.
 package consumer

@@ -1,2 +1,2 @@
-// Package files reads and writes small files so that nothing is half read or half written.
+// Package files reads small files with a size limit and creates files without overwriting existing ones.
 package files

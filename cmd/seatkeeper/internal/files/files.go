@@ -25,7 +25,7 @@ func ReadLimited(name string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// Message is a file error without the path, which stands in front already.
+// Message returns the text of a file error without the path, for callers that print the path themselves.
 func Message(err error) string {
 	var pe *os.PathError
 	if errors.As(err, &pe) {
@@ -34,7 +34,7 @@ func Message(err error) string {
 	return err.Error()
 }
 
-// WriteNew writes a file that must not be there yet.
+// WriteNew creates a file with the given text. It fails if the file already exists.
 func WriteNew(name, text string, mode os.FileMode) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
@@ -47,5 +47,5 @@ func WriteNew(name, text string, mode os.FileMode) error {
 	return errors.Join(err, f.Close())
 }
 
-// MaxStateBytes bounds a state file; a real one has some 200 bytes.
+// MaxStateBytes limits the size of a state file. A typical one is about 200 bytes.
 const MaxStateBytes = 64 << 10

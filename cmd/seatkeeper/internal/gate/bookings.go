@@ -15,20 +15,21 @@ import (
 )
 
 const (
-	// term is how long running pods keep their seats without a gate: a long weekend.
-	term = 96 * time.Hour
-	// extendEvery keeps the log entries for pods that run for long few.
-	extendEvery = 15 * time.Minute
-	// askEvery keeps a place in the queue, and tries again what was refused.
-	askEvery = 30 * time.Second
-	// maxPlaces is how many pods wait in the queue of one feature, so that others can join it too.
-	// The rest wait here.
-	maxPlaces = lease.MaxQueue / 10
-	// askTime bounds the requests of one pass, so that they do not delay the next seat that comes free.
-	askTime = lookEvery / 4
+	// bookingDuration is how long running pods keep their seats while the gate is down. It covers a long weekend.
+	bookingDuration = 96 * time.Hour
+	// extendInterval is how often the booking of a running pod is extended. Each extension costs a Raft log entry.
+	extendInterval = 15 * time.Minute
+	// requestInterval is how often the gate refreshes a pod's queue entry or retries a denied request.
+	requestInterval = 30 * time.Second
+	// maxQueueEntries limits how many pods are in the wait queue of one feature, so that other clients can still join
+	// it. Further pods wait inside the gate.
+	maxQueueEntries = lease.MaxQueue / 10
+	// passBudget limits the time that one pass spends on booking requests, so that a pod whose seats become free is
+	// not kept waiting.
+	passBudget = pollInterval / 4
 )
 
-// bookings returns the time that each has left.
+// bookings returns the remaining time of each booking, by ID.
 func (g *gate) bookings(ctx context.Context) (map[string]time.Duration, error) {
 	left := map[string]time.Duration{}
 	for page := (&pb.BookingListRequest{Tenant: g.tenant}); ; {
@@ -45,8 +46,8 @@ func (g *gate) bookings(ctx context.Context) (map[string]time.Duration, error) {
 	}
 }
 
-// serve returns the seats of pods that have ended, and takes the others a step on, oldest first.
-// more is true if it has not got to all of them.
+// serve releases the seats of finished pods and then advances the other pods, oldest first. more is true if it ran
+// out of time before reaching all of them.
 func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	for id := range g.ended {
 		if err := g.cancel(ctx, id); err != nil {
@@ -61,60 +62,62 @@ func (g *gate) serve(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	jobs := slices.SortedFunc(maps.Values(g.jobs), inTurn)
-	places, begun := map[string]int{}, time.Now()
+	jobs := slices.SortedFunc(maps.Values(g.jobs), compareJobs)
+	queueLengths, begun := map[string]int{}, time.Now()
 	for _, j := range jobs {
-		if booked[j.id] == 0 && time.Since(begun) > askTime {
+		if booked[j.id] == 0 && time.Since(begun) > passBudget {
 			more = true
-		} else if err := g.advance(ctx, j, booked[j.id], places); err != nil {
+		} else if err := g.advance(ctx, j, booked[j.id], queueLengths); err != nil {
 			return false, err
 		}
 	}
 	return more, nil
 }
 
-// inTurn puts pods first that run already: one without a booking never had the gate, or lost its seats.
-func inTurn(a, b *job) int {
+// compareJobs orders pods that have no scheduling gate first, and then by age. Such a pod is already running, so it
+// needs seats most urgently if it was never gated or has lost its booking.
+func compareJobs(a, b *job) int {
 	return cmp.Or(cmp.Compare(len(a.Spec.SchedulingGates), len(b.Spec.SchedulingGates)),
 		cmp.Compare(a.Metadata.CreationTimestamp, b.Metadata.CreationTimestamp), cmp.Compare(a.Metadata.Name, b.Metadata.Name))
 }
 
-// advance does what is due for a job whose booking has so much time left, or none. places counts the
-// jobs before it that wait, by feature.
-func (g *gate) advance(ctx context.Context, j *job, left time.Duration, places map[string]int) (err error) {
+// advance takes the next step for a job. left is the remaining time of its booking, or 0 if it has none. queueLengths
+// counts, per feature, the earlier jobs that are in the wait queue.
+func (g *gate) advance(ctx context.Context, j *job, left time.Duration, queueLengths map[string]int) (err error) {
 	if j.heldByOthers() {
 		return nil
 	}
 	if left > 0 && !j.gated() {
-		j.waits, j.nextAsk = false, time.Time{}
-		if left < term-extendEvery {
-			return unlessGone(g.hold(ctx, j, nil))
+		j.queued, j.nextRequest = false, time.Time{}
+		if left < bookingDuration-extendInterval {
+			return ignoreUnknownBooking(g.hold(ctx, j, nil))
 		}
 		return nil
 	}
-	items, _ := j.items() // ask reports what is wrong
-	served := left > 0 && j.waits
-	crowded := left == 0 && !j.waits && slices.ContainsFunc(items, func(it *pb.Item) bool { return places[it.Feature] >= maxPlaces })
-	if served || !crowded && !time.Now().Before(j.nextAsk) {
-		err = g.ask(ctx, j)
+	items, _ := j.items() // g.request reports an invalid annotation
+	served := left > 0 && j.queued
+	queueFull := left == 0 && !j.queued && slices.ContainsFunc(items, func(it *pb.Item) bool { return queueLengths[it.Feature] >= maxQueueEntries })
+	if served || !queueFull && !time.Now().Before(j.nextRequest) {
+		err = g.request(ctx, j)
 	}
-	if j.waits {
+	if j.queued {
 		for _, it := range items {
-			places[it.Feature]++
+			queueLengths[it.Feature]++
 		}
 	}
 	return err
 }
 
-// ask books a job's seats and lets it go, or keeps its place, or writes on the pod why it cannot.
-func (g *gate) ask(ctx context.Context, j *job) error {
-	j.waits, j.nextAsk = false, time.Now().Add(askEvery)
-	items, wrong := j.items()
-	if wrong != nil {
-		return errors.Join(g.cancel(ctx, j.id), g.refuse(ctx, j, wrong))
+// request tries to book a job's seats. On success it removes the pod's scheduling gate. Otherwise the job stays in
+// the wait queue, or the reason for the denial is written to an annotation on the pod.
+func (g *gate) request(ctx context.Context, j *job) error {
+	j.queued, j.nextRequest = false, time.Now().Add(requestInterval)
+	items, invalid := j.items()
+	if invalid != nil {
+		return errors.Join(g.cancel(ctx, j.id), g.refuse(ctx, j, invalid))
 	}
 	err := g.hold(ctx, j, items)
-	if client.ReasonOf(err) == lease.Invalid { // the annotation may have changed while it waited
+	if client.ReasonOf(err) == lease.Invalid { // the annotation may have changed while the pod was queued
 		if err = g.cancel(ctx, j.id); err == nil {
 			err = g.hold(ctx, j, items)
 		}
@@ -124,12 +127,12 @@ func (g *gate) ask(ctx context.Context, j *job) error {
 		g.log.Info("seats booked", "pod", j.String(), "seats", j.Metadata.Annotations[seatsKey])
 		return g.patch(ctx, j, fields{bookingKey: j.id, refusedKey: nil}, fields{"schedulingGates": nil})
 	case reason == lease.InQueue:
-		if j.waits = true; j.Metadata.Annotations[refusedKey] != "" {
+		if j.queued = true; j.Metadata.Annotations[refusedKey] != "" {
 			return g.patch(ctx, j, fields{refusedKey: nil}, fields{})
 		}
 		return nil
 	case notAllowed(err), slices.Contains([]lease.Reason{"", client.Unreachable, client.NotLeader, client.UnknownOutcome}, reason):
-		return err // not about this pod
+		return err // the error is not specific to this pod
 	}
 	return g.refuse(ctx, j, err)
 }
@@ -142,8 +145,8 @@ func (g *gate) refuse(ctx context.Context, j *job, why error) error {
 	return g.patch(ctx, j, fields{refusedKey: why.Error()}, fields{})
 }
 
-// patch fails only if the API server does not answer: a pod that a webhook protects must not hold up
-// the others.
+// patch updates a pod. It returns an error only if the API server does not respond, so that one pod that an admission
+// webhook protects cannot block the others.
 func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) error {
 	patched, err := g.kube.patch(ctx, j.pod, annotations, spec)
 	switch code := statusOf(err); {
@@ -151,28 +154,28 @@ func (g *gate) patch(ctx context.Context, j *job, annotations, spec fields) erro
 		j.pod = patched
 	case code == 0:
 		return err
-	case code == http.StatusConflict, code == http.StatusNotFound: // the watch brings the news
-		j.nextAsk = time.Time{}
+	case code == http.StatusConflict, code == http.StatusNotFound: // the watch will deliver the change
+		j.nextRequest = time.Time{}
 	default:
 		g.log.Warn("pod not changed", "pod", j.String(), "error", err)
 	}
 	return nil
 }
 
-// hold without items only extends the booking.
+// hold creates or extends the job's booking. If items is nil, it only extends an existing booking.
 func (g *gate) hold(ctx context.Context, j *job, items []*pb.Item) error {
 	_, err := g.queue.BookingHold(ctx, &pb.BookingHoldRequest{Tenant: g.tenant, Id: j.id, Items: items,
-		ForMs: uint64(term.Milliseconds()), QueueMs: uint32(lease.MaxBookingWait.Milliseconds())})
+		ForMs: uint64(bookingDuration.Milliseconds()), QueueMs: uint32(lease.MaxBookingWait.Milliseconds())})
 	return err
 }
 
-// cancel also ends the leases that killed programs have left on the booked seats.
+// cancel cancels a booking and revokes any leases that killed programs have left on its seats.
 func (g *gate) cancel(ctx context.Context, id string) error {
 	_, err := g.queue.BookingCancel(ctx, &pb.BookingCancelRequest{Tenant: g.tenant, Id: id, TakeBack: true})
-	return unlessGone(err)
+	return ignoreUnknownBooking(err)
 }
 
-func unlessGone(err error) error {
+func ignoreUnknownBooking(err error) error {
 	if client.ReasonOf(err) == lease.BookingUnknown {
 		return nil
 	}

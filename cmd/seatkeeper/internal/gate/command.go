@@ -24,11 +24,11 @@ import (
 
 const (
 	serviceAccount = "/var/run/secrets/kubernetes.io/serviceaccount/"
-	// maxCABytes is enough for the bundle of a whole system.
+	// maxCABytes is large enough for a complete system CA bundle.
 	maxCABytes = 1 << 20
 )
 
-// nameForm leaves space for a namespace and a UID in the id of a booking.
+// nameForm keeps --name short enough for a booking ID to also hold a namespace and a pod UID.
 var nameForm = regexp.MustCompile(`^[a-z0-9-]{1,20}$`)
 
 type options struct {
@@ -36,7 +36,7 @@ type options struct {
 	namespaces                      []string
 }
 
-// Command is seatkeeper gate.
+// Command returns the "seatkeeper gate" command.
 func Command(a *cli.App) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
@@ -68,7 +68,7 @@ the service account. See docs/schedulers.md.`,
 }
 
 func (o options) run(ctx context.Context, a *cli.App) error {
-	if !nameForm.MatchString(o.name) { // no default: gates of one name cancel each other's bookings
+	if !nameForm.MatchString(o.name) { // no default, because gates with the same name cancel each other's bookings
 		return cli.Usagef("--name %q: name this Kubernetes cluster with 1 to 20 small letters, digits and -", o.name)
 	}
 	kube, err := o.apiServer(a)
@@ -107,7 +107,7 @@ func (o options) apiServer(a *cli.App) (*kubernetes, error) {
 	if u, err := url.Parse(o.server); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
 		return nil, cli.Usagef("--server %q: outside a pod, give the URL of the API server or of kubectl proxy", o.server)
 	}
-	// Pings find a watch whose connection has died without a word.
+	// HTTP/2 pings detect a watch whose connection has silently died.
 	transport := &http.Transport{ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: 30 * time.Second}}
 	if o.caFile != "" {
 		pem, err := files.ReadLimited(o.caFile, maxCABytes)

@@ -1,7 +1,7 @@
-// Package gate holds Kubernetes pods back until their seats are there.
+// Package gate keeps Kubernetes pods from being scheduled until their seats are booked.
 //
-// Each pod has one booking, named after its UID, so the gate keeps no state and may be killed at any
-// step, or run twice. Two rules make that safe. A pod's scheduling gate is lifted only after the cluster
-// has confirmed its booking. From then on that is cancelled only if the pod was seen to end, or is missing
-// from a list of pods that was made after the booking was seen.
+// Each pod has one booking, whose ID contains the pod's UID. The gate therefore keeps no state of its own, and it can
+// be killed at any point or run twice. Two rules make that safe. First, a pod's scheduling gate is removed only after
+// the cluster has confirmed its booking. Second, that booking is canceled only if the gate saw the pod finish, or if
+// the pod is missing from a pod list that was fetched after the booking was seen.
 package gate

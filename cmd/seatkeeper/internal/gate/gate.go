@@ -15,40 +15,41 @@ import (
 )
 
 const (
-	// lookEvery is how soon a pod gets a seat that something other than a pod has returned.
-	lookEvery = time.Second
-	// maxPause bounds the pause after failures, which doubles from lookEvery.
-	maxPause = 16 * time.Second
+	// pollInterval is how often the gate checks for seats that clients other than pods have released.
+	pollInterval = time.Second
+	// maxBackoff caps the delay after a failure. The delay starts at pollInterval and doubles.
+	maxBackoff = 16 * time.Second
 )
 
-// gate serves the pods of one namespace, or with "" of all.
+// gate manages the pods of one namespace, or of all namespaces if namespace is empty.
 type gate struct {
 	kube                    *kubernetes
 	queue                   pb.QueueClient
 	log                     *slog.Logger
 	name, namespace, tenant string
 
-	// Both are by the id of the booking.
+	// Both maps are indexed by booking ID.
 	jobs  map[string]*job
-	ended map[string]bool // still to be cancelled
+	ended map[string]bool // bookings that still have to be canceled
 }
 
-// job is a live pod that needs seats.
+// job is an unfinished pod that needs seats.
 type job struct {
 	*pod
-	id      string
-	waits   bool      // in the cluster's queue
-	nextAsk time.Time // unless it is served before
+	id          string
+	queued      bool      // the job is in the cluster's wait queue
+	nextRequest time.Time // when to repeat the booking request, unless the seats are granted earlier
 }
 
-// prefix begins the ids of the bookings for a namespace, or with "" for all.
+// prefix returns the prefix of the booking IDs for a namespace, or for all namespaces if namespace is empty.
 func (g *gate) prefix(namespace string) string {
 	return strings.TrimSuffix("k8s:"+g.name+":"+namespace, ":") + ":"
 }
 
-// run serves pods until ctx ends, or until either side refuses its token. Bookings stay.
+// run manages pods until ctx is canceled, or until Seatkeeper or Kubernetes rejects the gate's credentials. Bookings
+// remain valid after it returns.
 func (g *gate) run(ctx context.Context) error {
-	for pause := lookEvery; ; {
+	for pause := pollInterval; ; {
 		begun := time.Now()
 		err := g.round(ctx)
 		if ctx.Err() != nil {
@@ -60,15 +61,15 @@ func (g *gate) run(ctx context.Context) error {
 		if err != nil {
 			g.log.Warn("pods wait; trying again", "error", err)
 		}
-		if time.Since(begun) > maxPause {
-			pause = lookEvery
+		if time.Since(begun) > maxBackoff {
+			pause = pollInterval
 			continue
 		}
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
 		}
-		pause = min(2*pause, maxPause)
+		pause = min(2*pause, maxBackoff)
 	}
 }
 
@@ -77,7 +78,7 @@ func notAllowed(err error) bool {
 	return reason == client.Unauthenticated || reason == lease.Forbidden || code == http.StatusUnauthorized || code == http.StatusForbidden
 }
 
-// round learns everything anew, and follows the changes for as long as one watch lasts.
+// round reloads the complete state and then follows pod changes until the watch ends.
 func (g *gate) round(ctx context.Context) error {
 	version, err := g.load(ctx)
 	if err != nil {
@@ -85,32 +86,33 @@ func (g *gate) round(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	changes, over := make(chan *change, 1024), make(chan error, 1)
-	go func() { over <- g.kube.watch(ctx, g.namespace, version, changes) }()
-	ticks := time.NewTicker(lookEvery)
+	changes, watchDone := make(chan *change, 1024), make(chan error, 1)
+	go func() { watchDone <- g.kube.watch(ctx, g.namespace, version, changes) }()
+	ticks := time.NewTicker(pollInterval)
 	defer ticks.Stop()
 	for due := true; ; {
 		for range len(changes) {
-			due = g.note(<-changes) || due
+			due = g.applyChange(<-changes) || due
 		}
-		if due && len(over) == 0 {
+		if due && len(watchDone) == 0 {
 			if due, err = g.serve(ctx); err != nil {
 				return err
 			}
 			continue
 		}
 		select {
-		case err := <-over:
+		case err := <-watchDone:
 			return err
 		case <-ticks.C:
 			due = true
 		case c := <-changes:
-			due = g.note(c)
+			due = g.applyChange(c)
 		}
 	}
 }
 
-// load lists places, then bookings, which places turn into, and then pods.
+// load lists queue entries, then bookings, then pods. The order matters, because a queue entry can turn into a
+// booking at any time, and a booking may be canceled only if a later pod list lacks its pod.
 func (g *gate) load(ctx context.Context) (version string, err error) {
 	g.jobs, g.ended = map[string]*job{}, map[string]bool{}
 	for page := (&pb.QueueListRequest{Tenant: g.tenant}); ; {
@@ -133,11 +135,11 @@ func (g *gate) load(ctx context.Context) (version string, err error) {
 		g.ended[id] = true
 	}
 	maps.DeleteFunc(g.ended, func(id string, _ bool) bool { return !strings.HasPrefix(id, g.prefix(g.namespace)) })
-	return g.kube.list(ctx, g.namespace, func(p *pod) { g.note(&change{Object: *p}) })
+	return g.kube.list(ctx, g.namespace, func(p *pod) { g.applyChange(&change{Object: *p}) })
 }
 
-// note takes in the news of a pod, and reports whether there may be something to do.
-func (g *gate) note(c *change) bool {
+// applyChange records a pod event and reports whether it may require action.
+func (g *gate) applyChange(c *change) bool {
 	p := &c.Object
 	id := g.prefix(p.Metadata.Namespace) + p.Metadata.UID
 	j := g.jobs[id]
@@ -151,7 +153,7 @@ func (g *gate) note(c *change) bool {
 	}
 	j = cmp.Or(j, &job{pod: p, id: id})
 	if j.Metadata.Annotations[seatsKey] != p.Metadata.Annotations[seatsKey] {
-		j.nextAsk = time.Time{}
+		j.nextRequest = time.Time{}
 	}
 	j.pod, g.jobs[id] = p, j
 	delete(g.ended, id)

@@ -119,7 +119,7 @@ func (w *world) ungated() (names []string) {
 	booked := map[string]bool{}
 	w.Read(func(b *lease.Book) {
 		for _, x := range b.ListBookings("", 100) {
-			booked[x.ID] = x.Remaining > term-extendEvery-time.Minute
+			booked[x.ID] = x.Remaining > bookingDuration-extendInterval-time.Minute
 		}
 	})
 	for _, p := range w.List() {
@@ -174,7 +174,7 @@ func TestProgramsUseThePodsSeatsAndLoseThemWithIt(t *testing.T) {
 		w.Create("a", " cad:1.0 = 2 ")
 		w.Create("b", "cad=2")
 		w.start(immortal)
-		time.Sleep(extendEvery + 2*time.Minute)
+		time.Sleep(extendInterval + 2*time.Minute)
 		w.want("a", 1, 1)
 		if r := w.Apply(lease.Checkout{Session: lease.SessionRef{ID: lease.SessionID{1}}, Items: []lease.Item{{Feature: "cad", Count: 2}},
 			Booking: w.List()[0].Metadata.Annotations[bookingKey]}); r.Refusal != nil {
@@ -192,14 +192,14 @@ func TestPodsShareTheQueueWithOthers(t *testing.T) {
 		const other = "k8s:prod-2:default:1"
 		w.Apply(lease.MakeBooking{ID: other, Items: []lease.Item{{Feature: "cad", Count: 2}}, For: time.Hour})
 		w.License("mesh", 1)
-		for i := range maxPlaces + 5 {
+		for i := range maxQueueEntries + 5 {
 			w.Create(fmt.Sprintf("p%03d", i), "cad")
 		}
 		w.Create("z", "mesh")
 		w.start(immortal)
-		w.want("z", 2, maxPlaces)
+		w.want("z", 2, maxQueueEntries)
 		w.Apply(lease.CancelBooking{ID: other})
-		w.want("p000 p001 z", 3, maxPlaces)
+		w.want("p000 p001 z", 3, maxQueueEntries)
 	})
 }
 

@@ -16,23 +16,24 @@ import (
 )
 
 const (
-	// requestTimeout is what an API server allows itself for one request.
+	// requestTimeout matches the API server's default timeout for one request.
 	requestTimeout = time.Minute
-	// watchTime is how long changes are followed before all is listed again.
+	// watchTime is how long one watch runs before the gate lists everything again.
 	watchTime = 10 * time.Minute
-	// unfinished leaves out the pods of past jobs. A watch reports one that finishes as deleted.
+	// unfinished is a field selector that excludes finished pods. With it, a watch reports a pod that finishes as
+	// deleted.
 	unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 )
 
-// kubernetes is the three calls that the gate makes to an API server.
+// kubernetes is a minimal Kubernetes API client that can list, watch and patch pods.
 type kubernetes struct {
 	http   *http.Client
 	server string
-	// tokenFile is read for each request, because the kubelet replaces the token. Empty: none.
+	// tokenFile is read for every request, because the kubelet rotates the token. If it is empty, no token is sent.
 	tokenFile string
 }
 
-// statusError is a refusal of the API server.
+// statusError is an error response from the API server.
 type statusError struct {
 	Code    int
 	Message string
@@ -81,7 +82,7 @@ func (k *kubernetes) send(ctx context.Context, method, path string, patch []byte
 	}
 	defer resp.Body.Close()
 	refusal := &statusError{resp.StatusCode, http.StatusText(resp.StatusCode)}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, files.MaxStateBytes)).Decode(refusal) // a proxy sends no JSON
+	_ = json.NewDecoder(io.LimitReader(resp.Body, files.MaxStateBytes)).Decode(refusal) // a proxy's error may not be JSON
 	return nil, refusal
 }
 
@@ -94,11 +95,11 @@ func (k *kubernetes) call(ctx context.Context, method, path string, patch []byte
 	}
 	defer body.Close()
 	err = json.NewDecoder(body).Decode(answer)
-	_, _ = io.Copy(io.Discard, body) // or HTTP/1 would not use the connection again
+	_, _ = io.Copy(io.Discard, body) // drain the body so that HTTP/1 can reuse the connection
 	return err
 }
 
-// list visits the pods as they are now, and returns the version from which to watch.
+// list calls visit for each unfinished pod and returns the resource version at which to start a watch.
 func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod)) (version string, err error) {
 	for query := (url.Values{"fieldSelector": {unfinished}, "limit": {"500"}}); ; {
 		var page struct {
@@ -109,7 +110,7 @@ func (k *kubernetes) list(ctx context.Context, namespace string, visit func(*pod
 		if err := k.call(ctx, http.MethodGet, podsPath(namespace)+"?"+query.Encode(), nil, &page); err != nil {
 			return "", err
 		}
-		if page.Kind != "PodList" { // it would pass for an empty one, and all seats be returned
+		if page.Kind != "PodList" { // any other JSON would look like an empty list and release all seats
 			return "", fmt.Errorf("%s sends no list of pods: check --server", k.server)
 		}
 		for _, p := range page.Items {
@@ -128,7 +129,7 @@ type change struct {
 	Object pod
 }
 
-// watch sends the changes since a version, until the server ends it.
+// watch sends the pod changes after the given resource version to a channel, until the server closes the watch.
 func (k *kubernetes) watch(ctx context.Context, namespace, version string, to chan<- *change) error {
 	ctx, cancel := context.WithTimeout(ctx, watchTime+requestTimeout)
 	defer cancel()
@@ -140,7 +141,7 @@ func (k *kubernetes) watch(ctx context.Context, namespace, version string, to ch
 	defer body.Close()
 	for stream := json.NewDecoder(body); ; {
 		var c change
-		if err := stream.Decode(&c); errors.Is(err, io.EOF) || c.Type == "ERROR" { // the version is too old
+		if err := stream.Decode(&c); errors.Is(err, io.EOF) || c.Type == "ERROR" { // ERROR means that the version has expired
 			return nil
 		} else if err != nil {
 			return err
@@ -153,12 +154,12 @@ func (k *kubernetes) watch(ctx context.Context, namespace, version string, to ch
 	}
 }
 
-// fields is an object of a JSON merge patch, in which nil removes a field.
+// fields is an object in a JSON merge patch. A nil value removes the field.
 type fields = map[string]any
 
-// patch fails with a conflict if the pod has changed, or is another one of the same name.
+// patch updates a pod. It fails with a conflict if the pod has changed or was replaced by one with the same name.
 func (k *kubernetes) patch(ctx context.Context, p *pod, annotations, spec fields) (patched *pod, err error) {
-	body, _ := json.Marshal(fields{"metadata": fields{"resourceVersion": p.Metadata.ResourceVersion, "annotations": annotations}, "spec": spec}) // of strings
+	body, _ := json.Marshal(fields{"metadata": fields{"resourceVersion": p.Metadata.ResourceVersion, "annotations": annotations}, "spec": spec}) // strings always marshal
 	patched = &pod{}
 	return patched, k.call(ctx, http.MethodPatch, podsPath(p.Metadata.Namespace)+"/"+url.PathEscape(p.Metadata.Name), body, patched)
 }

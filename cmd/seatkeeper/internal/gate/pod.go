@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// seatsKey names the scheduling gate, and the annotation that says which seats a pod needs.
+	// seatsKey is the name of both the scheduling gate and the annotation that lists the seats a pod needs.
 	seatsKey = "seatkeeper.dev/seats"
 	// The gate writes these two annotations.
 	bookingKey = "seatkeeper.dev/booking"
 	refusedKey = "seatkeeper.dev/refused"
 )
 
-// pod is what the gate reads of one.
+// pod holds the pod fields that the gate reads.
 type pod struct {
 	Metadata struct {
 		Namespace, Name, UID, ResourceVersion string
@@ -38,19 +38,20 @@ func (p *pod) String() string { return p.Metadata.Namespace + "/" + p.Metadata.N
 
 func (p *pod) gated() bool { return slices.Contains(p.Spec.SchedulingGates, schedulingGate{seatsKey}) }
 
-// heldByOthers is true while seats would lie idle behind another controller's gate.
+// heldByOthers reports whether the pod has another controller's scheduling gate. Seats booked for it would sit idle.
 func (p *pod) heldByOthers() bool {
 	return slices.ContainsFunc(p.Spec.SchedulingGates, func(g schedulingGate) bool { return g.Name != seatsKey })
 }
 
 func (p *pod) needsSeats() bool { return p.gated() || p.Metadata.Annotations[seatsKey] != "" }
 
-// ended is false for a pod that is being deleted from a node: its programs may still run.
+// ended reports whether the pod can no longer run. It is false for a scheduled pod that is still being deleted,
+// because its containers may still be running.
 func (p *pod) ended() bool {
 	return p.Status.Phase == "Succeeded" || p.Status.Phase == "Failed" || p.Metadata.DeletionTimestamp != "" && p.Spec.NodeName == ""
 }
 
-// items reads "cad=2, solver:2026.0".
+// items parses the seats annotation, such as "cad=2, solver:2026.0".
 func (p *pod) items() (items []*pb.Item, err error) {
 	for part := range strings.SplitSeq(p.Metadata.Annotations[seatsKey], ",") {
 		name, count, counted := strings.Cut(part, "=")

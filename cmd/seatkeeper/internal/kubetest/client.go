@@ -11,14 +11,14 @@ import (
 
 const pods = "/api/v1/namespaces/default/pods"
 
-// Client fails the test if the server refuses a call.
+// Client calls a Kubernetes API server and fails the test if a call is rejected.
 type Client struct {
 	T          *testing.T
 	URL, Token string
 	HTTP       *http.Client
 }
 
-// Pod is what tests read of one.
+// Pod holds the pod fields that tests read.
 type Pod struct {
 	Metadata struct {
 		Name, DeletionTimestamp string
@@ -28,7 +28,7 @@ type Pod struct {
 	Status struct{ Phase string }
 }
 
-// MayRun reports whether the pod has neither a gate nor ended.
+// MayRun reports whether the pod is pending and has no scheduling gate.
 func (p Pod) MayRun() bool { return len(p.Spec.SchedulingGates) == 0 && p.Status.Phase == "Pending" }
 
 func (c *Client) send(method, path, body string) (io.ReadCloser, error) {
@@ -67,7 +67,7 @@ func (c *Client) call(method, path, body string) []byte {
 	return text
 }
 
-// Create makes a gated pod as the manual shows it.
+// Create creates a pod with a scheduling gate, like the example in docs/schedulers.md.
 func (c *Client) Create(name, seats string) {
 	c.call(http.MethodPost, pods, fmt.Sprintf(`{"metadata": {"name": %q, "annotations": {"seatkeeper.dev/seats": %q}},
 		"spec": {"schedulingGates": [{"name": "seatkeeper.dev/seats"}], "containers": [{"name": "job", "image": "job", "env": [
@@ -82,17 +82,18 @@ func (c *Client) Finish(name, phase string) {
 	c.Patch(name+"/status", fmt.Sprintf(`{"status": {"phase": %q}}`, phase))
 }
 
-// Delete removes a pod at once.
+// Delete deletes a pod immediately.
 func (c *Client) Delete(name string) { c.call(http.MethodDelete, pods+"/"+name, "") }
 
-// List returns all pods by name.
+// List returns all pods, sorted by name.
 func (c *Client) List() []Pod {
 	var list struct{ Items []Pod }
 	c.must(json.Unmarshal(c.call(http.MethodGet, pods, ""), &list))
 	return list.Items
 }
 
-// Watch sends each change of a pod; a deleted one has the phase Deleted. Up to backlog of them wait.
+// Watch returns a channel that receives a pod each time it changes. A deleted pod has the phase "Deleted". The
+// channel buffers up to backlog changes.
 func (c *Client) Watch(backlog int) <-chan Pod {
 	body, err := c.send(http.MethodGet, pods+"?watch=true&resourceVersion=0", "")
 	c.must(err)
@@ -107,7 +108,7 @@ func (c *Client) Watch(backlog int) <-chan Pod {
 			if stream.Decode(&event) != nil {
 				return
 			}
-			// A real server first marks a pod as deleted. Without a node it can never run from then on.
+			// A real server first marks a pod for deletion. A pod that has no node yet can never run after that.
 			if event.Type == "DELETED" || event.Object.Metadata.DeletionTimestamp != "" {
 				event.Object.Status.Phase = "Deleted"
 			}

@@ -1,3 +1,3 @@
-// Package kubetest has Kubernetes API servers for tests of the gate, a fake and a real one, and a client
-// that plays user and kubelet on either. All pods are in the namespace default.
+// Package kubetest provides a fake and a real Kubernetes API server for testing the gate, and a client that acts as
+// both user and kubelet. All pods are in the namespace "default".
 package kubetest

@@ -13,19 +13,20 @@ import (
 
 type object = map[string]any
 
-// fake stores objects that are replaced and never changed. A resource version is a number of events.
+// fake is an in-memory API server. Stored objects are replaced, never modified. A resource version is the number of
+// events so far.
 type fake struct {
-	mu     sync.Mutex
-	pods   map[string]object
-	events []object
-	news   chan struct{} // closed with the next event
-	lists  []object      // the rests of lists, by their continue token
+	mu      sync.Mutex
+	pods    map[string]object
+	events  []object
+	changed chan struct{} // closed when the next event is stored
+	lists   []object      // the remaining items of paginated lists, indexed by continue token
 }
 
-// NewFake serves pods with versions, pages, watches and merge patches. It ignores selectors. Its
-// watches end as those do whose version has become too old.
+// NewFake returns an API server for pods that supports resource versions, pagination, watches and merge patches. It
+// ignores selectors. When a watch times out, it ends with the error for an expired resource version.
 func NewFake() http.Handler {
-	f, mux := &fake{pods: map[string]object{}, news: make(chan struct{})}, http.NewServeMux()
+	f, mux := &fake{pods: map[string]object{}, changed: make(chan struct{})}, http.NewServeMux()
 	for _, path := range []string{"/api/v1/pods", pods, pods + "/{name}", pods + "/{name}/status"} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			if r.FormValue("watch") != "" {
@@ -33,7 +34,7 @@ func NewFake() http.Handler {
 				return
 			}
 			var body object
-			_ = json.NewDecoder(r.Body).Decode(&body) // or there is none
+			_ = json.NewDecoder(r.Body).Decode(&body) // most requests have no body
 			code, answer := f.answer(r, body)
 			w.WriteHeader(code)
 			_ = json.NewEncoder(w).Encode(answer)
@@ -91,12 +92,12 @@ func (f *fake) store(kind string, pod object) object {
 		delete(f.pods, metadata(pod, "name"))
 	}
 	f.events = append(f.events, object{"type": kind, "object": pod})
-	close(f.news)
-	f.news = make(chan struct{})
+	close(f.changed)
+	f.changed = make(chan struct{})
 	return pod
 }
 
-// list gives pages of 50 to a caller that sets any limit, as a server may.
+// list returns pages of 50 pods whatever limit the caller sets, as a real server is allowed to do.
 func (f *fake) list(r *http.Request) object {
 	const page = 50
 	var items []object
@@ -123,14 +124,14 @@ func (f *fake) watch(w http.ResponseWriter, r *http.Request) {
 	sent, _ := strconv.Atoi(r.FormValue("resourceVersion"))
 	for stream := json.NewEncoder(w); ; {
 		f.mu.Lock()
-		events, news := f.events, f.news
+		events, changed := f.events, f.changed
 		f.mu.Unlock()
 		for ; sent < len(events); sent++ {
 			_ = stream.Encode(events[sent])
 		}
 		_ = http.NewResponseController(w).Flush()
 		select {
-		case <-news:
+		case <-changed:
 		case <-timeout:
 			_ = stream.Encode(object{"type": "ERROR", "object": object{"status": "Failure", "code": http.StatusGone}})
 			return

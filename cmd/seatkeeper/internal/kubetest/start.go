@@ -19,10 +19,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// Start serves on loopback until the test ends: with etcd and kube-apiserver from the folder programs,
-// or with "" the fake. The flags lead a gate there, with the rights that the chart gives it.
+// Start runs an API server on loopback until the test ends. It uses the etcd and kube-apiserver binaries in the
+// directory programs, or the fake server if programs is empty. gateFlags connect a gate to that server with the same
+// permissions that the Helm chart grants.
 func Start(t *testing.T, programs string) (c *Client, gateFlags []string) {
-	fake := httptest.NewTLSServer(NewFake()) // a real server borrows its certificate
+	fake := httptest.NewTLSServer(NewFake()) // the real server reuses this server's certificate
 	t.Cleanup(fake.Close)
 	c = &Client{T: t, URL: fake.URL, Token: rand.Text(), HTTP: fake.Client()}
 	gateToken, cert := rand.Text(), c.file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fake.Certificate().Raw}))
@@ -75,7 +76,7 @@ func (c *Client) freePort() string {
 	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port)
 }
 
-// spawn runs a program with an empty environment, so that it finds no other cluster.
+// spawn runs a program with an empty environment, so that it cannot pick up the settings of another cluster.
 func (c *Client) spawn(program string, args ...string) {
 	cmd := exec.CommandContext(c.T.Context(), program, args...)
 	var log bytes.Buffer

@@ -16,12 +16,13 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirror/report"
 )
 
-// ask runs the command that lists the foreign server's holders. It does not get the mirror's token.
-func ask(ctx context.Context, c *config.Mirror) ([]byte, error) {
+// runReportCommand runs mirror.command, which lists the checkouts on the third-party license server, and returns its
+// output. The mirror's access token is removed from the command's environment.
+func runReportCommand(ctx context.Context, c *config.Mirror) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, c.Command[0], c.Command[1:]...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEATKEEPER_TOKEN") })
-	out, complaint := &child.Head{Limit: report.MaxBytes + 1}, &child.Head{Limit: 160}
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = out, complaint, 5*time.Second
+	out, stderr := &child.Head{Limit: report.MaxBytes + 1}, &child.Head{Limit: 160}
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = out, stderr, 5*time.Second
 	child.CancelWithChildren(cmd)
 	err := cmd.Run()
 	exit, _ := errors.AsType[*exec.ExitError](err)
@@ -32,9 +33,10 @@ func ask(ctx context.Context, c *config.Mirror) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s did not end in time", c.Command[0])
 	case exit != nil && exit.Exited() && len(out.Data) > 0 && report.Format(c.Format) != report.List:
-		// One server of several may be down. The headers make what is printed safe to use.
+		// The command also fails if only one of several servers is down. The output is still safe to use, because
+		// each feature has a header line with its totals.
 	default:
-		return nil, errors.New(strings.TrimSuffix(fmt.Sprintf("%s: %v: %s", c.Command[0], err, cli.Printable(cli.OneLine(string(complaint.Data)))), ": "))
+		return nil, errors.New(strings.TrimSuffix(fmt.Sprintf("%s: %v: %s", c.Command[0], err, cli.Printable(cli.OneLine(string(stderr.Data)))), ": "))
 	}
 	return out.Data, nil
 }

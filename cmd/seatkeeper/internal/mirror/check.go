@@ -37,14 +37,14 @@ config file once. Exits with 1 if a line is not understood, or the report is of 
 			if err := form.Check(); err != nil {
 				return cli.Usagef("--format %w", err)
 			}
-			r, wrong := report.Parse(form, data)
+			r, parseErr := report.Parse(form, data)
 			if err := a.Print(r, func(t *cli.Table) { draw(t, r) }); err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(r.Lines, func(l report.Line) bool { return l.Fate == report.NotUnderstood }); wrong == nil && i >= 0 {
+			if i := slices.IndexFunc(r.Lines, func(l report.Line) bool { return l.Fate == report.NotUnderstood }); parseErr == nil && i >= 0 {
 				return fmt.Errorf("line %d is not understood: %s", r.Lines[i].Number, r.Lines[i].Becomes)
 			}
-			return wrong
+			return parseErr
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "", "lmstat, rlmstat or list; else what FILE looks like")
@@ -62,7 +62,7 @@ func reportToCheck(ctx context.Context, a *cli.App, args []string) (data []byte,
 		_, stale := a.Cfg.Mirror.Times()
 		ctx, cancel := context.WithTimeout(ctx, stale/2)
 		defer cancel()
-		data, err = ask(ctx, &a.Cfg.Mirror)
+		data, err = runReportCommand(ctx, &a.Cfg.Mirror)
 		return data, report.Format(a.Cfg.Mirror.Format), err
 	case args[0] == "-":
 		if data, err = io.ReadAll(io.LimitReader(a.Stdin, report.MaxBytes+1)); len(data) > report.MaxBytes {

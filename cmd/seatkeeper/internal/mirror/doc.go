@@ -1,3 +1,3 @@
-// Package mirror has the commands for licences that a foreign server serves: mirror, mirror check and
-// mirror remove.
+// Package mirror implements the commands that mirror a third-party license server: "mirror", "mirror check" and
+// "mirror remove".
 package mirror

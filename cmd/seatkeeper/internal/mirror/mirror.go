@@ -17,7 +17,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/mirrors"
 )
 
-// Command is seatkeeper mirror.
+// Command returns the "seatkeeper mirror" command.
 func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror",
@@ -54,7 +54,7 @@ func run(ctx context.Context, a *cli.App) error {
 	}
 	cfg := mirror.Config{Logger: seats.Logger(a).With("mirror", c.Name), Name: c.Name, Format: report.Format(c.Format),
 		Features: c.Features, Prefix: c.Prefix, AnyHost: c.AnyHost, Headroom: c.Headroom,
-		Read: func(ctx context.Context) ([]byte, error) { return ask(ctx, c) }}
+		Read: func(ctx context.Context) ([]byte, error) { return runReportCommand(ctx, c) }}
 	cfg.Every, cfg.Stale = c.Times()
 	if c.Key != "" {
 		key, err := files.ReadLimited(c.Key, files.MaxStateBytes)

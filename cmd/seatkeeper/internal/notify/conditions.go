@@ -11,7 +11,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/lease"
 )
 
-// The kinds of notices that are no alarms; an alarm's notice has its kind.
+// Notification kinds that do not come from an alarm. The notification for an alarm uses the alarm's kind.
 const (
 	kindLicenceEnds = "licence_ends"
 	kindPoolFull    = "pool_full"
@@ -19,32 +19,32 @@ const (
 	kindNoLeader    = "no_leader"
 )
 
-// How long a condition must last for a notice.
+// How long a condition must persist before a notification is sent.
 const (
-	alarmLasts = 10 * time.Second // a key is copied before its certificate
-	lossLasts  = time.Minute      // a restart and an election take less
-	fullLasts  = 10 * time.Minute
+	alarmDelay    = 10 * time.Second // allows for copying a new key and then its certificate
+	lossDelay     = time.Minute      // longer than a restart or an election
+	poolFullDelay = 10 * time.Minute
 )
 
 const day = 24 * time.Hour
 
-// warningDays are how long before the end of seats there is a notice.
+// warningDays lists how many days before seats expire a notification is sent.
 var warningDays = []int{1, 7, 30}
 
-// condition is identified by its kind and subject.
+// condition is a current problem, identified by its kind and subject. It triggers a notification after delay.
 type condition struct {
 	lease.Alarm
-	lasts time.Duration
+	delay time.Duration
 }
 
-func newCondition(kind, subject, text string, lasts time.Duration) condition {
-	return condition{lease.Alarm{Kind: kind, Subject: subject, Text: text}, lasts}
+func newCondition(kind, subject, text string, delay time.Duration) condition {
+	return condition{lease.Alarm{Kind: kind, Subject: subject, Text: text}, delay}
 }
 
 func alarmConditions(alarms []lease.Alarm) (list []condition) {
 	for _, a := range alarms {
-		if a.Kind != cluster.FaultNotify { // it would arrive when it is no longer true
-			list = append(list, condition{a, alarmLasts})
+		if a.Kind != cluster.FaultNotify { // an alarm about failed deliveries would arrive only after it was resolved
+			list = append(list, condition{a, alarmDelay})
 		}
 	}
 	return list
@@ -54,15 +54,15 @@ func lostNodes(health cluster.Autopilot) (list []condition) {
 	for _, s := range health.Servers {
 		if !s.Healthy {
 			list = append(list, newCondition(kindNodeLost, s.ID,
-				fmt.Sprintf("node %s does not answer or does not keep up; the cluster survives the loss of %d more", s.ID, health.FailureTolerance), lossLasts))
+				fmt.Sprintf("node %s does not answer or does not keep up; the cluster survives the loss of %d more", s.ID, health.FailureTolerance), lossDelay))
 		}
 	}
 	return list
 }
 
-// endingSeats makes one condition of all that a vendor's licences lose on one day: a file may have
-// thousands of features.
-func endingSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condition) {
+// expiringSeats returns one condition for all of a vendor's seats that expire on the same day. It groups them because
+// a license file may have thousands of features.
+func expiringSeats(pools []lease.PoolStatus, today lease.Calendar) (list []condition) {
 	heads, features := map[string]string{}, map[string][]string{}
 	for _, p := range pools {
 		for _, e := range p.Ends {
@@ -91,11 +91,12 @@ func endingSeats(pools []lease.PoolStatus, today lease.Calendar) (list []conditi
 	return list
 }
 
-// fullPools finds the versions for which no pool has a free seat: a higher version serves them too.
+// fullPools returns a condition for each feature version that has no free seat. A free seat of a higher version
+// counts, because it can serve requests for a lower one.
 func fullPools(pools []lease.PoolStatus) (list []condition) {
 	type feature struct{ tenant, name string }
 	highestFree := map[feature]string{}
-	for _, p := range pools { // by version
+	for _, p := range pools { // sorted by version, so the highest wins
 		if p.Free > 0 {
 			highestFree[feature{p.Tenant, p.Feature}] = p.Version
 		}
@@ -107,7 +108,7 @@ func fullPools(pools []lease.PoolStatus) (list []condition) {
 		}
 		list = append(list, newCondition(kindPoolFull, p.Tenant+"/"+p.Feature+"/"+p.Version,
 			fmt.Sprintf("%s %s of tenant %s has had no free seat for %.0f minutes: %d of %d in use, %d reserved, %d waiting",
-				p.Feature, p.Version, p.Tenant, fullLasts.Minutes(), p.InUse, p.Total, p.Reserved, p.Queued), fullLasts))
+				p.Feature, p.Version, p.Tenant, poolFullDelay.Minutes(), p.InUse, p.Total, p.Reserved, p.Queued), poolFullDelay))
 	}
 	return list
 }

@@ -1,7 +1,7 @@
-// Package notify reports what needs a person to one hook, for sites without Prometheus.
+// Package notify sends notifications about problems to a webhook or a command, for sites that do not run Prometheus.
 //
-// A condition is something that is wrong now. Once it has lasted, the leader makes a notice of it and
-// stores that as a note in the ledger before it calls the hook, so the next leader continues where
-// this one stopped. A leader that dies between the call and its record has the notice delivered a
-// second time, with the same id. The note goes when the condition has been over for a while.
+// A condition is a current problem. Once it has persisted long enough, the leader creates a notification and stores
+// it as a note in the replicated state before delivering it, so a new leader can continue where the old one stopped.
+// If a leader fails after delivering a notification but before recording the delivery, the notification is sent again
+// with the same ID. The note is deleted some time after the condition is resolved.
 package notify

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	// hookTimeout bounds one call: the other notices wait meanwhile.
+	// hookTimeout limits one delivery attempt, because the other notifications wait for it.
 	hookTimeout = 20 * time.Second
-	// maxComplaint is how much of a failed command's output goes into the error.
-	maxComplaint = 300
+	// maxStderrBytes is how much of a failed command's stderr is included in the error.
+	maxStderrBytes = 300
 )
 
-// Notice is what the hook gets. Chat services show a field called text as it is.
+// Notice is the JSON payload of a notification. Chat services display a field named "text" without further setup.
 type Notice struct {
 	ID      string    `json:"id"`
 	Cluster string    `json:"cluster"`
@@ -35,7 +35,8 @@ type Notice struct {
 	Time    time.Time `json:"time"`
 }
 
-// Deliver calls the hook once. Its errors hold neither the URL's path nor the command's arguments.
+// Deliver makes one attempt to send n to the webhook or command. Its errors omit the URL's path and the command's
+// arguments, which may be secret.
 func Deliver(ctx context.Context, hook config.Notify, n Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
@@ -63,7 +64,7 @@ func post(ctx context.Context, to string, n Notice, body []byte) error {
 	req.Close = true
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("Idempotency-Key", n.ID)
-	// A redirect would turn the POST into a GET, and a sign-in page into a success.
+	// Do not follow redirects. A redirect would turn the POST into a GET, and a login page would look like success.
 	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	resp, err := client.Do(req)
 	if err != nil {
@@ -81,14 +82,14 @@ func post(ctx context.Context, to string, n Notice, body []byte) error {
 
 func runCommand(ctx context.Context, line []string, n Notice, body []byte) error {
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // the node's secrets
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "SEATKEEPER_") }) // may hold the node's secrets
 	cmd.Env = append(cmd.Env, "SEATKEEPER_NOTICE_ID="+n.ID, "SEATKEEPER_NOTICE_KIND="+n.Kind, "SEATKEEPER_NOTICE_TEXT="+n.Text)
-	said := child.Head{Limit: maxComplaint}
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &said
-	cmd.WaitDelay = time.Second // a mailer's child may keep the pipe open
+	stderr := child.Head{Limit: maxStderrBytes}
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(body), &stderr
+	cmd.WaitDelay = time.Second // a subprocess, for example of a mail program, may keep the pipe open
 	child.CancelWithChildren(cmd)
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return errors.New(strings.Join(strings.Fields(fmt.Sprintf("notify.command: %v %s", err, said.Data)), " "))
+		return errors.New(strings.Join(strings.Fields(fmt.Sprintf("notify.command: %v %s", err, stderr.Data)), " "))
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func TestACommandGetsTheNoticeAsDataAndNoSecret(t *testing.T) {
 	if out, _ := os.ReadFile("out"); err != nil || string(out) != string(body)+"\n"+sample.Text+"\n" {
 		t.Errorf("%v: %s", err, out)
 	}
-	if err := run(t.Context(), `[sh, -c, "seq 100000 >&2; exit 3"]`); err == nil || !strings.Contains(err.Error(), "status 3 1 2 3") || len(err.Error()) > 2*maxComplaint {
+	if err := run(t.Context(), `[sh, -c, "seq 100000 >&2; exit 3"]`); err == nil || !strings.Contains(err.Error(), "status 3 1 2 3") || len(err.Error()) > 2*maxStderrBytes {
 		t.Errorf("a command that fails: %.1000v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)

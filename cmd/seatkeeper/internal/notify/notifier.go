@@ -20,26 +20,26 @@ import (
 )
 
 const (
-	lookEvery = 5 * time.Second
-	// tryFor is how long a notice is offered to a hook that fails; the pauses double up to maxPause.
-	tryFor   = day
-	maxPause = 5 * time.Minute
-	// overAfter is how long a condition must be gone to be news when it returns. It also gives a new
-	// leader the time to find what the last one knew.
-	overAfter = 5 * time.Minute
-	// maxOfKind bounds the notices of one kind that are remembered, so that a thousand full pools
-	// leave notes for a lost node. More wait until one is over.
-	maxOfKind = 100
-	// maxText and maxSubject, in bytes of JSON, keep a notice within a note.
+	pollInterval = 5 * time.Second
+	// retryPeriod is how long a failed delivery is retried. The delay between attempts doubles up to maxBackoff.
+	retryPeriod = day
+	maxBackoff  = 5 * time.Minute
+	// resolveAfter is how long a condition must be absent before its return triggers a new notification. It also
+	// gives a new leader time to rediscover the conditions that the old leader knew about.
+	resolveAfter = 5 * time.Minute
+	// maxPerKind limits the open notifications of one kind, so that a thousand full pools cannot use up the notes
+	// needed to report a lost node. Further conditions wait until an earlier one is resolved.
+	maxPerKind = 100
+	// maxText and maxSubject, measured in bytes of JSON, keep a notification within the size limit of a note.
 	maxText    = 1200
 	maxSubject = 400
-	// ledgerTimeout bounds one read or write of the ledger: the next look tries again.
-	ledgerTimeout = 10 * time.Second
+	// stateTimeout limits one read or write of the replicated state. The next poll retries a failed one.
+	stateTimeout = 10 * time.Second
 
 	notePrefix = "notify/"
 )
 
-// Node is what a Notifier needs of a cluster.Node.
+// Node is the subset of cluster.Node that a Notifier uses.
 type Node interface {
 	ID() string
 	Leading() bool
@@ -53,21 +53,21 @@ type Node interface {
 	Propose(context.Context, lease.Command) (cluster.Applied, error)
 }
 
-// record is the text of a notice's note. Other builds read it: fields are only added.
+// record is a notification as stored in a note. Other releases read it too, so fields may only be added.
 type record struct {
 	Notice
-	// Done: it was delivered, or given up.
+	// Done is true once the notification has been delivered or abandoned.
 	Done bool `json:"done,omitempty"`
 }
 
-// attempts are what this process has tried with one notice.
+// attempts is this process's retry state for one notification.
 type attempts struct {
 	pause time.Duration
 	next  time.Time
 	done  bool
 }
 
-// Notifier makes and delivers notices while its node leads.
+// Notifier creates and delivers notifications while its node is the leader.
 type Notifier struct {
 	node    Node
 	cluster string
@@ -75,29 +75,29 @@ type Notifier struct {
 	deliver func(context.Context, config.Notify, Notice) error
 	log     hclog.Logger
 
-	since, gone map[string]time.Time // by note key: since when a condition holds, or holds no more
-	tried       map[string]attempts  // by id
-	leaderless  time.Time            // since when no node leads
+	since, gone map[string]time.Time // when each condition appeared or disappeared, by note key
+	tried       map[string]attempts  // by notification ID
+	leaderless  time.Time            // when this node lost its leader; zero while it has one
 }
 
-// New makes a Notifier; hook returns the settings as they are at the time.
+// New returns a Notifier. It calls hook on every poll to get the current settings.
 func New(node Node, clusterName string, hook func() config.Notify, log hclog.Logger) *Notifier {
 	return &Notifier{node: node, cluster: clusterName, hook: hook, deliver: Deliver, log: log, tried: map[string]attempts{}}
 }
 
-// Run works until ctx ends.
+// Run polls for conditions and delivers notifications until ctx is canceled.
 func (n *Notifier) Run(ctx context.Context) {
 	for {
 		select {
-		case <-time.After(lookEvery):
-			n.look(ctx, n.hook())
+		case <-time.After(pollInterval):
+			n.poll(ctx, n.hook())
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (n *Notifier) look(ctx context.Context, hook config.Notify) {
+func (n *Notifier) poll(ctx context.Context, hook config.Notify) {
 	_, led := n.node.Leader()
 	if led {
 		n.leaderless = time.Time{}
@@ -130,9 +130,9 @@ func (n *Notifier) lead(ctx context.Context, hook config.Notify) error {
 	return n.forget(ctx, records)
 }
 
-// observe returns what is wrong now, and the notices that there are, by note key.
+// observe returns the current conditions and the stored notifications, indexed by note key.
 func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record, fsm.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	var pools []lease.PoolStatus
 	var alarms []lease.Alarm
@@ -151,10 +151,10 @@ func (n *Notifier) observe(ctx context.Context) ([]condition, map[string]record,
 		}
 	}
 	health, err := n.node.Autopilot()
-	return slices.Concat(lostNodes(health), alarmConditions(n.node.Raised()), alarmConditions(alarms), endingSeats(pools, st.Calendar), fullPools(pools)), records, st, err
+	return slices.Concat(lostNodes(health), alarmConditions(n.node.Raised()), alarmConditions(alarms), expiringSeats(pools, st.Calendar), fullPools(pools)), records, st, err
 }
 
-// raise adds a record for each condition that has lasted and has none.
+// raise stores a new notification for each condition that has persisted long enough and has none yet.
 func (n *Notifier) raise(ctx context.Context, conditions []condition, records map[string]record, st fsm.Status) error {
 	ofKind := map[string]int{}
 	for _, r := range records {
@@ -167,7 +167,7 @@ func (n *Notifier) raise(ctx context.Context, conditions []condition, records ma
 	n.since = firstSeen(n.since, keys)
 	for i, c := range conditions {
 		key := keys[i]
-		if _, known := records[key]; known || time.Since(n.since[key]) < c.lasts || ofKind[c.Kind] >= maxOfKind {
+		if _, known := records[key]; known || time.Since(n.since[key]) < c.delay || ofKind[c.Kind] >= maxPerKind {
 			continue
 		}
 		records[key] = record{Notice: Notice{ID: digest(st.ClusterID, key, time.Now().UnixNano()), Kind: c.Kind,
@@ -180,8 +180,8 @@ func (n *Notifier) raise(ctx context.Context, conditions []condition, records ma
 	return nil
 }
 
-// sendPending offers the notices that are due, those that have waited longest first. It stops when a
-// look is due, so that a hook that hangs hides nothing new.
+// sendPending delivers the notifications that are due, starting with those that have waited longest. It stops when
+// the next poll is due, so that a hanging webhook cannot delay the detection of new conditions.
 func (n *Notifier) sendPending(ctx context.Context, hook config.Notify, records map[string]record) error {
 	pending := slices.DeleteFunc(slices.Sorted(maps.Keys(records)), func(key string) bool { return records[key].Done })
 	slices.SortStableFunc(pending, func(a, b string) int { return records[a].Time.Compare(records[b].Time) })
@@ -192,10 +192,10 @@ func (n *Notifier) sendPending(ctx context.Context, hook config.Notify, records 
 	}
 	began := time.Now()
 	for _, key := range pending {
-		if time.Since(began) > lookEvery || !n.node.Leading() {
+		if time.Since(began) > pollInterval || !n.node.Leading() {
 			break
 		}
-		if r := records[key]; n.offer(ctx, hook, r.Notice) {
+		if r := records[key]; n.tryDeliver(ctx, hook, r.Notice) {
 			if err := n.store(ctx, key, record{r.Notice, true}, lease.MaxNoteTime); err != nil {
 				return err
 			}
@@ -205,8 +205,9 @@ func (n *Notifier) sendPending(ctx context.Context, hook config.Notify, records 
 	return nil
 }
 
-// offer calls the hook unless the notice has to pause, and reports whether it is done with.
-func (n *Notifier) offer(ctx context.Context, hook config.Notify, notice Notice) (done bool) {
+// tryDeliver makes a delivery attempt unless the notification is in backoff. It reports whether the notification has
+// been delivered or abandoned.
+func (n *Notifier) tryDeliver(ctx context.Context, hook config.Notify, notice Notice) (done bool) {
 	a := n.tried[notice.ID]
 	if a.done || time.Now().Before(a.next) {
 		return a.done
@@ -218,11 +219,11 @@ func (n *Notifier) offer(ctx context.Context, hook config.Notify, notice Notice)
 	case err == nil:
 		a.done = true
 		n.log.Info("notice delivered", "id", notice.ID, "kind", notice.Kind)
-	case time.Since(notice.Time) >= tryFor:
+	case time.Since(notice.Time) >= retryPeriod:
 		a.done = true
 		n.log.Error("notice given up after a day", "id", notice.ID, "text", notice.Text, "error", err)
 	default:
-		a.pause = min(max(2*a.pause, lookEvery), maxPause)
+		a.pause = min(max(2*a.pause, pollInterval), maxBackoff)
 		a.next = time.Now().Add(a.pause)
 		n.log.Warn("notice not delivered", "id", notice.ID, "again_in", a.pause, "error", err)
 	}
@@ -230,12 +231,12 @@ func (n *Notifier) offer(ctx context.Context, hook config.Notify, notice Notice)
 	return a.done
 }
 
-// forget removes the records of conditions that are over.
+// forget deletes the records of resolved conditions.
 func (n *Notifier) forget(ctx context.Context, records map[string]record) error {
 	over := slices.DeleteFunc(slices.Collect(maps.Keys(records)), func(key string) bool { return !n.since[key].IsZero() })
 	n.gone = firstSeen(n.gone, over)
 	for _, key := range over {
-		if records[key].Done && time.Since(n.gone[key]) >= overAfter {
+		if records[key].Done && time.Since(n.gone[key]) >= resolveAfter {
 			if err := n.store(ctx, key, record{}, 0); err != nil {
 				return err
 			}
@@ -244,19 +245,20 @@ func (n *Notifier) forget(ctx context.Context, records map[string]record) error 
 	return nil
 }
 
-// reportNoLeader needs no ledger. The first of the nodes that see each other sends it, and its id
-// names the leadership that ended, so that nodes that are cut apart send the same.
+// reportNoLeader sends the no_leader notification, which cannot be stored because there is no leader. Among the nodes
+// that can reach each other, the one with the lowest ID sends it. Its ID is derived from the last leader's epoch, so
+// nodes on different sides of a partition send the same ID.
 func (n *Notifier) reportNoLeader(ctx context.Context, hook config.Notify) {
 	if n.leaderless.IsZero() {
 		n.leaderless = time.Now()
 	}
 	peers := n.node.Peers()
 	first := !slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.Health == "alive" && p.ID < n.node.ID() })
-	if len(peers) == 0 || !first || time.Since(n.leaderless) < lossLasts {
+	if len(peers) == 0 || !first || time.Since(n.leaderless) < lossDelay {
 		return
 	}
 	st := n.node.ReadStale(func(*lease.Book) {})
-	n.offer(ctx, hook, Notice{ID: digest(st.ClusterID, kindNoLeader, st.Epoch.Index), Kind: kindNoLeader, Time: n.leaderless.UTC().Truncate(time.Second),
+	n.tryDeliver(ctx, hook, Notice{ID: digest(st.ClusterID, kindNoLeader, st.Epoch.Index), Kind: kindNoLeader, Time: n.leaderless.UTC().Truncate(time.Second),
 		Text: fmt.Sprintf("node %s finds no leader: unless it is cut off, nothing can be checked out; see seatkeeper doctor", n.node.ID())})
 }
 
@@ -265,7 +267,7 @@ func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Du
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	applied, err := n.node.Propose(ctx, lease.SetNote{Note: lease.Note{Key: key, Text: string(text)}, Keep: keep})
 	if err == nil && applied.Reply.Refusal != nil {
@@ -274,7 +276,7 @@ func (n *Notifier) store(ctx context.Context, key string, r record, keep time.Du
 	return err
 }
 
-// firstSeen returns since when each of the keys has been there without a break.
+// firstSeen returns, for each key, the time since which it has been continuously present.
 func firstSeen(before map[string]time.Time, keys []string) map[string]time.Time {
 	seen := make(map[string]time.Time, len(keys))
 	for _, key := range keys {
@@ -290,7 +292,7 @@ func digest(parts ...any) string {
 	return fmt.Sprintf("%x", sum[:16])
 }
 
-// shorten cuts a text to so many bytes of JSON, in which a letter takes up to six.
+// shorten truncates text to limit bytes of JSON encoding, in which one character can take up to six bytes.
 func shorten(text string, limit int) string {
 	for i, r := range text {
 		quoted, _ := json.Marshal(string(r))

@@ -97,11 +97,11 @@ func (w *world) apply(c lease.Command) {
 func (w *world) expect(d time.Duration, texts ...string) {
 	w.t.Helper()
 	w.got = nil
-	for step := max(lookEvery, d/500); d > 0; d -= step {
+	for step := max(pollInterval, d/500); d > 0; d -= step {
 		time.Sleep(step)
 		w.book.Advance(w.book.Now().Add(step), lease.CalendarOf(time.Now()))
 		for _, n := range w.notifiers {
-			n.look(w.t.Context(), config.Notify{URL: "set"})
+			n.poll(w.t.Context(), config.Notify{URL: "set"})
 		}
 	}
 	if !slices.EqualFunc(w.got, texts, func(n Notice, text string) bool { return strings.Contains(n.Text, text) }) {
@@ -198,7 +198,7 @@ func TestAPoolIsFullWhenNoVersionServesForTenMinutes(t *testing.T) {
 		take(1)
 		w.expect(3 * time.Minute)
 		take(2)
-		w.expect(fullLasts)
+		w.expect(poolFullDelay)
 		w.expect(time.Hour, "no free seat for 10 minutes", "no free seat for 10 minutes")
 	})
 }
@@ -206,10 +206,10 @@ func TestAPoolIsFullWhenNoVersionServesForTenMinutes(t *testing.T) {
 func TestLostNodesAndLeadersAreReportedAfterAMinute(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.health.Servers = []cluster.ServerHealth{{Peer: cluster.Peer{ID: "c"}}}
-		w.expect(lossLasts)
+		w.expect(lossDelay)
 		w.expect(time.Hour, "node c does not answer")
 		w.leader = ""
-		w.expect(lossLasts)
+		w.expect(lossDelay)
 		w.expect(time.Hour, "node a finds no leader")
 	})
 }
@@ -220,7 +220,7 @@ func TestManyLongNoticesOfOneKindLeaveNotesForOthers(t *testing.T) {
 		for i := range lease.MaxNotes {
 			w.alarms = append(w.alarms, lease.Alarm{Kind: lease.AlarmSoftLimit, Subject: fmt.Sprint(long, i), Text: long})
 		}
-		w.expect(20*time.Second, slices.Repeat([]string{"…"}, maxOfKind)...)
+		w.expect(20*time.Second, slices.Repeat([]string{"…"}, maxPerKind)...)
 		w.alarms = append(w.alarms, backupAlarm("fails")...)
 		w.expect(20*time.Second, "fails")
 	})

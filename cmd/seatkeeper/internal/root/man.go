@@ -12,7 +12,7 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
 
-// manCommand writes the manual pages of all commands; packages are made with it.
+// manCommand writes the man pages of all commands. The package build uses it.
 func manCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "man DIR",
@@ -29,14 +29,15 @@ func manCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			root := cmd.Root()
-			root.DisableAutoGenTag = true // it has the day of the build
+			root.DisableAutoGenTag = true // the tag contains the build date, which would make builds irreproducible
 			return doc.GenManTree(root, &doc.GenManHeader{Title: "SEATKEEPER", Section: "1", Date: &date,
 				Source: "Seatkeeper " + cli.BuildVersion(), Manual: "Seatkeeper"}, args[0])
 		},
 	}
 }
 
-// sourceDate is SOURCE_DATE_EPOCH, by which builds of one source are the same; else now.
+// sourceDate returns the time in SOURCE_DATE_EPOCH, which reproducible builds set, or the current time if it is
+// unset.
 func sourceDate(a *cli.App) (time.Time, error) {
 	text, _ := a.LookupEnv("SOURCE_DATE_EPOCH")
 	if text == "" {

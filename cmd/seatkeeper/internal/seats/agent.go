@@ -32,8 +32,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// agentStopTimeout bounds the return of seats when an agent stops; supervisors lose
-// patience after ten seconds.
+// agentStopTimeout limits how long a stopping agent spends releasing seats. Most supervisors kill a process after ten
+// seconds.
 const agentStopTimeout = 8 * time.Second
 
 func AgentCommand(a *cli.App) *cobra.Command {
@@ -76,7 +76,7 @@ limits change at once, all else at the next start. See docs/agent.md.`,
 	return cmd
 }
 
-// runAgent is the life of an agent.
+// runAgent starts an agent and runs it until it is stopped.
 func runAgent(ctx context.Context, a *cli.App) error {
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, cli.StopSignals...)
@@ -113,7 +113,7 @@ func runAgent(ctx context.Context, a *cli.App) error {
 	}
 }
 
-// servedAgent is an agent and where it listens.
+// servedAgent is a running agent and its HTTP servers.
 type servedAgent struct {
 	agent   *agent.Agent
 	servers []*http.Server
@@ -121,7 +121,7 @@ type servedAgent struct {
 
 func (s *servedAgent) close() {
 	for _, srv := range s.servers {
-		_ = srv.Close() // a unix socket goes with it
+		_ = srv.Close() // also removes the Unix socket
 	}
 }
 
@@ -143,9 +143,9 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	if host == "" {
 		host = config.OSHost()
 	}
-	ttl, _ := time.ParseDuration(c.DefaultTTL) // checked
+	ttl, _ := time.ParseDuration(c.DefaultTTL) // validated by CheckAgent
 	rejoin, _ := time.ParseDuration(c.Rejoin)
-	borrowed, _ := BorrowFolder(a, "") // without one nothing was borrowed
+	borrowed, _ := BorrowFolder(a, "") // if there is no borrow directory, there are no borrowed seats
 	keeper, err := agent.New(agent.Config{Settings: c.Settings(), Client: cl, StateDir: c.States(), BorrowFolder: borrowed, Host: host, User: config.OSUser(),
 		DefaultTTL: ttl, Rejoin: rejoin, Face: apierror.Face, Version: cli.BuildVersion(), Logger: log, Registerer: registry, Gatherer: registry})
 	if err != nil {
@@ -187,13 +187,12 @@ func startAgent(a *cli.App, log *slog.Logger) (*servedAgent, error) {
 	return served, nil
 }
 
-// listenSocket makes the unix socket. One that nobody listens on is what a killed agent
-// left, and goes.
+// listenSocket creates the Unix socket. It replaces a stale socket that a killed agent left behind.
 func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener, error) {
 	if len(path) > maxSocketPath {
 		return nil, cli.Exitf(cli.ExitConfig, "agent.socket: the path has %d bytes, the system takes %d: choose a shorter one", len(path), maxSocketPath)
 	}
-	mode, _ := c.Mode() // checked
+	mode, _ := c.Mode() // validated by CheckAgent
 	if err := socketFolder(log, filepath.Dir(path), mode); err != nil {
 		return nil, cli.Exitf(cli.ExitConfig, "agent.socket %s: %s", path, files.Message(err))
 	}
@@ -209,7 +208,7 @@ func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener,
 			return nil, cli.Exitf(cli.ExitError1, "agent.socket %s: %s", path, files.Message(err))
 		}
 	}
-	// Nobody else may connect before the mode is what it shall be.
+	// Keep other users from connecting until the socket has its final group and mode.
 	restore := ownerOnly()
 	l, err := net.Listen("unix", path)
 	restore()
@@ -223,8 +222,8 @@ func listenSocket(log *slog.Logger, path string, c *config.Agent) (net.Listener,
 	return l, nil
 }
 
-// socketFolder makes the folder of the socket if it is not there. A socket for others is of
-// no use to them in a folder that they may not enter.
+// socketFolder creates the socket's directory if necessary. If the socket is meant for other users, they must be able
+// to enter that directory, so it warns if they cannot.
 func socketFolder(log *slog.Logger, dir string, mode os.FileMode) error {
 	folder := os.FileMode(0o700)
 	if mode&0o077 != 0 {
@@ -239,7 +238,7 @@ func socketFolder(log *slog.Logger, dir string, mode os.FileMode) error {
 	return nil
 }
 
-// maxSocketPath is sun_path less its end, on the system where it is shortest.
+// maxSocketPath is the smallest sun_path size of the supported systems, minus the terminating NUL.
 const maxSocketPath = 103
 
 func setGroup(path, group string) error {
@@ -257,7 +256,8 @@ func setGroup(path, group string) error {
 	return os.Chown(path, -1, gid)
 }
 
-// agentToken reads the token of the TCP port, and makes one if there is none and mint says so.
+// agentToken reads the token that protects the agent's TCP port. If the file does not exist and mint is true, it
+// creates a new token.
 func agentToken(file string, mint bool) (string, error) {
 	data, err := files.ReadLimited(file, 4096)
 	if errors.Is(err, fs.ErrNotExist) && mint {
@@ -269,7 +269,7 @@ func agentToken(file string, mint bool) (string, error) {
 	if err != nil {
 		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s: %s", file, files.Message(err))
 	}
-	if info, err := os.Stat(file); err == nil && ownerOnlyMatters && info.Mode().Perm()&0o077 != 0 {
+	if info, err := os.Stat(file); err == nil && hasFileModes && info.Mode().Perm()&0o077 != 0 {
 		return "", cli.Exitf(cli.ExitConfig, "agent.token_file %s can be read by others: chmod 600 it", file)
 	}
 	token := strings.TrimSpace(string(data))
@@ -288,7 +288,7 @@ func writeToken(file string, data []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// Logger is the log of a client that runs as a service.
+// Logger returns the logger for a client command that runs as a service, such as "mirror" or "gate".
 func Logger(a *cli.App) *slog.Logger {
 	return AgentLogger(a.Cfg.Log.Format, a.Stderr, slogLevel(a.Cfg.Log.Level))
 }
@@ -313,7 +313,8 @@ func slogLevel(name string) slog.Level {
 	return slog.LevelInfo
 }
 
-// reloadAgent takes over what can change. A file with a mistake changes nothing.
+// reloadAgent rereads the config file and applies the settings that can change at run time. If the file is invalid,
+// the old settings stay in effect.
 func reloadAgent(a *cli.App, log *slog.Logger, level *slog.LevelVar, keeper *agent.Agent) {
 	next, err := config.Load(a.ConfigFile, a.LookupEnv, a.Flags)
 	if err == nil {
@@ -328,7 +329,7 @@ func reloadAgent(a *cli.App, log *slog.Logger, level *slog.LevelVar, keeper *age
 	log.Info("config reloaded", "log_level", next.Log.Level, "on_exit", next.Agent.OnExit)
 }
 
-// agentClient speaks to an agent as its callers do.
+// agentClient returns an HTTP client for the local agent, its base URL, and a function that authenticates a request.
 func agentClient(a *cli.App) (*http.Client, string, func(*http.Request), error) {
 	c := &a.Cfg.Agent
 	if path := c.SocketPath(a.LookupEnv); path != "" && (c.Listen == "" || a.Cfg.Origin["agent.socket"] != "") {
@@ -347,7 +348,7 @@ func agentClient(a *cli.App) (*http.Client, string, func(*http.Request), error) 
 	return &http.Client{Timeout: cli.CallTimeout}, "http://" + c.Listen, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }, nil
 }
 
-// isRefusedConn says that nobody listens.
+// isRefusedConn reports whether err means that no process is listening.
 func isRefusedConn(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)
 }

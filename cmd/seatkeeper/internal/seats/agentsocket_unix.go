@@ -4,11 +4,11 @@ package seats
 
 import "golang.org/x/sys/unix"
 
-// ownerOnlyMatters: files have modes here.
-const ownerOnlyMatters = true
+// hasFileModes reports whether this system has Unix file permissions.
+const hasFileModes = true
 
-// ownerOnly makes files that are made before the function it returns is called the
-// owner's alone. It is the whole process's: call it before others run.
+// ownerOnly sets the umask so that only their owner can access new files, until restore is called. The umask affects
+// the whole process, so call it before other goroutines create files.
 func ownerOnly() (restore func()) {
 	old := unix.Umask(0o177)
 	return func() { unix.Umask(old) }

@@ -1,6 +1,6 @@
 package seats
 
-// ownerOnlyMatters: files have no modes here.
-const ownerOnlyMatters = false
+// hasFileModes reports whether this system has Unix file permissions.
+const hasFileModes = false
 
 func ownerOnly() (restore func()) { return func() {} }

@@ -12,11 +12,11 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/cli"
 )
 
-// maxAgentAnswer bounds what is read of an agent's answer: 4,096 sessions with a lease each
-// are two megabytes.
+// maxAgentAnswer limits how much of the agent's response is read. The status of 4,096 sessions with one lease each is
+// about two megabytes.
 const maxAgentAnswer = 64 << 20
 
-// agentStatus is what the agent answers to GET /v1/status, as far as the table shows it.
+// agentStatus holds the fields of the agent's GET /v1/status response that the table shows.
 type agentStatus struct {
 	Agent struct {
 		Version, Host, Since string
@@ -68,14 +68,14 @@ their own. Exits 0 if an agent answers, 69 if none does.`,
 			resp, err := httpc.Do(req)
 			switch {
 			case isRefusedConn(err):
-				return cli.Exitf(cli.ExitUnreachable, "no agent listens on %s: start seatkeeper agent, or name its --socket", agentPlace(a))
+				return cli.Exitf(cli.ExitUnreachable, "no agent listens on %s: start seatkeeper agent, or name its --socket", agentAddress(a))
 			case err != nil:
-				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not answer: %w", agentPlace(a), err)
+				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not answer: %w", agentAddress(a), err)
 			}
 			defer resp.Body.Close()
 			data, err := io.ReadAll(io.LimitReader(resp.Body, maxAgentAnswer))
 			if err != nil {
-				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not answer: %w", agentPlace(a), err)
+				return cli.Exitf(cli.ExitUnreachable, "the agent on %s does not answer: %w", agentAddress(a), err)
 			}
 			if resp.StatusCode != http.StatusOK {
 				var p struct{ Message string }
@@ -91,7 +91,7 @@ their own. Exits 0 if an agent answers, 69 if none does.`,
 	}
 }
 
-func agentPlace(a *cli.App) string {
+func agentAddress(a *cli.App) string {
 	if path := a.Cfg.Agent.SocketPath(a.LookupEnv); path != "" && (a.Cfg.Agent.Listen == "" || a.Cfg.Origin["agent.socket"] != "") {
 		return path
 	}

@@ -14,9 +14,9 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// bookingPlace is how long the place of a waiting booking outlives each request: long enough to find
-// a new leader. So long a waiter that was killed may keep seats from others.
-const bookingPlace = 20 * time.Second
+// bookingQueueTTL is how long a waiting booking keeps its queue entry after each request. It is long enough to find a
+// new leader. It is also how long a killed waiter can keep seats from other clients.
+const bookingQueueTTL = 20 * time.Second
 
 func BookingCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
@@ -104,15 +104,15 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 			if err := checkBookingSpan(span); err != nil {
 				return err
 			}
-			// One that still waits must not lose its place by this.
-			return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], QueueMs: uint32(bookingPlace.Milliseconds())}, span, 0)
+			// Set QueueMs so that a booking that is still waiting keeps its queue entry.
+			return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], QueueMs: uint32(bookingQueueTTL.Milliseconds())}, span, 0)
 		},
 	}
 	cmd.Flags().DurationVar(&span, "for", 0, "how long from now (1s to 168h)")
 	return cmd
 }
 
-// holdBooking has a booking last for span, after waiting for its seats, and prints it.
+// holdBooking waits up to wait for a booking's seats, sets the booking to expire after span, and prints it.
 func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, span, wait time.Duration) error {
 	c, err := a.Dial(min(wait, waitPoll))
 	if err != nil {
@@ -124,7 +124,7 @@ func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, sp
 	req.Tenant, req.ForMs = a.Cfg.Client.Tenant, uint64(span.Milliseconds())
 	until := time.Now().Add(wait)
 	if wait > 0 {
-		req.QueueMs = uint32(bookingPlace.Milliseconds())
+		req.QueueMs = uint32(bookingQueueTTL.Milliseconds())
 	}
 	answer, err := c.Client.Queue().BookingHold(ctx, req)
 	if reason := client.ReasonOf(err); wait > 0 && (reason == lease.InQueue || reason == lease.Overloaded) {
@@ -136,8 +136,8 @@ func holdBooking(ctx context.Context, a *cli.App, req *pb.BookingHoldRequest, sp
 	return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
 }
 
-// awaitBooking asks again after a refusal, also through an outage, until the seats are booked or the
-// time is over. The last request gives up the place, and so does a signal.
+// awaitBooking retries a denied booking, even during an outage, until the seats are booked or the deadline passes.
+// The booking leaves the wait queue with the last request, or when a signal arrives.
 func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingHoldRequest, until time.Time, refusal error) (answer *pb.BookingHoldResponse, err error) {
 	report, queued := queuePrinter(a), false
 	var e *client.Error
@@ -157,7 +157,7 @@ func awaitBooking(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.BookingH
 	if err != nil && ctx.Err() != nil && queued {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTimeout)
 		defer cancel()
-		_, _ = c.Client.Queue().BookingCancel(ctx, &pb.BookingCancelRequest{Id: req.Id, Tenant: req.Tenant}) // else the place runs out
+		_, _ = c.Client.Queue().BookingCancel(ctx, &pb.BookingCancelRequest{Id: req.Id, Tenant: req.Tenant}) // if this fails, the queue entry expires
 	}
 	return answer, err
 }

@@ -21,7 +21,7 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// borrowFlags say where borrowed seats are kept and whose they are.
+// borrowFlags identify the holder of borrowed seats and the directory that stores their borrow tokens.
 type borrowFlags struct {
 	folder     string
 	user, host string
@@ -39,7 +39,8 @@ func (f *borrowFlags) holder() offline.Holder {
 	return offline.Holder{User: f.user, Host: f.host, InstanceID: f.instanceID}
 }
 
-// BorrowFolder is where seats are kept: by flag, environment or default.
+// BorrowFolder returns the directory for borrow tokens. It uses flag if set, then SEATKEEPER_BORROW_FOLDER, then the
+// default.
 func BorrowFolder(a *cli.App, flag string) (string, error) {
 	if flag == "" {
 		flag, _ = a.LookupEnv("SEATKEEPER_BORROW_FOLDER")
@@ -123,7 +124,7 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	if err != nil {
 		return cli.APIError(err)
 	}
-	defer s.Release() // it is for others to use
+	defer s.Release() // unlock the borrowed seat so that other programs can use it
 	shown := showSeat(s, f.holder())
 	return a.Print(shown, func(t *cli.Table) {
 		t.Text("borrowed %d of %s %s until %s (lease %s)", shown.Count, shown.Feature, shown.Version, cli.LocalTime(shown.Until), shown.Lease)
@@ -131,13 +132,13 @@ func borrow(ctx context.Context, a *cli.App, f borrowFlags, feature string, coun
 	})
 }
 
-// Shown is a borrowed seat as this machine knows it.
+// Shown describes a locally stored borrowed seat in the output of the borrow commands.
 type Shown struct {
 	Feature string `json:"feature"`
 	Version string `json:"version"`
 	Count   int    `json:"count"`
 	Until   string `json:"until"`
-	// State is "valid", or why it may not be used.
+	// State is "valid", or the reason why the seat cannot be used.
 	State      string `json:"state"`
 	Message    string `json:"message"`
 	Lease      string `json:"lease_id"`
@@ -203,7 +204,7 @@ func borrowListCommand(a *cli.App) *cobra.Command {
 
 func borrowVerifyCommand(a *cli.App) *cobra.Command {
 	var f borrowFlags
-	var alone bool
+	var offlineOnly bool
 	cmd := &cobra.Command{
 		Use:   "verify FEATURE[:VERSION]",
 		Short: "Say whether a borrowed seat may be used now; --offline asks nobody",
@@ -214,7 +215,7 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			shown := showSeat(seat, f.holder())
-			if !alone {
+			if !offlineOnly {
 				if err := verifyOnline(cmd.Context(), a, seat); err != nil {
 					return err
 				}
@@ -225,11 +226,12 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&alone, "offline", false, "ask nobody: signature, times and holder decide")
+	cmd.Flags().BoolVar(&offlineOnly, "offline", false, "ask nobody: signature, times and holder decide")
 	return cmd
 }
 
-// findBorrowed finds the seat that may be used; exit code 77 if there is one that may not.
+// findBorrowed returns a valid borrowed seat of the feature. If a seat exists but is not valid, the error has exit
+// code 77.
 func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSeat, error) {
 	items, err := runItems([]string{feature}, 1)
 	if err != nil {
@@ -251,7 +253,7 @@ func findBorrowed(a *cli.App, f borrowFlags, feature string) (*client.BorrowedSe
 	return nil, err
 }
 
-// verifyOnline asks the cluster, too: it knows what was revoked.
+// verifyOnline checks a borrowed seat with the cluster, because only the cluster knows whether it was revoked.
 func verifyOnline(ctx context.Context, a *cli.App, s *client.BorrowedSeat) error {
 	c, err := a.Dial(0)
 	if err != nil {
@@ -332,7 +334,7 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 		return err
 	}
 	seats = append(open, seats...)
-	left := featuresMeant(features, seats)
+	left := featuresToReturn(features, seats)
 	out := struct {
 		Returned []Shown `json:"returned"`
 	}{Returned: []Shown{}}
@@ -366,9 +368,9 @@ func returnSeats(ctx context.Context, a *cli.App, f borrowFlags, features []stri
 	})
 }
 
-// featuresMeant are the names alone: a version does not matter for what one has. The whole name of a
-// borrowed feature means that one, or "tool:2" would give back the seat of "tool".
-func featuresMeant(words []string, seats []*client.BorrowedSeat) map[string]bool {
+// featuresToReturn returns the feature names in words, without their versions. A word that exactly matches a borrowed
+// feature is not split. Otherwise, returning a feature named "tool:2" would return the seat of "tool".
+func featuresToReturn(words []string, seats []*client.BorrowedSeat) map[string]bool {
 	names := map[string]bool{}
 	for _, name := range config.SplitList(strings.Join(words, ",")) {
 		whole := slices.ContainsFunc(seats, func(s *client.BorrowedSeat) bool { return s.Claims.Feature == name })

@@ -10,7 +10,7 @@ func TestReturnTakesNoPartOfABorrowedNameForAVersion(t *testing.T) {
 	seats := []*client.BorrowedSeat{{}, {}}
 	seats[0].Claims.Feature, seats[1].Claims.Feature = "tool", "tool:2"
 	for word, want := range map[string]string{"tool": "tool", "tool:3": "tool", "tool:2": "tool:2", "tool:2:": "tool:2", "tool:2:1.0": "tool:2"} {
-		if got := featuresMeant([]string{word}, seats); len(got) != 1 || !got[want] {
+		if got := featuresToReturn([]string{word}, seats); len(got) != 1 || !got[want] {
 			t.Errorf("%s means %v, want %s", word, got, want)
 		}
 	}

@@ -15,26 +15,26 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/files"
 )
 
-// signalRelay catches this process's signals: before CMD runs they cancel what we do,
-// while it runs they go on to it.
+// signalRelay catches this process's signals. Before the child process starts, a signal cancels the current
+// operation. While the child is running, signals are forwarded to it.
 type signalRelay struct {
 	caught chan os.Signal
 	done   chan struct{}
 	cancel context.CancelFunc
-	attr   *syscall.SysProcAttr // of CMD
+	attr   *syscall.SysProcAttr // process attributes for the child
 
 	mu     sync.Mutex
 	target *os.Process
-	// first is the signal that came before CMD ran.
+	// first is the signal that arrived before the child started, if any.
 	first os.Signal
 }
 
-// RelaySignals begins; the context ends with a signal that comes before CMD runs.
+// RelaySignals starts catching signals. The returned context is canceled if a signal arrives before the child starts.
 func RelaySignals(ctx context.Context) (context.Context, *signalRelay) {
 	ctx, cancel := context.WithCancel(ctx)
 	r := &signalRelay{caught: make(chan os.Signal, 16), done: make(chan struct{}), cancel: cancel}
 	for _, s := range cli.PassedSignals {
-		if !signal.Ignored(s) { // by nohup, or by a shell for what it runs in the background: CMD inherits that
+		if !signal.Ignored(s) { // nohup and background jobs ignore some signals, and the child should inherit that
 			signal.Notify(r.caught, s)
 		}
 	}
@@ -67,12 +67,12 @@ func (r *signalRelay) pass(s os.Signal) {
 			r.cancel()
 		}
 	case !cli.FromTerminal(s):
-		// An error means that CMD has just ended; Wait will say so.
+		// An error means that the child has just exited, which Wait will report.
 		_ = r.target.Signal(s)
 	}
 }
 
-// send delivers a signal of our own to CMD, if it runs.
+// send sends s to the child if it is running.
 func (r *signalRelay) send(s os.Signal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,7 +81,7 @@ func (r *signalRelay) send(s os.Signal) {
 	}
 }
 
-// start starts CMD, unless a signal came first.
+// start starts the child, unless a signal has already arrived.
 func (r *signalRelay) start(cmd *exec.Cmd) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -95,7 +95,7 @@ func (r *signalRelay) start(cmd *exec.Cmd) error {
 	return nil
 }
 
-// orElse returns the exit code of the signal that interrupted us, if one did, else err.
+// orElse returns an error with the signal's exit code if a signal interrupted the command, and err otherwise.
 func (r *signalRelay) orElse(err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,8 +109,8 @@ func interrupted(s os.Signal) error {
 	return &cli.ExitError{Code: cli.ExitSignal + cli.SignalNumber(s)}
 }
 
-// findCommand finds CMD as a shell would: 127 when it is not there, 126 when it
-// cannot be executed.
+// findCommand looks up a command as a shell would. The error has exit code 127 if the command does not exist, and 126
+// if it is not executable.
 func findCommand(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	switch {
@@ -122,15 +122,15 @@ func findCommand(name string) (string, error) {
 	return "", cli.Exitf(cli.ExitCannotRun, "%s: cannot be executed: %w", name, errors.Unwrap(err))
 }
 
-// runCommandUnder runs CMD with our own input and outputs and returns its exit code.
-// It stays in our process group, so that a terminal's job control works on both.
+// runCommandUnder runs the child with this process's stdin, stdout and stderr, and returns its exit code as an error.
+// The child stays in this process group, so that terminal job control affects both processes.
 func runCommandUnder(a *cli.App, signals *signalRelay, path string, args, env []string) error {
 	cmd := exec.Command(path, args[1:]...)
 	cmd.Args[0] = args[0]
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.Stdin, a.Stdout, a.Stderr
 	cmd.Env = append(os.Environ(), env...)
 	cmd.SysProcAttr = signals.attr
-	runtime.LockOSThread() // CMD may end with the thread that starts it
+	runtime.LockOSThread() // Pdeathsig fires when the thread that started the child exits
 	defer runtime.UnlockOSThread()
 	if err := signals.start(cmd); err != nil {
 		var e *cli.ExitError

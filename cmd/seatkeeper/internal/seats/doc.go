@@ -1,3 +1,3 @@
-// Package seats has the commands that take seats and give them back: run, checkout, borrow,
-// queue, booking, and the agent that does it for other programs.
+// Package seats implements the commands that check out and release seats, including "run", "checkout", "borrow",
+// "queue", "booking" and "agent".
 package seats

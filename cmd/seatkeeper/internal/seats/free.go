@@ -38,7 +38,7 @@ number is 0, and prints nothing when it fails.
 			}
 			defer c.Close()
 			tenant := a.Cfg.Client.Tenant
-			if tenant == "" { // that of a checkout; status would list all
+			if tenant == "" { // use the tenant that a checkout would use, because Status would list all tenants
 				me, err := pb.NewAccessClient(c.Client).WhoAmI(cmd.Context(), &pb.WhoAmIRequest{})
 				if err != nil {
 					return cli.APIError(err)
@@ -59,10 +59,10 @@ number is 0, and prints nothing when it fails.
 	}
 }
 
-// freeSeats returns the largest count that one request for an item could get. A request is served from
-// one pool and paid from one pool, so pools are not added up.
+// freeSeats returns the largest number of seats that one request for the item could get. Pools are not added up,
+// because a request is served from one pool and draws its license tokens or suite seats from one pool.
 func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
-	err = cli.Refusal(lease.NoFeature, "no licence has the feature "+wantsText([]*pb.Item{it}), true)
+	err = cli.Refusal(lease.NoFeature, "no licence has the feature "+itemsText([]*pb.Item{it}), true)
 	for _, p := range pools {
 		if p.Feature != it.Feature || p.GetTerms().GetSuite() || lease.CompareVersions(p.Version, it.Version) < 0 {
 			continue
@@ -72,7 +72,7 @@ func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 		}
 		seats := int64(*p.Free)
 		if p.Draw != nil {
-			seats = min(seats, mostPaid(pools, p))
+			seats = min(seats, affordableSeats(pools, p))
 		} else if p.Uncounted {
 			seats = min(seats, lease.MaxUncounted)
 		}
@@ -81,8 +81,9 @@ func freeSeats(pools []*pb.PoolStatus, it *pb.Item) (free int64, err error) {
 	return free, err
 }
 
-// mostPaid returns how many seats of p the free tokens or suite seats of a single pool can pay for.
-func mostPaid(pools []*pb.PoolStatus, p *pb.PoolStatus) (seats int64) {
+// affordableSeats returns how many seats of p can be paid for with the free license tokens or suite seats of one
+// pool.
+func affordableSeats(pools []*pb.PoolStatus, p *pb.PoolStatus) (seats int64) {
 	for _, payer := range pools {
 		if payer.Feature == p.Draw.Feature && payer.Vendor == p.Vendor && payer.GetTerms().GetSuite() == p.Draw.Suite {
 			seats = max(seats, int64(payer.GetFree())*int64(p.Draw.Per)/int64(max(1, p.Draw.Cost)))

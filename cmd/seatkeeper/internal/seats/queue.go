@@ -17,14 +17,14 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// waitPoll is how long one request of a waiting checkout waits at a node, so that a dead
-// path is noticed; the place in the queue outlives it.
+// waitPoll limits how long each request of a waiting checkout blocks on a node, so that a dead connection is noticed.
+// The queue entry survives between requests.
 const waitPoll = 10 * time.Second
 
-// retryPause is the time before a long wait for seats goes on after a call has failed.
+// retryPause is the delay before retrying a failed call while waiting for seats.
 const retryPause = 3 * time.Second
 
-// pause waits for d, or until ctx ends.
+// pause waits until d has passed or ctx is canceled.
 func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -32,12 +32,12 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// checkoutWaiting asks until there are seats or the wait is over, by one request that
-// keeps its place in the queue on whatever node answers.
+// checkoutWaiting repeats a checkout until it gets seats or wait has passed. It resends the same request, so it keeps
+// its position in the wait queue whichever node responds. kept is true if the session outlives this command.
 func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.CheckoutRequest, wait time.Duration, kept bool) (*pb.CheckoutResponse, error) {
 	until := time.Now().Add(wait)
-	told := queuePrinter(a)
-	for poll := time.Duration(0); ; poll = waitPoll { // at first only to say where it stands
+	reportPosition := queuePrinter(a)
+	for poll := time.Duration(0); ; poll = waitPoll { // the first request returns immediately with the queue position
 		left := max(0, time.Until(until))
 		keep := left
 		if left > 0 {
@@ -48,21 +48,21 @@ func checkoutWaiting(ctx context.Context, a *cli.App, c *cli.Conn, req *pb.Check
 		var e *client.Error
 		queued := errors.As(err, &e) && e.Reason == lease.InQueue
 		if queued && ctx.Err() == nil && left > 0 {
-			told(e.Position)
+			reportPosition(e.Position)
 			continue
 		}
-		if e != nil && e.Reason == lease.MaxReached && !e.Final && ctx.Err() == nil && left > 0 { // it got no queue entry
+		if e != nil && e.Reason == lease.MaxReached && !e.Final && ctx.Err() == nil && left > 0 { // a request that exceeds a cap was not queued
 			pause(ctx, min(time.Second, time.Until(until)))
 			continue
 		}
 		if ctx.Err() != nil && !kept {
-			leaveQueue(a, c, req) // nobody else knows the session
+			leaveQueue(a, c, req) // no later command can use this session's queue entry
 		}
 		return answer, err
 	}
 }
 
-// queuePrinter says on stderr where a request stands, whenever that changes.
+// queuePrinter returns a function that prints the queue position to stderr whenever it changes.
 func queuePrinter(a *cli.App) func(position int) {
 	var last atomic.Int64
 	return func(position int) {
@@ -109,12 +109,12 @@ func listQueue(ctx context.Context, a *cli.App, feature string) error {
 			var notes []string
 			var givesUp any = cli.Millis(p.RemainingMs)
 			if p.Books != "" {
-				notes, givesUp = append(notes, "booking "+p.Books), "" // only its scheduler knows
+				notes, givesUp = append(notes, "booking "+p.Books), "" // only the job scheduler knows when it will give up
 			}
 			if p.Aside {
 				notes = append(notes, "held up by a cap or by seats that it cannot get in time")
 			}
-			t.Row(p.Position, wantsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
+			t.Row(p.Position, itemsText(p.Items), p.User, p.Host, p.Priority, p.Since, givesUp, strings.Join(notes, ", "), p.Handle)
 		}
 	})
 }
@@ -129,7 +129,7 @@ queue again with a new request, and so may the scheduler of a waiting booking.`,
 		Example: `  seatkeeper queue cancel 114`,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 { // "queue FEATURE" is released, and a feature may have this name
+			if len(args) == 0 { // "queue FEATURE" must keep working for a feature named "cancel"
 				fmt.Fprintln(a.Stderr, "seatkeeper: listing the queue of the feature \"cancel\"; to remove a request, run `seatkeeper queue cancel HANDLE`")
 				return listQueue(cmd.Context(), a, cmd.Name())
 			}
@@ -148,7 +148,7 @@ queue again with a new request, and so may the scheduler of a waiting booking.`,
 			}
 			return a.Print(answer, func(t *cli.Table) {
 				p := answer.GetPlace()
-				t.Text("removed request %d for %s from the queue", handle, wantsText(p.GetItems()))
+				t.Text("removed request %d for %s from the queue", handle, itemsText(p.GetItems()))
 				if p.GetBooks() != "" {
 					t.Text("it was for booking %s, whose scheduler may queue again; cancel the job to prevent that", p.GetBooks())
 				}
@@ -157,7 +157,7 @@ queue again with a new request, and so may the scheduler of a waiting booking.`,
 	}
 }
 
-// AllPlaces gathers the pages of a queue.
+// AllPlaces fetches all pages of the wait queue.
 func AllPlaces(ctx context.Context, c *cli.Conn, req *pb.QueueListRequest) (*pb.QueueListResponse, error) {
 	all := &pb.QueueListResponse{}
 	for {
@@ -173,7 +173,7 @@ func AllPlaces(ctx context.Context, c *cli.Conn, req *pb.QueueListRequest) (*pb.
 	}
 }
 
-func wantsText(items []*pb.Item) string {
+func itemsText(items []*pb.Item) string {
 	var parts []string
 	for _, it := range items {
 		text := itemWord(it.Feature, it.Version)

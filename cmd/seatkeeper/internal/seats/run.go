@@ -20,22 +20,23 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// returnTimeout bounds giving seats back when CMD has ended: somebody waits for the
-// prompt. Seats that could not be returned come back by expiry.
+// returnTimeout limits how long releasing seats may take after the child exits, because the user is waiting for the
+// prompt. Leases that could not be released expire on their own.
 const returnTimeout = 5 * time.Second
 
-// replaceTimeout bounds the search for another seat when a borrowed one ends: it outlasts an election.
+// replaceTimeout limits the attempt to get another seat when a borrowed one expires. It is longer than a leader
+// election.
 const replaceTimeout = 3 * time.Second
 
-// runOptions are the flags of run.
+// runOptions holds the flags of "seatkeeper run".
 type runOptions struct {
 	seats     seatFlags
 	wait      time.Duration
 	waitGiven bool
 	onLost    string
 	state     string
-	folder    string // of borrowed seats
-	idle      string // file whose time of change tells when somebody worked last
+	folder    string // directory of the borrow tokens
+	idle      string // file whose modification time marks the last user activity
 }
 
 func RunCommand(a *cli.App) *cobra.Command {
@@ -77,7 +78,7 @@ cluster can be reached.`,
 			return nil
 		},
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			if len(args) > 0 { // CMD and its files are the shell's
+			if len(args) > 0 { // let the shell complete CMD and its arguments
 				return nil, cobra.ShellCompDirectiveDefault
 			}
 			return a.CompleteFeatures(cmd, args, typed)
@@ -89,7 +90,7 @@ cluster can be reached.`,
 			return runWithSeats(cmd.Context(), a, o, args[:dash], args[dash:])
 		},
 	}
-	// Without the dashes the flags of CMD are taken for ours.
+	// If the user omits "--", the flags of CMD are parsed as flags of "run", so the error mentions it.
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return cli.Usagef("%w (see seatkeeper help run; CMD and its flags stand behind --)", err)
 	})
@@ -116,7 +117,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	path, err := findCommand(command[0])
 	if err != nil {
-		return err // before a seat is taken for nothing
+		return err // fail before checking out a seat that could not be used
 	}
 	cl, err := cli.NewClient(a.Cfg.Client, cli.CallTimeout)
 	if err != nil {
@@ -124,10 +125,10 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	ctx, signals := RelaySignals(ctx)
 	defer signals.Stop()
-	if o.onLost == "term" { // also when we are killed, and nobody keeps the seats
+	if o.onLost == "term" { // also terminate the child if this process is killed and heartbeats stop
 		signals.attr = cli.EndWithParent()
 	}
-	folder, _ := BorrowFolder(a, o.folder) // without one nothing was borrowed
+	folder, _ := BorrowFolder(a, o.folder) // if there is no borrow directory, there are no borrowed seats
 	session, err := cl.OpenSession(ctx, client.SessionConfig{
 		InstanceID: o.seats.instanceID,
 		Principal: lease.Principal{User: o.seats.user, Host: o.seats.host, Display: o.seats.display,
@@ -143,7 +144,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	if err != nil {
 		return signals.orElse(cli.APIError(err))
 	}
-	defer giveBack(ctx, a, cl)
+	defer releaseSeats(ctx, a, cl)
 	leases, err := session.CheckoutWait(ctx, o.wait, items...)
 	if err != nil && !o.waitGiven {
 		leases, err = waitInsideBooking(ctx, a, cl, session, o.seats, items, err)
@@ -153,7 +154,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 	}
 	for _, l := range session.Leases() {
 		if !slices.ContainsFunc(leases, func(asked *client.Lease) bool { return asked.ID() == l.ID() }) {
-			_ = l.CheckIn(ctx) // of a run that crashed, and had other features
+			_ = l.CheckIn(ctx) // left over from a crashed run that used other features
 		}
 	}
 	env := leaseEnv(session, leases)
@@ -167,7 +168,7 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 		running, ended := context.WithCancel(ctx)
 		defer ended()
 		for i, l := range leases {
-			keepers.Go(func() { regain(running, a, session, l, items[i]) })
+			keepers.Go(func() { reacquire(running, a, session, l, items[i]) })
 		}
 	}
 	return runCommandUnder(a, signals, path, command, env)
@@ -176,8 +177,9 @@ func runWithSeats(ctx context.Context, a *cli.App, o runOptions, features, comma
 // expiryMargin allows for the time that the leader needs to revoke a lease that has expired.
 const expiryMargin = 5 * time.Second
 
-// waitInsideBooking repeats a refused checkout if only other leases of its own booking are in the way. It
-// waits until they would expire. If they are renewed, they belong to a live step, and the checkout fails.
+// waitInsideBooking retries a denied checkout if it is blocked only by other leases of the same booking. It waits
+// until those leases would expire. If they are renewed instead, they belong to a running job step, and the checkout
+// fails.
 func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *client.Session, f seatFlags, items []client.Item, refusal error) ([]*client.Lease, error) {
 	e, ok := errors.AsType[*client.Error](refusal)
 	if f.booking == "" || !ok || e.Final || !slices.Contains([]lease.Reason{lease.NoSeats, lease.MaxReached, lease.ReservedForOthers}, e.Reason) {
@@ -188,9 +190,9 @@ func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *cl
 	for _, it := range items {
 		req.Items = append(req.Items, &pb.Item{Feature: it.Feature, Version: it.Version, Count: int32(it.Count)})
 	}
-	preview, _ := cl.Seats().Preview(ctx, req) // if it fails, the refusal stands
+	preview, _ := cl.Seats().Preview(ctx, req) // if this fails, the original denial is returned
 	switch {
-	case preview.GetGranted(): // the old lease has just ended
+	case preview.GetGranted(): // the old lease has just been released or has expired
 		return s.Checkout(ctx, items...)
 	case preview.GetBookingWaitMs() == 0:
 		return nil, refusal
@@ -200,9 +202,10 @@ func waitInsideBooking(ctx context.Context, a *cli.App, cl *client.Client, s *cl
 	return s.CheckoutWait(ctx, wait, items...)
 }
 
-// regain takes a seat again whenever it was lost by accident, so that CMD does not run uncounted.
-// It waits in the queue: a busy pool has no free seat for a request that does not.
-func regain(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease, item client.Item) {
+// reacquire checks out a seat again whenever it is lost, so that the child does not keep running uncounted. It gives
+// up if an operator or the idle timeout revoked the lease. It uses the wait queue, because a busy pool serves waiters
+// first.
+func reacquire(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease, item client.Item) {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -214,7 +217,7 @@ func regain(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease,
 		}
 		got, err := s.CheckoutWait(ctx, lease.MaxWait, item)
 		if err == nil {
-			if got[0].ID() != l.ID() && l.Borrowed() == nil { // else leaseChanged has reported it
+			if got[0].ID() != l.ID() && l.Borrowed() == nil { // otherwise leaseChanged has already reported it
 				fmt.Fprintf(a.Stderr, "seatkeeper: took a seat of %s again (lease %d)\n", item.Feature, got[0].ID())
 			}
 			l = got[0]
@@ -228,7 +231,7 @@ func regain(ctx context.Context, a *cli.App, s *client.Session, l *client.Lease,
 	}
 }
 
-// borrowedUntil is when the first of the borrowed seats among leases ends; zero if there is none.
+// borrowedUntil returns the earliest expiry of the borrowed seats among leases, or the zero time if none is borrowed.
 func borrowedUntil(leases []*client.Lease) (first time.Time) {
 	for _, l := range leases {
 		if seat := l.Borrowed(); seat != nil && (first.IsZero() || seat.Until().Before(first)) {
@@ -238,15 +241,16 @@ func borrowedUntil(leases []*client.Lease) (first time.Time) {
 	return first
 }
 
-// replaced takes another seat for a borrowed one that has ended, if one can be had soon.
-func replaced(l *client.Lease) bool {
+// replaceBorrowed tries briefly to get another seat in place of an expired borrowed one, and reports whether it
+// succeeded.
+func replaceBorrowed(l *client.Lease) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), replaceTimeout)
 	defer cancel()
 	return l.Retake(ctx) == nil
 }
 
-// idleSince tells how long ago a file was changed; nil without a name. One that is not
-// there tells of no idle time.
+// idleSince returns a function that measures the time since file was last modified, or nil if file is empty. A
+// missing file counts as zero idle time.
 func idleSince(file string) func() time.Duration {
 	if file == "" {
 		return nil
@@ -260,7 +264,7 @@ func idleSince(file string) func() time.Duration {
 	}
 }
 
-// runItems are ParseItems in the SDK's words.
+// runItems is like ParseItems, but returns the SDK's item type.
 func runItems(features []string, count int) ([]client.Item, error) {
 	wire, err := ParseItems(features, count)
 	if err != nil {
@@ -273,7 +277,8 @@ func runItems(features []string, count int) ([]client.Item, error) {
 	return items, nil
 }
 
-// leaseEnv tells CMD what it runs under, for resources that check the fencing token.
+// leaseEnv returns the environment variables that identify the child's session and leases, so that the child can pass
+// its fencing tokens to resources that check them.
 func leaseEnv(s *client.Session, leases []*client.Lease) []string {
 	var ids, tokens []string
 	for _, l := range leases {
@@ -287,11 +292,12 @@ func leaseEnv(s *client.Session, leases []*client.Lease) []string {
 	}
 }
 
-// leaseChanged says in one line that a seat is lost, or back, while CMD runs.
+// leaseChanged prints a line to stderr when a seat is lost or restored while the child is running, and applies
+// --on-lost.
 func leaseChanged(a *cli.App, c client.Change, onLost string, signals *signalRelay) {
 	l := c.Lease
 	switch {
-	case c.To == client.Lost && l.Borrowed() != nil && replaced(l):
+	case c.To == client.Lost && l.Borrowed() != nil && replaceBorrowed(l):
 	case c.To == client.Lost:
 		fmt.Fprintf(a.Stderr, "seatkeeper: lost the seat of %s (lease %d): %s\n", l.Feature(), l.ID(), lostText(c.Reason, onLost))
 		if onLost == "term" {
@@ -318,8 +324,8 @@ func lostText(reason lease.Reason, onLost string) string {
 	return why + "; the command goes on (--on-lost=term would end it)"
 }
 
-// giveBack closes the session, also after a signal has ended ctx.
-func giveBack(ctx context.Context, a *cli.App, cl *client.Client) {
+// releaseSeats closes the session, even if a signal has canceled ctx.
+func releaseSeats(ctx context.Context, a *cli.App, cl *client.Client) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnTimeout)
 	defer cancel()
 	if err := cl.Close(ctx); err != nil {

@@ -18,13 +18,13 @@ import (
 	pb "github.com/seatkeeper/seatkeeper/rpc/proto/seatkeeper/v1"
 )
 
-// seatFlags say what is asked for and on whose behalf.
+// seatFlags describe which seats to check out and for whom.
 type seatFlags struct {
 	count                                       int
 	user, host, display, vendorDefined, project string
 	instanceID                                  string
 	booking                                     string
-	bookingOptional                             bool // it is the environment's
+	bookingOptional                             bool // the booking came from the environment, so it need not exist
 	partial                                     bool
 }
 
@@ -40,7 +40,7 @@ func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if there is such a booking)")
 }
 
-// fill takes what no flag gave from the environment.
+// fill reads the values that were not given as flags from the environment.
 func (f *seatFlags) fill(a *cli.App) {
 	if f.display == "" {
 		f.display, _ = a.LookupEnv("DISPLAY")
@@ -53,7 +53,8 @@ func (f *seatFlags) fill(a *cli.App) {
 	}
 }
 
-// itemWord spells a feature so that ParseItems reads it back, also if its name ends like a version.
+// itemWord formats a feature and version so that ParseItems parses them back, even if the feature name ends in
+// something that looks like a version.
 func itemWord(feature, version string) string {
 	if name, _ := lease.SplitItem(feature); name == feature && version == "" {
 		return feature
@@ -61,7 +62,8 @@ func itemWord(feature, version string) string {
 	return feature + ":" + version
 }
 
-// ParseItems reads FEATURE[:VERSION][=N] words, each perhaps a comma list; count is for those without N.
+// ParseItems parses arguments of the form FEATURE[:VERSION][=N]. Each may be a comma-separated list. count is the
+// number of seats for items without =N.
 func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	if count < 1 || count > lease.MaxCount {
 		return nil, cli.Usagef("-n %d: ask for 1 to %d seats", count, lease.MaxCount)
@@ -90,7 +92,7 @@ func ParseItems(words []string, count int) ([]*pb.Item, error) {
 	return items, nil
 }
 
-// waitMillis reads --wait; the API holds it in 32 bits of milliseconds.
+// waitMillis validates --wait and converts it to the API's 32-bit milliseconds.
 func waitMillis(wait time.Duration) (uint32, error) {
 	const longest = 24 * time.Hour
 	if wait < 0 || wait > longest {
@@ -99,7 +101,7 @@ func waitMillis(wait time.Duration) (uint32, error) {
 	return uint32(wait.Milliseconds()), nil
 }
 
-// featureArgs wants at least one feature on the command line.
+// featureArgs requires at least one feature on the command line.
 func featureArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return cli.Usagef("no feature named: write %s", cmd.UseLine())
@@ -176,7 +178,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 	}
 	answer, err := checkoutWaiting(ctx, a, c, req, wait, s.file != "" || !s.minted)
 	if client.ReasonOf(err) == lease.SessionUnknown && s.file != "" && !s.Opened && seq > 1 {
-		// What was asked before opened no session: this is its first request.
+		// The earlier requests never opened the session, so restart the sequence numbers.
 		s.Seq = 0
 		if req.Seq, err = s.next(); err != nil {
 			return err
@@ -200,7 +202,7 @@ func checkout(ctx context.Context, a *cli.App, args []string, seats seatFlags, i
 		return cli.Refusal(r.Reason, r.Message, r.Final)
 	}
 	if s.file == "" && answer.Session != nil && answer.Session.Secret == "" {
-		answer.Session.Secret = s.Secret // a script that keeps the newest answer must not lose its seat
+		answer.Session.Secret = s.Secret // a script may keep only the latest response, so include the secret
 	}
 	return a.Print(answer, func(t *cli.Table) { drawCheckout(t, answer, s) })
 }
@@ -222,7 +224,7 @@ func drawCheckout(t *cli.Table, answer *pb.CheckoutResponse, s *Session) {
 	t.Text("renew every %s: seatkeeper renew --session ID, secret in SEATKEEPER_SESSION_SECRET", cli.Millis(answer.Session.HeartbeatMs))
 }
 
-// drawLeases draws what a holder sees of leases.
+// drawLeases prints a table of leases with the columns that matter to their holder.
 func drawLeases(t *cli.Table, leases []*pb.Lease) {
 	t.Row("LEASE", "HANDLE", "FEATURE", "VERSION", "COUNT", "SEATS", "TOKEN", "STATE", "REMAINING")
 	for _, l := range leases {
@@ -245,7 +247,7 @@ are taken back instead (reason timeout).`,
 				return cli.Usagef("--idle %s: a time since somebody worked, such as 20m", idle)
 			}
 			s, err := resumeSession(a, id)
-			if err == nil && s.file != "" && !s.Opened { // by a checkout that is under way
+			if err == nil && s.file != "" && !s.Opened { // a checkout may still be opening the session, so wait for it
 				var lock *os.File
 				if lock, err = lockState(cmd.Context(), id, 0); err == nil {
 					defer lock.Close()
@@ -330,7 +332,7 @@ func checkin(ctx context.Context, a *cli.App, id SessionFlags, ids []uint64) err
 	}
 	defer c.Close()
 	var held []*pb.Lease
-	if len(ids) == 0 { // the response to a check-in does not list the borrowed leases that it leaves alone
+	if len(ids) == 0 { // the check-in response omits borrowed leases, so list the leases first
 		renewed, err := c.Seats.Renew(ctx, &pb.RenewRequest{SessionId: s.ID, SessionSecret: s.Secret, Incarnation: s.Incarnation, Tenant: a.Cfg.Client.Tenant})
 		if client.ReasonOf(err) == client.Unreachable {
 			return s.explain(err)
@@ -413,7 +415,8 @@ func drawPreview(t *cli.Table, answer *pb.PreviewResponse) {
 	}
 }
 
-// previewVerdict turns the first refused item into the exit code of a checkout.
+// previewVerdict returns the error that a real checkout would return for the first denied item, or nil if all are
+// granted.
 func previewVerdict(answer *pb.PreviewResponse) error {
 	if answer.Granted {
 		return nil
@@ -426,7 +429,7 @@ func previewVerdict(answer *pb.PreviewResponse) error {
 	return cli.Exitf(cli.ExitNoSeat, "not all items together: ask for less, or later")
 }
 
-// positionText shows where one would stand in the queue.
+// positionText formats the position that a request would have in the wait queue.
 func positionText(n uint32) string {
 	if n == 0 {
 		return ""

@@ -22,8 +22,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/client"
 )
 
-// SessionFlags name a session of single steps. Its secret is never a flag: other
-// users can read a process's arguments.
+// SessionFlags identify a session that is shared by separate commands, such as checkout, renew and checkin. The
+// secret is never a flag, because other users can read a process's arguments.
 type SessionFlags struct {
 	id, secretFile, state string
 }
@@ -34,24 +34,24 @@ func (f *SessionFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.secretFile, "secret-file", "", "file that holds the session's secret; - for stdin")
 }
 
-// Session is one session as single steps know it; a state file holds its fields.
+// Session is a session that is shared by separate commands. Its exported fields are stored in the state file.
 type Session struct {
 	ID     string `json:"session_id"`
 	Secret string `json:"session_secret"`
-	// Incarnation stays 1: single steps are one run of one script.
+	// Incarnation is always 1, because the commands of one script count as one run of a client.
 	Incarnation uint64 `json:"incarnation"`
 	Seq         uint64 `json:"seq"`
-	// Opened is true once a checkout was granted.
+	// Opened is true once a checkout has been granted.
 	Opened bool   `json:"opened"`
 	Tenant string `json:"tenant,omitempty"`
-	// Version is in the files of the SDK, which are not ours.
+	// Version is set only in the SDK's state files. It is read so that those files can be rejected.
 	Version int `json:"version,omitempty"`
 
 	file   string
 	minted bool
 }
 
-// OpenSession is for checkout: the session of the flags, or a new one.
+// OpenSession returns the session that the flags identify, or a new session if there is none yet.
 func OpenSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
 		s, err := loadState(f)
@@ -70,7 +70,7 @@ func OpenSession(a *cli.App, f SessionFlags) (*Session, error) {
 	}, nil
 }
 
-// resumeSession is for renew and checkin: the session must be known.
+// resumeSession returns the session that the flags identify, which must already exist.
 func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 	if f.state != "" {
 		s, err := loadState(f)
@@ -92,11 +92,11 @@ func resumeSession(a *cli.App, f SessionFlags) (*Session, error) {
 	return &Session{ID: f.id, Secret: secret}, nil
 }
 
-// lockState has the file of the flags to this step alone until what it returns is closed: two
-// requests with one number would get one answer. wait is how long the step before may take.
+// lockState locks the state file until the returned file is closed. Without the lock, two commands could use the same
+// sequence number and get the same response. It waits up to cli.CallTimeout plus wait for the lock.
 func lockState(ctx context.Context, f SessionFlags, wait time.Duration) (*os.File, error) {
 	if f.state == "" {
-		return nil, nil // which can be closed, too
+		return nil, nil // Close on a nil *os.File is harmless
 	}
 	ctx, cancel := context.WithTimeout(ctx, cli.CallTimeout+wait)
 	defer cancel()
@@ -158,9 +158,8 @@ func loadState(f SessionFlags) (*Session, error) {
 	return s, nil
 }
 
-// next numbers the next request. The number is on disk before the request leaves, so
-// that no two requests ever share it. Without a state file requests after the first
-// are not numbered.
+// next returns the sequence number for the next request. The number is saved before the request is sent, so that no
+// two requests share one. Without a state file, only the request that opens the session is numbered.
 func (s *Session) next() (uint64, error) {
 	if s.file == "" && !s.minted {
 		return 0, nil
@@ -172,7 +171,7 @@ func (s *Session) next() (uint64, error) {
 	return s.Seq, s.save()
 }
 
-// keep remembers that the cluster knows the session.
+// keep records in the state file that the cluster has opened the session.
 func (s *Session) keep(tenant string) error {
 	if s.file == "" || s.Opened {
 		return nil
@@ -181,7 +180,7 @@ func (s *Session) keep(tenant string) error {
 	return s.save()
 }
 
-// save replaces the state file in one step.
+// save replaces the state file atomically.
 func (s *Session) save() error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
@@ -193,7 +192,7 @@ func (s *Session) save() error {
 	return nil
 }
 
-// forget removes the state of a session that was closed.
+// forget deletes the state file of a closed session.
 func (s *Session) forget() error {
 	if s.file == "" {
 		return nil
@@ -201,7 +200,7 @@ func (s *Session) forget() error {
 	return os.Remove(s.file)
 }
 
-// explain adds to an error of the API what it means for this session's state file.
+// explain is like cli.APIError, but also says what to do with the state file if the session no longer exists.
 func (s *Session) explain(err error) error {
 	err = cli.APIError(err)
 	var e *cli.ExitError

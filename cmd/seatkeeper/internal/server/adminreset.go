@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// ResetFile in a data directory names the one token that may be made by a reset. It has
-	// no secret: whoever reads it gains nothing.
+	// ResetFile is the file in a data directory that authorizes an admin token reset. It holds the ID and digest of
+	// the one token that may be created, but no secret, so it is safe for others to read.
 	ResetFile = "acl-reset"
-	// ResetLife is how long it counts: a file that was forgotten opens no door.
+	// ResetLife is how long the reset file is valid, so that a forgotten file cannot be used later.
 	ResetLife = 10 * time.Minute
-	// maxResetFile bounds what is read of it: an id and a digest in hexadecimal digits.
+	// maxResetFile limits how much of the reset file is read. It holds only an ID and a hex digest.
 	maxResetFile = 200
 )
 
 func resetLine(id string, digest []byte) string { return id + " " + hex.EncodeToString(digest) + "\n" }
 
-// confirmReset compares a request with the file in the data directory, and uses the file
-// up if they agree: whoever wrote it there has the machine. A file that does not agree
-// stays, so that strangers cannot spoil it.
+// confirmReset returns a function that checks a reset request against the reset file and deletes the file if they
+// match. Writing that file proves access to the node's machine. The file is kept on a mismatch, so that a remote
+// attacker cannot invalidate it.
 func confirmReset(dir string) func(id string, digest []byte) error {
 	path := filepath.Join(dir, ResetFile)
 	return func(id string, digest []byte) error {
@@ -55,12 +55,12 @@ func confirmReset(dir string) func(id string, digest []byte) error {
 		if len(digest) == 0 || subtle.ConstantTimeCompare(text, []byte(resetLine(id, digest))) != 1 {
 			return fmt.Errorf("%s is for another token: run seatkeeper acl bootstrap --reset --data-dir DIR on its machine", path)
 		}
-		return os.Remove(path) // before it counts: once
+		return os.Remove(path) // delete it before the reset takes effect, so that it works only once
 	}
 }
 
-// WriteReset puts the proof into a data directory. The server must be able to read it,
-// whoever runs this; the directory is closed to others.
+// WriteReset writes the reset file to a data directory. The file is world-readable so that the server can read it no
+// matter which user wrote it. The permissions of the directory keep other users out.
 func WriteReset(dir, id string, digest []byte) (path string, err error) {
 	if _, err := os.Stat(filepath.Join(dir, "node-id")); err != nil {
 		return "", cli.Exitf(cli.ExitError1, "%s is not the data directory of a node that has run: give the one in the config of the node that leads (%w)", dir, err)

@@ -23,22 +23,22 @@ import (
 	"github.com/seatkeeper/seatkeeper/internal/atomicfile"
 )
 
-// backupName is fixed in length and sorts by time; the leader's clock gives it.
+// The parts of a backup's file name. Names have a fixed length and sort by the time on the leader's clock.
 const (
 	backupPrefix = "seatkeeper-"
 	backupSuffix = ".snap"
 	backupTime   = "20060102T150405Z"
 )
 
-// backupSource is what a keeper needs of a node.
+// backupSource is the subset of cluster.Node that a backupScheduler uses.
 type backupSource interface {
 	Leading() bool
 	SetFault(kind string, err error)
 	Backup(ctx context.Context) (*fsm.Backup, error)
 }
 
-// backupKeeper writes backups while its node leads.
-type backupKeeper struct {
+// backupScheduler writes periodic backups while its node is the leader.
+type backupScheduler struct {
 	node    backupSource
 	dir     string
 	every   time.Duration
@@ -48,17 +48,17 @@ type backupKeeper struct {
 	written prometheus.Gauge
 	failed  prometheus.Counter
 
-	lastErr    error     // of the last backup
-	retry      time.Time // no other is tried before
-	folderGood time.Time // when the folder last took a file; zero: it does not
+	lastErr       error     // the error of the last backup attempt
+	retry         time.Time // the earliest time for the next attempt after a failure
+	dirWritableAt time.Time // when dir was last found writable; zero if it is not writable
 }
 
-func newBackupKeeper(b *config.Backups, node backupSource, log hclog.Logger, reg prometheus.Registerer) (*backupKeeper, error) {
+func newBackupScheduler(b *config.Backups, node backupSource, log hclog.Logger, reg prometheus.Registerer) (*backupScheduler, error) {
 	every, err := b.Interval()
 	if err != nil {
 		return nil, err
 	}
-	k := &backupKeeper{
+	k := &backupScheduler{
 		node: node, dir: b.Dir, every: every, keep: b.Keep, log: log, now: time.Now,
 		written: prometheus.NewGauge(prometheus.GaugeOpts{Namespace: "seatkeeper", Subsystem: "backup",
 			Name: "last_timestamp_seconds", Help: "When this node last wrote a backup by itself, Unix time."}),
@@ -68,26 +68,26 @@ func newBackupKeeper(b *config.Backups, node backupSource, log hclog.Logger, reg
 	return k, errors.Join(reg.Register(k.written), reg.Register(k.failed))
 }
 
-// run writes backups until ctx ends. When the last one was written is read from the
-// folder, so a restart or a change of leader neither hurries nor delays the next.
-func (k *backupKeeper) run(ctx context.Context) {
-	look := time.NewTicker(config.BackupLook)
-	defer look.Stop()
+// run writes backups until ctx is canceled. The time of the last backup is read from the file names in the directory,
+// so a restart or a leader change does not shift the schedule.
+func (k *backupScheduler) run(ctx context.Context) {
+	ticker := time.NewTicker(config.BackupLook)
+	defer ticker.Stop()
 	for {
-		k.node.SetFault(cluster.FaultBackup, cmp.Or(k.tryFolder(), k.lastErr))
+		k.node.SetFault(cluster.FaultBackup, cmp.Or(k.probeDir(), k.lastErr))
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 			k.writeIfDue(ctx)
 		}
 	}
 }
 
-func (k *backupKeeper) writeIfDue(ctx context.Context) {
+func (k *backupScheduler) writeIfDue(ctx context.Context) {
 	if k.node.Leading() && !k.now().Before(k.retry) {
 		var name string
-		switch name, k.lastErr = k.look(ctx); {
+		switch name, k.lastErr = k.backUp(ctx); {
 		case k.lastErr != nil:
 			k.failed.Inc()
 			k.log.Error("no backup was written", "dir", k.dir, "error", k.lastErr)
@@ -98,37 +98,37 @@ func (k *backupKeeper) writeIfDue(ctx context.Context) {
 		}
 	}
 	if !k.node.Leading() {
-		k.lastErr = nil // the next leader writes it
+		k.lastErr = nil // the backup is now the new leader's job
 	}
 }
 
-// tryFolder finds a folder that takes no file before a backup is due in it, and on followers too. A
-// good folder is left alone for a while.
-func (k *backupKeeper) tryFolder() error {
-	if k.now().Sub(k.folderGood) < config.BackupRetry {
+// probeDir checks that the backup directory is writable, so that a problem is reported before a backup is due. It
+// also runs on followers. After a successful check, it skips checking for config.BackupRetry.
+func (k *backupScheduler) probeDir() error {
+	if k.now().Sub(k.dirWritableAt) < config.BackupRetry {
 		return nil
 	}
 	f, err := os.CreateTemp(k.dir, backupPrefix+"*"+backupSuffix+".tmp")
 	if err != nil {
-		k.folderGood = time.Time{}
+		k.dirWritableAt = time.Time{}
 		return fmt.Errorf("backups.dir %s: %s", k.dir, files.Message(err))
 	}
-	if k.folderGood.IsZero() {
-		k.retry, k.lastErr = time.Time{}, nil // it was mended
+	if k.dirWritableAt.IsZero() {
+		k.retry, k.lastErr = time.Time{}, nil // the directory has been fixed, so retry immediately
 	}
-	k.folderGood = k.now()
+	k.dirWritableAt = k.now()
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// look writes a backup if one is due, and says which.
-func (k *backupKeeper) look(ctx context.Context) (name string, err error) {
+// backUp writes a backup if one is due and returns its file name, or "" if none was due.
+func (k *backupScheduler) backUp(ctx context.Context) (name string, err error) {
 	list, err := k.list()
 	if err != nil {
 		return "", err
 	}
 	now := k.now().UTC()
 	if n := len(list); n > 0 {
-		// One from the future is of a clock that was wrong: it shall not stop the others.
+		// A backup dated in the future came from a wrong clock and must not block new backups.
 		if last, ok := backupTimeOf(list[n-1]); ok && !last.After(now) && now.Sub(last) < k.every {
 			return "", nil
 		}
@@ -140,9 +140,8 @@ func (k *backupKeeper) look(ctx context.Context) (name string, err error) {
 	return name, k.prune()
 }
 
-// list gives the names of the backups in the folder, oldest first. Other files are not
-// touched.
-func (k *backupKeeper) list() (names []string, err error) {
+// list returns the names of the backups in the directory, oldest first. It ignores other files.
+func (k *backupScheduler) list() (names []string, err error) {
 	entries, err := os.ReadDir(k.dir)
 	if err != nil {
 		return nil, config.PlainPath(err)
@@ -163,8 +162,8 @@ func backupTimeOf(name string) (time.Time, bool) {
 	return t, ok && also && err == nil
 }
 
-// write makes a backup that is there whole, or not at all, and reads it back.
-func (k *backupKeeper) write(ctx context.Context, name string) (err error) {
+// write creates a backup file atomically. It verifies the file by reading it back before renaming it into place.
+func (k *backupScheduler) write(ctx context.Context, name string) (err error) {
 	b, err := k.node.Backup(ctx)
 	if err != nil {
 		if leader := (*cluster.NotLeaderError)(nil); errors.As(err, &leader) {
@@ -202,8 +201,8 @@ func (k *backupKeeper) write(ctx context.Context, name string) (err error) {
 	return nil
 }
 
-// prune removes the oldest backups beyond those to keep, and what a killed process left.
-func (k *backupKeeper) prune() error {
+// prune deletes all but the newest k.keep backups, and temporary files that a killed process left behind.
+func (k *backupScheduler) prune() error {
 	names, err := k.list()
 	if err != nil {
 		return err

@@ -40,10 +40,10 @@ func (l *leaderOf) fail(err error) {
 	l.fails = err
 }
 
-func testKeeper(t *testing.T, b config.Backups) (*backupKeeper, *leaderOf, *time.Time) {
+func testKeeper(t *testing.T, b config.Backups) (*backupScheduler, *leaderOf, *time.Time) {
 	t.Helper()
 	leader := &leaderOf{machine: fsm.New(fsm.Options{})}
-	k, err := newBackupKeeper(&b, leader, hclog.NewNullLogger(), prometheus.NewRegistry())
+	k, err := newBackupScheduler(&b, leader, hclog.NewNullLogger(), prometheus.NewRegistry())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,9 +71,9 @@ func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	k, _, now := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 2})
-	look := func(due bool) {
+	backUp := func(due bool) {
 		t.Helper()
-		name, err := k.look(t.Context())
+		name, err := k.backUp(t.Context())
 		if err != nil || (name != "") != due {
 			t.Fatalf("wrote %q (%v), due %v", name, err, due)
 		}
@@ -92,19 +92,19 @@ func TestBackupsAreWrittenOnTimeAndTheOldestGo(t *testing.T) {
 			t.Errorf("%s has mode %v: it holds digests of secrets", name, info.Mode())
 		}
 	}
-	look(true)
-	look(false)
+	backUp(true)
+	backUp(false)
 	*now = now.Add(59 * time.Minute)
-	look(false)
+	backUp(false)
 	*now = now.Add(time.Minute)
-	look(true)
+	backUp(true)
 	again, _, other := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 2}) // another process
 	*other = *now
-	if name, err := again.look(t.Context()); name != "" || err != nil {
+	if name, err := again.backUp(t.Context()); name != "" || err != nil {
 		t.Errorf("a restart wrote %q (%v)", name, err)
 	}
 	*now = now.Add(time.Hour)
-	look(true)
+	backUp(true)
 	want := []string{"seatkeeper-20260210T090000Z.snap", "seatkeeper-20260210T100000Z.snap", "seatkeeper-notes.txt"}
 	if got := names(t, dir); !slices.Equal(got, want) {
 		t.Errorf("the folder has %v, want %v", got, want)
@@ -117,7 +117,7 @@ func TestABackupFromTheFutureDoesNotStopTheNext(t *testing.T) {
 		t.Fatal(err)
 	}
 	k, _, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
-	if name, err := k.look(t.Context()); name == "" || err != nil {
+	if name, err := k.backUp(t.Context()); name == "" || err != nil {
 		t.Errorf("wrote %q (%v)", name, err)
 	}
 }
@@ -126,14 +126,14 @@ func TestABackupThatFailsLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	k, leader, _ := testKeeper(t, config.Backups{Dir: dir, Every: "1h", Keep: 5})
 	leader.fails = errors.New("no majority answers")
-	if _, err := k.look(t.Context()); err == nil {
+	if _, err := k.backUp(t.Context()); err == nil {
 		t.Error("no error")
 	}
 	if got := names(t, dir); len(got) != 0 {
 		t.Errorf("the folder has %v", got)
 	}
 	k.dir = filepath.Join(dir, "missing")
-	if _, err := k.look(t.Context()); err == nil {
+	if _, err := k.backUp(t.Context()); err == nil {
 		t.Error("a folder that is not there is no error")
 	}
 }

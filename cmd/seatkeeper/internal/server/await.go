@@ -20,27 +20,27 @@ import (
 )
 
 const (
-	// awaitInterval is how often a node looks whether it can start.
+	// awaitInterval is how often a waiting node checks whether it can start.
 	awaitInterval = time.Second
-	// awaitLogInterval is how often it says what it waits for.
+	// awaitLogInterval is how often a waiting node logs what it is waiting for.
 	awaitLogInterval = 15 * time.Second
 )
 
-// awaitMachine waits for what comes late after a power cut: disk, clock, addresses and DNS. It
-// reports false if the node was stopped meanwhile.
-func awaitMachine(ctx context.Context, a *cli.App, l *config.Loaded, log hclog.Logger, stopped <-chan os.Signal) bool {
-	ctx, cancel := signal.NotifyContext(ctx, cli.StopSignals...) // also ends a question to a silent resolver
+// waitForHost waits for resources that may become available late after a power failure: the data disk, the clock,
+// network addresses and DNS. It returns false if the node was stopped while waiting.
+func waitForHost(ctx context.Context, a *cli.App, l *config.Loaded, log hclog.Logger, stopped <-chan os.Signal) bool {
+	ctx, cancel := signal.NotifyContext(ctx, cli.StopSignals...) // also interrupts a hanging DNS lookup
 	defer cancel()
 	var logged time.Time
 	for {
-		late := whatIsLate(ctx, l, mountNote(a, l))
-		if late == nil {
+		blocker := startupBlocker(ctx, l, mountNote(a, l))
+		if blocker == nil {
 			return true
 		}
 		if ctx.Err() == nil && time.Since(logged) >= awaitLogInterval {
 			logged = time.Now()
-			log.Warn("waiting to start", "reason", late)
-			_ = a.NotifyStatus("waiting to start: " + late.Error()) // the log has it too
+			log.Warn("waiting to start", "reason", blocker)
+			_ = a.NotifyStatus("waiting to start: " + blocker.Error()) // the reason is also in the log
 		}
 		select {
 		case <-time.After(awaitInterval):
@@ -52,9 +52,9 @@ func awaitMachine(ctx context.Context, a *cli.App, l *config.Loaded, log hclog.L
 	}
 }
 
-// whatIsLate returns the first obstacle that may go away without a change of the config. The start
-// itself reports all others.
-func whatIsLate(ctx context.Context, l *config.Loaded, note string) error {
+// startupBlocker returns the first problem that prevents startup and may resolve itself without a config change.
+// Other problems are reported by the startup code.
+func startupBlocker(ctx context.Context, l *config.Loaded, note string) error {
 	if err := storage.CheckMount(note, l.DataDir); err != nil {
 		return err
 	}
@@ -84,8 +84,8 @@ func whatIsLate(ctx context.Context, l *config.Loaded, note string) error {
 	return nil
 }
 
-// mountNote is the file for storage.NoteMount: next to the config, unless systemd gives the service
-// a folder for it.
+// mountNote returns the path of the file for storage.NoteMount. It is in systemd's cache directory for the service if
+// there is one, and next to the config file otherwise.
 func mountNote(a *cli.App, l *config.Loaded) string {
 	dir := filepath.Dir(l.File)
 	if given, _ := a.LookupEnv("CACHE_DIRECTORY"); given != "" {

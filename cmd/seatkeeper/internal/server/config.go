@@ -104,8 +104,8 @@ func configValidateCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-// LoadServerConfig loads the file named by the argument, --config or the
-// environment, and checks what a server needs.
+// LoadServerConfig loads and validates a server's config file. The file is named by args, --config or
+// SEATKEEPER_CONFIG.
 func LoadServerConfig(a *cli.App, args []string) (*config.Loaded, error) {
 	file := a.ConfigFile
 	if len(args) == 1 {

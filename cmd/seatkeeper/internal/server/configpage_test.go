@@ -57,7 +57,7 @@ func TestEveryConfigKeyIsDocumented(t *testing.T) {
 		switch section, _, _ := strings.Cut(f.Key, "."); {
 		case section == "client":
 			reloaded = "–" // of commands, which read it at their start
-		case section == "agent" && reflect.DeepEqual(next.Agent.Settings(), old.Agent.Settings()), len(keep(next, old)) > 0:
+		case section == "agent" && reflect.DeepEqual(next.Agent.Settings(), old.Agent.Settings()), len(revertRestartOnly(next, old)) > 0:
 			reloaded = "no"
 		}
 		if want := "| " + value + " | " + reloaded + " | "; !strings.HasPrefix(rows[f.Key], want) {

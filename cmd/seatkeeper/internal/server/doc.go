@@ -1,3 +1,3 @@
-// Package server runs one node as a process, with what surrounds it: its config command, health,
-// automatic backups, metrics and traces.
+// Package server implements the "server", "config" and "health" commands. It runs one node as a process, including
+// its automatic backups, metrics and tracing.
 package server

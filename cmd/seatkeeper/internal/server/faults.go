@@ -15,16 +15,18 @@ import (
 	"github.com/seatkeeper/seatkeeper/cmd/seatkeeper/internal/certs"
 )
 
-// How often a node looks for what it would otherwise notice at its next start, or under load.
+// Settings of the periodic checks for problems that a node would otherwise notice only at its next start or under
+// load.
 const (
-	fileLook = 2 * time.Second
-	fileWait = time.Second
-	pathLook = 10 * time.Second
-	// pathTries in a row must fail: a path that only loses packets now and then has no MTU hole.
-	pathTries = 3
+	fileCheckInterval = 2 * time.Second
+	fileCheckTimeout  = time.Second
+	mtuCheckInterval  = 10 * time.Second
+	// mtuCheckAttempts is how many probes in a row must fail, so that occasional packet loss is not mistaken for an
+	// MTU problem.
+	mtuCheckAttempts = 3
 )
 
-// watchFaults keeps the node's alarms about itself current until ctx ends.
+// watchFaults updates the alarms about the node's files and network paths until ctx is canceled.
 func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func()) {
 	repeat := func(every time.Duration, check func()) {
 		for {
@@ -36,12 +38,12 @@ func watchFaults(ctx context.Context, node *cluster.Node, checkFiles func()) {
 			}
 		}
 	}
-	go repeat(fileLook, checkFiles)
-	go repeat(pathLook, func() { node.SetFault(cluster.FaultMTU, checkPaths(ctx, node)) })
+	go repeat(fileCheckInterval, checkFiles)
+	go repeat(mtuCheckInterval, func() { node.SetFault(cluster.FaultMTU, checkMTU(ctx, node)) })
 }
 
-// fileChecker returns what updates the alarms about the node's files. A hung disk costs it one
-// goroutine, and its callers fileWait.
+// fileChecker returns a function that updates the alarms about the node's certificates and data directory. If the
+// disk hangs, only one goroutine blocks, and callers return after fileCheckTimeout.
 func fileChecker(node *cluster.Node, dataDir string, keys *certs.Files) func() {
 	var checking singleflight.Group
 	check := func() (any, error) {
@@ -54,14 +56,14 @@ func fileChecker(node *cluster.Node, dataDir string, keys *certs.Files) func() {
 	return func() {
 		select {
 		case <-checking.DoChan("", check):
-		case <-time.After(fileWait):
+		case <-time.After(fileCheckTimeout):
 		}
 	}
 }
 
-func checkPaths(ctx context.Context, node *cluster.Node) error {
+func checkMTU(ctx context.Context, node *cluster.Node) error {
 	narrow := node.Peers()
-	for range pathTries {
+	for range mtuCheckAttempts {
 		narrow = slices.DeleteFunc(narrow, func(p cluster.Peer) bool {
 			return p.ID == node.ID() || !transport.DropsLargePackets(ctx, p.Address)
 		})

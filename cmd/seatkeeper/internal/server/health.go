@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// HealthTimeout bounds one look at a node: supervisors ask every few seconds, and a
-	// node that needs longer for a word is not well.
+	// HealthTimeout limits one health check. Supervisors check every few seconds, and a node that takes longer to
+	// respond is unhealthy.
 	HealthTimeout = 3 * time.Second
-	// maxHealthAnswer bounds what is read of the answer: it is one line.
+	// maxHealthAnswer limits how much of the one-line response is read.
 	maxHealthAnswer = 4 << 10
 )
 
@@ -57,8 +57,8 @@ shows the node's own certificate. Exits 0 when ready, 1 when not, 69 when nobody
 	return cmd
 }
 
-// askHealth gets one of the pages for supervisors from the node of a config, and returns
-// what stands there; a node that is not well is an error.
+// askHealth requests a health endpoint of the node that c configures and returns the response body. It returns an
+// error if the node is unhealthy.
 func askHealth(ctx context.Context, c *config.Config, path string) (string, error) {
 	transport := &http.Transport{DisableKeepAlives: true, Proxy: nil} // the node is on this host
 	scheme := "http"
@@ -92,7 +92,7 @@ func askHealth(ctx context.Context, c *config.Config, path string) (string, erro
 	return string(text), nil
 }
 
-// ownAddress is where this host reaches what is bound to bind.
+// ownAddress returns the address at which this host can reach a listener that is bound to bind.
 func ownAddress(bind string) string {
 	host, port, err := net.SplitHostPort(bind)
 	if err != nil || !config.IsWildcard(host) {
@@ -104,7 +104,7 @@ func ownAddress(bind string) string {
 	return net.JoinHostPort("127.0.0.1", port)
 }
 
-// cause is the system's own word, without the address in front.
+// cause returns the underlying error of a network error, without the address.
 func cause(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Err != nil {

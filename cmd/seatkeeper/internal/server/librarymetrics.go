@@ -12,18 +12,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// librarySeriesKept is how long a series of raft, bolt or memberlist is told after its
-// last change. They carry the ids of peers, and a rebuilt peer has a new one.
-const librarySeriesKept = time.Hour
+// librarySeriesTTL is how long a series from raft, bolt or memberlist is exported after its last update. Series must
+// expire because they contain peer IDs, and a rebuilt peer has a new ID.
+const librarySeriesTTL = time.Hour
 
-// sampleBuckets are three a decade, from a tenth to a hundred thousand: go-metrics does not
-// say what a sample is, and there are milliseconds, bytes and counts.
+// sampleBuckets has three buckets per power of ten, from 0.1 to 100,000. The range is wide because go-metrics samples
+// have no unit and may be milliseconds, bytes or counts.
 var sampleBuckets = prometheus.ExponentialBucketsRange(0.1, 100_000, 19)
 
-// librarySink brings what raft, bolt and memberlist report through go-metrics to
-// Prometheus. They do so a dozen times for each entry: with go-metrics' own sink that took
-// 6 % of all processor time of a client that comes alone (perf). Samples become histograms,
-// which may be added up over nodes.
+// librarySink exports to Prometheus the metrics that raft, bolt and memberlist report through go-metrics. These
+// libraries report about a dozen values per log entry, and the Prometheus sink of go-metrics used 6% of all CPU time
+// in a profile with a single client. Samples become histograms, which can be aggregated across nodes.
 type librarySink struct {
 	mu     sync.RWMutex
 	series map[string]*librarySeries // by name and labels
@@ -32,10 +31,10 @@ type librarySink struct {
 // librarySeries is one gauge, counter or histogram.
 type librarySeries struct {
 	prometheus.Metric
-	seen atomic.Int64 // when it last changed, Unix time in seconds
+	seen atomic.Int64 // Unix time of the last update, in seconds
 }
 
-// newLibrarySink makes the sink and registers what it collects.
+// newLibrarySink creates a sink and registers it as a Prometheus collector.
 func newLibrarySink(registry prometheus.Registerer) (*librarySink, error) {
 	s := &librarySink{series: map[string]*librarySeries{}}
 	return s, registry.Register(s)
@@ -61,17 +60,17 @@ func (s *librarySink) IncrCounterWithLabels(key []string, val float32, labels []
 	}
 }
 
-// AddSample takes one sample.
+// AddSample records one sample in a histogram.
 func (s *librarySink) AddSample(key []string, val float32) { s.AddSampleWithLabels(key, val, nil) }
 
-// AddSampleWithLabels takes one sample.
+// AddSampleWithLabels records one sample in a histogram.
 func (s *librarySink) AddSampleWithLabels(key []string, val float32, labels []metrics.Label) {
 	if h, ok := s.of(key, labels, newLibraryHistogram).(prometheus.Histogram); ok {
 		h.Observe(float64(val))
 	}
 }
 
-// EmitKey does nothing: Prometheus has no such kind, and nobody here sends any.
+// EmitKey does nothing. Prometheus has no matching metric type, and none of the libraries calls it.
 func (s *librarySink) EmitKey([]string, float32) {}
 
 func newLibraryGauge(name string, labels prometheus.Labels) prometheus.Metric {
@@ -86,7 +85,7 @@ func newLibraryHistogram(name string, labels prometheus.Labels) prometheus.Metri
 	return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: name, ConstLabels: labels, Buckets: sampleBuckets})
 }
 
-// of returns the metric of a series; a new one is made by create.
+// of returns the metric for a series, calling create if the series is new.
 func (s *librarySink) of(key []string, labels []metrics.Label, create func(string, prometheus.Labels) prometheus.Metric) prometheus.Metric {
 	var buf [128]byte
 	id := seriesID(buf[:0], key, labels)
@@ -100,7 +99,7 @@ func (s *librarySink) of(key []string, labels []metrics.Label, create func(strin
 	return series.Metric
 }
 
-// seriesID appends what tells one series from all others.
+// seriesID appends a unique identifier for the series to id.
 func seriesID(id []byte, key []string, labels []metrics.Label) []byte {
 	for _, k := range key {
 		id = append(append(id, k...), '_')
@@ -117,7 +116,7 @@ func (s *librarySink) add(id string, key []string, labels []metrics.Label, creat
 	if known := s.series[id]; known != nil {
 		return known
 	}
-	s.forget(time.Now()) // or they would gather where nobody collects
+	s.forget(time.Now()) // without this, expired series would pile up on a node that is never scraped
 	constant := prometheus.Labels{}
 	for _, l := range labels {
 		constant[l.Name] = l.Value
@@ -128,19 +127,19 @@ func (s *librarySink) add(id string, key []string, labels []metrics.Label, creat
 	return series
 }
 
-// metricName replaces what may not stand in a metric's name.
+// metricName replaces the characters that are not allowed in a metric name.
 var metricName = strings.NewReplacer(" ", "_", ".", "_", "=", "_", "-", "_", "/", "_")
 
-// forget drops the series that are no longer told; mu is held.
+// forget deletes expired series. The caller must hold s.mu.
 func (s *librarySink) forget(now time.Time) {
 	for id, series := range s.series {
-		if now.Unix()-series.seen.Load() > int64(librarySeriesKept/time.Second) {
+		if now.Unix()-series.seen.Load() > int64(librarySeriesTTL/time.Second) {
 			delete(s.series, id)
 		}
 	}
 }
 
-// current returns the series that are told, and forgets the others.
+// current deletes expired series and returns the remaining ones.
 func (s *librarySink) current(now time.Time) []*librarySeries {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,10 +147,10 @@ func (s *librarySink) current(now time.Time) []*librarySeries {
 	return slices.Collect(maps.Values(s.series))
 }
 
-// Describe tells nothing: which series there are shows as they come.
+// Describe sends no descriptions, because the series are not known in advance.
 func (s *librarySink) Describe(chan<- *prometheus.Desc) {}
 
-// Collect tells all series that have changed lately.
+// Collect sends all series that have not expired.
 func (s *librarySink) Collect(to chan<- prometheus.Metric) {
 	for _, series := range s.current(time.Now()) {
 		to <- series.Metric

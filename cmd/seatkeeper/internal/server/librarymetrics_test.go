@@ -67,17 +67,17 @@ func TestWhatLibrariesReportIsTold(t *testing.T) {
 	}
 
 	// A peer that is gone is not told of for ever, and takes no memory.
-	if n := len(sink.current(time.Now().Add(librarySeriesKept - time.Minute))); n != 5 {
+	if n := len(sink.current(time.Now().Add(librarySeriesTTL - time.Minute))); n != 5 {
 		t.Errorf("%d series are left before their time is over", n)
 	}
 	for _, h := range sink.series { // as if it were an hour later, and nobody collected
-		h.seen.Add(-int64(librarySeriesKept/time.Second) - 60)
+		h.seen.Add(-int64(librarySeriesTTL/time.Second) - 60)
 	}
 	sink.AddSampleWithLabels(key, 1, to("c"))
 	if n := len(sink.series); n != 1 {
 		t.Errorf("%d series are kept when a new one comes", n)
 	}
-	if n := len(sink.current(time.Now().Add(librarySeriesKept + time.Minute))); n != 0 {
+	if n := len(sink.current(time.Now().Add(librarySeriesTTL + time.Minute))); n != 0 {
 		t.Errorf("%d series are left after it", n)
 	}
 	sink.AddSampleWithLabels(key, 1, to("a"))

@@ -34,8 +34,8 @@ import (
 	"github.com/seatkeeper/seatkeeper/rpc/logbuffer"
 )
 
-// Bounds of a graceful stop. Together they stay below the ten seconds after which
-// most supervisors lose patience.
+// Timeouts for the steps of a graceful shutdown. Their sum is below ten seconds, after which most supervisors kill
+// the process.
 const (
 	TransferTimeout = 2 * time.Second
 	DrainTimeout    = 3 * time.Second
@@ -68,7 +68,7 @@ behind its certificate. Servers are supported on Linux only.`,
 	return cmd
 }
 
-// serve is the life of a node, from a checked config to its end.
+// serve starts a node with a validated config and runs it until it stops.
 func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	defer runtime.KeepAlive(ballast())
 	stopped := make(chan os.Signal, 1)
@@ -87,10 +87,10 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if runtime.GOOS != "linux" {
 		log.Warn("servers are supported on Linux only: use this one for trials")
 	}
-	if !awaitMachine(ctx, a, l, log, stopped) {
+	if !waitForHost(ctx, a, l, log, stopped) {
 		return nil
 	}
-	if err := storage.CheckSpent(l.DataDir); err != nil { // before any port is open
+	if err := storage.CheckSpent(l.DataDir); err != nil { // checked before any port is opened
 		return startError(err)
 	}
 	registry, err := newRegistry()
@@ -118,7 +118,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	if err != nil {
 		return startError(err)
 	}
-	if err := storage.NoteMount(mountNote(a, l), l.DataDir); err != nil { // usual in containers, whose volumes are never late
+	if err := storage.NoteMount(mountNote(a, l), l.DataDir); err != nil { // common in containers, where volumes are always mounted in time
 		log.Info("the disk of the data directory is not noted: mount it before each start", "error", err)
 	}
 	var running atomic.Pointer[config.Loaded]
@@ -126,7 +126,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	served := rpc.Config{
 		Node: node, Version: cli.BuildVersion(), TrustedKeys: l.TrustedKeys,
 		Limits: inFlight(&l.Limits), Connections: l.Limits.Connections, Waiters: l.Limits.Waiting, Pipelines: l.Limits.Pipelines,
-		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // four exchanges on a new connection
+		StatusWait:     max(rpc.DefaultStatusWait, 5*settings.HeartbeatTimeout/2), // allows four round trips on a new connection
 		TokensRequired: l.ACL.Required, SignIn: signIn, BindUser: l.TLS.BindUser, ConfirmReset: confirmReset(l.DataDir),
 		Diagnosis: diagnosis.Process{APIBind: l.API.Bind, Settings: func() []diagnosis.Setting { return running.Load().Settings() }, Log: logs},
 		Tracer:    tracer, Registerer: registry, Gatherer: registry, Logger: log.Named("api"),
@@ -146,11 +146,11 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	watchFaults(watching, node, served.Diagnosis.CheckFiles)
 	go notify.New(node, l.ClusterName, func() config.Notify { return running.Load().Notify }, log.Named("notify")).Run(watching)
 	if l.Backups.Dir != "" {
-		keeper, err := newBackupKeeper(&l.Backups, node, log.Named("backup"), registry)
+		scheduler, err := newBackupScheduler(&l.Backups, node, log.Named("backup"), registry)
 		if err != nil {
 			return errors.Join(err, node.Shutdown(ctx))
 		}
-		go keeper.run(watching)
+		go scheduler.run(watching)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- api.Serve(listener) }()
@@ -173,7 +173,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 		case err := <-ended:
 			return errors.Join(fmt.Errorf("the API stopped: %w", err), stopNode(ctx, node, api, log))
 		case reason := <-fatal:
-			// Nothing is tidied up: what made the node give up would block that too.
+			// Skip the graceful shutdown, because the fatal problem would block it too.
 			if spent := node.Spent(); spent != nil {
 				return startError(spent)
 			}
@@ -182,7 +182,7 @@ func serve(ctx context.Context, a *cli.App, l *config.Loaded) error {
 	}
 }
 
-// Certificates reads the node's own, if its config names one.
+// Certificates loads the node's TLS files. It returns nil if TLS is not configured.
 func Certificates(l *config.Loaded, log hclog.Logger) (*certs.Files, error) {
 	if l.TLS.Cert == "" {
 		return nil, nil
@@ -195,7 +195,7 @@ func Certificates(l *config.Loaded, log hclog.Logger) (*certs.Files, error) {
 }
 
 func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer, fatal func(string)) cluster.Config {
-	keys, _ := l.Gossip.GossipKeys() // Validate has read both
+	keys, _ := l.Gossip.GossipKeys() // Validate has already checked the keys and the timeout
 	timeout, _ := l.Raft.Patience()
 	return cluster.Config{
 		Name: l.Name, ClusterName: l.ClusterName, DataDir: l.DataDir,
@@ -209,7 +209,7 @@ func ClusterConfig(l *config.Loaded, log hclog.Logger, reg prometheus.Registerer
 	}
 }
 
-// debugLogOf is the file of the debug log; "" means none.
+// debugLogOf returns the path of the FlexNet-style debug log, or "" if it is disabled.
 func debugLogOf(c *config.Config) string {
 	switch {
 	case c.DebugLog == "":
@@ -220,7 +220,7 @@ func debugLogOf(c *config.Config) string {
 	return c.DebugLogFile
 }
 
-// inFlight are those limits that a reload changes.
+// inFlight returns the concurrency limits, which are the only limits that can be reloaded.
 func inFlight(l *config.Limits) admission.Limits {
 	return admission.Limits{
 		InFlight: l.InFlightPerTenant, InFlightOf: l.InFlightOf, InFlightShared: l.InFlightShared, InFlightBesideQuiet: l.InFlightBesideQuiet,
@@ -228,7 +228,7 @@ func inFlight(l *config.Limits) admission.Limits {
 	}
 }
 
-// NewLogger writes to w as the config says.
+// NewLogger returns a logger that writes to w with the configured level and format.
 func NewLogger(c config.Log, w io.Writer) hclog.InterceptLogger {
 	return hclog.NewInterceptLogger(&hclog.LoggerOptions{
 		Name: "seatkeeper", Level: hclog.LevelFromString(c.Level), Output: w, JSONFormat: c.Format == "json",
@@ -236,8 +236,8 @@ func NewLogger(c config.Log, w io.Writer) hclog.InterceptLogger {
 	})
 }
 
-// newRegistry makes the one registry behind /metrics. raft, bolt and memberlist
-// report through go-metrics, whose global sink leads here too.
+// newRegistry creates the registry for /metrics. It also installs the global go-metrics sink, through which raft,
+// bolt and memberlist report.
 func newRegistry() (*prometheus.Registry, error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -246,7 +246,7 @@ func newRegistry() (*prometheus.Registry, error) {
 		return nil, err
 	}
 	cfg := metrics.DefaultConfig("seatkeeper")
-	cfg.EnableHostname = false // the scraper knows whom it asked
+	cfg.EnableHostname = false // Prometheus adds its own instance label
 	cfg.EnableRuntimeMetrics = false
 	_, err = metrics.NewGlobal(cfg, sink)
 	return registry, err
@@ -263,8 +263,8 @@ func listenAPI(address string) (net.Listener, error) {
 	return nil, cli.Exitf(cli.ExitConfig, "api.bind %s: %w", address, err)
 }
 
-// startError says what to do about a node that does not start. Where a restart would change
-// nothing, its exit code keeps supervisors from trying.
+// startError adds advice and an exit code to a startup error. If restarting cannot help, it uses ExitConfig, which
+// tells supervisors not to restart the node.
 func startError(err error) error {
 	if spent := (*storage.SpentError)(nil); errors.As(err, &spent) {
 		return cli.Exitf(cli.ExitConfig, "%w", err)
@@ -275,8 +275,8 @@ func startError(err error) error {
 	return cli.Exitf(cli.ExitError1, "%w", err)
 }
 
-// stopNode hands leadership on while the API still answers with redirects, then lets
-// requests finish, then stops the node.
+// stopNode shuts down gracefully. It transfers leadership while the API can still redirect clients, then waits for
+// active requests to finish, and then stops the node.
 func stopNode(ctx context.Context, node *cluster.Node, api *rpc.Server, log hclog.Logger) error {
 	bounded := func(d time.Duration, do func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(ctx, d)
@@ -298,8 +298,8 @@ func stopNode(ctx context.Context, node *cluster.Node, api *rpc.Server, log hclo
 	return nil
 }
 
-// reload reads the config file again, takes over what can change and returns what the node runs with
-// now. A file with a mistake changes nothing.
+// reload rereads the config file, applies the settings that can change at run time, and returns the config that is
+// now in effect. If the file is invalid, the old config stays in effect.
 func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, node *cluster.Node, keys *certs.Files) *config.Loaded {
 	next, err := config.Load(l.File, a.LookupEnv, a.Flags)
 	if err == nil {
@@ -309,7 +309,7 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	if err != nil {
 		log.Error("config not reloaded: the old one stays", "error", err)
 		next = l
-	} else if waiting := keep(next, l); len(waiting) > 0 {
+	} else if waiting := revertRestartOnly(next, l); len(waiting) > 0 {
 		log.Warn("some settings change at the next start only: restart this node", "keys", strings.Join(waiting, ","))
 	}
 	if keys != nil {
@@ -338,8 +338,9 @@ func reload(a *cli.App, l *config.Loaded, log hclog.Logger, api *rpc.Server, nod
 	return next
 }
 
-// keep puts back what a node that runs with old cannot change, and names it.
-func keep(l *config.Loaded, old *config.Loaded) (waiting []string) {
+// revertRestartOnly resets each setting in l that needs a restart to its value in old, and returns the keys of those
+// that had changed.
+func revertRestartOnly(l *config.Loaded, old *config.Loaded) (waiting []string) {
 	before := old.Fields()
 	for i, f := range l.Fields() {
 		section, _, _ := strings.Cut(f.Key, ".")
@@ -347,12 +348,12 @@ func keep(l *config.Loaded, old *config.Loaded) (waiting []string) {
 		case "log.level", "trusted_keys", "disk.low_percent", "disk.low_mib", "gossip.key", "gossip.keys", "notify.url", "notify.command":
 			continue
 		case "tls.cert", "tls.key", "tls.ca":
-			if (l.TLS.CA == "") == (old.TLS.CA == "") { // else TLS begins or ends, on ports that are open
+			if (l.TLS.CA == "") == (old.TLS.CA == "") { // enabling or disabling TLS on open ports needs a restart
 				continue
 			}
 		}
 		if section == "client" || section == "agent" || strings.HasPrefix(f.Key, "limits.in_flight") || f.Text() == before[i].Text() {
-			continue // the first two are not a server's
+			continue // a server does not use the client and agent sections
 		}
 		f.Value.Set(before[i].Value)
 		l.Origin[f.Key] = old.Origin[f.Key]
@@ -361,13 +362,13 @@ func keep(l *config.Loaded, old *config.Loaded) (waiting []string) {
 	return waiting
 }
 
-// ballastBytes is memory that a server asks for and never touches, so it takes none of the
-// machine's. The garbage collector waits until the heap has doubled, which a small heap does
-// several times a second under load. A larger ballast would let a flood of requests take more
-// (TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
+// ballastBytes is the size of an allocation that the server never touches, so it uses no physical memory. The garbage
+// collector runs whenever the heap has doubled, which for a small heap is several times a second under load. The
+// ballast makes that less frequent. A larger one would let a flood of requests use more memory (see
+// TestFloodsOfEveryPortCostBoundedMemoryAndNobodyElseATurn).
 const ballastBytes = 64 << 20
 
-// ballast is nil where the operator has tuned the collector.
+// ballast allocates the ballast, or returns nil if GOGC or GOMEMLIMIT is set.
 func ballast() []byte {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil

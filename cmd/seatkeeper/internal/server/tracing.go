@@ -19,18 +19,18 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// asked says whether anybody wants traces.
-func asked(c *config.Tracing) bool {
+// tracingEnabled reports whether the config or the environment enables tracing.
+func tracingEnabled(c *config.Tracing) bool {
 	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" {
 		return false
 	}
 	return c.OTLPEndpoint != "" || os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") != "" || os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") != ""
 }
 
-// StartTracing returns what makes spans, nil when nobody asked for them, and what sends the
-// last ones. Neither a silent collector nor a typing error in a variable holds a node up.
+// StartTracing returns a tracer, or nil if tracing is disabled, and a function that flushes the remaining spans. An
+// unreachable collector or an invalid OTEL_* variable does not prevent the node from starting.
 func StartTracing(ctx context.Context, c *config.Tracing, node string, log hclog.Logger) (trace.Tracer, func()) {
-	if !asked(c) {
+	if !tracingEnabled(c) {
 		return nil, func() {}
 	}
 	var options []otlptracegrpc.Option
