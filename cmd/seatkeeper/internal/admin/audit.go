@@ -27,16 +27,18 @@ type auditVerdict struct {
 func AuditCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
-		Short: "Check the logs that servers keep with --audit-log",
+		Short: "Verify the audit logs that servers write with --audit-log",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "verify FILE…",
 		Short: "Check that nothing in audit logs was changed, dropped or inserted",
-		Long: `Follows the chain of hashes through each file. Given the files of several nodes it also
-checks that they tell each entry in the same words. The last chain says that nothing was
-cut off at the end either, if it was noted before.`,
+		Long: `Verifies the hash chain of each file. If you pass the files of several nodes, it
+also checks that they recorded each entry identically.
+
+The hash chain alone cannot show that entries were cut off the end of a file. To
+detect that, compare the CHAIN column with a value that you recorded earlier.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, names []string) error {
 			verdicts, err := verifyAudits(names)

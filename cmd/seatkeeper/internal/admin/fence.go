@@ -20,16 +20,18 @@ func liftFenceCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lift-fence [--tenant TENANT] [--feature FEATURE] [--all-tenants]",
 		Short: "Let checkouts resume early after a restore or recovery",
-		Long: `After a restore or recovery, each feature is fenced: it grants no seats until the leases that
-the cluster has forgotten have expired. This command ends the fence early.
+		Long: `After a restore or recovery, each feature is fenced: it grants no seats until
+all leases that the cluster has forgotten have expired. This command lifts the
+fence early.
 
-Warning: programs may still hold those leases, so a seat can be in use twice until the fence
-would have ended. This may violate your license agreement. Lift a fence only if you know that
-the programs have stopped.
+Warning: programs may still hold those leases, so a seat can be in use twice
+until the fence would have expired. This may violate your license agreement.
+Lift a fence only if you know that the programs have stopped.
 
-The command lifts the fences of one tenant, unless you add --all-tenants. --feature limits it
-to one feature and to the tokens or the suite that pay for that feature. The command needs the
-admin role, is recorded in the audit log, and raises the alarm fence_lifted.`,
+The command lifts the fences of one tenant, unless you add --all-tenants.
+--feature limits it to one feature and to the license tokens or suite that the
+feature draws on. The command needs the admin role, is recorded in the audit
+log, and raises the alarm fence_lifted.`,
 		Example: `  seatkeeper operator lift-fence --tenant lab --feature cad`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

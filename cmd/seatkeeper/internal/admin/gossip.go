@@ -19,13 +19,13 @@ import (
 func gossipCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gossip",
-		Short: "The keys of gossip",
+		Short: "List and rotate the gossip encryption keys",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "list-keys",
-		Short: "Show the ids of each member's gossip keys; the first one encrypts",
+		Short: "Show the IDs of each member's gossip keys; the first key is used for encryption",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			rings, err := readKeyrings(cmd.Context(), a)
@@ -42,12 +42,14 @@ func gossipCommand(a *cli.App) *cobra.Command {
 	}, &cobra.Command{
 		Use:   "rotate-key",
 		Short: "Replace the gossip key on all members, and print the new one",
-		Long: `Gives every member a new key, makes all encrypt with it, then removes the old ones. Every
-member must answer at its API address. They understand each other at every step; after an
-interruption give the command again.
+		Long: `Installs a new key on every member, switches encryption to it, and then removes
+the old keys. Every member must be reachable at its API address. The members can
+communicate at every step, so if the command is interrupted, you can safely run
+it again.
 
-A node keeps the new key in its data directory and uses it until gossip.key in its config
-changes. Write the printed key into the configs: a new or emptied node needs it to join.`,
+Each node stores the new key in its data directory and uses it until gossip.key
+in its config file changes. Add the printed key to all config files, because a
+node with an empty data directory needs it to join.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return rotateGossipKey(cmd.Context(), a) },
 	})

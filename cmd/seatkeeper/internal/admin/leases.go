@@ -15,7 +15,7 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 	var req pb.LeasesRequest
 	cmd := &cobra.Command{
 		Use:   "leases",
-		Short: "List who holds what",
+		Short: "List leases and their holders",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := lease.ParseState(req.State); err != nil {
@@ -39,13 +39,13 @@ func LeasesCommand(a *cli.App) *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("feature", a.CompleteFeatures)
 	f.StringVar(&req.User, "user", "", "only leases of this user")
 	f.StringVar(&req.Host, "host", "", "only leases from this host")
-	f.StringVar(&req.Search, "search", "", "only with all these words in user, host, display, project, instance, feature or handle")
-	f.StringVar(&req.Sort, "sort", "", "by since, remaining, user, host, feature, count, state or handle; -since reverses")
-	f.StringVar(&req.State, "state", "", "only those in this state: active, expiring, borrowed, lingering, quarantined")
+	f.StringVar(&req.Search, "search", "", "only leases whose user, host, display, project, instance, feature or handle contain all these words")
+	f.StringVar(&req.Sort, "sort", "", "sort by since, remaining, user, host, feature, count, state or handle; prefix with - to reverse")
+	f.StringVar(&req.State, "state", "", "only leases in this state: active, expiring, borrowed, lingering or quarantined")
 	f.StringVar(&req.SessionId, "session", "", "only leases of this session")
 	f.Uint32Var(&req.Handle, "handle", 0, "only the lease with this handle")
-	f.Uint64Var(&req.Id, "id", 0, "only this lease")
-	f.BoolVar(&req.Stale, "stale", false, "the answering node's own state, perhaps old, also without a leader")
+	f.Uint64Var(&req.Id, "id", 0, "only the lease with this ID")
+	f.BoolVar(&req.Stale, "stale", false, "read the contacted node's own state, which may be out of date; works without a leader")
 	return cmd
 }
 
@@ -87,15 +87,18 @@ func KillCommand(a *cli.App) *cobra.Command {
 	var handles []uint
 	cmd := &cobra.Command{
 		Use:   "kill [HANDLE…]",
-		Short: "Take seats back at once; their holders learn of it at their next heartbeat",
-		Long: `Takes back every lease that matches all that is given: handles, or --lease, --user,
---host, --session, --feature. --dry-run only shows them. A handle means its seat: all
-sessions that share it lose it, so that it is free. Until its next heartbeat a holder may
-go on: resources that check the fencing token are safe meanwhile.
+		Short: "Revoke leases immediately; holders find out at their next heartbeat",
+		Long: `Revokes every lease that matches all of the given selectors: handles, --lease,
+--user, --host, --session and --feature. Use --dry-run to list the leases
+without revoking them. A handle selects a seat, so all sessions that share the
+seat lose it and it becomes free.
 
-If the license sets a linger or minimum checkout time, the seats stay in use (state
-lingering) until that time has passed. To remove a request that is waiting for seats, use
-"seatkeeper queue cancel".`,
+A holder may keep running until its next heartbeat. Resources that check the
+fencing token are protected during that time.
+
+If the license sets a linger or minimum checkout time, the seats stay in use (in
+the state "lingering") until that time has passed. To remove a request that is
+waiting for seats, use "seatkeeper queue cancel".`,
 		Example: `  seatkeeper kill 14
   seatkeeper kill --user ann --host ws1 --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -116,13 +119,13 @@ lingering) until that time has passed. To remove a request that is waiting for s
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&ids, "lease", nil, "lease ids")
-	f.UintSliceVar(&handles, "handle", nil, "handles, as the arguments")
-	f.StringVar(&req.User, "user", "", "leases of this user")
-	f.StringVar(&req.Host, "host", "", "leases from this host")
-	f.StringVar(&req.SessionId, "session", "", "leases of this session")
-	f.StringVar(&req.Feature, "feature", "", "leases of this feature")
-	f.BoolVar(&req.DryRun, "dry-run", false, "show what would be taken back")
+	f.StringSliceVar(&ids, "lease", nil, "revoke the leases with these IDs")
+	f.UintSliceVar(&handles, "handle", nil, "revoke the leases with these handles (the same as passing them as arguments)")
+	f.StringVar(&req.User, "user", "", "revoke the leases of this user")
+	f.StringVar(&req.Host, "host", "", "revoke the leases from this host")
+	f.StringVar(&req.SessionId, "session", "", "revoke the leases of this session")
+	f.StringVar(&req.Feature, "feature", "", "revoke the leases of this feature")
+	f.BoolVar(&req.DryRun, "dry-run", false, "list the leases that would be revoked, without revoking them")
 	return cmd
 }
 

@@ -21,11 +21,14 @@ func LicenseCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "license",
 		Aliases: []string{"licence"},
-		Short:   "Sign, check and install licence files",
-		Long: `A vendor makes a key pair once (keygen), writes a document and signs it (sign). A
-customer puts the verifier key into trusted_keys of every node and installs the
-signed file (apply). inspect shows what a file claims, verify whether to believe it.
-For a licence that serves one cluster only, the customer first sends a request.`,
+		Short:   "Sign, verify and install license files",
+		Long: `A vendor creates a key pair once ("keygen"), then writes a license document and
+signs it ("sign"). The customer adds the vendor's public key to trusted_keys on
+every node and installs the signed file ("apply").
+
+"inspect" shows the contents of a license file, and "verify" checks its
+signature. To get a license that is bound to one cluster, the customer first
+sends the output of "request" to the vendor.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -38,7 +41,7 @@ func licenseKeygenCommand(a *cli.App) *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "keygen VENDOR",
-		Short: "Make a vendor's key pair: VENDOR.signer.key (secret) and VENDOR.verifier.key",
+		Short: "Create a vendor key pair: VENDOR.signer.key (private) and VENDOR.verifier.key (public)",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			signer, verifier, err := license.GenerateKey(args[0])
@@ -87,7 +90,7 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 	var keyFile, requestFile, out string
 	cmd := &cobra.Command{
 		Use:   "sign DOCUMENT --key FILE",
-		Short: "Sign a licence document (- for stdin)",
+		Short: "Sign a license document (- for stdin)",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if keyFile == "" {
@@ -123,8 +126,8 @@ func licenseSignCommand(a *cli.App) *cobra.Command {
 			return files.WriteNew(out, string(signed), 0o644)
 		},
 	}
-	cmd.Flags().StringVar(&keyFile, "key", "", "file with the vendor's signer key")
-	cmd.Flags().StringVar(&requestFile, "for", "", "bind it to the cluster whose request is in this file (seatkeeper license request)")
+	cmd.Flags().StringVar(&keyFile, "key", "", "file with the vendor's private signing key")
+	cmd.Flags().StringVar(&requestFile, "for", "", "bind the license to one cluster, using this file with the output of \"seatkeeper license request\"")
 	cmd.Flags().StringVar(&out, "out", "", "write the signed file here (default stdout)")
 	return cmd
 }
@@ -133,9 +136,10 @@ func licenseVerifyCommand(a *cli.App) *cobra.Command {
 	var keys []string
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
-		Short: "Check that a trusted vendor signed a licence file and nobody changed it",
-		Long: `Checks the signature with the keys of --key (a verifier key, or a file that holds
-one), else with trusted_keys of the config file. Dates are judged by this host's clock.`,
+		Short: "Check that a license file is signed by a trusted vendor and unmodified",
+		Long: `Verifies the signature of a license file with the public keys given by --key, or
+with trusted_keys from the config file if --key is not set. It also checks the
+license dates against this host's clock.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			trusted, err := verifierKeys(keys)
@@ -163,7 +167,7 @@ one), else with trusted_keys of the config file. Dates are judged by this host's
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&keys, "key", nil, "verifier key, or a file that holds one (repeatable)")
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "vendor's public key, or a file that contains one (repeatable)")
 	return cmd
 }
 
@@ -187,7 +191,7 @@ func verifierKeys(given []string) ([]string, error) {
 func licenseInspectCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Show what a licence file claims, believing nothing",
+		Short: "Show the contents of a license file without verifying its signature",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := readInput(a, args[0], MaxLicenceInput)
@@ -231,7 +235,7 @@ func licenseApplyCommand(a *cli.App) *cobra.Command {
 	var replace bool
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Install a signed licence file on the cluster (- for stdin)",
+		Short: "Install a signed license file on the cluster (- for stdin)",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file, err := readInput(a, args[0], MaxLicenceInput)
@@ -248,7 +252,7 @@ func licenseApplyCommand(a *cli.App) *cobra.Command {
 			return a.Print(answer, func(t *cli.Table) { drawFeatures(t, []*pb.License{answer.License}) })
 		},
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "put it in the place of the vendor's installed licence with the same id")
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the vendor's installed license that has the same ID")
 	return cmd
 }
 
@@ -267,7 +271,7 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 	var vendor string
 	cmd := &cobra.Command{
 		Use:   "list [ID]",
-		Short: "List installed licences",
+		Short: "List installed licenses",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &pb.LicenseListRequest{Tenant: a.Cfg.Client.Tenant, Vendor: vendor}
@@ -298,8 +302,8 @@ func licenseListCommand(a *cli.App) *cobra.Command {
 			return a.Print(answer, func(t *cli.Table) { drawFeatures(t, answer.Licenses) })
 		},
 	}
-	cmd.Flags().BoolVar(&text, "text", false, "print the signed file of licence ID")
-	cmd.Flags().StringVar(&vendor, "vendor", "", "only licences of this vendor")
+	cmd.Flags().BoolVar(&text, "text", false, "print the signed file of the license with the given ID")
+	cmd.Flags().StringVar(&vendor, "vendor", "", "only licenses of this vendor")
 	return cmd
 }
 
@@ -307,7 +311,7 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 	var vendor string
 	cmd := &cobra.Command{
 		Use:   "remove ID",
-		Short: "Take a licence away; seats in use beyond what is left stay until returned",
+		Short: "Remove a license; seats that are in use remain valid until they are released",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Dial(0)
@@ -322,6 +326,6 @@ func licenseRemoveCommand(a *cli.App) *cobra.Command {
 			return a.Print(answer, func(t *cli.Table) { t.Text("licence %s removed", args[0]) })
 		},
 	}
-	cmd.Flags().StringVar(&vendor, "vendor", "", "whose it is, if several vendors have a licence with this id")
+	cmd.Flags().StringVar(&vendor, "vendor", "", "vendor of the license, if several vendors use the same license ID")
 	return cmd
 }

@@ -26,14 +26,17 @@ func licenseImportCommand(a *cli.App) *cobra.Command {
 	var f importFlags
 	cmd := &cobra.Command{
 		Use:   "import FILE... --id ID",
-		Short: "Turn FlexNet licence files into a document to be signed",
-		Long: `Reads FlexNet licence files and writes a licence document, unsigned, and an account of
-what each line became, or why it did not. Signatures in the files cannot be checked:
-sign the document with your own key (seatkeeper license sign) once you have read it.
+		Short: "Convert FlexNet license files into a license document for signing",
+		Long: `Reads FlexNet license files and writes an unsigned license document. It also
+writes an import report that shows how each line was converted, or why it was
+not. Seatkeeper cannot verify the signatures in FlexNet files, so review the
+document and then sign it with your own key ("seatkeeper license sign").
 
-The document goes to stdout or to --out, the account to stderr or to --account. With
--o json or yaml both go to stdout in one answer. Lines of several vendors make several
-documents: choose one with --vendor, or name a folder with --out DIR/.`,
+The document is written to stdout or --out, and the import report to stderr or
+--account. With -o json or -o yaml, both are written to stdout as one object.
+
+Each vendor gets its own document. If the files contain several vendors, select
+one with --vendor, or write all documents to a directory with --out DIR/.`,
 		Example: `  seatkeeper license import license.dat --id site-4711 --tz +01:00 --out site.txt
   seatkeeper license sign site.txt --key acme.signer.key --out site.lic
   seatkeeper license apply site.lic`,
@@ -41,16 +44,16 @@ documents: choose one with --vendor, or name a folder with --out DIR/.`,
 		RunE: func(_ *cobra.Command, args []string) error { return importLicences(a, args, f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.id, "id", "", "id of the licence; needed, and the same when the file is imported again")
-	flags.StringVar(&f.cluster, "cluster", "any", "id of the only cluster that may use it")
-	flags.StringVar(&f.issued, "issued", "", "date of issue, 2026-02-10 (default today)")
-	flags.StringVar(&f.tz, "tz", "+00:00", "where the days of the file's dates are: offset of the licence server from UTC")
-	flags.StringVar(&f.profile, "profile", "default", "how long leases live without a heartbeat: "+strings.Join(license.ProfileNames(), ", "))
+	flags.StringVar(&f.id, "id", "", "license ID (required); use the same ID when you import the file again")
+	flags.StringVar(&f.cluster, "cluster", "any", "ID of the only cluster that may use the license")
+	flags.StringVar(&f.issued, "issued", "", "issue date, such as 2026-02-10 (default today)")
+	flags.StringVar(&f.tz, "tz", "+00:00", "UTC offset of the FlexNet server, used to interpret the dates in the files")
+	flags.StringVar(&f.profile, "profile", "default", "profile that sets the lease TTL and grace period: "+strings.Join(license.ProfileNames(), ", "))
 	flags.StringVar(&f.vendor, "vendor", "", "write the document of this vendor only")
-	flags.StringVar(&f.out, "out", "", "write the document here, or into this folder if it ends with / (default stdout)")
-	flags.StringVar(&f.account, "account", "", "write the account here (default stderr)")
-	flags.StringArrayVar(&f.optionsFiles, "options", nil, "an options file: lines that its rules select get pools of their own (may be repeated)")
-	flags.BoolVar(&f.strict, "strict", false, "end with an error if a line could not be taken over")
+	flags.StringVar(&f.out, "out", "", "write the document to this file, or into this directory if the name ends with / (default stdout)")
+	flags.StringVar(&f.account, "account", "", "write the import report to this file (default stderr)")
+	flags.StringArrayVar(&f.optionsFiles, "options", nil, "FlexNet options file; license lines that its rules select get separate pools (repeatable)")
+	flags.BoolVar(&f.strict, "strict", false, "exit with an error if any line could not be imported")
 	return cmd
 }
 

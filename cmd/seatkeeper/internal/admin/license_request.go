@@ -22,9 +22,12 @@ const (
 func licenseRequestCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "request",
-		Short: "Print the cluster's public key, for a vendor to bind a licence to",
-		Long: `Send the output to the vendor, who signs with --for. Nothing in it is secret. The key
-stays when nodes are replaced, and comes back with a backup.`,
+		Short: "Print the cluster's public key, so that a vendor can bind a license to it",
+		Long: `Prints a license request that contains the cluster's public key and nothing
+secret. Send it to the vendor, who passes it to "seatkeeper license sign --for".
+
+The cluster key does not change when nodes are replaced, and restoring a backup
+also restores the key.`,
 		Example: "  seatkeeper license request > request.txt",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

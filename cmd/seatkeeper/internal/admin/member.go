@@ -28,11 +28,15 @@ func addPeerCommand(a *cli.App) *cobra.Command {
 	var id, address string
 	cmd := &cobra.Command{
 		Use:   "add-peer ID [ADDRESS]",
-		Short: "Take a server into the raft group, without a vote until it has caught up",
-		Long: `Nodes that are started with an empty data directory and "join" to a member come into the
-raft group by themselves. This adds one by hand: named by its id or its name, or, where
-gossip's port is blocked, by its id and its Raft address. It gets a vote when it has caught
-up and a voter is missing; add-peer never makes a fourth voter of three.`,
+		Short: "Add a node to the Raft cluster, as a non-voter until it has caught up",
+		Long: `Adds a node to the Raft cluster manually. This is rarely needed, because a node
+with an empty data directory joins automatically through the "join" addresses in
+its config file.
+
+Identify the node by its ID or name. If the gossip port is blocked, give its ID
+and its Raft address. The node becomes a voter once it has caught up, but only
+if the cluster has fewer voters than configured. For example, add-peer never
+adds a fourth voter to a three-voter cluster.`,
 		Args: cobra.MaximumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -58,8 +62,8 @@ up and a voter is missing; add-peer never makes a fourth voter of three.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&id, "id", "", "the server's id or name")
-	cmd.Flags().StringVar(&address, "address", "", "its Raft address, where gossip cannot see it")
+	cmd.Flags().StringVar(&id, "id", "", "ID or name of the node")
+	cmd.Flags().StringVar(&address, "address", "", "Raft address of the node, if gossip cannot discover it")
 	return cmd
 }
 
@@ -67,23 +71,26 @@ func replacePeerCommand(a *cli.App) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "replace-peer OLD NEW",
-		Short: "Put a new node in the place of a dead one",
-		Long: `Puts the live node NEW in the place of the dead member OLD, both named by id or name: NEW
-joins without a vote, gets one when it has caught up, and then OLD is removed. A node that
-was rebuilt with an empty data directory at its old address has a new id and, by its name,
-may be OLD and NEW at once; OLD is then removed first, because raft takes no two servers of
-one address.
+		Short: "Replace a dead member with a new node",
+		Long: `Replaces the dead member OLD with the running node NEW. Identify each by its ID
+or name. NEW joins as a non-voter and becomes a voter once it has caught up. OLD
+is then removed.
 
-It waits while gossip takes a silent OLD for alive, and refuses an OLD that answers.
-After each step a majority of voters answers, else it is refused. An interrupted
-replacement goes on when the command is given again.`,
+A node that was rebuilt with an empty data directory at its old address has a
+new ID, so you can give its name as both OLD and NEW. In that case OLD is
+removed first, because Raft does not allow two members with the same address.
+
+The command fails if OLD still responds. If OLD does not respond but gossip
+still reports it as alive, the command waits. It refuses any step that would
+leave the cluster without a quorum. To resume an interrupted replacement, run
+the command again.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return replacePeer(cmd.Context(), a, args[0], args[1], timeout)
 		},
 		ValidArgsFunction: completePeers(a, 2),
 	}
-	cmd.Flags().DurationVar(&timeout, "timeout", replaceTimeout, "give up after this time; what was done stays")
+	cmd.Flags().DurationVar(&timeout, "timeout", replaceTimeout, "give up after this time; completed steps are not undone")
 	return cmd
 }
 
@@ -189,17 +196,20 @@ func memberError(err error) error {
 func autopilotCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "autopilot",
-		Short: "The health of the members",
+		Short: "Inspect the health of the cluster members",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "state",
-		Short: "Show which members are healthy, and how many may be lost",
-		Long: `Shows each member as the leader sees it: what gossip says of it, when it last answered,
-how far its log agrees, and since when it is as healthy as it is (at the longest since this
-leader leads). The failure tolerance is how many more voters may be lost before nobody can
-lead. Nothing is done by itself: a dead voter stays until it is removed or replaced.`,
+		Short: "Show which members are healthy and how many failures the cluster can tolerate",
+		Long: `Shows the leader's view of each member: its gossip status, when it last
+responded, how far its log matches the leader's, and when its health last
+changed. That last time resets when a new leader is elected.
+
+The failure tolerance is the number of additional voters that can fail before
+the cluster loses its quorum. Dead voters are never removed automatically, so
+remove or replace them yourself.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)

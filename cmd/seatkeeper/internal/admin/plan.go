@@ -24,11 +24,15 @@ func PlanCommand(a *cli.App) *cobra.Command {
 	var vendor string
 	cmd := &cobra.Command{
 		Use:   "plan FEATURE",
-		Short: "How many seats would have been enough: recorded demand, replayed",
-		Long: `Replays the recorded demand for a feature with other numbers of seats, or another policy.
-Nothing is changed. A request and its retries count once. REFUSED found no seat when they
-first asked, PEOPLE are their users, and GAVE_UP never got one. BY_POLICY met an exclusion
-or a cap.`,
+		Short: "Estimate how many seats you need by replaying recorded demand",
+		Long: `Replays the recorded demand for a feature with different numbers of seats or a
+different policy. It does not change the cluster. A request and its retries
+count as one request. The columns include:
+
+    REFUSED    requests that found no free seat on their first attempt
+    PEOPLE     users who made those requests
+    GAVE_UP    requests that never got a seat
+    BY_POLICY  requests that were denied by an exclusion or a cap`,
 		Example: `  seatkeeper plan cad --since 180d --seats 6..14 --price 4000
   seatkeeper plan cad --since 180d --seats 10 --policy new.yaml`,
 		Annotations:       map[string]string{"csv": "yes"},
@@ -58,10 +62,10 @@ or a cap.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&span.since, "since", "", "since when: RFC 3339, a day (2026-02-10), or how long ago (180d); default: all records")
-	f.StringVar(&span.until, "until", "", "until when: as --since")
-	f.StringVar(&seats, "seats", "", "counts to try, as 6..14 or 50,75,100; default: around the licensed count")
-	f.StringVar(&policy, "policy", "", "try this policy file instead of the policy in place")
+	f.StringVar(&span.since, "since", "", "start of the period: an RFC 3339 time, a date (2026-02-10) or an age (180d); default: all records")
+	f.StringVar(&span.until, "until", "", "end of the period, in the same formats as --since")
+	f.StringVar(&seats, "seats", "", "seat counts to try, such as 6..14 or 50,75,100; default: a range around the licensed count")
+	f.StringVar(&policy, "policy", "", "simulate this policy file instead of the current policy")
 	addOptionsFlags(cmd, &fromOptions, &vendor)
 	f.Float64Var(&req.Price, "price", 0, "price of one seat, to show costs")
 	return cmd

@@ -21,36 +21,40 @@ import (
 func PolicyCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "policy",
-		Short: "Who may use how much: apply, show and check the rules of a tenant",
-		Long: `A policy says who may use which feature, how many seats, what is reserved for whom
-and how long seats live. It is one YAML document for each tenant, applied as a whole
-({} takes all rules away):
+		Short: "Apply, show and check a tenant's rules for who may use which seats",
+		Long: `A policy controls who may use each feature, how many seats they may hold, which
+seats are reserved, and how long leases last. Each tenant has one policy, a YAML
+document that is always applied as a whole. Apply {} to remove all rules.
 
-  groups:
-    - {name: designers, members: [ann, bob, "con-*"], priority: 5}
-  host_groups:
-    - {name: lab, members: ["ws-*", 10.1.0.0/16]}
-  include:                       # a feature with an include is for those only
-    - {feature: solver, group: designers}
-  exclude:                       # without a feature: every feature
-    - {feature: "cad:VERSION=2026.0", host_group: lab}
-  reserve:                       # kept for them; counts as in use until it is filled
-    - {feature: cad, group: designers, seats: 2}
-  max:                           # hold at most so many, all together
-    - {feature: cad, user: ann, seats: 1}
-    - {feature: cad, per: user, seats: 2}
-  soft_limit:    [{feature: cad, seats: 8}]
-  max_overdraft: [{feature: cad, seats: 1}]
-  profile:       [{group: designers, lifespan: 30s, grace: 30s}]
-  linger:        [{feature: cad, time: 10m}]
-  min_checkout:  [{feature: cad, time: 5m}]
-  idle_timeout:  [{feature: cad, time: 2h}]
-  min_kill:      [{time: 2m}]
-  include_borrow / exclude_borrow, max_borrow_hours (hours), borrow_low_water (seats)
+    groups:
+      - {name: designers, members: [ann, bob, "con-*"], priority: 5}
+    host_groups:
+      - {name: lab, members: ["ws-*", 10.1.0.0/16]}
+    include:              # only those listed may use the feature
+      - {feature: solver, group: designers}
+    exclude:              # a rule without a feature applies to all features
+      - {feature: "cad:VERSION=2026.0", host_group: lab}
+    reserve:              # unused reserved seats are unavailable to others
+      - {feature: cad, group: designers, seats: 2}
+    max:                  # caps the total seats held by those who match
+      - {feature: cad, user: ann, seats: 1}
+      - {feature: cad, per: user, seats: 2}
+    soft_limit:    [{feature: cad, seats: 8}]
+    max_overdraft: [{feature: cad, seats: 1}]
+    profile:       [{group: designers, lifespan: 30s, grace: 30s}]
+    linger:        [{feature: cad, time: 10m}]
+    min_checkout:  [{feature: cad, time: 5m}]
+    idle_timeout:  [{feature: cad, time: 2h}]
+    min_kill:      [{time: 2m}]
 
-Whom a rule is about: user, host, display, internet (an address), project, group or
-host_group. * and ? are wildcards. Where rules meet, the order is exclude, reserve, max,
-include. check says what each rule means and what it would come to now.`,
+The rules for borrowing are include_borrow, exclude_borrow, max_borrow_hours
+(with the field "hours") and borrow_low_water (with the field "seats").
+
+A rule applies to a user, host, display, internet (an IP address), project,
+group or host_group. Names can contain the wildcards * and ?. If several rules
+apply, the order of precedence is exclude, reserve, max, include. Run
+"seatkeeper policy check" to see what each rule means and what effect it would
+have now.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -64,7 +68,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 	var expected int64
 	cmd := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Put a policy in the place of the tenant's, as a whole or not at all (- for stdin)",
+		Short: "Replace the tenant's policy atomically (- for stdin)",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			src, account, err := readValidPolicy(a, args[0], fromOptions)
@@ -116,7 +120,7 @@ func policyApplyCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	addOptionsFlags(cmd, &fromOptions, &vendor)
-	cmd.Flags().Int64Var(&expected, "expect-version", 0, "refuse if another version is in place (0: none)")
+	cmd.Flags().Int64Var(&expected, "expect-version", 0, "apply only if the current policy has this version (0 means that there is no policy)")
 	return cmd
 }
 
@@ -203,7 +207,7 @@ func placeOf(s *policyfile.Source, f *pb.PolicyFinding) policyfile.Place {
 func policyShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
-		Short: "Show the policy in place, as policy apply reads it",
+		Short: "Show the current policy in the format that \"policy apply\" reads",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
@@ -250,11 +254,14 @@ func policyCheckCommand(a *cli.App) *cobra.Command {
 	var vendor string
 	cmd := &cobra.Command{
 		Use:   "check FILE",
-		Short: "Say what each rule means and what it would come to now, changing nothing",
-		Long: `Explains a policy file, or with --from-options a FlexNet options file: every line of it
-is accounted for, with line and column, also those that are not used or not known. The
-cluster is asked what each rule would come to with its licences and leases; --offline
-does without it. Exits 78 when the policy would be refused, 0 when it has warnings only.`,
+		Short: "Explain each rule of a policy file and its effect, without applying it",
+		Long: `Explains a policy file, or a FlexNet options file with --from-options. Every
+line is reported with its line and column, including unused and unrecognized
+lines. The command also asks the cluster what effect each rule would have on the
+current licenses and leases, unless you add --offline.
+
+Exits with 78 if the policy would be rejected, and with 0 if there are only
+warnings.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			src, account, err := readPolicy(a, args[0], fromOptions)
@@ -293,7 +300,7 @@ does without it. Exits 78 when the policy would be refused, 0 when it has warnin
 		},
 	}
 	addOptionsFlags(cmd, &fromOptions, &vendor)
-	cmd.Flags().BoolVar(&offline, "offline", false, "do not ask the cluster")
+	cmd.Flags().BoolVar(&offline, "offline", false, "check the file without contacting the cluster")
 	return cmd
 }
 

@@ -24,8 +24,8 @@ const (
 )
 
 func addOptionsFlags(cmd *cobra.Command, fromOptions *bool, vendor *string) {
-	cmd.Flags().BoolVar(fromOptions, "from-options", false, "the policy is a FlexNet options file: it replaces the rules for its vendor only")
-	cmd.Flags().StringVar(vendor, "vendor", "", "whose options file it is, '*' for all (default: found by its features and its name)")
+	cmd.Flags().BoolVar(fromOptions, "from-options", false, "read the policy from a FlexNet options file, which replaces only the rules for its vendor")
+	cmd.Flags().StringVar(vendor, "vendor", "", "vendor of the options file, or '*' for all vendors (default: inferred from the file's name and features)")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if *vendor != "" && !*fromOptions {
 			return cli.Usagef("--vendor needs --from-options; in a policy file each rule names its vendor")

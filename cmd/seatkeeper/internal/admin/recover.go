@@ -21,24 +21,32 @@ func recoverCommand(a *cli.App) *cobra.Command {
 	var fence time.Duration
 	cmd := &cobra.Command{
 		Use:   "recover --config FILE",
-		Short: "Go on with one node after a majority was lost for good (offline)",
-		Long: `Makes the node of this config file, which must be stopped, the only voter of its cluster,
-which goes on with what this node knows. Only for when a majority of voters is lost for
-good; if there is a choice, take the node with the highest index (--dry-run shows it).
+		Short: "Recover the cluster from one stopped node after a permanent loss of quorum",
+		Long: `Makes the node in the config file the only voter of its cluster. The cluster
+continues from that node's state. Use this command only if a majority of the
+voters is permanently lost. Stop the node first. If several nodes survived,
+choose the one with the highest Raft index, which --dry-run shows.
 
-What the lost nodes acknowledged and this one never heard of is lost. So that no seat is
-issued twice all the same, each feature is fenced until its longest possible lease has
-expired; sessions that this node knows get a whole term; fencing tokens never go back.
-The old files are kept in the data directory.
+Warning: make sure that the other nodes are shut down, and never start them
+again with their old data. The command cannot detect a running node that it
+cannot reach, and two old nodes that reach only each other would form a second
+cluster. Empty their data directories so that they join as new members.
 
-It refuses while a majority of the voters answers, or the node that these data are of runs
-elsewhere. The recovered node asks again at its first start, and ends for good if the others
-are back. Who cannot be reached cannot answer: be sure that the others are off, and try a
-recovery only on a machine that never reaches the cluster.
+Warning: keep a test recovery isolated from production. If the recovered node
+has started serving and later connects to the old nodes, they shut down and
+refuse to restart with their data.
 
-Once it has served, the other old nodes end for good when they reach it. Two that reach only
-each other would be a second cluster: never start them again with their data. Empty their
-data directories; they join as new members.`,
+Changes that the lost nodes acknowledged but this node never received are lost.
+To prevent a seat from being issued twice, each feature is fenced: it grants no
+seats until its longest possible lease has expired. Sessions that this node
+knows get a full TTL, and fencing tokens never decrease. The old files are kept
+in the data directory.
+
+The command refuses to run if a quorum of the voters responds, or if the node
+that owns this data is running elsewhere. The recovered node repeats this check
+when it first starts, and shuts down permanently if the other nodes are back.
+
+See docs/disaster-recovery.md.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(),
 		RunE: func(*cobra.Command, []string) error {
@@ -58,7 +66,7 @@ data directories; they join as new members.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&yes, "yes", false, "do not ask for a confirmation")
-	f.BoolVar(&dryRun, "dry-run", false, "only show what would be done, and lost")
+	f.BoolVar(&dryRun, "dry-run", false, "show what the recovery would do and lose, without changing anything")
 	f.DurationVar(&fence, "fence", 0, "minimum fence of every feature, to cover licenses that this node does not know (default 4m); a feature with longer leases is fenced for longer")
 	return cmd
 }

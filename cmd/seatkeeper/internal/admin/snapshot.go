@@ -23,7 +23,7 @@ import (
 func SnapshotCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "snapshot",
-		Short: "Back the cluster up, and restore a backup",
+		Short: "Save, inspect and restore backups of the cluster",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -66,9 +66,14 @@ func snapshotSaveCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Write a backup of the cluster to a new file",
-		Long: `Asks the leader for a backup with everything that was acknowledged before, checks it
-and puts it into FILE, which only its owner can read. Licences, sessions and leases are
-in it, and only digests of session secrets.`,
+		Long: `Downloads a backup from the leader, verifies it, and writes it to FILE, which
+only its owner can read. The backup includes every change that was acknowledged
+before the command started.
+
+Warning: a backup contains the cluster's private key and the private keys that
+sign borrow tokens. Protect it as you would protect those keys. It also contains
+the licenses, sessions and leases. Session secrets and access tokens are stored
+only as digests.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			info, err := saveSnapshot(cmd.Context(), a, args[0], force)
@@ -80,7 +85,7 @@ in it, and only digests of session secrets.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "replace FILE if it is there")
+	cmd.Flags().BoolVar(&force, "force", false, "overwrite FILE if it exists")
 	return cmd
 }
 
@@ -130,7 +135,7 @@ func saveSnapshot(ctx context.Context, a *cli.App, name string, force bool) (inf
 func snapshotInspectCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Check a backup and show what is in it, without a cluster",
+		Short: "Verify a backup and show its contents, without contacting a cluster",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			info, err := readSnapshotFile(args[0], true)
@@ -156,15 +161,21 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 	var yes, forceID bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Make a backup the state of the cluster",
-		Long: `Checks the backup, sends it to the leader, and makes it the state of every node at once.
-Sessions of the backup go on, each with a whole term from then on. Sessions opened and
-seats taken since the backup are forgotten; because their holders may still be using
-them, each feature is fenced: it grants no seats until its longest possible lease has
-expired. Fencing tokens and cluster time never go back.
+		Short: "Replace the state of the cluster with a backup",
+		Long: `Verifies the backup, sends it to the leader, and replaces the state of all nodes
+with it. Sessions in the backup remain valid and get a full TTL. Fencing tokens
+and cluster time never go backward.
 
-In a new cluster, in place of one that was lost, add --force-cluster-id: it then takes the
-lost cluster's id, to which licences may be bound. Never do so while the other still runs.`,
+Sessions and leases that were created after the backup are lost. Their holders
+may still be using the seats, so each feature is fenced: it grants no seats
+until its longest possible lease has expired.
+
+Warning: never use --force-cluster-id while the original cluster is still
+running. That flag is for restoring into a new cluster that replaces a lost one.
+The new cluster then takes over the lost cluster's ID, to which licenses may be
+bound.
+
+See docs/disaster-recovery.md.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			info, err := readSnapshotFile(args[0], false)
@@ -178,7 +189,7 @@ lost cluster's id, to which licences may be bound. Never do so while the other s
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for a confirmation")
-	cmd.Flags().BoolVar(&forceID, "force-cluster-id", false, "restore a backup of another cluster, and take its cluster id")
+	cmd.Flags().BoolVar(&forceID, "force-cluster-id", false, "restore a backup from another cluster and take over that cluster's ID")
 	return cmd
 }
 

@@ -33,8 +33,11 @@ func StatusCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster, its leader, its pools and the seats in use",
-		Long: `Exits 0 when the cluster has a leader, 2 when it has none (what is shown then is one
-node's own state and may be old), 69 when no node answers, 1 on any other error.`,
+		Long: `Shows the cluster's nodes, its leader, its pools and the seats in use. If there
+is no leader, it shows one node's own state, which may be out of date.
+
+Exits with 0 if the cluster has a leader, 2 if it has none, 69 if no node
+responds, and 1 on any other error.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !watch {
@@ -48,8 +51,8 @@ node's own state and may be old), 69 when no node answers, 1 on any other error.
 			return WatchStatus(ctx, a, every)
 		},
 	}
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "show it again and again until interrupted")
-	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "how often --watch looks")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh the output until interrupted")
+	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "refresh interval for --watch")
 	return cmd
 }
 
@@ -186,7 +189,7 @@ func drawStatus(t *cli.Table, s *pb.StatusResponse) {
 func MembersCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members",
-		Short: "List the nodes, their addresses and what gossip thinks of them",
+		Short: "List the nodes with their addresses and gossip status",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			answer, err := a.Peers(cmd.Context())
@@ -206,13 +209,13 @@ func MembersCommand(a *cli.App) *cobra.Command {
 func OperatorCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "operator",
-		Short: "Change the cluster itself",
+		Short: "Manage cluster membership, upgrades and recovery",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	raft := &cobra.Command{
 		Use:   "raft",
-		Short: "The raft group",
+		Short: "Manage the Raft members and leadership",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -224,7 +227,7 @@ func OperatorCommand(a *cli.App) *cobra.Command {
 func listPeersCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list-peers",
-		Short: "List the members of the raft group",
+		Short: "List the members of the Raft cluster",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			answer, err := a.Peers(cmd.Context())
@@ -260,10 +263,11 @@ func removePeerCommand(a *cli.App) *cobra.Command {
 	var id string
 	cmd := &cobra.Command{
 		Use:   "remove-peer ID",
-		Short: "Take a node that will not come back out of the raft group (Consul's flag: --id)",
-		Long: `Takes a member that is gone for good out of the raft group, named by its id or by a name
-that only it has. A dead voter is never removed by itself. A member that is alive is
-refused: stop it first.`,
+		Short: "Remove a permanently failed node from the Raft cluster",
+		Long: `Removes a permanently failed member from the Raft cluster. Identify it by its
+ID, or by its name if that is unique. Dead voters are never removed
+automatically. The command refuses to remove a running member, so stop the
+member first.`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completePeers(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -285,7 +289,7 @@ refused: stop it first.`,
 			return a.Print(answer, func(t *cli.Table) { t.Text("%s is no member any more", answer.Id) })
 		},
 	}
-	cmd.Flags().StringVar(&id, "id", "", "the member's id")
+	cmd.Flags().StringVar(&id, "id", "", "ID of the member (an alternative to the argument, as in Consul)")
 	_ = cmd.RegisterFlagCompletionFunc("id", completePeers(a, 1))
 	return cmd
 }
@@ -294,7 +298,7 @@ func transferLeaderCommand(a *cli.App) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:               "transfer-leader [ID]",
-		Short:             "Hand leadership to another node, named by id or name (Consul's flag: --id)",
+		Short:             "Transfer leadership to another node, identified by ID or name",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: completePeers(a, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -316,7 +320,7 @@ func transferLeaderCommand(a *cli.App) *cobra.Command {
 			return a.Print(answer, func(t *cli.Table) { t.Text("leader is now %s", answer.Leader) })
 		},
 	}
-	cmd.Flags().StringVar(&to, "id", "", "id of the node that shall lead (default: the most current follower)")
+	cmd.Flags().StringVar(&to, "id", "", "ID of the new leader, as in Consul (default: the most up-to-date follower)")
 	_ = cmd.RegisterFlagCompletionFunc("id", completePeers(a, 1))
 	return cmd
 }

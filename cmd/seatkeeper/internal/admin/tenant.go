@@ -15,11 +15,14 @@ import (
 func TenantCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tenant",
-		Short: "Show the tenants: what each has, uses now and may use",
-		Long: `A tenant is a name in licences, tokens and requests; nobody has to make one. It is known when
-it has a licence, seats in use or a token of its own (seatkeeper license apply, token create
---only-tenant). All names that are not known share the few places of one in the admission of
-requests, and count for nothing beside those that are.`,
+		Short: "Show tenants with their licenses, usage and limits",
+		Long: `A tenant is a name that appears in licenses, access tokens and requests. You do
+not need to create one. A tenant is known to the cluster once it has a license
+("seatkeeper license apply"), seats in use, or its own access token ("seatkeeper
+token create --only-tenant").
+
+All unknown tenants share one small limit on concurrent requests, and their
+requests do not lower the limits of known tenants.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -30,10 +33,13 @@ requests, and count for nothing beside those that are.`,
 func tenantListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List the tenants with their seats, sessions, tokens and requests",
-		Long: `Lists the tenants that have a licence, seats in use, a policy or a token. IN FLIGHT are the
-requests of a tenant that the leader works on now, WAITING those that wait for room there,
-TURNED AWAY those refused for want of room since it started.`,
+		Short: "List the tenants with their seats, sessions, access tokens and requests",
+		Long: `Lists the tenants that have a license, seats in use, a policy or an access
+token. The last three columns count each tenant's requests on the leader:
+
+    IN FLIGHT    requests that are being processed now
+    WAITING      requests that are waiting because of a concurrency limit
+    TURNED AWAY  requests rejected as overloaded since the leader started`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
@@ -145,7 +151,7 @@ func (v tenantView) MarshalJSON() ([]byte, error) {
 func tenantShowCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "show TENANT",
-		Short: "Show one tenant: its use, its limits, its pools and its licences",
+		Short: "Show a tenant's usage, limits, pools and licenses",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Dial(0)

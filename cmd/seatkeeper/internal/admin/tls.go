@@ -20,13 +20,13 @@ const oneDay = 24 * time.Hour
 func TLSCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tls",
-		Short: "Make certificates for nodes and clients",
+		Short: "Create TLS certificates for nodes and clients",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	ca := &cobra.Command{Use: "ca", Short: "The certificate authority of a cluster", Args: cobra.NoArgs,
+	ca := &cobra.Command{Use: "ca", Short: "Manage the cluster's certificate authority (CA)", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cert := &cobra.Command{Use: "cert", Short: "Certificates signed by it", Args: cobra.NoArgs,
+	cert := &cobra.Command{Use: "cert", Short: "Create and renew certificates signed by the cluster's CA", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	ca.AddCommand(caCreateCommand(a))
 	cert.AddCommand(certCreateCommand(a), certRenewCommand(a))
@@ -48,7 +48,7 @@ func caCreateCommand(a *cli.App) *cobra.Command {
 	var days int
 	cmd := &cobra.Command{
 		Use:   "create",
-		Short: "Make a CA: ca.pem for every node and client, ca-key.pem to be kept away from them",
+		Short: "Create a CA: ca.pem for all nodes and clients, and the private key ca-key.pem to store elsewhere",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if days < 1 || days > certs.MaxCADays {
@@ -66,9 +66,9 @@ func caCreateCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", ".", "folder for the files")
-	f.StringVar(&name, "name", "Seatkeeper CA", "what the CA is called")
-	f.IntVar(&days, "days", 3650, "how long it is valid")
+	f.StringVar(&dir, "dir", ".", "directory to write the files to")
+	f.StringVar(&name, "name", "Seatkeeper CA", "common name of the CA")
+	f.IntVar(&days, "days", 3650, "validity period in days")
 	return cmd
 }
 
@@ -79,11 +79,12 @@ func certCreateCommand(a *cli.App) *cobra.Command {
 	var days int
 	cmd := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Make NAME.pem and NAME-key.pem, for a node or (--client) a user",
-		Long: `Makes a certificate with the CA in --dir (ca.pem, ca-key.pem).
+		Short: "Create NAME.pem and NAME-key.pem for a node, or for a user with --client",
+		Long: `Creates a certificate that is signed by the CA in --dir (ca.pem and ca-key.pem).
 
-A node's is valid for NAME, localhost and each --host: give every name and address that
-clients reach the node by. A client's has NAME as its user and can serve nothing.`,
+A node certificate is valid for NAME, localhost and each --host. List every name
+and address that clients use to reach the node. A client certificate identifies
+the user NAME and cannot be used by a server.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			kind := certs.Kind{Name: args[0], Client: client, Hosts: hosts, Peer: peer}
@@ -98,11 +99,11 @@ clients reach the node by. A client's has NAME as its user and can serve nothing
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", ".", "folder of the CA, and for the files")
-	f.StringSliceVar(&hosts, "host", nil, "DNS name or address of the node (repeat or separate by commas)")
-	f.BoolVar(&client, "client", false, "for a user or program instead of a node")
-	f.StringVar(&peer, "peer-name", config.DefaultPeerName, "tls.peer_name of the nodes")
-	f.IntVar(&days, "days", 365, "how long it is valid (at most as long as the CA)")
+	f.StringVar(&dir, "dir", ".", "directory that contains the CA and receives the new files")
+	f.StringSliceVar(&hosts, "host", nil, "DNS name or IP address of the node (repeatable or comma separated)")
+	f.BoolVar(&client, "client", false, "create a client certificate for a user or program instead of a node certificate")
+	f.StringVar(&peer, "peer-name", config.DefaultPeerName, "DNS name that all node certificates share; must match tls.peer_name")
+	f.IntVar(&days, "days", 365, "validity period in days, limited by the expiry of the CA")
 	return cmd
 }
 

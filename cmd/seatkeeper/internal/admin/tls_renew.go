@@ -25,9 +25,10 @@ func certRenewCommand(a *cli.App) *cobra.Command {
 	var days int
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
-		Short: "Make NAME.pem and NAME-key.pem anew, for the same hosts",
-		Long: `Makes a new pair in place of the one in --dir, with the CA there: for the same node and
-hosts, or the same user. The files until now are kept as NAME.pem.old and NAME-key.pem.old.`,
+		Short: "Replace NAME.pem and NAME-key.pem with a new pair for the same hosts",
+		Long: `Replaces a certificate and its key in --dir with a new pair for the same node
+and hosts, or for the same user. The new certificate is signed by the CA in that
+directory. The previous files are kept as NAME.pem.old and NAME-key.pem.old.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := args[0]
@@ -52,8 +53,8 @@ hosts, or the same user. The files until now are kept as NAME.pem.old and NAME-k
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", ".", "folder of the CA and of the files")
-	f.IntVar(&days, "days", 365, "how long it is valid (at most as long as the CA)")
+	f.StringVar(&dir, "dir", ".", "directory that contains the CA and the files to renew")
+	f.IntVar(&days, "days", 365, "validity period in days, limited by the expiry of the CA")
 	return cmd
 }
 

@@ -43,7 +43,7 @@ func MintToken() (text, id string, digest []byte) {
 func ACLCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acl",
-		Short: "Close a cluster: from the first token on every call needs one",
+		Short: "Enable authentication and create the first admin token",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -51,12 +51,14 @@ func ACLCommand(a *cli.App) *cobra.Command {
 	var reset bool
 	bootstrap := &cobra.Command{
 		Use:   "bootstrap",
-		Short: "Make the first token, an admin's; it is shown this once",
-		Long: `Makes the first token, an admin's, and shows it, this once.
+		Short: "Create the first admin token, which enables authentication",
+		Long: `Creates the first access token, with the admin role, and prints it. The token is
+shown only once. From then on, every API call must be authenticated.
 
-If the tokens of all admins are lost, --reset makes another one for whoever has the machine
-of the node that leads: run it there, as root or as the server's user, with the data
-directory of that node. It writes a file there that the server compares and uses up.`,
+If all admin tokens are lost, use --reset to create a new one. Run the command
+on the leader's machine, as root or as the server's user, and pass the leader's
+data directory. The command proves that you have access to the machine by
+writing a single-use file there, which the server checks and deletes.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if reset {
@@ -82,9 +84,9 @@ directory of that node. It writes a file there that the server compares and uses
 		},
 	}
 	f := bootstrap.Flags()
-	f.StringVar(&description, "description", "first admin token", "what it is for")
-	f.BoolVar(&reset, "reset", false, "make an admin's token in the place of lost ones")
-	f.StringVar(&dataDir, "data-dir", "", "with --reset: the data directory of the node that leads")
+	f.StringVar(&description, "description", "first admin token", "description of the access token")
+	f.BoolVar(&reset, "reset", false, "create a new admin token because the existing ones are lost")
+	f.StringVar(&dataDir, "data-dir", "", "data directory of the leader, for --reset")
 	cmd.AddCommand(bootstrap)
 	return cmd
 }
@@ -92,7 +94,7 @@ directory of that node. It writes a file there that the server compares and uses
 func TokenCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: "Make, list and revoke access tokens",
+		Short: "Create, list and revoke access tokens",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -105,16 +107,18 @@ func tokenCreateCommand(a *cli.App) *cobra.Command {
 	var life time.Duration
 	cmd := &cobra.Command{
 		Use:   "create --role ROLE",
-		Short: "Make a token; it is shown this once",
-		Long: `Makes a token and shows it, this once. Roles:
+		Short: "Create an access token, which is shown only once",
+		Long: `Creates an access token and prints it. The token is shown only once. Its role
+determines what it can do:
 
-  client    takes seats and returns them
-  viewer    looks
-  operator  also kills, sets policies, takes seats, moves leadership
-  vendor    brings and takes away licences, reads their use
-  admin     everything
+    client    check out and release seats
+    viewer    read the state of the cluster, without changing it
+    operator  like viewer, and also revoke leases, apply policies,
+              check out seats and transfer leadership
+    vendor    install and remove licenses, and read their usage
+    admin     do everything
 
---only-tenant and --user bind it: whoever has it acts for that tenant or user only.`,
+Use --only-tenant or --user to scope the token to one tenant or one user.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := access.ParseRole(r.Role); err != nil {
@@ -139,11 +143,11 @@ func tokenCreateCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.Role, "role", "", "viewer, operator, admin, vendor or client")
-	f.StringVar(&r.Tenant, "only-tenant", "", "the one tenant it acts for (default: all)")
-	f.StringVar(&r.User, "user", "", "the one user it acts for (default: all)")
-	f.StringVar(&r.Description, "description", "", "what it is for")
-	f.DurationVar(&life, "expires-in", 0, "when it stops being accepted, e.g. 720h (default: never)")
+	f.StringVar(&r.Role, "role", "", "role of the access token: viewer, operator, admin, vendor or client")
+	f.StringVar(&r.Tenant, "only-tenant", "", "scope the access token to this tenant (default: all tenants)")
+	f.StringVar(&r.User, "user", "", "scope the access token to this user (default: all users)")
+	f.StringVar(&r.Description, "description", "", "description of the access token")
+	f.DurationVar(&life, "expires-in", 0, "how long the access token is valid, such as 720h (default: it never expires)")
 	_ = cmd.MarkFlagRequired("role")
 	_ = cmd.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(
 		[]string{"viewer", "operator", "admin", "vendor", "client"}, cobra.ShellCompDirectiveNoFileComp))
@@ -163,7 +167,7 @@ func printToken(a *cli.App, x *pb.AccessToken, text string) error {
 func tokenListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "Show all tokens (their secrets are not kept)",
+		Short: "List all access tokens, without their secrets",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
@@ -192,7 +196,7 @@ func tokenListCommand(a *cli.App) *cobra.Command {
 func tokenRevokeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke ID",
-		Short: "Take a token away, at once; ID is what token list shows",
+		Short: "Revoke an access token immediately, using the ID from \"token list\"",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, _, ok := access.Parse(args[0]); ok {
@@ -215,7 +219,7 @@ func tokenRevokeCommand(a *cli.App) *cobra.Command {
 func whoAmICommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
-		Short: "Show what the cluster knows you as, and what you may do",
+		Short: "Show your identity and role on the cluster",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)

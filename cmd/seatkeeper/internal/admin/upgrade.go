@@ -77,10 +77,11 @@ func order(n upgradeNode) int {
 func upgradeStateCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "upgrade",
-		Short: "Show how far a rolling upgrade is, and which node is next",
-		Long: `Shows the build of each node and the version of the log that it understands, and the
-version that the cluster is at. A new kind of command is refused until every member
-understands it; the cluster's version then rises by itself, and there is no way back.`,
+		Short: "Show the progress of a rolling upgrade and which node to upgrade next",
+		Long: `Shows the cluster's log version, and each node's release and the highest log
+version that it supports. Operations that need a newer log version are rejected
+until every member supports it. The cluster's log version then increases
+automatically, and you can no longer downgrade to a release that lacks it.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)

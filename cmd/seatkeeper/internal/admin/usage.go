@@ -32,8 +32,8 @@ func (f *historyFlags) add(cmd *cobra.Command) {
 	l.StringVar(&f.user, "user", "", "only this user")
 	l.StringVar(&f.host, "host", "", "only this host")
 	l.StringVar(&f.project, "project", "", "only this project")
-	l.StringVar(&f.since, "since", "", "since when: RFC 3339, a day (2026-02-10), or how long ago (24h, 30d)")
-	l.StringVar(&f.until, "until", "", "until when: as --since")
+	l.StringVar(&f.since, "since", "", "start of the period: an RFC 3339 time, a date (2026-02-10) or an age (24h, 30d)")
+	l.StringVar(&f.until, "until", "", "end of the period, in the same formats as --since")
 	l.StringVar(&f.since, "from", "", "the same as --since")
 	l.StringVar(&f.until, "to", "", "the same as --until")
 }
@@ -109,12 +109,20 @@ func UsageCommand(a *cli.App) *cobra.Command {
 	var step time.Duration
 	cmd := &cobra.Command{
 		Use:   "usage",
-		Short: "Who used what: records, sums, peaks, concurrency over time",
-		Long: `Without further flags: ended leases, from when to when, and why each ended. --by adds up
-seat time, peaks and denials by user, host, feature or project, with what goes on now; or by
-the groups of the policy as it is now, where who is in several counts in each.
---concurrency tells for each step how many seats were in use. Each node answers from its
-own files, which agree unless one was behind and says so.`,
+		Short: "Report seat usage: individual leases, totals, peaks and concurrency",
+		Long: `By default, lists past leases with their start time, end time and the reason why
+each one ended.
+
+--by totals seat time, peaks and denials by user, host, feature, version or
+project, including leases that are still active. It can also total them by the
+groups of the current policy. A user or host in several groups counts toward
+each of them.
+
+--concurrency shows how many seats were in use in each time interval.
+
+Each node serves reports from its own history files. The files of all nodes
+agree unless a node fell behind, in which case the output says that records are
+missing.`,
 		Example: `  seatkeeper usage --since 24h
   seatkeeper usage --since 30d --by user -o csv
   seatkeeper usage --since 8h --concurrency 15m --feature cad`,
@@ -144,10 +152,10 @@ own files, which agree unless one was behind and says so.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&by, "by", "", "add up by user, host, feature, version, project, group or host_group")
-	cmd.Flags().BoolVar(&peaks, "peaks", false, "the most seats in use at one time (by feature unless --by says otherwise)")
-	cmd.Flags().DurationVar(&step, "concurrency", 15*time.Minute, "seats in use over time, in steps of this length")
-	cmd.Flags().BoolVar(&heatmap, "heatmap", false, "seats in use and true denials by hour of the week")
+	cmd.Flags().StringVar(&by, "by", "", "show totals by user, host, feature, version, project, group or host_group")
+	cmd.Flags().BoolVar(&peaks, "peaks", false, "show the peak number of seats in use (by feature, unless --by is set)")
+	cmd.Flags().DurationVar(&step, "concurrency", 15*time.Minute, "show the seats in use over time, in intervals of this length")
+	cmd.Flags().BoolVar(&heatmap, "heatmap", false, "show the seats in use and true denials for each hour of the week")
 	cmd.Flags().StringVar(&zone, "zone", "UTC", "time zone of --heatmap, such as Europe/Berlin")
 	for _, other := range []string{"by", "peaks", "concurrency"} {
 		cmd.MarkFlagsMutuallyExclusive("heatmap", other)
@@ -238,10 +246,13 @@ func DenialsCommand(a *cli.App) *cobra.Command {
 	var reason, search string
 	cmd := &cobra.Command{
 		Use:   "denials",
-		Short: "Who was refused what, and why",
-		Long: `Refused requests, oldest first. SERVED is when the same session, or the same user and host,
-got the seat after all within an hour: that was no true denial, and --true leaves it out.
-FINAL means that asking again could not help as things stood.`,
+		Short: "List denied checkouts and their reasons",
+		Long: `Lists denied checkouts, oldest first.
+
+SERVED shows when the same session, or the same user and host, later got the
+seat, if that happened within an hour. Such a denial does not count as a true
+denial, and --true omits it. FINAL means that retrying could not have succeeded
+at that time.`,
 		Example: `  seatkeeper denials --since 24h --feature cad
   seatkeeper denials --since 30d --true -o csv`,
 		Args: cobra.NoArgs,
@@ -264,10 +275,10 @@ FINAL means that asking again could not help as things stood.`,
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&onlyTrue, "true", false, "leave out denials whose asker got the seat soon after")
+	cmd.Flags().BoolVar(&onlyTrue, "true", false, "only true denials: omit those where the client got the seat within an hour")
 	cmd.Flags().StringVar(&reason, "reason", "", "only this reason, such as no_seats")
-	cmd.Flags().StringVar(&search, "search", "", "only with all these words in user, host, display, project or feature")
-	cmd.Flags().BoolVar(&totals, "totals", false, "count them by feature, reason and user")
+	cmd.Flags().StringVar(&search, "search", "", "only denials whose user, host, display, project or feature contain all these words")
+	cmd.Flags().BoolVar(&totals, "totals", false, "count the denials by feature, reason and user")
 	return cmd
 }
 

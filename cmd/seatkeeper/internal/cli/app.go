@@ -91,11 +91,11 @@ func (a *App) AddGlobalFlags(root *cobra.Command) {
 	f.StringVar(&a.ConfigFile, "config", "", "config file (env SEATKEEPER_CONFIG)")
 	for _, g := range []struct{ name, short, key, help string }{
 		{"addr", "", "client.addr", "API addresses: host:port, http(s)://host:port or port@host, comma separated (env SEATKEEPER_ADDR)"},
-		{"tenant", "", "client.tenant", "tenant (env SEATKEEPER_TENANT)"},
-		{"cacert", "", "client.cacert", "CA certificate file that servers must be signed by (env SEATKEEPER_CACERT)"},
+		{"tenant", "", "client.tenant", "tenant to act on (env SEATKEEPER_TENANT)"},
+		{"cacert", "", "client.cacert", "CA certificate file for verifying the servers (env SEATKEEPER_CACERT)"},
 		{"client-cert", "", "client.client_cert", "client certificate file (env SEATKEEPER_CLIENT_CERT)"},
 		{"client-key", "", "client.client_key", "key file of the client certificate (env SEATKEEPER_CLIENT_KEY)"},
-		{"output", "o", "client.format", "output: table, json or yaml (env SEATKEEPER_FORMAT)"},
+		{"output", "o", "client.format", "output format: table, json or yaml (env SEATKEEPER_FORMAT)"},
 	} {
 		f.VarP(&SettingFlag{Into: a.Flags, Key: g.key}, g.name, g.short, g.help)
 	}

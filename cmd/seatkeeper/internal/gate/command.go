@@ -41,25 +41,27 @@ func Command(a *cli.App) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "kubernetes",
-		Short: "Lift the scheduling gates of pods when their seats are booked",
-		Long: `Watches pods that have the scheduling gate seatkeeper.dev/seats and an annotation of the same
-name, such as "cad=2,solver". It queues them, lifts the gate when the seats are booked, and
-returns the seats when the pod ends. Bookings stay when the gate stops.
+		Short: "Keep Kubernetes pods from being scheduled until their seats are booked",
+		Long: `Watches for pods that have the scheduling gate seatkeeper.dev/seats and an
+annotation of the same name, such as "cad=2,solver". It puts each pod in the
+wait queue, removes the scheduling gate once the seats are booked, and releases
+the seats when the pod finishes. Bookings remain valid if this command stops.
 
-It needs an operator's token, and the right to list, watch and patch pods. In a pod it uses
-the service account. See docs/schedulers.md.`,
+The command needs a Seatkeeper access token with the operator role, and
+Kubernetes permissions to list, watch and patch pods. Inside a pod, it uses the
+pod's service account. See docs/schedulers.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), a) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; no other one of the tenant may have it")
-	f.StringSliceVar(&o.namespaces, "namespace", nil, "namespaces to serve, comma separated (default all)")
-	f.StringVar(&o.server, "server", "", "URL of the API server, outside a pod")
-	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the token for the API server")
-	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file of the API server")
+	f.StringVar(&o.name, "name", "", "name of this Kubernetes cluster; must be unique within the tenant")
+	f.StringSliceVar(&o.namespaces, "namespace", nil, "namespaces to watch, comma separated (default all)")
+	f.StringVar(&o.server, "server", "", "URL of the Kubernetes API server (required outside a pod)")
+	f.StringVar(&o.tokenFile, "server-token-file", "", "file with the bearer token for the Kubernetes API server")
+	f.StringVar(&o.caFile, "server-cacert", "", "CA certificate file for verifying the Kubernetes API server")
 	parent := &cobra.Command{
 		Use:   "gate",
-		Short: "Hold jobs back until their seats are there",
+		Short: "Delay jobs until their seats are booked",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}

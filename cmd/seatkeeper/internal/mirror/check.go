@@ -22,9 +22,12 @@ func checkCommand(a *cli.App) *cobra.Command {
 	var format string
 	cmd := &cobra.Command{
 		Use:   "check [FILE]",
-		Short: "Say what each line of a report becomes (- for stdin); needs no cluster",
-		Long: `Says what each line of a saved report becomes. Without FILE it runs the command of the
-config file once. Exits with 1 if a line is not understood, or the report is of no use.`,
+		Short: "Show how the mirror interprets a license server report (- for stdin)",
+		Long: `Shows how the mirror interprets each line of a saved report, such as the output
+of "lmstat -a". Without FILE, it runs mirror.command from the config file once
+and checks the output. It does not need a cluster.
+
+Exits with 1 if a line is not understood or the report is unusable.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			data, form, err := reportToCheck(cmd.Context(), a, args)
@@ -47,7 +50,7 @@ config file once. Exits with 1 if a line is not understood, or the report is of 
 			return parseErr
 		},
 	}
-	cmd.Flags().StringVar(&format, "format", "", "lmstat, rlmstat or list; else what FILE looks like")
+	cmd.Flags().StringVar(&format, "format", "", "report format: lmstat, rlmstat or list (default: detected from FILE)")
 	return cmd
 }
 

@@ -21,23 +21,26 @@ import (
 func Command(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror",
-		Short: "Show the seats of a FlexNet, RLM or other server here, so that jobs can wait for them",
-		Long: `Reads what a foreign licence server lists, and keeps a lease for each holder that did not
-come through this cluster. Queue, bookings, usage and dashboard then work for its licences.
+		Short: "Mirror the seats of a FlexNet, RLM or other license server into the cluster",
+		Long: `Polls a third-party license server and keeps a lease in this cluster for each
+checkout that was made directly on that server. The wait queue, bookings, usage
+reports and dashboard then also work for that server's licenses.
 
-  mirror:
-    name: old
-    command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
-    key: /etc/seatkeeper/site.signer.key
+Pass a config file like this one with --config:
 
-Give this file with --config. A second process with the same file stands by. Leases and
-reservations stay when it stops. See docs/mirror.md.`,
+    mirror:
+      name: old
+      command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
+      key: /etc/seatkeeper/site.signer.key
+
+A second process with the same config file runs as a standby. The mirror's
+leases and reservations remain when it stops. See docs/mirror.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd.Context(), a) },
 	}
 	cmd.AddCommand(checkCommand(a), &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Take away the licence, leases, reservations and alarms of a mirror that was stopped",
+		Short: "Remove the license, leases, reservations and alarms of a stopped mirror",
 		Args:  cobra.ExactArgs(1),
 		RunE:  func(cmd *cobra.Command, args []string) error { return remove(cmd.Context(), a, args[0]) },
 	})

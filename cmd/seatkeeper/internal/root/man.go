@@ -16,7 +16,7 @@ import (
 func manCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "man DIR",
-		Short:       "Write the manual pages of all commands into DIR",
+		Short:       "Write the man pages of all commands to DIR",
 		Hidden:      true,
 		Args:        cobra.ExactArgs(1),
 		Annotations: cli.NoSettings(),

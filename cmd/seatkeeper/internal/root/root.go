@@ -32,17 +32,29 @@ func Main(version string) int {
 func Command(a *cli.App) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "seatkeeper",
-		Short: "Keeps floating licence seats on a cluster of three to five nodes",
-		Long: `Seatkeeper keeps floating licence seats on a cluster of three to five nodes.
+		Short: "A highly available floating license server",
+		Long: `Seatkeeper is a highly available floating license server. It replicates its
+state with Raft, usually across three or five nodes.
 
-    Try it:        seatkeeper dev
-    Take a seat:   seatkeeper run cad -- CMD…
-    Look:          seatkeeper status
+    Try it:           seatkeeper dev
+    Use a seat:       seatkeeper run cad -- CMD…
+    Show the status:  seatkeeper status
 
-Settings come from flags, then SEATKEEPER_* variables, then the config file, then
-defaults ("seatkeeper config show" says which). Exit codes: 0 ok, 1 error, 2 usage
-(status: no leader), 69 cluster unreachable, 75 no free seat, 77 not allowed,
-78 bad config; run: 127 command not found, 128+n signal, else the command's own.`,
+Flags override SEATKEEPER_* environment variables, which override the config
+file. Run "seatkeeper config show" to see where each setting comes from.
+
+Exit codes:
+
+    0    success
+    1    error
+    2    usage error ("status" also exits with 2 if there is no leader)
+    69   the cluster is unreachable
+    75   no seat is free
+    77   not allowed
+    78   invalid configuration
+
+"seatkeeper run" exits with the exit code of its command, with 127 if the
+command was not found, or with 128+n if signal n terminated it.`,
 		Version:       cli.VersionLine(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -60,8 +72,8 @@ defaults ("seatkeeper config show" says which). Exit codes: 0 ok, 1 error, 2 usa
 	a.AddGlobalFlags(root)
 	root.AddGroup(
 		&cobra.Group{ID: "cluster", Title: "Run a cluster:"},
-		&cobra.Group{ID: "seats", Title: "Take and return seats:"},
-		&cobra.Group{ID: "look", Title: "Look and operate:"},
+		&cobra.Group{ID: "seats", Title: "Check out and release seats:"},
+		&cobra.Group{ID: "look", Title: "Monitor and administer:"},
 	)
 	grouped := func(id string, cmds ...*cobra.Command) {
 		for _, c := range cmds {

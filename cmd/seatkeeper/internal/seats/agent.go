@@ -39,34 +39,40 @@ const agentStopTimeout = 8 * time.Second
 func AgentCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "agent",
-		Short: "Keep seats for local processes behind a socket, by plain HTTP and JSON",
-		Long: `Listens on a local socket and keeps sessions and heartbeats for processes that cannot: a
-program in any language, or a script, is a client with three calls.
+		Short: "Run a local agent that holds seats for programs, using HTTP and JSON",
+		Long: `Runs an agent that listens on a local socket and manages sessions and heartbeats
+for programs on this machine. A script or a program in any language needs only
+three HTTP calls to use it:
 
-  curl --unix-socket SOCKET -d '{"feature":"cad","pid":'$$'}' http://agent/v1/checkout
-  curl --unix-socket SOCKET 'http://agent/v1/session?pid='$$          # "valid": true
-  curl --unix-socket SOCKET -d '{"pid":'$$'}' http://agent/v1/checkin
+    curl --unix-socket SOCKET -d '{"feature":"cad","pid":'$$'}' http://agent/v1/checkout
+    curl --unix-socket SOCKET 'http://agent/v1/session?pid='$$          # "valid": true
+    curl --unix-socket SOCKET -d '{"pid":'$$'}' http://agent/v1/checkin
 
-A seat goes with its process (pid), with an open connection (POST /v1/hold), or with a
-time to live (ttl_ms) that POST /v1/renew extends. The user is the caller's own, by the
-system's word. Seats outlive a restart of the agent. Sessions are kept in --state-dir
-(mode 0700); several agents each need their own --socket and --state-dir.
+The caller chooses when the agent releases a seat: when a process exits (pid),
+when a connection closes (POST /v1/hold), or when a TTL expires (ttl_ms,
+extended by POST /v1/renew). The agent gets the caller's user name from the
+operating system.
 
-SIGTERM stops it: the seats stay for the next run (--on-exit keep) or are returned.
-SIGHUP reads the config file again: log.level, agent.on_exit, agent.trusted_users and the
-limits change at once, all else at the next start. See docs/agent.md.`,
+Seats survive a restart of the agent, because it stores its sessions in
+--state-dir (mode 0700). If you run several agents, give each its own --socket
+and --state-dir.
+
+SIGTERM stops the agent. It keeps the seats for its next run (--on-exit keep) or
+releases them (--on-exit return). SIGHUP reloads the config file. Changes to
+log.level, agent.on_exit, agent.trusted_users and the limits take effect
+immediately, and other changes need a restart. See docs/agent.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runAgent(cmd.Context(), a) },
 	}
 	for _, f := range []struct{ name, help string }{
-		{"socket", "unix socket; none for none"},
-		{"socket-mode", "mode of the socket: 0600, 0660 or 0666"},
-		{"socket-group", "group of the socket, with mode 0660"},
-		{"listen", "loopback TCP address, for systems without unix sockets; callers show the token"},
-		{"token-file", "where the token of --listen is (made if it is not there, mode 0600)"},
-		{"state-dir", "folder of the sessions"},
-		{"host", "host name of the principals (in a pod: the node's or the pod's)"},
-		{"on-exit", "keep the seats for the next run, or return them"},
+		{"socket", "path of the Unix socket, or \"none\" to disable it"},
+		{"socket-mode", "file mode of the socket: 0600, 0660 or 0666"},
+		{"socket-group", "group that owns the socket; requires --socket-mode 0660"},
+		{"listen", "loopback TCP address for systems without Unix sockets; callers must present the token in --token-file"},
+		{"token-file", "file with the token for --listen; created with mode 0600 if it does not exist"},
+		{"state-dir", "directory in which the agent stores its sessions"},
+		{"host", "host name to report in checkouts, such as the Kubernetes node or pod name"},
+		{"on-exit", "what to do with seats when the agent stops: keep them for the next run, or return them"},
 	} {
 		key := "agent." + strings.ReplaceAll(f.name, "-", "_")
 		cmd.PersistentFlags().Var(&cli.SettingFlag{Into: a.Flags, Key: key}, f.name,

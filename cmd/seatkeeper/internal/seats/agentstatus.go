@@ -51,9 +51,11 @@ type agentLease struct {
 func agentStatusCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show the agent on this machine: its sessions, and whether their seats are valid",
-		Long: `Asks the agent on the socket. Root and the agent's own user see all sessions, others
-their own. Exits 0 if an agent answers, 69 if none does.`,
+		Short: "Show the local agent's sessions and whether their seats are valid",
+		Long: `Shows the status of the agent on this machine. Root and the agent's own user see
+all sessions. Other users see only their own.
+
+Exits with 0 if the agent responds and with 69 if it does not.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			httpc, base, sign, err := agentClient(a)

@@ -21,10 +21,11 @@ const bookingQueueTTL = 20 * time.Second
 func BookingCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "booking",
-		Short: "Keep seats for a job that is about to start",
-		Long: `A job scheduler books seats when it decides to start a job; they are kept from everybody
-else until the job's checkout, which names the booking, turns them into leases. What is
-not used by the end of the booking is free again.`,
+		Short: "Book seats for a job that is about to start",
+		Long: `A job scheduler books seats when it decides to start a job. No other client can
+check out the booked seats. When the job checks out with the booking's ID, the
+seats become leases. Seats that are still unused when the booking expires become
+free again.`,
 	}
 	cmd.AddCommand(bookingCreateCommand(a), bookingExtendCommand(a), bookingListCommand(a), bookingCancelCommand(a))
 	return cmd
@@ -36,12 +37,15 @@ func bookingCreateCommand(a *cli.App) *cobra.Command {
 	var user, host, project string
 	cmd := &cobra.Command{
 		Use:   "create JOB FEATURE[:VERSION][=N]… --for 10m [--wait 2h]",
-		Short: "Book seats of all features or of none, from now on",
-		Long: `Exits 0 when the seats are kept, 75 when not enough are free now. The same booking again
-is answered again, so a scheduler may repeat it; it is not made longer.
+		Short: "Book seats for a job, for all listed features or none",
+		Long: `Books seats for the job JOB. Programs use the booked seats if
+SEATKEEPER_BOOKING=JOB is set in their environment. Exits with 0 if the seats
+are booked, and with 75 if not enough seats are free.
 
-With --wait it stands in the queue like a checkout, and --for counts from the answer, also
-of a repetition. Programs find the seats by SEATKEEPER_BOOKING=JOB.`,
+A scheduler can safely repeat the command. Without --wait, repeating it returns
+the existing booking and does not extend it. With --wait, the request joins the
+wait queue like a checkout, and --for counts from the moment the command
+succeeds, even if the booking already existed.`,
 		Example: `  seatkeeper booking create job-4711 solver=4 mesh --for 15m --wait 2h --user ann
   SEATKEEPER_BOOKING=job-4711 seatkeeper run solver=4 -- solve input.dat`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -79,11 +83,11 @@ of a repetition. Programs find the seats by SEATKEEPER_BOOKING=JOB.`,
 		},
 	}
 	cmd.Flags().IntVarP(&count, "count", "n", 1, countHelp)
-	cmd.Flags().DurationVar(&span, "for", 0, "how long from now (1s to 168h)")
+	cmd.Flags().DurationVar(&span, "for", 0, "how long the booking lasts, counted from now (1s to 168h)")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for free seats")
-	cmd.Flags().StringVar(&user, "user", "", "only this user may use it")
-	cmd.Flags().StringVar(&host, "host", "", "only this host may use it")
-	cmd.Flags().StringVar(&project, "project", "", "only this project may use it")
+	cmd.Flags().StringVar(&user, "user", "", "restrict the booking to this user")
+	cmd.Flags().StringVar(&host, "host", "", "restrict the booking to this host")
+	cmd.Flags().StringVar(&project, "project", "", "restrict the booking to this project")
 	return cmd
 }
 
@@ -98,7 +102,7 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 	var span time.Duration
 	cmd := &cobra.Command{
 		Use:   "extend JOB --for 10m",
-		Short: "Let a booking end so long from now",
+		Short: "Set a booking to expire after the given duration, counted from now",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkBookingSpan(span); err != nil {
@@ -108,7 +112,7 @@ func bookingExtendCommand(a *cli.App) *cobra.Command {
 			return holdBooking(cmd.Context(), a, &pb.BookingHoldRequest{Id: args[0], QueueMs: uint32(bookingQueueTTL.Milliseconds())}, span, 0)
 		},
 	}
-	cmd.Flags().DurationVar(&span, "for", 0, "how long from now (1s to 168h)")
+	cmd.Flags().DurationVar(&span, "for", 0, "how long the booking lasts, counted from now (1s to 168h)")
 	return cmd
 }
 
@@ -180,7 +184,7 @@ func drawBookings(t *cli.Table, list []*pb.Booking) {
 func bookingListCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "List the bookings and how much of them is used",
+		Short: "List bookings and how many of their seats are in use",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
@@ -208,7 +212,7 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 	var takeBack, ifExists bool
 	cmd := &cobra.Command{
 		Use:   "cancel JOB",
-		Short: "End a booking or its wait; what its job has leased stays leased",
+		Short: "Cancel a booking or remove it from the wait queue; its job keeps existing leases",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.Dial(0)
@@ -226,7 +230,7 @@ func bookingCancelCommand(a *cli.App) *cobra.Command {
 			return a.Print(answer, func(t *cli.Table) { drawBookings(t, []*pb.Booking{answer.Booking}) })
 		},
 	}
-	cmd.Flags().BoolVar(&takeBack, "take-back", false, "the job is over: also end the leases that killed programs left on the booked seats")
-	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "exit 0 if there is no such booking")
+	cmd.Flags().BoolVar(&takeBack, "take-back", false, "also revoke the leases on the booked seats; use this after the job has exited, to clean up after killed programs")
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "exit with 0 even if the booking does not exist")
 	return cmd
 }

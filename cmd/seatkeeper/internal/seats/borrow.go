@@ -29,10 +29,10 @@ type borrowFlags struct {
 }
 
 func (f *borrowFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.folder, "folder", "", "where borrowed seats are kept (env SEATKEEPER_BORROW_FOLDER; default: seatkeeper/borrowed in your configuration folder)")
-	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "whose the seats are")
-	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "the host they are bound to")
-	cmd.Flags().StringVar(&f.instanceID, "instance-id", "", "bind them to a stable workload identity instead of user and host")
+	cmd.Flags().StringVar(&f.folder, "folder", "", "directory for borrow tokens (env SEATKEEPER_BORROW_FOLDER; default: seatkeeper/borrowed in your user config directory)")
+	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user that the seats are bound to")
+	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host that the seats are bound to")
+	cmd.Flags().StringVar(&f.instanceID, "instance-id", "", "bind the seats to this stable workload identity instead of a user and host")
 }
 
 func (f *borrowFlags) holder() offline.Holder {
@@ -58,16 +58,20 @@ func BorrowCommand(a *cli.App) *cobra.Command {
 	var id SessionFlags
 	cmd := &cobra.Command{
 		Use:   "borrow FEATURE[:VERSION] --for 72h",
-		Short: "Take a seat to where there is no network; return gives it back early",
-		Long: `Takes a seat for a time in which the cluster need not be reached. It stays in use on the
-cluster until then, whatever becomes of this machine; a signed token that stands for it is
-kept in your configuration folder. "seatkeeper run" uses it when the cluster cannot be
-reached; programs that embed the SDK verify it by themselves. The token is bound to user
-and host, or to --instance-id.
+		Short: "Borrow a seat for offline use",
+		Long: `Borrows a seat so that you can use it without a connection to the cluster. The
+seat stays in use on the cluster until the borrow period expires or you run
+"seatkeeper return", even if this machine is lost.
 
-A seat that was taken by "seatkeeper checkout" is borrowed as it is, without being free for a
-moment, if its session is named: --state FILE, or --session ID with the secret as checkin
-takes it.`,
+A signed borrow token is stored in your user config directory. It is bound to
+your user and host, or to --instance-id. "seatkeeper run" uses a borrowed seat
+first, even when the cluster is reachable. Programs that use the SDK verify the
+borrow token themselves.
+
+To borrow a seat that you already hold from "seatkeeper checkout", identify its
+session with --state FILE, or with --session ID and the session secret. The
+lease is converted without being released, so no other client can take the seat
+in between.`,
 		Example: `  seatkeeper borrow cad:2026.0 --for 72h
   seatkeeper borrow list
   seatkeeper run cad -- /opt/cad/bin/cad        (online or not)
@@ -96,8 +100,8 @@ takes it.`,
 	}
 	f.add(cmd)
 	id.add(cmd)
-	cmd.Flags().DurationVar(&term, "for", 0, "for how long; licence and policy say how long it may be")
-	cmd.Flags().IntVarP(&count, "count", "n", 1, "seats")
+	cmd.Flags().DurationVar(&term, "for", 0, "how long to borrow the seat; the license and the policy set the maximum")
+	cmd.Flags().IntVarP(&count, "count", "n", 1, "number of seats")
 	cmd.AddCommand(borrowListCommand(a), borrowVerifyCommand(a), borrowRenewCommand(a), borrowKeysCommand(a), borrowRotateCommand(a), borrowRevokeCommand(a))
 	return cmd
 }
@@ -169,7 +173,7 @@ func borrowListCommand(a *cli.App) *cobra.Command {
 	var f borrowFlags
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the seats that are borrowed on this machine (seatkeeper leases --state borrowed: on the cluster)",
+		Short: "List the seats borrowed on this machine (for all machines, use \"leases --state borrowed\")",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			dir, err := BorrowFolder(a, f.folder)
@@ -207,7 +211,7 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 	var offlineOnly bool
 	cmd := &cobra.Command{
 		Use:   "verify FEATURE[:VERSION]",
-		Short: "Say whether a borrowed seat may be used now; --offline asks nobody",
+		Short: "Check whether a borrowed seat is valid now",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			seat, err := findBorrowed(a, f, args[0])
@@ -226,7 +230,7 @@ func borrowVerifyCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&offlineOnly, "offline", false, "ask nobody: signature, times and holder decide")
+	cmd.Flags().BoolVar(&offlineOnly, "offline", false, "do not contact the cluster; check only the borrow token's signature, dates and holder")
 	return cmd
 }
 
@@ -272,7 +276,7 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 	var term time.Duration
 	cmd := &cobra.Command{
 		Use:   "renew FEATURE[:VERSION]",
-		Short: "Borrow a seat for longer: --for from now, or as long as at first",
+		Short: "Extend the borrow period of a seat",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			seat, err := findBorrowed(a, f, args[0])
@@ -292,7 +296,7 @@ func borrowRenewCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().DurationVar(&term, "for", 0, "for how long from now")
+	cmd.Flags().DurationVar(&term, "for", 0, "new borrow period, counted from now (default: the original period)")
 	return cmd
 }
 
@@ -301,7 +305,7 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "return FEATURE…",
-		Short: "Give borrowed seats back before their end",
+		Short: "Return borrowed seats early",
 		Args: func(_ *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
 				return cli.Usagef("return what? name features, or --all")
@@ -311,7 +315,7 @@ func ReturnCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return returnSeats(cmd.Context(), a, f, args, all) },
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "all seats that are borrowed on this machine")
+	cmd.Flags().BoolVar(&all, "all", false, "return all seats that are borrowed on this machine")
 	return cmd
 }
 
@@ -386,7 +390,7 @@ func borrowKeysCommand(a *cli.App) *cobra.Command {
 	var set bool
 	cmd := &cobra.Command{
 		Use:   "keys",
-		Short: "List the keys that tokens are verified by (--jwks: as the JWK set)",
+		Short: "List the public keys that verify borrow tokens",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
@@ -409,7 +413,7 @@ func borrowKeysCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&set, "jwks", false, "print the JWK set of /.well-known/jwks.json")
+	cmd.Flags().BoolVar(&set, "jwks", false, "print the keys as a JWK set, as served at /.well-known/jwks.json")
 	return cmd
 }
 
@@ -430,7 +434,7 @@ func printJWKS(a *cli.App, answer *pb.BorrowKeysResponse) error {
 func borrowRotateCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rotate",
-		Short: "Sign tokens with a new key; the old one is known until its last token has expired",
+		Short: "Rotate the signing key for borrow tokens; existing tokens remain valid",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, err := a.Dial(0)
@@ -452,14 +456,17 @@ func borrowRevokeCommand(a *cli.App) *cobra.Command {
 	var id uint64
 	cmd := &cobra.Command{
 		Use:   "revoke HANDLE",
-		Short: "Forbid the use of a borrowed seat; it stays in use until its end, or --now as an overdraft",
-		Long: `Forbids the use of a borrowed seat. Its holder may be offline and not know, so the seat
-stays in use (state quarantined) until the time it was borrowed for is over. With --now it
-is free at once: until that time the borrower and the next holder may both use it, and the
-cluster shows the overdraft as an alarm.
+		Short: "Revoke a borrowed seat",
+		Long: `Revokes a borrowed seat. The borrower may be offline and unaware of this, so the
+seat stays in use (in the state "quarantined") until the borrow period expires.
 
-The license can forbid --now (borrow-reclaim: off). If it sets a linger or minimum checkout
-time, the seat stays in use until that time has passed, even with --now.`,
+With --now, the seat is freed immediately. Until the borrow period expires, both
+the borrower and the next holder can use it, and the cluster raises an alarm
+about this overdraft.
+
+The license can forbid --now (borrow-reclaim: off). If it sets a linger or
+minimum checkout time, the seat stays in use until that time has passed, even
+with --now.`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if (len(args) == 1) == (id != 0) || len(args) > 1 {
 				return cli.Usagef("revoke which lease? name one handle of seatkeeper leases --state borrowed, or --lease")
@@ -499,7 +506,7 @@ time, the seat stays in use until that time has passed, even with --now.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&now, "now", false, "free the seat at once: until the borrower's end two may use it")
-	cmd.Flags().Uint64Var(&id, "lease", 0, "lease id, instead of a handle")
+	cmd.Flags().BoolVar(&now, "now", false, "free the seat immediately; an offline borrower can keep using it until the borrow period expires")
+	cmd.Flags().Uint64Var(&id, "lease", 0, "select the seat by lease ID instead of by handle")
 	return cmd
 }

@@ -16,11 +16,14 @@ func FreeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "free FEATURE[:VERSION]",
 		Short: "Print how many seats one request could get now",
-		Long: `Prints one number, in every output format: the seats that are not in use, reserved, booked
-or claimed in the queue. If the feature has several pools, such as two versions, it prints
-the largest number, because one request is served from one pool. It exits 0 even when the
-number is 0, and prints nothing when it fails.
-"seatkeeper preview" says what a certain user could have.`,
+		Long: `Prints the number of seats that are not in use, reserved, booked or claimed by
+waiters in the queue. The output is a single number in every output format. If
+the feature has several pools, such as two versions, it prints the largest
+number, because each request is served from one pool.
+
+The command exits with 0 even if the number is 0. If it fails, it prints nothing
+to stdout. To see what a specific user could check out, use "seatkeeper
+preview".`,
 		Example:           `  [ "$(seatkeeper free solver)" -ge 4 ] && echo enough`,
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,

@@ -83,7 +83,7 @@ func leaveQueue(a *cli.App, c *cli.Conn, req *pb.CheckoutRequest) {
 func QueueCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "queue [FEATURE]",
-		Short: "List who waits for seats, in the order they are served",
+		Short: "List the requests that are waiting for seats, in the order they will be served",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return listQueue(cmd.Context(), a, strings.Join(args, ""))

@@ -43,28 +43,39 @@ func RunCommand(a *cli.App) *cobra.Command {
 	var o runOptions
 	cmd := &cobra.Command{
 		Use:   "run FEATURE[:VERSION][,…] [-n N] [--wait 5m] -- CMD…",
-		Short: "Take seats, run CMD, keep them while it runs, give them back",
-		Long: `Takes seats of all features or of none, runs CMD and keeps the seats with heartbeats
-until CMD ends. CMD gets our input, outputs and signals; its exit code is ours (128+n if
-signal n ended it, 127 if it was not found, 126 if it could not be executed; 75 if there
-was no free seat). CMD sees SEATKEEPER_SESSION_ID, SEATKEEPER_LEASE_ID and
-SEATKEEPER_FENCING_TOKEN (comma lists, in the order of the features).
+		Short: "Check out seats, run a command, and release the seats when it exits",
+		Long: `Checks out seats for all listed features or none, runs CMD, and sends heartbeats
+until CMD exits. CMD inherits stdin, stdout and stderr, and signals are
+forwarded to it. Its environment includes SEATKEEPER_SESSION_ID,
+SEATKEEPER_LEASE_ID and SEATKEEPER_FENCING_TOKEN. The last two are
+comma-separated lists in the order of the features.
 
-If the seats are lost while CMD runs (the cluster was out of reach beyond grace, or an
-operator took them back) one line on stderr says so, and CMD goes on; with
---on-lost=term it is sent SIGTERM, on Linux also when run itself is killed. While CMD
-goes on, run waits for the seats again, unless an operator or the idle timeout took them.
+"run" exits with the exit code of CMD, or with one of these codes:
 
-If other leases of the same booking hold the seats, such as those of a job step that was
-killed, run waits until those leases would expire, unless --wait sets another time. With
-the --state file of the killed step, run takes over its seats immediately.
+    75     no seat was free
+    126    CMD could not be executed
+    127    CMD was not found
+    128+n  signal n terminated CMD
 
-With --idle-file FILE the age of that file is told as the time that nobody has worked with
-CMD; where a policy has an idle timeout, the seats are then taken back, as said above.
+A seat can be lost while CMD is running, because the cluster was unreachable for
+longer than the grace period or an operator revoked the lease. By default, "run"
+prints a warning to stderr and lets CMD continue. It then waits to check out the
+seat again, unless an operator or the idle timeout revoked it. With
+--on-lost=term, it sends SIGTERM to CMD instead. On Linux, CMD then also gets
+SIGTERM if "run" itself is killed.
 
-Seats that were borrowed on this machine (seatkeeper borrow) are used first; one line on stderr
-says so, and CMD sees SEATKEEPER_BORROWED_UNTIL. They are renewed while CMD runs and the
-cluster can be reached.`,
+If other leases of the same booking hold the seats, such as those of a job step
+that was killed, "run" waits until those leases would expire, unless --wait sets
+another time. With the --state file of the killed step, "run" takes over its
+seats immediately.
+
+With --idle-file FILE, the time since FILE was last modified is reported as idle
+time. If it exceeds the policy's idle timeout, the seats are revoked.
+
+Seats that were borrowed on this machine with "seatkeeper borrow" are used
+first, even when the cluster is reachable. In that case, "run" prints a note to
+stderr and sets SEATKEEPER_BORROWED_UNTIL for CMD. Borrowed seats are renewed
+while CMD is running and the cluster is reachable.`,
 		Example: `  seatkeeper run cad -- /opt/cad/bin/cad model.prt
   seatkeeper run solver:2026.0,mesh -n 2 --wait 10m -- solve input.dat`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -96,10 +107,10 @@ cluster can be reached.`,
 	})
 	o.seats.add(cmd)
 	cmd.Flags().DurationVar(&o.wait, "wait", 0, "how long to wait for free seats")
-	cmd.Flags().StringVar(&o.onLost, "on-lost", "warn", "when the seats are lost while CMD runs: warn, or term (send it SIGTERM)")
-	cmd.Flags().StringVar(&o.idle, "idle-file", "", "file that CMD writes whenever somebody works with it: its age is told as idle time, by which a policy may take the seats back")
-	cmd.Flags().StringVar(&o.folder, "borrow-folder", "", "where borrowed seats are kept (env SEATKEEPER_BORROW_FOLDER)")
-	cmd.Flags().StringVar(&o.seats.instanceID, "instance-id", "", "stable workload identity (pod UID, CI job)")
+	cmd.Flags().StringVar(&o.onLost, "on-lost", "warn", "what to do if a seat is lost while CMD is running: warn, or term (send SIGTERM to CMD)")
+	cmd.Flags().StringVar(&o.idle, "idle-file", "", "file that CMD modifies on user activity; its age is reported as idle time for the policy's idle timeout")
+	cmd.Flags().StringVar(&o.folder, "borrow-folder", "", "directory for borrow tokens (env SEATKEEPER_BORROW_FOLDER)")
+	cmd.Flags().StringVar(&o.seats.instanceID, "instance-id", "", "stable workload identity, such as a pod UID or CI job ID")
 	cmd.Flags().StringVar(&o.state, "state", "", "file that lets the next run take over the seats if this one crashes (mode 0600)")
 	return cmd
 }

@@ -28,16 +28,16 @@ type seatFlags struct {
 	partial                                     bool
 }
 
-const countHelp = "seats of each feature that is not written FEATURE=N"
+const countHelp = "number of seats for each feature that has no =N suffix"
 
 func (f *seatFlags) add(cmd *cobra.Command) {
 	cmd.Flags().IntVarP(&f.count, "count", "n", 1, countHelp)
-	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user to take seats for")
-	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host to take seats for")
-	cmd.Flags().StringVar(&f.display, "display", "", "display (default $DISPLAY)")
-	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "the application's own share key")
-	cmd.Flags().StringVar(&f.project, "project", "", "project (default $LM_PROJECT)")
-	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if there is such a booking)")
+	cmd.Flags().StringVar(&f.user, "user", config.OSUser(), "user to check out the seats for")
+	cmd.Flags().StringVar(&f.host, "host", config.OSHost(), "host to check out the seats for")
+	cmd.Flags().StringVar(&f.display, "display", "", "display to report with the checkout (default $DISPLAY)")
+	cmd.Flags().StringVar(&f.vendorDefined, "vendor-defined", "", "application-defined key for sharing a seat between checkouts")
+	cmd.Flags().StringVar(&f.project, "project", "", "project to report with the checkout (default $LM_PROJECT)")
+	cmd.Flags().StringVar(&f.booking, "booking", "", "use the seats of this booking (default $SEATKEEPER_BOOKING, if that booking exists)")
 }
 
 // fill reads the values that were not given as flags from the environment.
@@ -115,14 +115,16 @@ func CheckoutCommand(a *cli.App) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "checkout FEATURE[:VERSION]…",
-		Short: "Take seats and print the lease; renew and checkin are then yours to call",
-		Long: `Takes seats of all features or of none and prints the leases. They live until their
-deadline and grace unless "seatkeeper renew" is called in time (the answer says how
-often); "seatkeeper run" does all of that for a command.
+		Short: "Check out seats and print the leases, which you must renew and check in yourself",
+		Long: `Checks out seats for all listed features or none, and prints the leases. The
+leases expire after their TTL and grace period unless you run "seatkeeper renew"
+at the interval shown in the output. To have this done for you while a command
+runs, use "seatkeeper run".
 
-The session's id and secret are what renew and checkin need. With --state FILE they
-are kept in FILE (mode 0600); without, they are printed. Secrets are never taken from
-the command line: use --state, --secret-file or SEATKEEPER_SESSION_SECRET.`,
+"renew" and "checkin" need the session's ID and secret. With --state FILE, both
+are stored in FILE (mode 0600). Otherwise they are printed. The secret is never
+accepted as a command-line argument, so pass it with --state, --secret-file or
+SEATKEEPER_SESSION_SECRET.`,
 		Example: `  seatkeeper checkout cad:2026.0 mesh --state job.seat
   seatkeeper renew --state job.seat
   seatkeeper checkin --state job.seat`,
@@ -135,8 +137,8 @@ the command line: use --state, --secret-file or SEATKEEPER_SESSION_SECRET.`,
 	}
 	seats.add(cmd)
 	id.add(cmd)
-	cmd.Flags().StringVar(&seats.instanceID, "instance-id", "", "stable workload identity (pod UID, CI job)")
-	cmd.Flags().BoolVar(&seats.partial, "partial", false, "take the features that can be had now, and say why not the others")
+	cmd.Flags().StringVar(&seats.instanceID, "instance-id", "", "stable workload identity, such as a pod UID or CI job ID")
+	cmd.Flags().BoolVar(&seats.partial, "partial", false, "check out the features that are available now, and report why the others were denied")
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for free seats")
 	return cmd
 }
@@ -237,10 +239,12 @@ func RenewCommand(a *cli.App) *cobra.Command {
 	var idle time.Duration
 	cmd := &cobra.Command{
 		Use:   "renew",
-		Short: "Send one heartbeat: extend every lease of a session",
-		Long: `Extends every lease of a session. --idle tells how long nobody has worked with the program;
-where a policy has an idle timeout, and the time is not below the vendor's floor, the seats
-are taken back instead (reason timeout).`,
+		Short: "Send one heartbeat to renew all leases of a session",
+		Long: `Renews all leases of a session.
+
+Use --idle to report how long the program has been idle. If that time reaches
+both the policy's idle timeout and the minimum that the vendor set, the leases
+are revoked with the reason "timeout" instead of being renewed.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if idle < 0 {
@@ -286,7 +290,7 @@ are taken back instead (reason timeout).`,
 		},
 	}
 	id.add(cmd)
-	cmd.Flags().DurationVar(&idle, "idle", 0, "how long nobody has worked with the program")
+	cmd.Flags().DurationVar(&idle, "idle", 0, "how long the program has been idle")
 	return cmd
 }
 
@@ -295,7 +299,7 @@ func CheckinCommand(a *cli.App) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:   "checkin [LEASE…]",
-		Short: "Give leases back; none named: all of them, and the session is closed",
+		Short: "Release the given leases, or release all leases and close the session",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all && len(args) > 0 {
 				return cli.Usagef("checkin --all takes no lease ids: leave out one of the two")
@@ -308,7 +312,7 @@ func CheckinCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	id.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "give back every lease and close the session (as without lease ids)")
+	cmd.Flags().BoolVar(&all, "all", false, "release all leases and close the session (the default if no lease is given)")
 	return cmd
 }
 
@@ -369,8 +373,8 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 	var session string
 	cmd := &cobra.Command{
 		Use:               "preview FEATURE[:VERSION]…",
-		Short:             "Say what a checkout would get, and why not, without taking anything",
-		Long:              "Exits 0 when all of it would be granted, 75 when waiting may help, else as checkout would.",
+		Short:             "Show whether a checkout would succeed, without checking out any seats",
+		Long:              "Shows whether a checkout would succeed, without checking out any seats.\n\nExits with 0 if all seats would be granted, and with 75 if waiting may help.\nFor other denials, it exits with the same code as \"seatkeeper checkout\".",
 		Args:              featureArgs,
 		ValidArgsFunction: a.CompleteFeatures,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -404,7 +408,7 @@ func PreviewCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	seats.add(cmd)
-	cmd.Flags().StringVar(&session, "session", "", "session that would ask")
+	cmd.Flags().StringVar(&session, "session", "", "ID of the session that would make the checkout")
 	return cmd
 }
 
@@ -441,8 +445,8 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 	var token uint64
 	cmd := &cobra.Command{
 		Use:   "verify LEASE --token N",
-		Short: "Ask whether a lease with this fencing token is the live holder",
-		Long:  "Exits 0 when it is, 77 when it is not (reclaimed, killed, or a successor holds the seat).",
+		Short: "Check whether a lease and its fencing token are still valid",
+		Long:  "Exits with 0 if the lease still holds its seat with this fencing token. Exits\nwith 77 if the lease has expired or was revoked, or another lease holds the seat.",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := cli.LeaseIDs(args)
@@ -474,6 +478,6 @@ func VerifyCommand(a *cli.App) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().Uint64Var(&token, "token", 0, "fencing token the lease was granted with")
+	cmd.Flags().Uint64Var(&token, "token", 0, "fencing token that was issued with the lease")
 	return cmd
 }

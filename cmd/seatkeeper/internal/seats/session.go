@@ -29,9 +29,9 @@ type SessionFlags struct {
 }
 
 func (f *SessionFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.state, "state", "", "file that keeps the session between steps (mode 0600)")
-	cmd.Flags().StringVar(&f.id, "session", "", "session id (its secret in --secret-file or SEATKEEPER_SESSION_SECRET)")
-	cmd.Flags().StringVar(&f.secretFile, "secret-file", "", "file that holds the session's secret; - for stdin")
+	cmd.Flags().StringVar(&f.state, "state", "", "file that stores the session between commands (mode 0600)")
+	cmd.Flags().StringVar(&f.id, "session", "", "session ID; pass its secret in --secret-file or SEATKEEPER_SESSION_SECRET")
+	cmd.Flags().StringVar(&f.secretFile, "secret-file", "", "file that contains the session secret (- for stdin)")
 }
 
 // Session is a session that is shared by separate commands. Its exported fields are stored in the state file.

@@ -20,7 +20,7 @@ import (
 func ConfigCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Write, check and show the config file",
+		Short: "Create, validate and show the configuration",
 		Args:  cobra.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -33,8 +33,9 @@ func configInitCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "Write a commented config file (default seatkeeper.yaml; - for stdout)",
-		Long: `Writes a config file with every key, its default and what it is for. It holds a
-fresh gossip key, so it is readable by its owner only; give all nodes the same key.`,
+		Long: `Writes a config file that lists the settings with their defaults and
+descriptions. The file contains a newly generated gossip key, so only its owner
+can read it. Use the same gossip key on all nodes.`,
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: cli.NoSettings(),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -83,7 +84,7 @@ func writeConfig(a *cli.App, file, text string, force bool) error {
 func configValidateCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "validate [FILE]",
-		Short:       "Check a config file; exit 0 when a server would start with it here, else 78",
+		Short:       "Validate a config file (exit code 78 if a server on this host would reject it)",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: cli.NoSettings(),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -141,101 +142,103 @@ func configShowCommand(a *cli.App) *cobra.Command {
 	}
 }
 
-var configText = template.Must(template.New("config").Parse(`# Seatkeeper node. Check it with: seatkeeper config validate FILE
-# A value can also come from a variable: SEATKEEPER_ and the key in capitals
-# (SEATKEEPER_NAME, SEATKEEPER_DATA_DIR, SEATKEEPER_RAFT_ADVERTISE …), a secret also from
-# the file that such a variable with _FILE at its end names (SEATKEEPER_GOSSIP_KEY_FILE).
+var configText = template.Must(template.New("config").Parse(`# Configuration of a Seatkeeper node. Check it with: seatkeeper config validate FILE
+#
+# An environment variable can override each value. Its name is SEATKEEPER_ followed by the key in
+# upper case, such as SEATKEEPER_NAME, SEATKEEPER_DATA_DIR or SEATKEEPER_RAFT_ADVERTISE. To read a
+# secret from a file, add _FILE to the variable's name, as in SEATKEEPER_GOSSIP_KEY_FILE.
 
-# This node's name: a DNS label, different on every node. It stays once the node is a member.
+# The name of this node. It must be a DNS label that is unique in the cluster, and it cannot be
+# changed after the node has joined.
 name: {{.Name}}
 
 # Nodes with different cluster names never join each other.
 cluster_name: {{.ClusterName}}
 
-# This node's log, state and identity. Never copy it to another node; a node with an
-# empty directory joins as a new one.
+# The directory for this node's Raft log, state and identity. Never copy it to another node.
+# A node with an empty directory joins as a new member.
 data_dir: {{.DataDir}}
 
-# Has no effect. A directory that was written with wal is converted at the start.
-# log_store: bolt
-
-# Where clients connect: JSON and gRPC. advertise is what redirects name; it is bind
-# unless given.
+# The address for clients (JSON and gRPC). Redirects to this node use advertise, which defaults
+# to bind.
 api:
   bind: {{.API.Bind}}
   # advertise: node-1.example.com:7800
 
-# Where the other nodes connect.
+# The address for Raft replication between nodes.
 raft:
   bind: {{.Raft.Bind}}
   # advertise: node-1.example.com:7801
-  # How long nodes wait for each other before they elect another leader, the same on all of them
-  # (100ms to 1s). Where three times what a message between the nodes and its answer take is more
-  # than this, set it to that; raise it also where nodes stand still for moments. A failover takes
-  # two to four times as long.
+  # How long nodes wait to hear from the leader before they elect a new one (100ms to 1s). Use the
+  # same value on all nodes, and at least three times the round-trip time between them. Raise it
+  # if nodes pause briefly, as on busy virtual machines. A failover takes two to four timeouts.
   timeout: {{.Raft.Timeout}}
 
-# How nodes find each other, TCP and UDP. The key is the same on all nodes.
+# The address for node discovery (TCP and UDP). The encryption key must be the same on all nodes.
 gossip:
   bind: {{.Gossip.Bind}}
   # advertise: node-1.example.com:7802
   key: {{.Gossip.Key}}
-  # seatkeeper operator gossip rotate-key replaces it. To do that by hand, use keys in place of
-  # key: the first one encrypts, all decrypt.
+  # To rotate the key, run "seatkeeper operator gossip rotate-key". To rotate it manually, set keys
+  # instead of key. The first key in the list encrypts, and all of them can decrypt.
   # keys: [old, new]
 
-# How many nodes must see each other before the first one starts the cluster: 3 for
-# three nodes, the same on all of them. 0 only ever joins an existing cluster. The highest
-# value among the members is how many of them vote.
+# The number of nodes that must discover each other before the cluster bootstraps. For a three-node
+# cluster, set it to 3 on every node. A node with 0 only joins an existing cluster. The highest
+# value among the members sets the number of voters.
 bootstrap_expect: {{.BootstrapExpect}}
 
-# Gossip addresses of other nodes; one that answers is enough.
+# Gossip addresses of other nodes. Only one of them needs to be reachable.
 # join: [node-2.example.com:7802, node-3.example.com:7802]
 
-# Public keys of the vendors whose licence files are accepted (seatkeeper license
-# keygen prints one). Reloaded on SIGHUP.
+# Public keys of the vendors whose license files are accepted, as printed by
+# "seatkeeper license keygen". Reloaded on SIGHUP.
 # trusted_keys:
 #   - acme+1b2c3d4e+AbCd…
 
-# level: trace, debug, info, warn, error (reloaded on SIGHUP); format: text, json.
+# The level is trace, debug, info, warn or error, and is reloaded on SIGHUP. The format is text
+# or json.
 log:
   level: {{.Log.Level}}
   format: {{.Log.Format}}
 
-# A file for all that this node applies, one JSON object a line, to be read with
-# seatkeeper debug log. Nobody waits for it. To rotate it, move it away and send SIGHUP.
+# The audit log records every Raft entry that this node applies, as one JSON object per line. Read
+# it with "seatkeeper debug log". Requests do not wait for it to be written. To rotate it, rename
+# the file and send SIGHUP.
 # audit:
 #   file: /var/log/seatkeeper/applied.jsonl
 
-# How much of usage and of denials this node keeps; 64 MiB are some 300,000 records.
+# Disk space for this node's usage and denial records. 64 MiB holds about 300,000 records.
 history:
   usage_mib: {{.History.UsageMiB}}
   denials_mib: {{.History.DenialsMiB}}
 
-# A log in the words of FlexNet's debug log, for analysers that read those; rotate it
-# with logrotate's copytruncate. The file is DATA_DIR/debug.log unless given.
+# A log in the format of FlexNet's debug log, for tools that analyze that format. Rotate it with
+# logrotate's copytruncate option. The default file is DATA_DIR/debug.log.
 # debug_log: flexnet
 # debug_log_file: /var/log/seatkeeper/debug.log
 
-# TLS 1.3 for clients and between nodes (seatkeeper tls ca create, tls cert create).
-# A changed file is read again by itself, and on SIGHUP.
+# TLS 1.3 for clients and between nodes. Create the files with "seatkeeper tls ca create" and
+# "seatkeeper tls cert create". They are reloaded when they change, and on SIGHUP.
 tls:
   # cert: /etc/seatkeeper/node-1.pem
   # key: /etc/seatkeeper/node-1-key.pem
   # ca: /etc/seatkeeper/ca.pem
-  # Must clients show a certificate of this CA? none, optional, required.
+  # Whether clients must present a certificate signed by this CA (none, optional or required).
   client_certs: {{.TLS.ClientCerts}}
-  # Holds a client to the user that its certificate names (CN).
+  # Restricts a client to the user named in its certificate's common name (CN).
   bind_user: {{.TLS.BindUser}}
-  # A DNS name that the certificate of every node carries, and no client's.
+  # A DNS name that every node certificate contains and no client certificate does.
   peer_name: {{.TLS.PeerName}}
 
-# Access tokens (seatkeeper acl bootstrap, token create). A cluster is open until the
-# first one is made; with required: true it serves nobody before that.
+# Authentication with access tokens. By default, the cluster accepts unauthenticated requests until
+# "seatkeeper acl bootstrap" creates the first token. Set required to true to reject them from
+# the start. Create further tokens with "seatkeeper token create".
 acl:
   required: {{.ACL.Required}}
 
-# People sign in to the dashboard by OpenID Connect. The lists are values of roles_claim.
+# Single sign-on (SSO) to the dashboard with OpenID Connect. Each role lists the values of
+# roles_claim that grant it.
 # oidc:
 #   issuer: https://id.example.com
 #   client_id: seatkeeper
@@ -245,128 +248,138 @@ acl:
 #   valid_for: 12h
 #   name_claim: preferred_username
 #   roles_claim: groups
-#   admins: [licence-admins]
+#   admins: [license-admins]
 #   operators: []
 #   viewers: [staff]
 #   vendors: []
 #   tenant_claim: ""
 #   all_tenants: []
 
-# A server that other hosts can reach needs TLS, and tokens or client certificates. It
-# starts without them only with true.
+# A server that other hosts can reach requires TLS, and either access tokens or client
+# certificates. Set this to true to let it start without them.
 insecure: {{.Insecure}}
 
-# What clients may ask of this node at once; heartbeats and returns have as much room again of
-# their own. All that begins with in_flight is reloaded on SIGHUP.
+# Limits on concurrent requests to this node. Heartbeats and check-ins have a separate allowance of
+# the same size. All keys that start with in_flight are reloaded on SIGHUP.
 limits:
-  # So many requests of a tenant are served, at once or in turn. Of more some wait as well, and the
-  # rest is answered 429 with Retry-After.
+  # Concurrent requests per tenant. A limited number of further requests wait, and the rest get
+  # HTTP status 429 with a Retry-After header.
   in_flight_per_tenant: {{.Limits.InFlightPerTenant}}
-  # Tenants with a number of their own.
+  # Overrides in_flight_per_tenant for specific tenants.
   # in_flight_of: {acme: 200}
-  # How many of them are worked on at once while another tenant is active too.
+  # How many of a tenant's requests are processed at once while another tenant is also active.
   in_flight_shared: {{.Limits.InFlightShared}}
-  # The same for checkouts and reads while one of the active tenants asks for little. Where the
-  # processors are busy these places rest between requests, unless there are as many as above.
+  # Replaces in_flight_shared for checkouts and reads while an active tenant has a light load. If
+  # the CPUs are busy, these requests are also throttled, unless the two limits are equal.
   in_flight_beside_quiet: {{.Limits.InFlightBesideQuiet}}
-  # All tenants together that have neither a licence nor a token: names that somebody invented.
+  # The combined limit for all unknown tenants, which have no license and no access token.
   in_flight_strangers: {{.Limits.InFlightStrangers}}
-  # One client, once its tenant has all it may have.
+  # The limit for one client. It applies only while the client's tenant is at its own limit.
   in_flight_per_client: {{.Limits.InFlightPerClient}}
   in_flight_per_connection: {{.Limits.InFlightPerConnection}}
-  # All tenants together.
+  # The combined limit for all tenants.
   in_flight: {{.Limits.InFlight}}
   connections: {{.Limits.Connections}}
-  # Checkouts that wait for a seat (wait_ms).
+  # The limit for checkouts that are waiting for a seat (wait_ms).
   waiting: {{.Limits.Waiting}}
   pipelines: {{.Limits.Pipelines}}
 
-# A restart replays the log since the last snapshot of the state. The next one is written after
-# so many entries, or so many bytes of them (of a large state as many as the last snapshot has).
+# A node writes a snapshot of its state when the Raft log has grown by this many entries or bytes.
+# If the last snapshot was larger than bytes, its size is used instead. A restart replays the log
+# from the last snapshot.
 snapshots:
   entries: {{.Snapshots.Entries}}
   bytes: {{.Snapshots.Bytes}}
 
-# The disk of data_dir counts as nearly full while less than both is free. Such a node leaves the
-# lead to one with space; only where none has any, new checkouts are refused. Reloaded on SIGHUP.
+# The disk of data_dir is nearly full when its free space is below both thresholds. A leader with
+# a nearly full disk transfers leadership to a node that has space. If no node has space, new
+# checkouts are denied. Reloaded on SIGHUP.
 disk:
   low_percent: {{.Disk.LowPercent}}
   low_mib: {{.Disk.LowMiB}}
 
-# The leader writes a backup into dir by itself and keeps the newest ones; empty: none.
-# Best on another disk, and copied elsewhere. seatkeeper snapshot restore takes them.
+# Automatic backups. If dir is set, the leader writes backups there and keeps the newest ones. Put
+# dir on another disk, and copy the backups off the machine. Restore one with
+# "seatkeeper snapshot restore".
 backups:
   dir: "{{.Backups.Dir}}"
   every: {{.Backups.Every}}
   keep: {{.Backups.Keep}}
 
-# Notices of alarms, lost nodes, full pools and licences that end, the same on all nodes: JSON
-# that is posted to url, or is the input of command. seatkeeper config test-notify tries it.
+# Notifications about alarms, lost nodes, full pools and expiring licenses. Each one is sent as JSON
+# to the webhook at url, or to the standard input of command. Use the same settings on all nodes,
+# and test them with "seatkeeper config test-notify".
 notify:
   url: ""
   command: []
 
-# Spans of calls for a collector that speaks OTLP over gRPC (host:port or a URL); empty:
-# none, unless OTEL_EXPORTER_OTLP_ENDPOINT names one. sample_ratio is the part of the calls
-# that begin a trace here; callers that bring one decide for themselves.
+# OpenTelemetry tracing. Set otlp_endpoint or OTEL_EXPORTER_OTLP_ENDPOINT to the host:port or URL of
+# a collector for OTLP over gRPC. sample_ratio is the fraction of calls for which this node starts
+# a trace. Calls that already belong to a trace follow the caller's sampling decision.
 tracing:
   otlp_endpoint: "{{.Tracing.OTLPEndpoint}}"
   sample_ratio: {{.Tracing.SampleRatio}}
-  # Without TLS to the collector.
+  # Disables TLS for the connection to the collector.
   insecure: {{.Tracing.Insecure}}
 
-# What seatkeeper's commands on this host use, when --config or SEATKEEPER_CONFIG
+# Settings for seatkeeper commands on this host. They apply when --config or SEATKEEPER_CONFIG
 # names this file.
 client:
   addr: {{.Client.Addr}}
   tenant: {{.Client.Tenant}}
 
-# What seatkeeper agent on this host uses beside client (docs/agent.md).
+# Settings for "seatkeeper agent", which also uses the client section. See docs/agent.md.
 agent:
   # socket: /run/seatkeeper-agent/agent.sock
-  # 0600 (own user), 0660 (with socket_group) or 0666: callers are known by their user id.
+  # Use 0600 for the agent's user only, 0660 to add socket_group, or 0666 for all local users.
+  # The agent identifies callers by their user ID.
   socket_mode: "{{.Agent.SocketMode}}"
   # socket_group: licensed
-  # A loopback port for systems without unix sockets; callers show the token in token_file.
+  # A loopback port for systems without Unix sockets. Callers must present the token in token_file.
   # listen: 127.0.0.1:7805
   # token_file: /var/lib/seatkeeper-agent/token
   # state_dir: /var/lib/seatkeeper-agent
-  # The host name of all principals; this machine's unless given.
+  # The host name reported in all checkouts. The default is this machine's host name.
   # host: ws1
-  # keep: seats stay for the agent's next run (as long as lifespan and grace allow); return.
+  # What happens to seats when the agent stops. "return" releases them. "keep" holds them for the
+  # agent's next run, until their TTL and grace period expire.
   on_exit: {{.Agent.OnExit}}
-  # A seat by the clock lives so long without a renewal, if its caller does not say.
+  # How long a seat that is held by TTL lasts without a renewal, unless the caller sets ttl_ms.
   default_ttl: {{.Agent.DefaultTTL}}
-  # How long a program whose connection ended with the agent may take to open another.
+  # How long a program has to reconnect after an agent restart has closed its connection.
   rejoin: {{.Agent.Rejoin}}
-  # Users who may name other users (job schedulers); root and the agent's own user may.
+  # Users who may check out seats for other users, such as job schedulers. Root and the agent's
+  # own user are always trusted.
   # trusted_users: [slurm]
   sessions: {{.Agent.Sessions}}
   sessions_per_user: {{.Agent.SessionsPerUser}}
   connections: {{.Agent.Connections}}
   connections_per_user: {{.Agent.ConnectionsPerUser}}
-  # Calls being answered; those that wait for a seat or a change count as waiting.
+  # Limits on concurrent calls. Calls that wait for a seat or a state change count toward waiting
+  # instead of in_flight.
   in_flight: {{.Agent.InFlight}}
   in_flight_per_user: {{.Agent.InFlightPerUser}}
   waiting: {{.Agent.Waiting}}
   waiting_per_user: {{.Agent.WaitingPerUser}}
 
-# What seatkeeper mirror uses in addition to client, for one foreign server (docs/mirror.md).
+# Settings for "seatkeeper mirror", which mirrors one third-party license server and also uses the
+# client section. See docs/mirror.md.
 mirror:
   # name: old
   # command: [/opt/flexnet/lmutil, lmstat, -a, -c, 27000@old.example.com]
-  # lmstat, rlmstat or list.
+  # The format of the command's output (lmstat, rlmstat or list).
   format: {{.Mirror.Format}}
-  # Signs the licence for the mirrored pools. Without it, features names installed ones.
+  # The private key that signs the license for the mirrored pools. Without a key, features must
+  # list features that are already installed.
   # key: /etc/seatkeeper/site.signer.key
   # features: [solver]
   # prefix: old.
   every: {{.Mirror.Every}}
-  # So long after the last report, nothing new is granted.
+  # If the last report is older than this, no new seats are granted.
   stale: {{.Mirror.Stale}}
-  # Recognise a job by its user alone.
+  # Matches a job to its checkout on the third-party server by user only, ignoring the host.
   any_host: {{.Mirror.AnyHost}}
-  # Seats left free for people who ask the foreign server directly.
+  # The percentage of seats to leave free for users who go directly to the third-party server.
   headroom_percent: {{.Mirror.Headroom}}
 `))
 

@@ -14,7 +14,7 @@ import (
 func testNotifyCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:         "test-notify [FILE]",
-		Short:       "Send a test notice to the hook of a config file",
+		Short:       "Send a test notification to the webhook or command in a config file",
 		Args:        cobra.MaximumNArgs(1),
 		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -30,10 +30,14 @@ func HealthCommand(a *cli.App) *cobra.Command {
 	var live bool
 	cmd := &cobra.Command{
 		Use:   "health --config FILE",
-		Short: "Ask this host's node whether it is ready; for supervisors and container images",
-		Long: `Asks the node that runs with this config file, at its own address, whether it is ready:
-it knows a leader and has applied something of the log. It needs no token, and with TLS
-shows the node's own certificate. Exits 0 when ready, 1 when not, 69 when nobody answers.`,
+		Short: "Check whether the local node is ready (for supervisors and containers)",
+		Long: `Checks whether the node that runs with this config file is ready. A node is
+ready when it knows the leader and has applied at least one log entry. The
+command needs no access token. If TLS is enabled, it presents the node's own
+certificate.
+
+Exits with 0 if the node is ready, 1 if it is not, and 69 if it does not
+respond.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -53,7 +57,7 @@ shows the node's own certificate. Exits 0 when ready, 1 when not, 69 when nobody
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&live, "live", false, "ask only whether the process answers, leader or not")
+	cmd.Flags().BoolVar(&live, "live", false, "check only that the process responds, even if there is no leader")
 	return cmd
 }
 

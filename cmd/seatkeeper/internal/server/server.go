@@ -45,14 +45,18 @@ const (
 func ServerCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server --config FILE",
-		Short: "Run one node",
-		Long: `Runs one node until SIGINT or SIGTERM, then hands leadership on and stops. SIGHUP reads
-the config file and the certificates again: log.level, trusted_keys, limits.in_flight…, disk, notify, the
-gossip keys and the files under tls change at once, all else at the next start; the log names what
-waits for it. SIGHUP also reopens the audit log.
+		Short: "Run a cluster node",
+		Long: `Runs one node until it receives SIGINT or SIGTERM. If the node is the leader, it
+transfers leadership before it stops. Servers are supported on Linux only.
 
-A node waits at its start for its disk, its addresses, its name in DNS and a clock that is
-behind its certificate. Servers are supported on Linux only.`,
+SIGHUP reloads the config file and the certificates, and reopens the audit log.
+Changes to log.level, trusted_keys, limits.in_flight*, disk, notify, the gossip
+keys and the TLS files take effect immediately. Other changes need a restart,
+and the node logs which ones are pending.
+
+At startup, the node waits until its data disk is mounted, its network addresses
+are available, its DNS name resolves, and its certificate is valid according to
+the system clock.`,
 		Args:        cobra.NoArgs,
 		Annotations: cli.NoSettings(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,7 +68,7 @@ behind its certificate. Servers are supported on Linux only.`,
 		},
 	}
 	cmd.Flags().Var(&cli.SettingFlag{Into: a.Flags, Key: "audit.file"}, "audit-log",
-		"append all that this node applies to this file (env SEATKEEPER_AUDIT_FILE)")
+		"append every Raft entry that this node applies to this file (env SEATKEEPER_AUDIT_FILE)")
 	return cmd
 }
 
